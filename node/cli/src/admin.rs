@@ -6,7 +6,6 @@ use orama_proto::api::{
 };
 use orama_proto::name::Namespace;
 use orama_proto::{Scope, Timestamp};
-use reqwest::Method;
 
 use super::App;
 use super::args::{KeyCommand, NamespaceCommand};
@@ -90,9 +89,7 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
             let name = required_namespace(app, &name)?.to_string();
             let (target, client) = admin_client(app)?;
             let body = CreateNamespaceRequest { name };
-            let response = client
-                .json(Method::POST, &["admin", "namespaces"], &body)
-                .await?;
+            let response = client.post(&["admin", "namespaces"], &body).await?;
             let created: CreateNamespaceResponse = response.parse()?;
             // Print the key before storing it: storing may fail, and the key cannot be fetched again.
             let text = format!(
@@ -101,19 +98,12 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
             );
             app.out.body_or_line(&response, text)?;
             if save {
+                let (name, key) = (&created.namespace, &created.api_key);
                 Credentials::update(&app.home, |credentials| {
-                    credentials.set_key(
-                        &target.key(),
-                        &created.namespace,
-                        &created.api_key,
-                        DefaultKey::No,
-                    );
-                    Ok(())
+                    credentials.set_key(&target.key(), name, key, DefaultKey::No);
                 })?;
-                app.out.progress(format_args!(
-                    "Stored; use it with --namespace {}.",
-                    created.namespace
-                ));
+                app.out
+                    .progress(format_args!("Stored; use it with --namespace {name}."));
             }
             Ok(())
         }
@@ -166,14 +156,9 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), C
                 .delete(&["admin", "namespaces", name.as_str()])
                 .await?;
             // The stored key is not valid any more.
-            let url = target.key();
-            if Credentials::load(&app.home)?
-                .key(&url, Some(name.as_str()))
-                .is_some()
-            {
-                Credentials::update(&app.home, |credentials| {
-                    Ok(credentials.forget(&url, Some(name.as_str())))
-                })?;
+            let (url, stored) = (target.key(), Some(name.as_str()));
+            if Credentials::load(&app.home)?.key(&url, stored).is_some() {
+                Credentials::update(&app.home, |credentials| credentials.forget(&url, stored))?;
             }
             print_confirmation(app, &response, format!("Namespace {name:?} deleted."))
         }
@@ -200,14 +185,9 @@ async fn change_state(app: &mut App, name: &str, action: &str) -> Result<(), Cli
     let name = required_namespace(app, name)?;
     let (_, client) = admin_client(app)?;
     let path = ["admin", "namespaces", name.as_str(), action];
-    let response = client
-        .json(Method::POST, &path, &serde_json::json!({}))
-        .await?;
-    print_confirmation(
-        app,
-        &response,
-        format!("Namespace {name:?}: {action} done."),
-    )
+    let response = client.post(&path, &serde_json::json!({})).await?;
+    let text = format!("Namespace {name:?}: {action} done.");
+    print_confirmation(app, &response, text)
 }
 
 pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
@@ -225,7 +205,7 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
                 scopes: Some(scopes).filter(|scopes| !scopes.is_empty()),
                 expires_in: expires_in.map(|ttl| ttl.as_secs()),
             };
-            let response = client.json(Method::POST, &path, &body).await?;
+            let response = client.post(&path, &body).await?;
             let created: CreateKeyResponse = response.parse()?;
             // An older gateway ignores scopes and expiry, and has created a key with full access.
             if (body.scopes.is_some() || expires_in.is_some()) && created.scopes.is_empty() {
@@ -235,13 +215,11 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
                     client.url()
                 )));
             }
-            app.out.json_or(&response.body, |out| {
-                out.line(format!(
-                    "Key {} of namespace {:?} created.",
-                    created.id, created.namespace
-                ))?;
-                out.line(format!("API key (shown only now): {}", created.api_key))
-            })
+            let text = format!(
+                "Key {} of namespace {:?} created.\nAPI key (shown only now): {}",
+                created.id, created.namespace, created.api_key
+            );
+            app.out.body_or_line(&response, text)
         }
         KeyCommand::List => {
             let namespace = parse_namespace(target.namespace()?)?;
@@ -280,7 +258,7 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
                 .progress("Re-wrapping data keys under the active master key...");
             let path = ["admin", "master-key", "rotate"];
             let body = serde_json::json!({});
-            let response = client.json(Method::POST, &path, &body).await?;
+            let response = client.post(&path, &body).await?;
             print_master_keys(app, &response, true)
         }
         KeyCommand::MasterStatus => {

@@ -1,7 +1,6 @@
 //! `orama auth …`: a credential is stored only after the gateway accepted it.
 
 use orama_proto::api::{CreateTokenRequest, TokenResponse, WhoAmI};
-use reqwest::Method;
 use serde_json::json;
 
 use super::App;
@@ -43,9 +42,7 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<(), CliError> {
                 expires_in: Some(expires_in.as_secs()),
             };
             let client = app.client()?;
-            let response = client
-                .json(Method::POST, &["auth", "tokens"], &request)
-                .await?;
+            let response = client.post(&["auth", "tokens"], &request).await?;
             app.out.response(&response, |out, token: TokenResponse| {
                 out.line(token.access_token)
             })
@@ -71,53 +68,41 @@ async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<(), CliErr
     }
     let namespace = identity.namespace.clone().unwrap_or_default();
     if identity.method == "admin" {
-        Credentials::update(&app.home, |store| {
-            store.set_admin_token(&url, &token);
-            Ok(())
-        })?;
-    } else {
-        if let Some(wanted) = target.named_namespace()
-            && wanted != namespace
-        {
-            return Err(CliError::Usage(format!(
-                "--namespace is {wanted:?} and the credential belongs to {namespace:?}"
-            )));
-        }
-        Credentials::update(&app.home, |store| {
-            store.set_key(&url, &namespace, &token, DefaultKey::Yes);
-            Ok(())
-        })?;
-        if app.vars.token.is_some() {
-            app.out
-                .warn("ORAMA_TOKEN is set and overrides the stored credential");
-        }
+        Credentials::update(&app.home, |store| store.set_admin_token(&url, &token))?;
+        let text = format!("Logged in to {url} as operator.");
+        return app.out.body_or_line(&response, text);
     }
-    let text = if identity.method == "admin" {
-        format!("Logged in to {url} as operator.")
-    } else {
-        format!("Logged in to {url}, namespace {namespace:?}.")
-    };
+    if let Some(wanted) = target.named_namespace()
+        && wanted != namespace
+    {
+        return Err(CliError::Usage(format!(
+            "--namespace is {wanted:?} and the credential belongs to {namespace:?}"
+        )));
+    }
+    Credentials::update(&app.home, |store| {
+        store.set_key(&url, &namespace, &token, DefaultKey::Yes);
+    })?;
+    if app.vars.token.is_some() {
+        app.out
+            .warn("ORAMA_TOKEN is set and overrides the stored credential");
+    }
+    let text = format!("Logged in to {url}, namespace {namespace:?}.");
     app.out.body_or_line(&response, text)
 }
 
 async fn whoami(app: &mut App) -> Result<(), CliError> {
     let target = app.target()?;
     // Without any other credential, the admin token is used.
-    let token = match target.credential() {
-        Some(token) => token,
-        None => target
-            .require_admin()
-            .or_else(|_| target.require_credential())?,
-    };
+    let token = target
+        .require_credential()
+        .or_else(|missing| target.require_admin().map_err(|_| missing))?;
     let url = target.key();
     let client = Client::new(target.url, Some(token))?;
     let response = client.get(&["auth", "whoami"], &[]).await?;
     app.out.response(&response, |out, identity: WhoAmI| {
         let environment = target.environment.map(|e| format!(" ({e})"));
-        out.line(format!(
-            "Gateway:    {url}{}",
-            environment.unwrap_or_default()
-        ))?;
+        let environment = environment.unwrap_or_default();
+        out.line(format!("Gateway:    {url}{environment}"))?;
         if !identity.authenticated {
             return Err(CliError::Auth(format!(
                 "{url} does not accept the credential"
@@ -147,7 +132,7 @@ fn logout(app: &mut App) -> Result<(), CliError> {
     let target = app.target()?;
     let url = target.key();
     let removed = Credentials::update(&app.home, |store| {
-        Ok(store.forget(&url, target.named_namespace()))
+        store.forget(&url, target.named_namespace())
     })?;
     if app.vars.token.is_some() {
         app.out

@@ -56,17 +56,14 @@ pub enum IssuersCommand {
 
 pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliError> {
     let (client, path) = (app.client()?, ["auth", "wallets"]);
-    let new_settings = match command {
-        WalletsCommand::On { domains } => Some(WalletSettings {
-            enabled: true,
-            domains,
-        }),
-        WalletsCommand::Off => Some(WalletSettings::default()),
-        WalletsCommand::Status => None,
-    };
-    let response = match new_settings {
-        Some(settings) => client.json(Method::PUT, &path, &settings).await?,
-        None => client.get(&path, &[]).await?,
+    let put = async |settings: WalletSettings| client.json(Method::PUT, &path, &settings).await;
+    let response = match command {
+        WalletsCommand::On { domains } => {
+            let enabled = true;
+            put(WalletSettings { enabled, domains }).await?
+        }
+        WalletsCommand::Off => put(WalletSettings::default()).await?,
+        WalletsCommand::Status => client.get(&path, &[]).await?,
     };
     app.out.response(&response, print_wallet_settings)
 }
@@ -113,12 +110,8 @@ pub async fn issuers(app: &mut App, command: IssuersCommand) -> Result<(), CliEr
                 Some(claim) => format!("{} ({claim})", provider.audience),
                 None => provider.audience,
             };
-            table.row([
-                provider.name,
-                provider.issuer,
-                audience,
-                provider.jwks_uri.unwrap_or_default(),
-            ]);
+            let keys = provider.jwks_uri.unwrap_or_default();
+            table.row([provider.name, provider.issuer, audience, keys]);
         }
         out.table(&table, "No OIDC providers.")
     })

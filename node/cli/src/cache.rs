@@ -5,7 +5,6 @@ use orama_proto::api::cache::{
     CacheCleared, CacheEntry, CacheIncrRequest, CacheKeyRequest, CacheKeys, CachePutRequest,
     CacheScanRequest,
 };
-use reqwest::Method;
 use serde::Serialize;
 use serde_json::json;
 use serde_json::value::to_raw_value;
@@ -152,12 +151,8 @@ fn pattern_to_regex(pattern: &str) -> String {
     for character in pattern.chars() {
         match character {
             '*' => expression.push_str(".*"),
-            _ => {
-                if r"\.+?()|[]{}^$".contains(character) {
-                    expression.push('\\');
-                }
-                expression.push(character);
-            }
+            _ if r"\.+?()|[]{}^$".contains(character) => expression.extend(['\\', character]),
+            _ => expression.push(character),
         }
     }
     expression + "$"
@@ -168,7 +163,7 @@ async fn call(
     operation: &str,
     body: &impl Serialize,
 ) -> Result<Response, CliError> {
-    client.json(Method::POST, &["cache", operation], body).await
+    client.post(&["cache", operation], body).await
 }
 
 fn value(app: &mut App, response: &Response) -> Result<(), CliError> {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use orama_proto::api::WhoAmI;
 use reqwest::header::HeaderMap;
 use reqwest::multipart::Form;
-use reqwest::{Method, StatusCode, Url};
+use reqwest::{Method, RequestBuilder, StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -99,9 +99,8 @@ impl Client {
     }
 
     pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Response, CliError> {
-        let url = self.endpoint(path, query)?;
-        self.send(self.request(Method::GET, url, CALL_TIMEOUT))
-            .await
+        let request = self.build_request(Method::GET, path, query)?;
+        self.send(request).await
     }
 
     /// Checks that the gateway accepts the credential.
@@ -110,15 +109,11 @@ impl Client {
     /// [`CliError::Auth`] when it does not.
     pub async fn check_credential(&self) -> Result<(), CliError> {
         let response = self.get(&["auth", "whoami"], &[]).await?;
-        match response.parse::<WhoAmI>()?.authenticated {
-            true => Ok(()),
-            false => {
-                let url = self.url();
-                Err(CliError::Auth(format!(
-                    "{url} does not accept the credential"
-                )))
-            }
+        if response.parse::<WhoAmI>()?.authenticated {
+            return Ok(());
         }
+        let message = format!("{} does not accept the credential", self.url());
+        Err(CliError::Auth(message))
     }
 
     pub async fn delete(&self, path: &[&str]) -> Result<Response, CliError> {
@@ -130,32 +125,35 @@ impl Client {
         path: &[&str],
         query: &[(&str, &str)],
     ) -> Result<Response, CliError> {
-        let url = self.endpoint(path, query)?;
-        self.send(self.request(Method::DELETE, url, CALL_TIMEOUT))
-            .await
+        let request = self.build_request(Method::DELETE, path, query)?;
+        self.send(request).await
     }
 
-    /// Sends a JSON body with POST or PUT.
+    /// Sends a JSON body with PUT or PATCH.
     pub async fn json<T: Serialize>(
         &self,
         method: Method,
         path: &[&str],
         body: &T,
     ) -> Result<Response, CliError> {
-        self.json_within(method, path, body, CALL_TIMEOUT).await
+        let request = self.build_request(method, path, &[])?;
+        self.send(request.json(body)).await
     }
 
-    /// Like [`Self::json`], with a custom timeout.
-    pub async fn json_within<T: Serialize>(
+    /// Sends a JSON body with POST.
+    pub async fn post<T: Serialize>(&self, path: &[&str], body: &T) -> Result<Response, CliError> {
+        self.post_within(path, body, CALL_TIMEOUT).await
+    }
+
+    /// Like [`Self::post`], with a custom timeout.
+    pub async fn post_within<T: Serialize>(
         &self,
-        method: Method,
         path: &[&str],
         body: &T,
         timeout: Duration,
     ) -> Result<Response, CliError> {
-        let url = self.endpoint(path, &[])?;
-        self.send(self.request(method, url, timeout).json(body))
-            .await
+        let request = self.build_request(Method::POST, path, &[])?;
+        self.send(request.timeout(timeout).json(body)).await
     }
 
     /// Sends a form with POST.
@@ -166,9 +164,8 @@ impl Client {
         form: Form,
         timeout: Duration,
     ) -> Result<Response, CliError> {
-        let url = self.endpoint(path, query)?;
-        self.send(self.request(Method::POST, url, timeout).multipart(form))
-            .await
+        let request = self.build_request(Method::POST, path, query)?;
+        self.send(request.timeout(timeout).multipart(form)).await
     }
 
     /// Sends raw bytes with POST.
@@ -179,12 +176,9 @@ impl Client {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<Response, CliError> {
-        let url = self.endpoint(path, query)?;
-        let request = self
-            .request(Method::POST, url, timeout)
-            .header(reqwest::header::CONTENT_TYPE, "application/json")
-            .body(body);
-        self.send(request).await
+        let request = self.build_request(Method::POST, path, query)?;
+        let request = request.header(reqwest::header::CONTENT_TYPE, "application/json");
+        self.send(request.timeout(timeout).body(body)).await
     }
 
     /// Downloads a response of any length into a file. Returns its size.
@@ -194,49 +188,29 @@ impl Client {
     pub async fn download(
         &self,
         path: &[&str],
-        writer: &mut (impl std::io::Write + ?Sized),
-        name: &std::path::Path,
-        timeout: Duration,
-    ) -> Result<u64, CliError> {
-        self.download_with_query(path, &[], writer, name, timeout)
-            .await
-    }
-
-    /// Like [`Self::download`], with query parameters.
-    pub async fn download_with_query(
-        &self,
-        path: &[&str],
         query: &[(&str, &str)],
         writer: &mut (impl std::io::Write + ?Sized),
         name: &std::path::Path,
         timeout: Duration,
     ) -> Result<u64, CliError> {
-        let url = self.endpoint(path, query)?;
-        let request = self.request(Method::GET, url, timeout);
+        let request = self.build_request(Method::GET, path, query)?;
+        let request = request.timeout(timeout);
         let mut response = request.send().await.map_err(|e| self.unreachable(&e))?;
-        let status = response.status();
-        if !status.is_success() {
-            let headers = response.headers().clone();
-            let body = self.read(response).await?;
-            return Err(CliError::Api(failure(status.as_u16(), &body, &headers)));
+        if !response.status().is_success() {
+            return Err(self.rejection(response).await);
         }
         let content_length = response.content_length();
         let mut bytes = 0;
-        while let Some(chunk) = response
-            .chunk()
-            .await
-            .map_err(|e| self.truncated_response(&e))?
-        {
+        while let Some(chunk) = self.next_chunk(&mut response).await? {
             bytes += chunk.len() as u64;
             writer
                 .write_all(&chunk)
                 .map_err(CliError::file("cannot write", name))?;
         }
         match content_length {
-            Some(content_length) if content_length != bytes => Err(CliError::BadResponse {
-                url: self.url(),
-                reason: format!("received {bytes} of {content_length} bytes"),
-            }),
+            Some(length) if length != bytes => {
+                Err(self.bad_response(format!("received {bytes} of {length} bytes")))
+            }
             _ => Ok(bytes),
         }
     }
@@ -266,39 +240,38 @@ impl Client {
         method: Method,
         path: &[&str],
         query: &[(&str, &str)],
-    ) -> Result<reqwest::RequestBuilder, CliError> {
+    ) -> Result<RequestBuilder, CliError> {
         let url = self.endpoint(path, query)?;
-        Ok(self.request(method, url, CALL_TIMEOUT))
+        let request = self.http.request(method, url).timeout(CALL_TIMEOUT);
+        Ok(match &self.token {
+            Some(token) => request.bearer_auth(token.as_str()),
+            None => request,
+        })
     }
 
     /// Sends a request and returns its response without reading the body, for connections that stay open.
     pub(super) async fn open(
         &self,
-        request: reqwest::RequestBuilder,
+        request: RequestBuilder,
     ) -> Result<reqwest::Response, CliError> {
         let response = request.send().await.map_err(|e| self.unreachable(&e))?;
-        let status = response.status();
-        if status == StatusCode::SWITCHING_PROTOCOLS {
-            return Ok(response);
+        match response.status() {
+            StatusCode::SWITCHING_PROTOCOLS => Ok(response),
+            _ => Err(self.rejection(response).await),
         }
-        let headers = response.headers().clone();
-        let body = self.read(response).await?;
-        Err(CliError::Api(failure(status.as_u16(), &body, &headers)))
     }
 
-    fn request(&self, method: Method, url: Url, timeout: Duration) -> reqwest::RequestBuilder {
-        let request = self.http.request(method, url).timeout(timeout);
-        match &self.token {
-            Some(token) => request.bearer_auth(token.as_str()),
-            None => request,
+    /// Reads the error from a response with an unexpected status.
+    async fn rejection(&self, response: reqwest::Response) -> CliError {
+        let (status, headers) = (response.status().as_u16(), response.headers().clone());
+        match self.read(response).await {
+            Ok(body) => CliError::Api(failure(status, &body, &headers)),
+            Err(error) => error,
         }
     }
 
     /// Sends a request that [`Self::build_request`] built.
-    pub(super) async fn send(
-        &self,
-        request: reqwest::RequestBuilder,
-    ) -> Result<Response, CliError> {
+    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response, CliError> {
         let response = request.send().await.map_err(|e| {
             if e.is_builder() {
                 CliError::Usage(format!("the request cannot be made: {}", root_cause(&e)))
@@ -306,64 +279,53 @@ impl Client {
                 self.unreachable(&e)
             }
         })?;
-        let status = response.status();
-        let headers = response.headers().clone();
-        let body = self.read(response).await?;
-        if status.is_success() {
-            return Ok(Response {
-                status: status.as_u16(),
-                headers,
-                body,
-                url: self.url(),
-            });
+        if !response.status().is_success() {
+            return Err(self.rejection(response).await);
         }
-        Err(CliError::Api(failure(status.as_u16(), &body, &headers)))
+        Ok(Response {
+            status: response.status().as_u16(),
+            headers: response.headers().clone(),
+            body: self.read(response).await?,
+            url: self.url(),
+        })
     }
 
-    fn unreachable(&self, error: &reqwest::Error) -> CliError {
+    pub(super) fn bad_response(&self, reason: String) -> CliError {
+        let url = self.url();
+        CliError::BadResponse { url, reason }
+    }
+
+    pub(super) fn unreachable(&self, error: &reqwest::Error) -> CliError {
         CliError::Unreachable {
             url: self.url(),
             reason: root_cause(error),
         }
     }
 
-    fn truncated_response(&self, error: &reqwest::Error) -> CliError {
-        CliError::Unreachable {
+    async fn next_chunk(&self, from: &mut reqwest::Response) -> Result<Option<Bytes>, CliError> {
+        from.chunk().await.map_err(|error| CliError::Unreachable {
             url: self.url(),
-            reason: format!("the response was cut off: {}", root_cause(error)),
-        }
+            reason: format!("the response was cut off: {}", root_cause(&error)),
+        })
     }
 
     async fn read(&self, mut response: reqwest::Response) -> Result<Bytes, CliError> {
         let mut body = Vec::new();
-        loop {
-            let chunk = response
-                .chunk()
-                .await
-                .map_err(|e| self.truncated_response(&e))?;
-            let Some(chunk) = chunk else {
-                return Ok(Bytes::from(body));
-            };
+        while let Some(chunk) = self.next_chunk(&mut response).await? {
             if body.len() + chunk.len() > RESPONSE_MAX_BYTES {
-                return Err(CliError::BadResponse {
-                    url: self.url(),
-                    reason: format!("it is longer than {RESPONSE_MAX_BYTES} bytes"),
-                });
+                let reason = format!("it is longer than {RESPONSE_MAX_BYTES} bytes");
+                return Err(self.bad_response(reason));
             }
             body.extend_from_slice(&chunk);
         }
+        Ok(Bytes::from(body))
     }
 }
 
 fn is_loopback(url: &Url) -> bool {
-    match url.host_str() {
-        Some("localhost") => true,
-        Some(host) => host
-            .trim_matches(['[', ']'])
-            .parse::<std::net::IpAddr>()
-            .is_ok_and(|ip| ip.is_loopback()),
-        None => false,
-    }
+    let host = url.host_str().unwrap_or_default();
+    let address = host.trim_matches(['[', ']']).parse::<std::net::IpAddr>();
+    host == "localhost" || address.is_ok_and(|ip| ip.is_loopback())
 }
 
 /// Checks whether a node listens on this machine, without sending anything. Other gateways may be behind a proxy, and
@@ -390,37 +352,28 @@ pub async fn check_listening(url: &Url) -> Result<(), CliError> {
 /// Parses an error response, in our envelope or in the formats of other gateways.
 fn failure(status: u16, body: &[u8], headers: &HeaderMap) -> ApiFailure {
     let header = |name: &str| headers.get(name).and_then(|v| v.to_str().ok());
-    let header_id = header("x-request-id");
     let parsed: Value = serde_json::from_slice(body).unwrap_or(Value::Null);
-    let text = |value: Option<&Value>| value.and_then(Value::as_str).map(str::to_owned);
-    let error = parsed.get("error");
-    let error_field = |key: &str| text(error.and_then(|e| e.get(key)));
-    let message = error_field("message")
-        .or_else(|| text(error))
-        .or_else(|| text(parsed.get("message")))
-        .unwrap_or_else(|| {
-            let excerpt = &body[..body.len().min(ERROR_EXCERPT_BYTES)];
-            match String::from_utf8_lossy(excerpt).trim() {
-                "" => "the response has no body".to_owned(),
-                text => text.to_owned(),
-            }
-        });
+    let text = |value: &Value| value.as_str().map(str::to_owned);
+    let error = &parsed["error"];
+    let field = |key: &str| text(&error[key]).or_else(|| text(&parsed[key]));
+    let message = text(error).or_else(|| field("message")).unwrap_or_else(|| {
+        let excerpt = &body[..body.len().min(ERROR_EXCERPT_BYTES)];
+        match String::from_utf8_lossy(excerpt).trim() {
+            "" => "the response has no body".to_owned(),
+            text => text.to_owned(),
+        }
+    });
     ApiFailure {
         status,
-        code: error_field("code")
-            .or_else(|| text(parsed.get("code")))
-            .unwrap_or_default(),
+        code: field("code").unwrap_or_default(),
         message,
-        request_id: error_field("request_id")
-            .or_else(|| text(parsed.get("request_id")))
-            .or_else(|| header_id.map(str::to_owned)),
+        request_id: field("request_id").or_else(|| header("x-request-id").map(str::to_owned)),
         advice: None,
-        failed_index: parsed
-            .get("failed_index")
-            .and_then(Value::as_u64)
+        failed_index: parsed["failed_index"]
+            .as_u64()
             .and_then(|index| index.try_into().ok()),
         retryable: error
-            .and_then(|e| e.get("retryable"))
+            .get("retryable")
             .or_else(|| parsed.get("retryable"))
             .and_then(Value::as_bool),
         retry_after: header("retry-after").and_then(|seconds| seconds.parse().ok()),
@@ -429,7 +382,7 @@ fn failure(status: u16, body: &[u8], headers: &HeaderMap) -> ApiFailure {
 }
 
 /// The root cause of an error. The outer errors only say that the request failed.
-pub(super) fn root_cause(error: &reqwest::Error) -> String {
+fn root_cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return "the request timed out".into();
     }

@@ -1,7 +1,6 @@
 //! `orama console`: prints a sign-in link for the web console of `orama dev`.
 
 use orama_proto::api::node::ConsoleLink;
-use reqwest::Method;
 
 use super::App;
 use super::admin::admin_client;
@@ -10,7 +9,7 @@ use super::error::CliError;
 pub(super) async fn run(app: &mut App) -> Result<(), CliError> {
     let (_, client) = admin_client(app)?;
     let (path, body) = (["admin", "console", "link"], serde_json::json!({}));
-    let response = client.json(Method::POST, &path, &body).await?;
+    let response = client.post(&path, &body).await?;
     app.out
         .response(&response, |out, link: ConsoleLink| out.line(link.url))
 }

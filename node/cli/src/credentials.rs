@@ -85,14 +85,11 @@ impl Credentials {
     /// Changes the file while holding its lock.
     ///
     /// # Errors
-    /// The error of `change`, or when the file cannot be written.
-    pub fn update<T>(
-        home: &Home,
-        change: impl FnOnce(&mut Self) -> Result<T, CliError>,
-    ) -> Result<T, CliError> {
+    /// When the file cannot be read or written.
+    pub fn update<T>(home: &Home, change: impl FnOnce(&mut Self) -> T) -> Result<T, CliError> {
         let lock = home.lock()?;
         let mut store = Self::load(home)?;
-        let result = change(&mut store)?;
+        let result = change(&mut store);
         home.write(&lock, FILE, &store)?;
         Ok(result)
     }
@@ -133,20 +130,16 @@ impl Credentials {
     /// Stores an API key, and replaces an earlier one of the same namespace.
     pub fn set_key(&mut self, url: &str, namespace: &str, api_key: &str, default: Default) {
         let gateway = self.gateways.entry(url.to_owned()).or_default();
-        let existing_index = gateway
-            .credentials
-            .iter()
-            .position(|c| c.namespace == namespace);
-        let index = existing_index.unwrap_or_else(|| {
-            gateway.credentials.push(Credential {
-                api_key: String::new(),
+        let keys = &mut gateway.credentials;
+        let existing_index = keys.iter().position(|c| c.namespace == namespace);
+        let index = existing_index.unwrap_or(keys.len());
+        match keys.get_mut(index) {
+            Some(credential) => api_key.clone_into(&mut credential.api_key),
+            None => keys.push(Credential {
+                api_key: api_key.to_owned(),
                 namespace: namespace.to_owned(),
                 other: Map::new(),
-            });
-            gateway.credentials.len() - 1
-        });
-        if let Some(credential) = gateway.credentials.get_mut(index) {
-            api_key.clone_into(&mut credential.api_key);
+            }),
         }
         if default == Default::Yes {
             gateway.default_index = index;
@@ -168,20 +161,17 @@ impl Credentials {
         let Some(gateway) = self.gateways.get_mut(url) else {
             return 0;
         };
-        let before = gateway.credentials.len();
-        let default = gateway
-            .credentials
-            .get(gateway.default_index)
-            .map(|c| c.namespace.clone());
-        gateway.credentials.retain(|c| c.namespace != name);
+        let keys = &mut gateway.credentials;
+        let before = keys.len();
+        let default = keys.get(gateway.default_index).map(|c| c.namespace.clone());
+        keys.retain(|c| c.namespace != name);
         // Look up the default key again, because the removal may have shifted its index.
-        gateway.default_index = gateway
-            .credentials
+        gateway.default_index = keys
             .iter()
             .position(|c| Some(&c.namespace) == default.as_ref())
             .unwrap_or(0);
         gateway.last_used_index = gateway.default_index;
-        before - gateway.credentials.len()
+        before - keys.len()
     }
 }
 
@@ -249,7 +239,6 @@ mod tests {
         Credentials::update(&home, |store| {
             assert_eq!(store.key(A, None).unwrap().api_key, "k");
             store.set_key(A, "n", "k2", Default::Yes);
-            Ok(())
         })
         .unwrap();
         let text = std::fs::read_to_string(dir.path().join(FILE)).unwrap();

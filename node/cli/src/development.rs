@@ -100,7 +100,6 @@ async fn register_in(
     Credentials::update(&home, |all| {
         all.set_key(&url, namespace, api_key, DefaultKey::Yes);
         all.set_admin_token(&url, admin_token);
-        Ok(())
     })?;
     let environment = match is_local_taken {
         false => LOCAL.to_owned(),

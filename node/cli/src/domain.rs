@@ -3,7 +3,6 @@
 use clap::Subcommand;
 use orama_proto::api::sites::{DomainInfo, DomainList};
 use orama_proto::domain::Domain;
-use reqwest::Method;
 
 use super::App;
 use super::admin::{admin_client, print_confirmation};
@@ -46,9 +45,7 @@ pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> 
                 return Err(CliError::Usage(text));
             };
             let body = DomainInfo { domain, namespace };
-            let response = client
-                .json(Method::POST, &["admin", "domains"], &body)
-                .await?;
+            let response = client.post(&["admin", "domains"], &body).await?;
             print_confirmation(app, &response, "Added.".into())
         }
         DomainCommand::List => {

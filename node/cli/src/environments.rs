@@ -95,48 +95,41 @@ impl Environments {
     /// When the name or the URL is not valid.
     pub fn add(&mut self, name: &str, url: &str, description: &str) -> Result<bool, CliError> {
         check_name(name)?;
-        let url = base_url(url)?;
-        match self.environments.iter_mut().find(|e| e.name == name) {
-            Some(existing) => {
-                existing.gateway_url = normalized_url(&url);
-                if !description.is_empty() {
-                    existing.description = description.to_owned();
-                }
-                Ok(false)
-            }
-            None => {
-                self.environments
-                    .push(entry(name, &normalized_url(&url), description));
-                Ok(true)
-            }
+        let url = normalized_url(&base_url(url)?);
+        let Some(existing) = self.environments.iter_mut().find(|e| e.name == name) else {
+            self.environments.push(entry(name, &url, description));
+            return Ok(true);
+        };
+        existing.gateway_url = url;
+        if !description.is_empty() {
+            existing.description = description.to_owned();
         }
+        Ok(false)
     }
 
     pub fn activate(&mut self, name: &str) -> Result<(), CliError> {
-        if self.find(name).is_none() {
-            return Err(unknown(name, self));
-        }
+        self.require(name)?;
         self.active_environment = name.to_owned();
         Ok(())
     }
 
     /// Removes an environment. `local` gets its default URL back.
     pub fn remove(&mut self, name: &str) -> Result<(), CliError> {
-        if self.find(name).is_none() {
-            return Err(unknown(name, self));
-        }
+        self.require(name)?;
         self.environments.retain(|e| e.name != name);
         Ok(())
     }
-}
 
-/// The error for an environment that does not exist.
-pub fn unknown(name: &str, all: &Environments) -> CliError {
-    let names: Vec<&str> = all.all().iter().map(|e| e.name.as_str()).collect();
-    CliError::NotFound(format!(
-        "there is no environment {name:?}; there are: {}",
-        names.join(", ")
-    ))
+    /// Finds an environment. The error for an unknown name lists the known ones.
+    pub fn require(&self, name: &str) -> Result<&Environment, CliError> {
+        self.find(name).ok_or_else(|| {
+            let names: Vec<&str> = self.all().iter().map(|e| e.name.as_str()).collect();
+            let names = names.join(", ");
+            CliError::NotFound(format!(
+                "there is no environment {name:?}; there are: {names}"
+            ))
+        })
+    }
 }
 
 fn entry(name: &str, url: &str, description: &str) -> Environment {

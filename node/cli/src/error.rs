@@ -1,6 +1,6 @@
 //! Errors of commands: the message, a hint, and the exit code.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 /// Exit codes. Scripts rely on them, so a code never changes its meaning.
@@ -154,43 +154,36 @@ impl CliError {
         }
     }
 
+    /// A problem with the content of a file.
+    pub fn in_file(path: &Path, problem: impl std::fmt::Display) -> Self {
+        Self::Failed(format!("{}: {problem}", path.display()))
+    }
+
     /// Adds the position in a file or input that caused the error.
-    pub fn at(self, position: impl std::fmt::Display) -> Self {
-        match self {
-            Self::Api(mut failure) => {
-                failure.message = format!("{position}: {}", failure.message);
-                Self::Api(failure)
+    pub fn at(mut self, position: impl std::fmt::Display) -> Self {
+        match &mut self {
+            Self::Api(failure) => failure.message = format!("{position}: {}", failure.message),
+            Self::Unreachable { reason, .. } | Self::BadResponse { reason, .. } => {
+                *reason = format!("{reason} ({position})");
             }
-            Self::Unreachable { url, reason } => Self::Unreachable {
-                url,
-                reason: format!("{reason} ({position})"),
-            },
-            Self::BadResponse { url, reason } => Self::BadResponse {
-                url,
-                reason: format!("{reason} ({position})"),
-            },
-            Self::Usage(text) => Self::Usage(format!("{position}: {text}")),
-            Self::Failed(text) => Self::Failed(format!("{position}: {text}")),
-            Self::Build(text) => Self::Build(format!("{position}: {text}")),
-            other => other,
+            Self::Usage(text) | Self::Failed(text) | Self::Build(text) => {
+                *text = format!("{position}: {text}");
+            }
+            _ => {}
         }
+        self
     }
 
     /// Appends a note about the state of the work, such as "nothing was imported".
-    pub fn and(self, note: impl std::fmt::Display) -> Self {
-        match self {
-            Self::Api(mut failure) => {
-                failure.message = format!("{}; {note}", failure.message);
-                Self::Api(failure)
-            }
-            Self::Unreachable { url, reason } => Self::Unreachable {
-                url,
-                reason: format!("{reason}; {note}"),
-            },
-            Self::Interrupted(text) => Self::Interrupted(format!("{text}; {note}")),
-            Self::Build(text) => Self::Build(format!("{text}; {note}")),
-            other => Self::Failed(format!("{other}; {note}")),
+    pub fn and(mut self, note: impl std::fmt::Display) -> Self {
+        match &mut self {
+            Self::Api(ApiFailure { message: text, .. })
+            | Self::Unreachable { reason: text, .. }
+            | Self::Interrupted(text)
+            | Self::Build(text) => *text = format!("{text}; {note}"),
+            other => return Self::Failed(format!("{other}; {note}")),
         }
+        self
     }
 
     /// Names the variable that a rejected credential came from. `orama auth login` would not help then.

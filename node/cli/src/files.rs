@@ -51,14 +51,11 @@ impl Home {
     /// Reads a file, or returns the default if there is none.
     pub fn read<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, CliError> {
         let path = self.0.join(name);
-        match fs::metadata(&path) {
-            Ok(meta) if meta.len() > FILE_MAX_BYTES => {
-                return Err(CliError::Failed(format!(
-                    "{} is larger than {FILE_MAX_BYTES} bytes",
-                    path.display()
-                )));
-            }
-            _ => {}
+        if fs::metadata(&path).is_ok_and(|meta| meta.len() > FILE_MAX_BYTES) {
+            return Err(CliError::Failed(format!(
+                "{} is larger than {FILE_MAX_BYTES} bytes",
+                path.display()
+            )));
         }
         let bytes = match fs::read(&path) {
             Ok(bytes) => bytes,

@@ -51,7 +51,6 @@ pub async fn run(url: &str, words: &[&str]) -> CommandOutcome {
     Credentials::update(&home, |all| {
         all.set_key(url, "default", "ak_test:default", DefaultKey::Yes);
         all.set_admin_token(url, "operator");
-        Ok(())
     })
     .unwrap();
     run_in(home, url, words).await

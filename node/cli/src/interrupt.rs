@@ -41,6 +41,16 @@ impl Interrupt {
         }
     }
 
+    /// Like [`Self::run_until_signal`], with a note on the state that an interrupt leaves behind.
+    pub async fn run_with_note<T>(
+        &mut self,
+        work: impl Future<Output = Result<T, CliError>>,
+        note: &str,
+    ) -> Result<T, CliError> {
+        let finished = self.run_until_signal(async { Ok(work.await) }).await;
+        finished.map_err(|interrupted| interrupted.and(note))?
+    }
+
     pub async fn next(&mut self) {
         match self {
             Self::Signals([interrupt, terminate, hangup]) => {

@@ -71,23 +71,17 @@ struct App {
 impl App {
     /// `orama` plus the current gateway and namespace flags, as the prefix of commands suggested in hints.
     fn orama(&self) -> String {
-        let GlobalArgs {
-            environment,
-            api_url,
-            namespace,
-            json: _,
-        } = &self.global;
-        let flags = [
-            ("--env", environment),
-            ("--api-url", api_url),
-            ("-n", namespace),
-        ];
-        let set_flags = flags
-            .iter()
-            .filter_map(|(flag, value)| Some((flag, value.as_ref()?)));
-        set_flags.fold("orama".to_owned(), |line, (flag, value)| {
-            format!("{line} {flag} {value}")
-        })
+        let mut line = "orama".to_owned();
+        for (flag, value) in [
+            ("--env", &self.global.environment),
+            ("--api-url", &self.global.api_url),
+            ("-n", &self.global.namespace),
+        ] {
+            if let Some(value) = value {
+                line += &format!(" {flag} {value}");
+            }
+        }
+        line
     }
 
     /// Finds the gateway and the credential.
@@ -133,16 +127,13 @@ pub fn main(node: &NodeStarter) -> ExitCode {
         }
         command => {
             let mut out = Output::standard(cli.global.json);
-            match run_blocking(cli.global, command, &mut out) {
-                Ok(()) => ExitCode::SUCCESS,
-                Err(error) => match error.exit() {
-                    Some(exit) => {
-                        out.failure(&error);
-                        exit.into()
-                    }
-                    None => ExitCode::SUCCESS,
-                },
+            if let Err(error) = run_blocking(cli.global, command, &mut out)
+                && let Some(exit) = error.exit()
+            {
+                out.failure(&error);
+                return exit.into();
             }
+            ExitCode::SUCCESS
         }
     }
 }
@@ -189,13 +180,10 @@ async fn run(app: &mut App, command: Command) -> Result<(), CliError> {
     if let Some(variable) = variable.filter(|name| app.vars.has_credential(name)) {
         result = result.map_err(|error| error.with_credential_from(variable));
     }
-    match &result {
-        Err(CliError::NoCredential(_) | CliError::Operator(_)) => {
-            client::check_listening(&app.target()?.url).await?;
-            result
-        }
-        _ => result,
+    if let Err(CliError::NoCredential(_) | CliError::Operator(_)) = &result {
+        client::check_listening(&app.target()?.url).await?;
     }
+    result
 }
 
 async fn dispatch(app: &mut App, command: Command) -> Result<(), CliError> {

@@ -72,16 +72,22 @@ impl Target {
     }
 
     /// Makes a new file readable by its owner only.
-    pub fn private(self) -> Self {
-        Self {
-            mode: PRIVATE_MODE,
-            ..self
-        }
+    pub fn private(mut self) -> Self {
+        self.mode = PRIVATE_MODE;
+        self
     }
 
     fn dir(&self) -> &Path {
         parent_dir(&self.file)
     }
+}
+
+/// Writes a file, creating its parent directories if needed.
+pub fn write_with_parents(path: &Path, content: impl AsRef<[u8]>) -> Result<(), CliError> {
+    path.parent()
+        .map_or(Ok(()), fs::create_dir_all)
+        .and_then(|()| fs::write(path, content))
+        .map_err(CliError::file("cannot write", path))
 }
 
 fn parent_dir(file: &Path) -> &Path {

@@ -79,8 +79,7 @@ pub async fn run(app: &mut App, kind: &str, command: ObjectCommand) -> Result<()
         ObjectCommand::Get(Key { store, key }) => {
             let query = [("store", &*name(store)), ("key", &*key)];
             let (mut to, file) = (std::io::stdout(), Path::new("stdout"));
-            let get =
-                client.download_with_query(VALUE_PATH, &query, &mut to, file, TRANSFER_TIMEOUT);
+            let get = client.download(VALUE_PATH, &query, &mut to, file, TRANSFER_TIMEOUT);
             return get.await.map(drop);
         }
         ObjectCommand::Delete(Key { store, key }) => {

@@ -143,10 +143,7 @@ impl Output {
         if table.is_empty() {
             return self.line(empty);
         }
-        for line in table.render() {
-            self.line(line)?;
-        }
-        Ok(())
+        table.lines(None).try_for_each(|line| self.line(line))
     }
 
     /// Reports the progress of long work. An error of stderr is ignored.
@@ -182,11 +179,7 @@ impl Output {
 fn stdout_result(result: std::io::Result<()>) -> Result<(), CliError> {
     result.map_err(|e| match e.kind() {
         ErrorKind::BrokenPipe => CliError::StdoutClosed,
-        _ => CliError::File {
-            action: "cannot write to",
-            path: "stdout".into(),
-            source: e,
-        },
+        _ => CliError::file("cannot write to", "stdout")(e),
     })
 }
 

@@ -47,7 +47,7 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
             let body = PublishRequest { topic, data_base64 };
             let client = app.client()?;
             let path = ["pubsub", "publish"];
-            let response = client.json(Method::POST, &path, &body).await?;
+            let response = client.post(&path, &body).await?;
             app.out.json_or(&response.body, |_| Ok(()))
         }
         PubsubCommand::Subscribe { topic } => {
@@ -56,18 +56,14 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
         }
         PubsubCommand::Allow { pattern, publish } => {
             let open = OpenTopic { pattern, publish };
-            let response = app
-                .client()?
-                .json(Method::PUT, &ALLOWED_PATH, &open)
-                .await?;
+            let client = app.client()?;
+            let response = client.json(Method::PUT, &ALLOWED_PATH, &open).await?;
             show_allowed(app, &response)
         }
         PubsubCommand::Deny { pattern } => {
             let query = [("pattern", pattern.as_str())];
-            let response = app
-                .client()?
-                .delete_with_query(&ALLOWED_PATH, &query)
-                .await?;
+            let client = app.client()?;
+            let response = client.delete_with_query(&ALLOWED_PATH, &query).await?;
             show_allowed(app, &response)
         }
         PubsubCommand::Allowed => {
@@ -129,13 +125,11 @@ async fn print(app: &mut App, socket: &mut Socket) -> Result<String, CliError> {
             Ok(Some(Ok(Message::Close(reason)))) => {
                 // Flush the close reply, which the library has already queued.
                 let _ = socket.flush().await;
-                let cause = reason.map(|reason| reason.reason.to_string());
-                let cause = cause.filter(|cause| !cause.is_empty());
-                return Ok(
-                    cause.map_or("the gateway closed the connection".into(), |cause| {
-                        format!("the gateway closed the connection: {cause}")
-                    }),
-                );
+                let closed = "the gateway closed the connection";
+                return Ok(match reason.filter(|frame| !frame.reason.is_empty()) {
+                    Some(frame) => format!("{closed}: {}", frame.reason),
+                    None => closed.into(),
+                });
             }
             Ok(Some(Ok(_))) => continue,
             Ok(Some(Err(error))) => return Ok(format!("the connection broke: {error}")),
@@ -215,7 +209,6 @@ mod tests {
         let home = Home::at(dir.path());
         Credentials::update(&home, |all| {
             all.set_key(&url, "shop", "ak_test:shop", DefaultKey::Yes);
-            Ok(())
         })
         .unwrap();
         let global = crate::GlobalArgs {

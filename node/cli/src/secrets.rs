@@ -15,7 +15,7 @@ use super::admin::print_confirmation;
 use super::args::SecretsCommand;
 use super::client::{Client, Response};
 use super::error::CliError;
-use super::logs::silent_nodes_warning;
+use super::logs::warn_of_silent_nodes;
 use super::output::last_used;
 use super::prompt;
 use super::table::Table;
@@ -46,9 +46,7 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
             let response = client.get(&["functions", "secrets"], query).await?;
             app.out.response(&response, |out, list: SecretList| {
                 if used {
-                    if let Some(text) = silent_nodes_warning(&list.silent) {
-                        out.warn(text);
-                    }
+                    warn_of_silent_nodes(out, &list.silent);
                     let mut table = Table::new(&["NAME", "LAST USED"]);
                     for name in list.secrets {
                         let at = list.last_used.get(&name).copied();
@@ -112,12 +110,8 @@ fn read_value(
         (Some(text), None) if text == "-" => {
             let mut bytes = Zeroizing::new(prompt::stdin_bytes(SECRET_VALUE_MAX_BYTES)?);
             // Remove the newline that `echo value |` adds.
-            if bytes.last() == Some(&b'\n') {
-                bytes.pop();
-            }
-            if bytes.last() == Some(&b'\r') {
-                bytes.pop();
-            }
+            bytes.pop_if(|last| *last == b'\n');
+            bytes.pop_if(|last| *last == b'\r');
             bytes
         }
         (Some(text), None) => Zeroizing::new(text.into_bytes()),

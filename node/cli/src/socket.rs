@@ -10,7 +10,7 @@ use tokio_tungstenite::tungstenite::handshake::client::generate_key;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
-use super::client::{Client, root_cause};
+use super::client::Client;
 use super::error::CliError;
 
 pub type Socket = WebSocketStream<reqwest::Upgraded>;
@@ -27,18 +27,9 @@ impl Client {
         let response = self.open(request).await?;
         let accepted = response.headers().get(SEC_WEBSOCKET_ACCEPT);
         if accepted.is_none_or(|value| value != derive_accept_key(key.as_bytes()).as_str()) {
-            return Err(CliError::BadResponse {
-                url: self.url(),
-                reason: "the WebSocket handshake is invalid".into(),
-            });
+            return Err(self.bad_response("the WebSocket handshake is invalid".into()));
         }
-        let connection = response
-            .upgrade()
-            .await
-            .map_err(|e| CliError::Unreachable {
-                url: self.url(),
-                reason: root_cause(&e),
-            })?;
+        let connection = response.upgrade().await.map_err(|e| self.unreachable(&e))?;
         Ok(WebSocketStream::from_raw_socket(connection, Role::Client, None).await)
     }
 }

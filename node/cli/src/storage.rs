@@ -11,14 +11,14 @@ use orama_proto::api::storage::{
 };
 use orama_proto::limits::FILES_LISTED;
 use orama_proto::quantities::parse_duration;
+use reqwest::Body;
 use reqwest::multipart::{Form, Part as FormPart};
-use reqwest::{Body, Method};
 use tokio::io::AsyncReadExt;
 
 use super::App;
 use super::error::CliError;
 use super::interrupt::Interrupt;
-use super::logs::silent_nodes_warning;
+use super::logs::warn_of_silent_nodes;
 use super::new_file::{PartialFile, Target, sync_file};
 use super::output::{last_used, short_time};
 use super::table::Table;
@@ -108,9 +108,7 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
                 content_type,
                 expires_in,
             };
-            let response = client
-                .json(Method::POST, &["storage", "url"], &body)
-                .await?;
+            let response = client.post(&["storage", "url"], &body).await?;
             let signed: FileUrl = response.parse()?;
             app.out
                 .body_or_line(&response, format!("{}{}", client.url(), signed.path))
@@ -130,9 +128,7 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError>
         StorageCommand::Pin { cid, name } => {
             let client = app.client()?;
             let body = PinRequest { cid, name };
-            let response = client
-                .json(Method::POST, &["storage", "pin"], &body)
-                .await?;
+            let response = client.post(&["storage", "pin"], &body).await?;
             app.out.body_or_line(&response, "Pinned.")
         }
         StorageCommand::Unpin { cid } => {
@@ -193,21 +189,18 @@ fn stdin() -> std::io::Result<tokio::fs::File> {
 
 async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), CliError> {
     let client = app.client()?;
+    let path = ["storage", "get", cid];
     if file == Path::new(STREAM) {
-        let path = ["storage", "get", cid];
         let mut stdout = std::io::stdout();
-        let result = client
-            .download(&path, &mut stdout, file, TRANSFER_TIMEOUT)
-            .await;
-        return result.map(drop);
+        let download = client.download(&path, &[], &mut stdout, file, TRANSFER_TIMEOUT);
+        return download.await.map(drop);
     }
     let target = Target::check(file, force, "picture.jpg")?;
     let mut interrupt = Interrupt::new()?;
     let write = async {
         let (part, mut to) = PartialFile::create(&target, "part")?;
-        let path = ["storage", "get", cid];
         let bytes = client
-            .download(&path, &mut to, &part.0, TRANSFER_TIMEOUT)
+            .download(&path, &[], &mut to, &part.0, TRANSFER_TIMEOUT)
             .await?;
         sync_file(to, &part.0)?;
         part.publish(&target)?;
@@ -230,9 +223,7 @@ async fn list(app: &mut App) -> Result<(), CliError> {
         let query = [("after", after.as_str()), ("used", "1")];
         let response = client.get(&["storage", "files"], &query).await?;
         let list: FileList = response.parse()?;
-        if let Some(text) = silent_nodes_warning(&list.silent) {
-            app.out.warn(text);
-        }
+        warn_of_silent_nodes(&mut app.out, &list.silent);
         let has_more = list.count == FILES_LISTED;
         after = list.files.last().map_or(String::new(), |f| f.cid.clone());
         files.extend(list.files);

@@ -9,7 +9,7 @@ use zeroize::Zeroizing;
 
 use super::args::GlobalArgs;
 use super::credentials::{Credentials, namespace_of};
-use super::environments::{Environments, base_url, normalized_url, unknown};
+use super::environments::{Environments, base_url, normalized_url};
 use super::error::CliError;
 use super::files::Home;
 
@@ -108,6 +108,7 @@ impl Target {
             }
             None => credential.map(|c| Zeroizing::new(c.api_key().to_owned())),
         };
+        let stored_admin_token = || Some(Token::new(stored.admin_token(&key)?.to_owned()));
         Ok(Self {
             source,
             environment,
@@ -115,11 +116,7 @@ impl Target {
                 Some(token) => namespace_of(token),
                 None => credential.map(|c| c.namespace.clone()),
             },
-            admin_token: vars.admin_token.clone().or_else(|| {
-                stored
-                    .admin_token(&key)
-                    .map(|t| Zeroizing::new(t.to_owned()))
-            }),
+            admin_token: vars.admin_token.clone().or_else(stored_admin_token),
             namespace,
             token,
             url,
@@ -129,6 +126,14 @@ impl Target {
     /// The normalised URL under which credentials are stored.
     pub fn key(&self) -> String {
         normalized_url(&self.url)
+    }
+
+    /// The namespace, if known, and the gateway, for confirmation prompts.
+    pub fn location(&self) -> String {
+        match self.namespace() {
+            Ok(namespace) => format!("{namespace} at {}", self.key()),
+            Err(_) => self.key(),
+        }
     }
 
     /// The namespace given with `--namespace`.
@@ -155,12 +160,10 @@ impl Target {
     /// The credential of a namespace, or an error.
     pub fn require_credential(&self) -> Result<Token, CliError> {
         self.token.clone().ok_or_else(|| {
+            let url = self.key();
             CliError::NoCredential(match &self.namespace {
-                Some(name) => format!(
-                    "no credential for namespace {name:?} is stored for {}",
-                    self.key()
-                ),
-                None => format!("no credential is stored for {}", self.key()),
+                Some(name) => format!("no credential for namespace {name:?} is stored for {url}"),
+                None => format!("no credential is stored for {url}"),
             })
         })
     }
@@ -182,10 +185,7 @@ fn choose_url(
         return Ok((base_url(url)?, "--api-url".into(), None));
     }
     if let Some(name) = &global.environment {
-        let Some(found) = environments.find(name) else {
-            return Err(unknown(name, environments));
-        };
-        let url = base_url(&found.gateway_url)?;
+        let url = base_url(&environments.require(name)?.gateway_url)?;
         return Ok((url, "--env".into(), Some(name.clone())));
     }
     match (&vars.api_url, &vars.gateway_url) {
@@ -232,7 +232,6 @@ mod tests {
                 "localkey",
                 DefaultKey::Yes,
             );
-            Ok(())
         })
         .unwrap();
         (dir, home)

@@ -8,7 +8,6 @@ use orama_proto::api::workflows::{
     WorkflowStep,
 };
 use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
-use reqwest::Method;
 use serde_json::Value;
 
 use crate::App;
@@ -151,7 +150,7 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<(), CliError
         WorkflowCommand::Retry { ids, version } => {
             for id in ids {
                 let (path, body) = (["runs", &id, "retry"], RetryRunRequest { version });
-                let response = client.json(Method::POST, &path, &body).await?;
+                let response = client.post(&path, &body).await?;
                 print_action(app, &response, "Retrying")?;
                 explain_retry(app, &response.parse()?);
             }

@@ -57,12 +57,10 @@ fn causes(error: &Error) -> impl Iterator<Item = &(dyn std::error::Error + 'stat
 /// Whether a request timed out, or lost its connection midway.
 fn is_stall(error: &Error) -> bool {
     let http = causes(error).find_map(|cause| cause.downcast_ref::<HttpError>());
-    http.is_some_and(|http| {
-        matches!(
-            http.kind(),
-            HttpErrorKind::Timeout | HttpErrorKind::Interrupted
-        )
-    })
+    matches!(
+        http.map(HttpError::kind),
+        Some(HttpErrorKind::Timeout | HttpErrorKind::Interrupted)
+    )
 }
 
 /// Shortens an error to one line with its root cause, such as an untrusted certificate. Of the XML body that S3

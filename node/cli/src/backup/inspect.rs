@@ -7,7 +7,7 @@ use orama_proto::backup::{ChunkId, Manifest, NamespaceBackup, StoredFile};
 use super::chunks::{Content, modules};
 use super::retention::{Origin, expired};
 use super::store::Store;
-use super::{PLATFORM_DATABASE, contains, format_size};
+use super::{PLATFORM_DATABASE, contains, format_size, namespace_names};
 use crate::App;
 use crate::error::CliError;
 use crate::output::short_time;
@@ -19,19 +19,12 @@ pub fn list(app: &mut App, store: &Store) -> Result<(), CliError> {
     let mut json_rows = Vec::new();
     for name in store.backups()? {
         let manifest = store.manifest(&name)?;
-        if app
-            .global
-            .namespace
-            .as_ref()
-            .is_some_and(|only| !contains(&manifest, only))
+        if let Some(only) = &app.global.namespace
+            && !contains(&manifest, only)
         {
             continue;
         }
-        let namespaces: Vec<&str> = manifest
-            .namespaces
-            .iter()
-            .map(|(name, _)| name.as_str())
-            .collect();
+        let namespaces: Vec<&str> = namespace_names(&manifest).collect();
         let namespaces_cell = match manifest.cluster_keys {
             Some(_) => format!("all {}", namespaces.len()),
             None => namespaces.join(", "),
@@ -127,20 +120,15 @@ pub fn prune(
     let initial_backups = store.backups()?;
     for name in &initial_backups {
         let manifest = store.manifest(name)?;
-        let first_namespace = manifest
-            .namespaces
-            .first()
-            .map(|(name, _)| name.to_string());
+        let first_namespace = namespace_names(&manifest).next().unwrap_or_default();
+        let is_partial = manifest.cluster_keys.is_none();
         let cluster = match all_clusters {
             true => Ok(None),
             false => store.cluster_of(&manifest),
         };
         origins.push(Origin {
             cluster: cluster.map_err(|error| error.and("nothing was deleted"))?,
-            namespace: manifest
-                .cluster_keys
-                .is_none()
-                .then(|| first_namespace.unwrap_or_default()),
+            namespace: is_partial.then(|| first_namespace.to_owned()),
         });
         backups.push((name.clone(), manifest));
     }
@@ -153,11 +141,8 @@ pub fn prune(
         )));
     }
     let (mut expired_names, mut retained) = (Vec::new(), Vec::new());
-    for ((name, manifest), expired) in
-        backups
-            .into_iter()
-            .zip(expired(&origins, keep, only.as_deref()))
-    {
+    let verdicts = expired(&origins, keep, only.as_deref());
+    for ((name, manifest), expired) in backups.into_iter().zip(verdicts) {
         match expired {
             true => expired_names.push(name),
             false => retained.push((name, manifest)),
@@ -231,10 +216,9 @@ fn visit_namespace(
     visit: &mut impl FnMut(ChunkOrError<'_>),
 ) {
     let database = format!("the database of {owner}");
-    backup
-        .database
-        .iter()
-        .for_each(|id| visit(Ok((*id, &database))));
+    for id in &backup.database {
+        visit(Ok((*id, &database)));
+    }
     for module in modules(backup) {
         visit_content(store, &module, owner, visit);
     }

@@ -113,11 +113,7 @@ impl BackupKey {
         let sealed = XChaCha20Poly1305::new(&(*self.seal).into())
             .encrypt(&nonce.into(), payload)
             .map_err(|_| CliError::Failed(format!("{file_name} cannot be encrypted")))?;
-        let mut out = Vec::with_capacity(1 + NONCE_BYTES + sealed.len());
-        out.push(SEAL_VERSION);
-        out.extend_from_slice(&nonce);
-        out.extend_from_slice(&sealed);
-        Ok(out)
+        Ok([&[SEAL_VERSION][..], &nonce[..], &sealed[..]].concat())
     }
 
     /// Decrypts bytes that [`Self::seal`] encrypted for this name. Returns `None` if they are damaged or were encrypted

@@ -102,22 +102,21 @@ pub struct RestoreArgs {
 /// Runs `orama backup …`.
 pub async fn run(app: &mut App, args: BackupArgs) -> Result<(), CliError> {
     let key = BackupKey::from_variables(&app.vars)?;
-    match (args.command, args.dir) {
-        (Some(BackupCommand::List { dir }), _) => inspect::list(app, &Store::open(&dir, key)?),
-        (Some(BackupCommand::Verify { dir }), _) => inspect::verify(app, &Store::open(&dir, key)?),
-        (
-            Some(BackupCommand::Prune {
-                dir,
-                keep,
-                all_clusters,
-            }),
-            _,
-        ) => inspect::prune(app, &Store::open(&dir, key)?, keep as usize, all_clusters),
-        (Some(BackupCommand::Forget { dir, force }), _) => {
-            forget::run(app, &Store::open(&dir, key)?, force).await
-        }
-        (None, Some(dir)) => take::run(app, &Store::create(&dir, key)?, &dir).await,
-        (None, None) => Err(CliError::Usage("name a directory for the backup".into())),
+    let Some(command) = args.command else {
+        let missing = || CliError::Usage("name a directory for the backup".into());
+        let dir = args.dir.ok_or_else(missing)?;
+        return take::run(app, &Store::create(&dir, key)?, &dir).await;
+    };
+    let open = |dir: PathBuf| Store::open(&dir, key);
+    match command {
+        BackupCommand::List { dir } => inspect::list(app, &open(dir)?),
+        BackupCommand::Verify { dir } => inspect::verify(app, &open(dir)?),
+        BackupCommand::Prune {
+            dir,
+            keep,
+            all_clusters,
+        } => inspect::prune(app, &open(dir)?, keep as usize, all_clusters),
+        BackupCommand::Forget { dir, force } => forget::run(app, &open(dir)?, force).await,
     }
 }
 
@@ -145,8 +144,11 @@ async fn send<T: Serialize>(
 
 /// Whether a backup contains a namespace.
 fn contains(manifest: &Manifest, namespace: &str) -> bool {
-    let mut names = manifest.namespaces.iter().map(|(name, _)| name.as_str());
-    names.any(|name| name == namespace)
+    namespace_names(manifest).any(|name| name == namespace)
+}
+
+fn namespace_names(manifest: &Manifest) -> impl Iterator<Item = &str> {
+    manifest.namespaces.iter().map(|(name, _)| name.as_str())
 }
 
 /// A human-readable size.

@@ -35,14 +35,12 @@ pub async fn run(
 ) -> Result<(), CliError> {
     let (target, client) = admin_client(app)?;
     let only = target.named_namespace();
-    let new_name = match (new_name, only) {
-        (Some(_), None) => {
-            return Err(CliError::Usage(
-                "--as requires --namespace, which selects the namespace to rename".into(),
-            ));
-        }
-        (name, _) => name.map(|name| Namespace::parse(&name)).transpose(),
-    };
+    if new_name.is_some() && only.is_none() {
+        return Err(CliError::Usage(
+            "--as requires --namespace, which selects the namespace to rename".into(),
+        ));
+    }
+    let new_name = new_name.map(|name| Namespace::parse(&name)).transpose();
     let new_name = new_name.map_err(|error| CliError::Usage(error.to_string()))?;
     let (backup, mut manifest) = choose(app, &store, from, only)?;
     if let Some(only) = only {
@@ -67,12 +65,9 @@ pub async fn run(
     };
     let mut interrupt = Interrupt::new()?;
     // On an interrupt, dropping the future deletes the temporary decrypted database file.
-    tokio::select! {
-        result = restore.all(app, &manifest, new_name) => result?,
-        () = interrupt.next() => {
-            return Err(CliError::Interrupted("interrupted; run the command again to resume".into()));
-        }
-    }
+    let work = restore.all(app, &manifest, new_name);
+    let note = "run the command again to resume";
+    interrupt.run_with_note(work, note).await?;
     restore.report(app)
 }
 
@@ -126,10 +121,8 @@ impl Restore {
         }
         for (old_name, chunks) in &manifest.namespaces {
             let name = new_name.as_ref().unwrap_or(old_name);
-            if !self
-                .ensure_name_available(app, name, existing.get(name.as_str()))
-                .await?
-            {
+            let state = existing.get(name.as_str());
+            if !self.ensure_name_available(app, name, state).await? {
                 continue;
             }
             app.out.progress(format_args!("{name}"));

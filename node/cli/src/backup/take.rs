@@ -178,12 +178,9 @@ fn not_yet_restored(
     let is_restoring = |name: &Namespace| present.get(name) == Some(&NamespaceState::Restoring);
     if present.keys().any(is_restoring) {
         for backup in store.backups()?.iter().rev() {
-            let Manifest {
-                cluster_keys,
-                mut namespaces,
-                ..
-            } = store.manifest(backup)?;
-            if cluster_keys.is_some() && namespaces.iter().any(|(name, _)| is_restoring(name)) {
+            let manifest = store.manifest(backup)?;
+            let (is_full, mut namespaces) = (manifest.cluster_keys.is_some(), manifest.namespaces);
+            if is_full && namespaces.iter().any(|(name, _)| is_restoring(name)) {
                 namespaces.retain(|(name, _)| !present.contains_key(name));
                 return Ok(namespaces);
             }
@@ -277,15 +274,9 @@ impl BackupRun<'_> {
         let mut attempt = 1;
         loop {
             let mut chunks = ChunkWriter::new(self.store);
-            match self
-                .download(&["admin", "backup", "platform"], &mut chunks)
-                .await
-            {
-                Ok(_) => {
-                    let (chunks, new_bytes) = chunks.end()?;
-                    self.bytes_written += new_bytes;
-                    return Ok(chunks);
-                }
+            let path = ["admin", "backup", "platform"];
+            match self.download(&path, &mut chunks).await {
+                Ok(_) => return Ok(self.count_written(chunks.end()?)),
                 Err(error) if is_not_found(&error) => return Ok(Vec::new()),
                 Err(error) if is_temporary(&error) && attempt < ATTEMPTS => attempt += 1,
                 Err(error) => return Err(error),
@@ -304,8 +295,7 @@ impl BackupRun<'_> {
         let mut database = ChunkWriter::new(self.store);
         let path = [&base_path[..], &["database"]].concat();
         let database_bytes = self.download(&path, &mut database).await?;
-        let (database, new_bytes) = database.end()?;
-        self.bytes_written += new_bytes;
+        let database = self.count_written(database.end()?);
         let backup = NamespaceBackup {
             record: self.record::<NamespaceRecord>(&base_path).await?,
             database,
@@ -327,10 +317,8 @@ impl BackupRun<'_> {
             return Ok(None);
         }
         let functions = backup.record.functions.len();
-        let (chunks, new_bytes) = self
-            .store
-            .put_record(&NamespaceBackup { files, ..backup })?;
-        self.bytes_written += new_bytes;
+        let backup = NamespaceBackup { files, ..backup };
+        let chunks = self.count_written(self.store.put_record(&backup)?);
         let summary = format!(
             "{functions} function(s), a database of {}, {count} file(s)",
             format_size(database_bytes)
@@ -367,16 +355,12 @@ impl BackupRun<'_> {
                 let path = [&path[..], &[&file.cid]].concat();
                 match self.content(&path, &Content::file(&file)).await {
                     Err(error) if is_not_found(&error) => {}
-                    result => {
-                        result?;
-                        stored.push(file);
-                    }
+                    Err(error) => return Err(error),
+                    Ok(()) => stored.push(file),
                 }
             }
             count += stored.len();
-            let (chunks, new_bytes) = self.store.put_record(&stored)?;
-            self.bytes_written += new_bytes;
-            lists.extend(chunks);
+            lists.extend(self.count_written(self.store.put_record(&stored)?));
             if !has_more {
                 return Ok((lists, count));
             }
@@ -393,12 +377,15 @@ impl BackupRun<'_> {
         Ok(())
     }
 
+    fn count_written(&mut self, (chunks, new_bytes): (Vec<ChunkId>, u64)) -> Vec<ChunkId> {
+        self.bytes_written += new_bytes;
+        chunks
+    }
+
     async fn download(&mut self, path: &[&str], to: &mut ChunkWriter<'_>) -> Result<u64, CliError> {
         let name = Path::new("the backup");
-        let bytes = self
-            .client
-            .download(path, to, name, TRANSFER_TIMEOUT)
-            .await?;
+        let download = self.client.download(path, &[], to, name, TRANSFER_TIMEOUT);
+        let bytes = download.await?;
         self.bytes_read += bytes;
         Ok(bytes)
     }
@@ -409,9 +396,7 @@ impl BackupRun<'_> {
         let request = request.header(KEY_HEADER, self.store.key().header()?);
         let response = self.client.send(request).await?;
         self.bytes_read += response.body.len() as u64;
-        record::decode(BACKUP_VERSION, &response.body).map_err(|error| CliError::BadResponse {
-            url: self.client.url(),
-            reason: error.to_string(),
-        })
+        record::decode(BACKUP_VERSION, &response.body)
+            .map_err(|error| self.client.bad_response(error.to_string()))
     }
 }

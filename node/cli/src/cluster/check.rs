@@ -1,14 +1,12 @@
 //! `orama cluster check`: a smoke test through each node, in a temporary namespace. `helm test` runs it.
 
-use std::future::Future;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::{SinkExt, StreamExt};
 use orama_proto::api::events::PublishRequest;
 use orama_proto::api::{CreateNamespaceRequest, CreateNamespaceResponse};
+use reqwest::Url;
 use reqwest::multipart::{Form, Part};
-use reqwest::{Method, Url};
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
 
@@ -52,7 +50,7 @@ pub(super) async fn run(
     let mut interrupt = Interrupt::new()?;
     let name = format!("check-{:08x}", uuid::Uuid::new_v4().as_fields().0);
     let request = CreateNamespaceRequest { name };
-    let created = operator.json(Method::POST, &["admin", "namespaces"], &request);
+    let created = operator.post(&["admin", "namespaces"], &request);
     let created: CreateNamespaceResponse = created.await?.parse()?;
     let checks = check_all(app, urls, Token::new(created.api_key));
     let checked = interrupt.run_until_signal(checks).await;
@@ -120,16 +118,11 @@ async fn step(
     node: &Client,
     work: impl Future<Output = Result<(), CliError>>,
 ) -> Result<(), CliError> {
-    let timed_out = |_| {
-        Err(CliError::Failed(format!(
-            "no response within {CALL_TIMEOUT:?}"
-        )))
-    };
+    let timed_out = |_| CliError::Failed(format!("no response within {CALL_TIMEOUT:?}"));
     let result = tokio::time::timeout(CALL_TIMEOUT, work).await;
     let at = format!("{description} through {}", node.url());
-    result
-        .unwrap_or_else(timed_out)
-        .map_err(|error| error.at(at))
+    let result = result.map_err(timed_out).flatten();
+    result.map_err(|error| error.at(at))
 }
 
 async fn prepare(node: &Client) -> Result<(), CliError> {
@@ -142,7 +135,7 @@ async fn prepare(node: &Client) -> Result<(), CliError> {
 
 async fn call(node: &Client) -> Result<(), CliError> {
     let path = ["functions", NAME, "invoke"];
-    let response = node.json(Method::POST, &path, &json!({})).await?;
+    let response = node.post(&path, &json!({})).await?;
     expect(&response.parse()?, &EXPECTED_OUTPUT.into())
 }
 
@@ -155,7 +148,7 @@ async fn row(node: &Client, rows: u64) -> Result<(), CliError> {
 
 async fn sql(node: &Client, endpoint: &str, sql: &str) -> Result<Value, CliError> {
     let body = json!({ "sql": sql });
-    let response = node.json(Method::POST, &["rqlite", endpoint], &body).await;
+    let response = node.post(&["rqlite", endpoint], &body).await;
     response?.parse()
 }
 
@@ -166,7 +159,7 @@ async fn message(node: &Client, publisher: &Client) -> Result<(), CliError> {
         data_base64: STANDARD.encode(node.url()),
     };
     let path = ["pubsub", "publish"];
-    publisher.json(Method::POST, &path, &message).await?;
+    publisher.post(&path, &message).await?;
     let received = next_frame(&mut socket).await?;
     expect(&received["data"], &message.data_base64.into())
 }
@@ -177,10 +170,8 @@ async fn socket(node: &Client) -> Result<(), CliError> {
         .send(Message::text("{}"))
         .await
         .map_err(socket_error)?;
-    expect(
-        &next_frame(&mut socket).await?["output"],
-        &EXPECTED_OUTPUT.into(),
-    )
+    let received = next_frame(&mut socket).await?;
+    expect(&received["output"], &EXPECTED_OUTPUT.into())
 }
 
 async fn next_frame(socket: &mut Socket) -> Result<Value, CliError> {

@@ -4,7 +4,6 @@ use std::time::{Duration, Instant};
 
 use orama_proto::api::{ClusterNode, ClusterStatus, LeaveResponse};
 use orama_proto::cluster_health::leave_progress;
-use reqwest::Method;
 
 use crate::App;
 use crate::client::{Client, Response};
@@ -54,7 +53,7 @@ async fn leave(
 ) -> Result<(), CliError> {
     let path = ["admin", "cluster", "nodes", node, "leave"];
     let body = serde_json::json!({});
-    let leave = client.json_within(Method::POST, &path, &body, RESPONSE_TIMEOUT);
+    let leave = client.post_within(&path, &body, RESPONSE_TIMEOUT);
     tokio::pin!(leave);
     let mut watch = Watch::new(node, timings);
     let response = loop {
@@ -68,7 +67,7 @@ async fn leave(
     let response = match response {
         Ok(response) => response,
         // The node that served the request was itself leaving, and has now stopped.
-        Err(CliError::Unreachable { .. }) if watch.is_gateway() && watch.leaving => {
+        Err(CliError::Unreachable { .. }) if watch.is_gateway && watch.leaving => {
             return report_stopped(app, node, None);
         }
         Err(error) => return Err(error),
@@ -84,7 +83,7 @@ async fn leave(
             match watch.check(app, client).await {
                 Observation::StillMember => {}
                 Observation::Removed => break,
-                Observation::Unresponsive if watch.is_gateway() => {
+                Observation::Unresponsive if watch.is_gateway => {
                     return report_stopped(app, node, Some(&response));
                 }
                 Observation::Unresponsive => {
@@ -168,24 +167,18 @@ impl<'a> Watch<'a> {
         self.id = Some(parsed.id);
     }
 
-    fn is_gateway(&self) -> bool {
-        self.is_gateway
-    }
-
     /// Checks whether the node is still a member.
     async fn check(&mut self, app: &mut App, client: &Client) -> Observation {
         let line = match super::read_status(client).await {
             Ok((_, status)) => {
                 self.unresponsive_since = None;
-                match self.find(&status) {
-                    Some(node) => {
-                        self.id = Some(node.id.clone());
-                        self.is_gateway = node.name == status.answered_by;
-                        self.leaving = node.state == "leaving";
-                        leave_progress(&status, node)
-                    }
-                    None => return Observation::Removed,
-                }
+                let Some(node) = self.find(&status) else {
+                    return Observation::Removed;
+                };
+                self.id = Some(node.id.clone());
+                self.is_gateway = node.name == status.answered_by;
+                self.leaving = node.state == "leaving";
+                leave_progress(&status, node)
             }
             // The gateway may be the leaving node itself, or briefly unreachable.
             Err(error) => {
@@ -219,10 +212,7 @@ fn find<'a>(status: &'a ClusterStatus, name_or_id: &str) -> Option<&'a ClusterNo
     }
     let mut matches =
         nodes().filter(|n| name_or_id.len() >= ID_MIN_CHARS && n.id.starts_with(name_or_id));
-    match (matches.next(), matches.next()) {
-        (Some(node), None) => Some(node),
-        _ => None,
-    }
+    matches.next().filter(|_| matches.next().is_none())
 }
 
 #[cfg(test)]

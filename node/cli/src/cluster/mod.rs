@@ -46,31 +46,23 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError>
         ClusterCommand::Drain { node, undo } => {
             let path = ["admin", "cluster", "nodes", &node, "drain"];
             let body = serde_json::json!({ "undo": undo });
-            let response = client.json(Method::POST, &path, &body).await?;
+            let response = client.post(&path, &body).await?;
             print_confirmation(app, &response, format!("Node {node:?}: done."))
         }
         ClusterCommand::Leave { node, force } => leave::run(app, &client, &node, force).await,
         ClusterCommand::DataGroups { count } => {
-            let (path, body) = (
-                ["admin", "cluster", "data-groups"],
-                DataGroupsRequest { count },
-            );
+            let path = ["admin", "cluster", "data-groups"];
+            let body = DataGroupsRequest { count };
             let response = client.json(Method::PUT, &path, &body).await?;
-            print_confirmation(
-                app,
-                &response,
-                format!("The cluster has {count} data groups."),
-            )
+            let text = format!("The cluster has {count} data groups.");
+            print_confirmation(app, &response, text)
         }
         ClusterCommand::Transfer { group, node } => {
             let path = ["admin", "cluster", "groups", &group, "transfer"];
             let body = TransferRequest { node: node.clone() };
-            let response = client.json(Method::POST, &path, &body).await?;
-            print_confirmation(
-                app,
-                &response,
-                format!("Node {node:?} leads group {group}."),
-            )
+            let response = client.post(&path, &body).await?;
+            let text = format!("Node {node:?} leads group {group}.");
+            print_confirmation(app, &response, text)
         }
     }
 }
@@ -88,19 +80,13 @@ fn check_safe_to_stop(
         .find(|n| n.name == name_or_id || n.id == name_or_id);
     let node = found.ok_or_else(|| CliError::Failed(format!("there is no node {name_or_id:?}")))?;
     let groups_without_quorum = groups_losing_quorum_without(status, node);
+    let name = &node.name;
     if groups_without_quorum.is_empty() {
-        return print_confirmation(
-            app,
-            response,
-            format!(
-                "{} may be stopped: every group keeps its quorum without it.",
-                node.name
-            ),
-        );
+        let text = format!("{name} may be stopped: every group keeps its quorum without it.");
+        return print_confirmation(app, response, text);
     }
     Err(CliError::Unhealthy(format!(
-        "{} may not be stopped now: {} would have no write quorum until it is back",
-        node.name,
+        "{name} may not be stopped now: {} would have no write quorum until it is back",
         groups_without_quorum.join(", ")
     )))
 }

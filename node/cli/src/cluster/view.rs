@@ -98,11 +98,8 @@ pub(super) fn groups(status: &ClusterStatus) -> Table {
 /// A node's name, marked when the node does not respond.
 fn marked_name(status: &ClusterStatus, id: &str) -> String {
     let node = status.nodes.iter().find(|n| n.id == id);
-    let mark = if node.is_some_and(|n| is_unreachable(status, n)) {
-        "(!)"
-    } else {
-        ""
-    };
+    let is_down = node.is_some_and(|n| is_unreachable(status, n));
+    let mark = if is_down { "(!)" } else { "" };
     format!("{}{mark}", node_name(status, id))
 }
 

@@ -4,11 +4,10 @@
 //! sends nothing to real users.
 
 use orama_proto::sql::quote_identifier;
-use reqwest::Method;
 
 use super::csv_import::query_rows;
-use super::export::{EXPORT_TIMEOUT, temporary};
-use super::import;
+use super::export::temporary;
+use super::{history, import};
 use crate::App;
 use crate::args::{CopyArgs, GlobalArgs, ImportArgs};
 use crate::client::Client;
@@ -59,10 +58,8 @@ pub(super) async fn run(
     args: CopyArgs,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
-    let (from, to) = (
-        Database::resolve(app, &args.from)?,
-        Database::resolve(app, &args.to)?,
-    );
+    let from = Database::resolve(app, &args.from)?;
+    let to = Database::resolve(app, &args.to)?;
     if from.name == to.name {
         return Err(CliError::Usage(format!(
             "--from and --to are the same: {}",
@@ -80,13 +77,10 @@ pub(super) async fn run(
         prompt::confirm(app, args.force, &question).await?;
     }
     let (copy, mut file) = temporary("db")?;
-    let path = ["rqlite", "export"];
-    tokio::select! {
-        fetched = from.client.download(&path, &mut file, &copy.0, EXPORT_TIMEOUT) => drop(fetched?),
-        () = interrupt.next() => {
-            return Err(CliError::Interrupted("interrupted; nothing was changed".into()));
-        }
-    }
+    let download = history::download(&from.client, None, &mut file, &copy.0);
+    interrupt
+        .run_with_note(download, "nothing was changed")
+        .await?;
     drop(file);
     for object in &existing {
         drop_object(&to.client, object).await?;
@@ -101,16 +95,10 @@ pub(super) async fn run(
 
 /// Drops a table or a view, even if foreign keys refer to it.
 async fn drop_object(client: &Client, object: &SchemaObject) -> Result<(), CliError> {
-    let drop = format!(
-        "DROP {} IF EXISTS {}",
-        object.kind,
-        quote_identifier(&object.name)
-    );
-    let statements = ["PRAGMA foreign_keys=OFF", &drop];
-    let body = serde_json::json!({"statements": statements});
+    let (kind, name) = (&object.kind, quote_identifier(&object.name));
+    let sql = format!("DROP {kind} IF EXISTS {name}");
+    let body = serde_json::json!({"statements": ["PRAGMA foreign_keys=OFF", sql]});
     let path = ["rqlite", "transaction"];
-    let dropped = client
-        .json_within(Method::POST, &path, &body, super::STATEMENT_TIMEOUT)
-        .await;
-    dropped.map(std::mem::drop)
+    let request = client.post_within(&path, &body, super::STATEMENT_TIMEOUT);
+    request.await.map(drop)
 }

@@ -10,7 +10,6 @@ mod staged;
 mod thousands;
 
 use orama_proto::sql::quote_identifier;
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use self::columns::Column;
@@ -18,9 +17,9 @@ use self::file::{CsvFile, CsvOptions, TableColumn};
 use self::staged::Transfer;
 use super::import::blocking;
 use super::staging::{self, AbortOutcome};
-use super::{Statement, progress, query, values};
+use super::{Statement, progress, select, values};
 use crate::App;
-use crate::args::{ImportArgs, ReadArgs};
+use crate::args::ImportArgs;
 use crate::client::Client;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -30,7 +29,7 @@ use crate::prompt::file_bytes;
 const FILE_MAX_BYTES: usize = 1 << 30;
 /// The row limit of an atomic import into an existing table. More rows take too long for one transaction.
 const ATOMIC_ROWS_MAX: usize = 500_000;
-const NOT_IMPORTED: &str = "nothing was imported";
+pub(super) const NOT_IMPORTED: &str = "nothing was imported";
 
 /// # Errors
 /// After an error nothing was imported, unless the import ran in chunks.
@@ -41,12 +40,7 @@ pub(super) async fn run(
     table: &str,
     interrupt: &mut Interrupt,
 ) -> Result<(), CliError> {
-    let invalid = |invalid| {
-        CliError::Failed(format!(
-            "{}: {invalid}; {NOT_IMPORTED}",
-            args.file.display()
-        ))
-    };
+    let invalid = |invalid| CliError::in_file(&args.file, invalid).and(NOT_IMPORTED);
     let file = args.file.clone();
     let options = CsvOptions {
         encoding: args.encoding,
@@ -56,19 +50,12 @@ pub(super) async fn run(
     };
     progress::reading(app, &args.file);
     let parsed = blocking(move || {
-        let bytes = file_bytes(&file, FILE_MAX_BYTES)?;
-        Ok(CsvFile::parse(bytes, options))
+        file_bytes(&file, FILE_MAX_BYTES).map(|bytes| CsvFile::parse(bytes, options))
     });
-    let csv_file = tokio::select! {
-        parsed = parsed => parsed??.map_err(invalid)?,
-        () = interrupt.next() => return Err(CliError::Interrupted("interrupted".into()).and(NOT_IMPORTED)),
-    };
-    let table_columns: Vec<TableColumn> = query_rows(
-        client,
-        "SELECT name, type, \"notnull\" FROM pragma_table_info(?)",
-        &[table],
-    )
-    .await?;
+    let parsed = interrupt.run_with_note(parsed, NOT_IMPORTED).await??;
+    let csv_file = parsed.map_err(invalid)?;
+    let sql = "SELECT name, type, \"notnull\" FROM pragma_table_info(?)";
+    let table_columns: Vec<TableColumn> = query_rows(client, sql, &[table]).await?;
     let table_exists = !table_columns.is_empty();
     if table_exists && !args.types.is_empty() {
         return Err(CliError::Usage(format!(
@@ -101,13 +88,8 @@ pub(super) async fn run(
             transfer.in_chunks(app, interrupt).await?;
         }
     }
-    report(
-        app,
-        &csv_file,
-        table,
-        (!table_exists).then_some(&columns),
-        args.dry_run,
-    )
+    let new_columns = (!table_exists).then_some(&columns);
+    report(app, &csv_file, table, new_columns, args.dry_run)
 }
 
 /// Imports all rows atomically. Returns `false` if they are too many for one transaction.
@@ -209,14 +191,9 @@ pub(super) async fn query_rows<T: DeserializeOwned>(
     sql: &str,
     texts: &[&str],
 ) -> Result<Vec<T>, CliError> {
-    #[derive(Deserialize)]
-    struct Response<T> {
-        items: Vec<T>,
-    }
     let mut statement = Statement::plain(sql);
     statement.args = Some(values::array(&serde_json::json!(texts).to_string())?);
-    let response = query(client, &statement, &ReadArgs::default()).await?;
-    Ok(response.parse::<Response<T>>()?.items)
+    select(client, &statement).await
 }
 
 #[cfg(test)]

@@ -31,15 +31,9 @@ pub(super) async fn run(
     let kind = Kind::from_extension(file)?;
     let target = Target::check(file, force, "backup.db")?.private();
     // Dropping the download removes the partial file.
-    let bytes = tokio::select! {
-        bytes = write(client, kind, at, &target) => bytes?,
-        () = interrupt.next() => {
-            return Err(CliError::Interrupted(format!(
-                "interrupted; {} was not written",
-                file.display()
-            )));
-        }
-    };
+    let download = write(client, kind, at, &target);
+    let note = format!("{} was not written", file.display());
+    let bytes = interrupt.run_with_note(download, &note).await?;
     app.out.wrote_file(file, bytes)
 }
 
@@ -58,25 +52,20 @@ async fn write(
 ) -> Result<u64, CliError> {
     let (copy, mut writer) = PartialFile::create(target, "part")?;
     let received = history::download(client, at, &mut writer, &copy.0).await?;
-    match kind {
-        Kind::Database => {
-            sync_file(writer, &copy.0)?;
-            copy.publish(target)?;
-            Ok(received)
-        }
-        Kind::Sql => {
-            drop(writer);
-            let (dump, out) = PartialFile::create(target, "sql.part")?;
-            let (database_path, dump_path) = (copy.0.clone(), dump.0.clone());
-            let dump_task =
-                tokio::task::spawn_blocking(move || as_sql(&database_path, out, &dump_path));
-            let bytes = dump_task
-                .await
-                .map_err(|e| CliError::Failed(format!("writing the SQL dump failed: {e}")))??;
-            dump.publish(target)?;
-            Ok(bytes)
-        }
+    if kind == Kind::Database {
+        sync_file(writer, &copy.0)?;
+        copy.publish(target)?;
+        return Ok(received);
     }
+    drop(writer);
+    let (dump, out) = PartialFile::create(target, "sql.part")?;
+    let (database_path, dump_path) = (copy.0.clone(), dump.0.clone());
+    let dump_task = tokio::task::spawn_blocking(move || as_sql(&database_path, out, &dump_path));
+    let bytes = dump_task
+        .await
+        .map_err(|e| CliError::Failed(format!("writing the SQL dump failed: {e}")))??;
+    dump.publish(target)?;
+    Ok(bytes)
 }
 
 /// Why the statements could not be written.
@@ -101,17 +90,12 @@ fn as_sql(database_path: &Path, dump_file: File, dump_path: &Path) -> Result<u64
         out.write_all(b"COMMIT;\n")?;
         Ok(())
     };
-    match write(&mut out) {
-        Ok(()) => {}
-        Err(WriteError::Dump(error)) => {
-            return Err(CliError::Failed(format!(
-                "the database cannot be written as SQL: {error}"
-            )));
+    write(&mut out).map_err(|error| match error {
+        WriteError::Dump(error) => {
+            CliError::Failed(format!("the database cannot be written as SQL: {error}"))
         }
-        Err(WriteError::Write(error)) => {
-            return Err(CliError::file("cannot write", dump_path)(error));
-        }
-    }
+        WriteError::Write(error) => CliError::file("cannot write", dump_path)(error),
+    })?;
     let file = out
         .into_inner()
         .map_err(|e| CliError::file("cannot write", dump_path)(e.into_error()))?;

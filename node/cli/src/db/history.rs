@@ -9,7 +9,6 @@ use orama_proto::api::database::{
     DatabaseRestorePreview, DatabaseRestoreRequest, DatabaseRestored,
 };
 use orama_proto::sql_history::{ChangeKind, DatabaseHistory};
-use reqwest::Method;
 use serde::Serialize;
 
 use super::Statement;
@@ -69,11 +68,7 @@ pub(super) async fn restore(
     args: DbRestoreArgs,
 ) -> Result<(), CliError> {
     let subject = describe_tables(&args.tables);
-    let (at, target) = (exact_time(args.at), app.target()?);
-    let location = match target.namespace() {
-        Ok(namespace) => format!("{namespace} at {}", target.key()),
-        Err(_) => target.key(),
-    };
+    let (at, location) = (exact_time(args.at), app.target()?.location());
     app.out.warn(format_args!(
         "a restore reverts every change to {subject} since {at}. Passwords and sessions that your application stores \
          there go back too: old passwords and revoked sessions become valid again."
@@ -87,7 +82,7 @@ pub(super) async fn restore(
     prompt::confirm_unless(app, args.yes, "--yes", &question).await?;
 
     let (path, orama) = (["rqlite", "history", "restore"], app.orama());
-    let request = client.json_within(Method::POST, &path, &body, REPLAY_TIMEOUT);
+    let request = client.post_within(&path, &body, REPLAY_TIMEOUT);
     let response = request.await.map_err(|error| match &error {
         CliError::Api(failure) if failure.changed_nothing() => error,
         _ => error.and(format_args!(
@@ -131,10 +126,7 @@ async fn preview(
     body: &DatabaseRestoreRequest,
 ) -> Result<Vec<String>, CliError> {
     let path = ["rqlite", "history", "preview"];
-    let preview = match client
-        .json_within(Method::POST, &path, body, REPLAY_TIMEOUT)
-        .await
-    {
+    let preview = match client.post_within(&path, body, REPLAY_TIMEOUT).await {
         Ok(response) => response.parse()?,
         // Nodes before 0.2.16 have no preview.
         Err(CliError::Api(failure)) if failure.code == "NOT_FOUND" => {
@@ -180,9 +172,7 @@ pub(super) async fn query(
         statement: &'a Statement,
     }
     let (path, body) = (["rqlite", "history", "query"], Body { at, statement });
-    client
-        .json_within(Method::POST, &path, &body, REPLAY_TIMEOUT)
-        .await
+    client.post_within(&path, &body, REPLAY_TIMEOUT).await
 }
 
 /// Downloads the database as of `at`, or else as it is now. Returns its size.
@@ -192,14 +182,13 @@ pub(super) async fn download(
     writer: &mut File,
     name: &Path,
 ) -> Result<u64, CliError> {
-    let Some(at) = at.map(exact_time) else {
-        let path = ["rqlite", "export"];
-        return client.download(&path, writer, name, EXPORT_TIMEOUT).await;
+    let at = at.map(exact_time);
+    let (path, query) = match at.as_deref() {
+        Some(at) => (vec!["rqlite", "history", "export"], vec![("at", at)]),
+        None => (vec!["rqlite", "export"], Vec::new()),
     };
-    let (path, query) = (["rqlite", "history", "export"], [("at", at.as_str())]);
-    client
-        .download_with_query(&path, &query, writer, name, EXPORT_TIMEOUT)
-        .await
+    let download = client.download(&path, &query, writer, name, EXPORT_TIMEOUT);
+    download.await
 }
 
 /// RFC 3339, always with six decimals.

@@ -16,11 +16,12 @@ use tokio::sync::mpsc;
 pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
 pub(super) use self::source::Kind;
 use self::source::{FileSummary, OneTable, ReadError, Source};
+use super::csv_import::NOT_IMPORTED;
 use super::progress::{self, Progress};
 use super::sqlite_error::SqliteError;
-use super::{STATEMENT_TIMEOUT, Statement, csv_import, query};
+use super::{STATEMENT_TIMEOUT, Statement, csv_import, select};
 use crate::App;
-use crate::args::{ImportArgs, ReadArgs};
+use crate::args::ImportArgs;
 use crate::client::Client;
 use crate::error::CliError;
 use crate::interrupt::Interrupt;
@@ -76,12 +77,7 @@ pub(super) async fn run(
     let replace = args.replace;
     let table = args.table.clone().map(|name| OneTable { name, replace });
     let opened = blocking(move || open_and_check(&path, encoding, table));
-    let (source, summary) = tokio::select! {
-        opened = opened => opened??,
-        () = interrupt.next() => {
-            return Err(CliError::Interrupted("interrupted; nothing was imported".into()));
-        }
-    };
+    let (source, summary) = interrupt.run_with_note(opened, NOT_IMPORTED).await??;
     if summary.skipped > 0 {
         app.out.warn(format_args!(
             "{} statement(s) such as BEGIN and COMMIT are skipped: an import has its own transactions",
@@ -132,7 +128,7 @@ pub(crate) async fn import_through(
 /// Reads a file of SQL as one transaction. Blocks.
 pub(super) fn read_transaction(file: &Path) -> Result<Batch, CliError> {
     let source = Source::open(file, None, None)?;
-    let rejected = |error| CliError::Failed(format!("{}: {error}", file.display()));
+    let rejected = |error| CliError::in_file(file, error);
     source.read_whole().map_err(rejected)
 }
 
@@ -147,16 +143,13 @@ fn open_and_check(
     encoding: Option<&'static Encoding>,
     table: Option<OneTable>,
 ) -> Result<(Source, FileSummary), CliError> {
-    let nothing_imported = |reason: &dyn std::fmt::Display| {
-        CliError::Failed(format!("{reason}; nothing was imported"))
-    };
     let source = Source::open(file, encoding, table).map_err(|error| match error {
-        CliError::Failed(reason) => nothing_imported(&reason),
+        CliError::Failed(_) => error.and(NOT_IMPORTED),
         other => other,
     })?;
     let summary = source
         .check()
-        .map_err(|error| nothing_imported(&format_args!("{}: {error}", file.display())))?;
+        .map_err(|error| CliError::in_file(file, error).and(NOT_IMPORTED))?;
     Ok((source, summary))
 }
 
@@ -172,25 +165,16 @@ pub(super) async fn blocking<T: Send + 'static>(
 /// Warns about foreign key violations after the import.
 async fn check_foreign_keys(app: &mut App, client: &Client) {
     #[derive(serde::Deserialize)]
-    struct CountResponse {
-        items: [Count; 1],
-    }
-    #[derive(serde::Deserialize)]
     struct Count {
         n: u64,
     }
     let statement = Statement::plain("SELECT count(*) AS n FROM pragma_foreign_key_check");
-    let counted = query(client, &statement, &ReadArgs::default())
-        .await
-        .and_then(|response| response.parse::<CountResponse>());
-    match counted {
-        Ok(CountResponse { items: [Count { n: 0 }] }) => {}
-        Ok(CountResponse { items: [Count { n }] }) => app.out.warn(format_args!(
+    match select::<[Count; 1]>(client, &statement).await {
+        Ok([Count { n: 0 }]) => {}
+        Ok([Count { n }]) => app.out.warn(format_args!(
             "{n} row(s) violate a foreign key; `orama db query 'PRAGMA foreign_key_check'` lists them"
         )),
-        Err(error) => app.out.warn(format_args!(
-            "cannot check the foreign keys: {error}"
-        )),
+        Err(error) => app.out.warn(format_args!("cannot check the foreign keys: {error}")),
     }
 }
 
@@ -275,11 +259,10 @@ impl<'a> Import<'a> {
         }
         match reader_task.await {
             Ok(Ok(()) | Err(ReadError::Closed)) => Ok(()),
-            Ok(Err(error)) => Err(CliError::Failed(format!(
-                "{}: {error}{}",
-                file.display(),
-                self.resume_advice()
-            ))),
+            Ok(Err(error)) => Err(CliError::in_file(
+                file,
+                format!("{error}{}", self.resume_advice()),
+            )),
             Err(e) => Err(CliError::Failed(format!("reading the file failed: {e}"))),
         }
     }
@@ -349,26 +332,24 @@ impl<'a> Import<'a> {
                 self.committed_summary()
             )
         };
-        match error {
-            CliError::Api(mut failure) => {
-                let position = failure
-                    .failed_index
-                    .and_then(|index| positions.get(index.checked_sub(leading_pragmas)?));
-                let position = match position {
-                    Some(position) => position.to_string(),
-                    None => format!("{first} to {last}"),
-                };
-                failure.advice = if !keys.off && SqliteError::ForeignKey.caused(&failure) {
-                    Some(FOREIGN_KEYS_ADVICE.to_owned())
-                } else if SqliteError::TableExists.caused(&failure) {
-                    Some(EXISTS_ADVICE.to_owned())
-                } else {
-                    None
-                };
-                CliError::Api(failure).at(position).and(outcome)
-            }
-            other => other.and(outcome),
-        }
+        let CliError::Api(mut failure) = error else {
+            return error.and(outcome);
+        };
+        let position = failure
+            .failed_index
+            .and_then(|index| positions.get(index.checked_sub(leading_pragmas)?));
+        let position = match position {
+            Some(position) => position.to_string(),
+            None => format!("{first} to {last}"),
+        };
+        failure.advice = if !keys.off && SqliteError::ForeignKey.caused(&failure) {
+            Some(FOREIGN_KEYS_ADVICE.to_owned())
+        } else if SqliteError::TableExists.caused(&failure) {
+            Some(EXISTS_ADVICE.to_owned())
+        } else {
+            None
+        };
+        CliError::Api(failure).at(position).and(outcome)
     }
 
     fn committed_summary(&self) -> String {
@@ -382,13 +363,10 @@ impl<'a> Import<'a> {
     }
 
     fn resume_advice(&self) -> String {
+        let summary = self.committed_summary();
         match self.last {
-            None => self.committed_summary(),
-            Some(last) => format!(
-                "{}: resume with --from {}",
-                self.committed_summary(),
-                last.number + 1
-            ),
+            None => summary,
+            Some(last) => format!("{summary}: resume with --from {}", last.number + 1),
         }
     }
 }

@@ -17,9 +17,8 @@ enum State {
     /// In a string or a quoted name that ends with this byte.
     Quoted(u8),
     LineComment,
-    BlockComment {
-        has_semicolon: bool,
-    },
+    BlockComment,
+    BlockCommentWithSemicolon,
 }
 
 impl LineEnds {
@@ -38,21 +37,13 @@ impl LineEnds {
                 (State::Code, b'\'' | b'"' | b'`', _) => (State::Quoted(byte), 1),
                 (State::Code, b'[', _) => (State::Quoted(b']'), 1),
                 (State::Code, b'-', Some(b'-')) => (State::LineComment, 2),
-                (State::Code, b'/', Some(b'*')) => (
-                    State::BlockComment {
-                        has_semicolon: false,
-                    },
-                    2,
-                ),
+                (State::Code, b'/', Some(b'*')) => (State::BlockComment, 2),
                 (State::Quoted(end), ..) if byte == end => (State::Code, 1),
                 (State::LineComment, b'\r' | b'\n', _) => (State::Code, 1),
-                (State::BlockComment { .. }, b'*', Some(b'/')) => (State::Code, 2),
-                (State::BlockComment { .. }, b';', _) => (
-                    State::BlockComment {
-                        has_semicolon: true,
-                    },
-                    1,
-                ),
+                (State::BlockComment | State::BlockCommentWithSemicolon, b'*', Some(b'/')) => {
+                    (State::Code, 2)
+                }
+                (State::BlockComment, b';', _) => (State::BlockCommentWithSemicolon, 1),
                 (state, ..) => (state, 1),
             };
             self.state = state;
@@ -75,9 +66,7 @@ pub(super) fn script(text: String) -> Result<String, UnclosedComment> {
     let mut line_ends = LineEnds::default();
     let converted = line_ends.convert(&text);
     match line_ends.state {
-        State::BlockComment {
-            has_semicolon: true,
-        } => Err(UnclosedComment),
+        State::BlockCommentWithSemicolon => Err(UnclosedComment),
         _ => Ok(converted),
     }
 }

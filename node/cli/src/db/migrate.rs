@@ -15,9 +15,9 @@ use serde_json::json;
 use super::import::{
     Batch, StatementPosition, blocking, read_transaction, read_transaction_verbatim,
 };
-use super::{Statement, query};
+use super::{Statement, select};
 use crate::App;
-use crate::args::{MigrateArgs, ReadArgs};
+use crate::args::MigrateArgs;
 use crate::client::Client;
 use crate::error::CliError;
 use crate::function::project::Project;
@@ -165,10 +165,8 @@ enum DigestMatch {
 /// Compares a file with its recorded digest. Blocks.
 fn compare(path: &Path, recorded: &str) -> Result<DigestMatch, CliError> {
     let current = read_transaction(path);
-    if current
-        .as_ref()
-        .is_ok_and(|batch| digest_of(batch) == recorded)
-    {
+    let is_recorded = |batch: &Batch| digest_of(batch) == recorded;
+    if current.as_ref().is_ok_and(is_recorded) {
         return Ok(DigestMatch::Same);
     }
     // Also try the unconverted text, with LF and with CRLF: earlier releases did not convert CR, and git may have
@@ -181,7 +179,7 @@ fn compare(path: &Path, recorded: &str) -> Result<DigestMatch, CliError> {
     let mut versions = [text, lf.replace('\n', "\r\n"), lf]
         .into_iter()
         .filter_map(read_transaction_verbatim);
-    let Some(applied) = versions.find(|batch| digest_of(batch) == recorded) else {
+    let Some(applied) = versions.find(is_recorded) else {
         return current.map(|_| DigestMatch::Changed);
     };
     let without_line_ends = |batch: &Batch| batch.json().replace("\\r", "").replace("\\n", "");
@@ -202,27 +200,16 @@ async fn apply(
 ) -> Result<(), CliError> {
     let (positions, pragmas) = (batch.positions.clone(), batch.leading_pragmas());
     let record = "INSERT INTO orama_migrations(name, digest) VALUES(?, ?)";
-    for (sql, args) in [
-        (CREATE_TABLE, vec![]),
-        (record, vec![&migration.name[..], digest]),
-    ] {
-        batch.push_op(&op(sql, &args));
-    }
+    batch.push_op(&op(CREATE_TABLE, &[]));
+    batch.push_op(&op(record, &[migration.name.as_str(), digest]));
     if let Err(error) = batch.send(client).await {
         // Check whether the migration was applied anyway, by a concurrent run or by this request with a lost response.
         let digests = applied_digests(client).await;
-        if digests
-            .as_ref()
-            .ok()
-            .and_then(|applied| applied.get(&migration.name))
-            != Some(&digest.to_owned())
-        {
+        let is_known = digests.is_ok();
+        let recorded = digests.unwrap_or_default().remove(&migration.name);
+        if recorded.as_deref() != Some(digest) {
             return Err(explain_failure(
-                error,
-                migration,
-                &positions,
-                pragmas,
-                digests.is_ok(),
+                error, migration, &positions, pragmas, is_known,
             ));
         }
     }
@@ -268,11 +255,6 @@ fn explain_failure(
 }
 
 #[derive(Deserialize)]
-struct Rows {
-    items: Vec<Row>,
-}
-
-#[derive(Deserialize)]
 struct Row {
     name: String,
     #[serde(default)]
@@ -282,34 +264,23 @@ struct Row {
 /// The migration names or hashes that [`OTHER_TOOLS`] recorded in this database, typically before it was imported.
 async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>, CliError> {
     let names = async |sql: &str| {
-        let response = query(client, &Statement::plain(sql), &ReadArgs::default()).await?;
-        let rows = response.parse::<Rows>()?.items.into_iter();
-        Ok::<_, CliError>(BTreeSet::from_iter(rows.map(|row| row.name)))
+        let rows: Vec<Row> = select(client, &Statement::plain(sql)).await?;
+        Ok::<_, CliError>(BTreeSet::from_iter(rows.into_iter().map(|row| row.name)))
     };
     let tables = names("SELECT name FROM sqlite_schema WHERE name GLOB '*_migrations'").await?;
     let mut records = BTreeSet::new();
-    for (_, sql) in OTHER_TOOLS
-        .iter()
-        .filter(|(table, _)| tables.contains(*table))
-    {
-        records.extend(names(sql).await?);
+    for (table, sql) in OTHER_TOOLS {
+        if tables.contains(table) {
+            records.extend(names(sql).await?);
+        }
     }
     Ok(records)
 }
 
 /// The applied migrations with their digests.
 async fn applied_digests(client: &Client) -> Result<BTreeMap<String, String>, CliError> {
-    match query(
-        client,
-        &Statement::plain(LIST_APPLIED),
-        &ReadArgs::default(),
-    )
-    .await
-    {
-        Ok(response) => {
-            let rows = response.parse::<Rows>()?.items.into_iter();
-            Ok(rows.map(|row| (row.name, row.digest)).collect())
-        }
+    match select::<Vec<Row>>(client, &Statement::plain(LIST_APPLIED)).await {
+        Ok(rows) => Ok(rows.into_iter().map(|row| (row.name, row.digest)).collect()),
         Err(CliError::Api(failure)) if failure.message.contains(NO_TABLE) => Ok(BTreeMap::new()),
         Err(error) => Err(error),
     }
@@ -324,15 +295,13 @@ fn find(dir: &Path) -> Result<Vec<Migration>, CliError> {
         let Some(name) = path.file_name().and_then(|name| name.to_str()) else {
             continue;
         };
+        let name = name.to_owned();
         let nested_file = path.join(NESTED_FILE_NAME);
         if name.to_ascii_lowercase().ends_with(".sql") && !name.ends_with(DOWN_SUFFIX) {
-            found.push(Migration {
-                name: name.to_owned(),
-                path,
-            });
+            found.push(Migration { name, path });
         } else if nested_file.is_file() {
             found.push(Migration {
-                name: name.to_owned(),
+                name,
                 path: nested_file,
             });
         }
@@ -353,12 +322,7 @@ fn digest_of(batch: &Batch) -> String {
 }
 
 fn sha256(text: &str) -> String {
-    let digest = digest(&SHA256, text.as_bytes());
-    digest
-        .as_ref()
-        .iter()
-        .map(|byte| format!("{byte:02x}"))
-        .collect()
+    data_encoding::HEXLOWER.encode(digest(&SHA256, text.as_bytes()).as_ref())
 }
 
 #[cfg(test)]

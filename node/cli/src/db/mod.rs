@@ -25,8 +25,8 @@ use std::time::{Duration, Instant};
 
 use orama_proto::limits::{SQL_INDEX_MAX_SECS, SQL_STATEMENT_MAX_BYTES};
 use orama_sql::first_word;
-use reqwest::Method;
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::value::RawValue;
 
 use super::App;
@@ -46,10 +46,9 @@ const EXEC_PATH: &str = "/v1/rqlite/exec";
 const WRITE_REJECTED: &str = "this changes the database";
 
 pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
-    let command = match command {
-        DbCommand::Copy(args) => return copy::run(app, args, &mut Interrupt::new()?).await,
-        other => other,
-    };
+    if let DbCommand::Copy(args) = command {
+        return copy::run(app, args, &mut Interrupt::new()?).await;
+    }
     let client = app.client()?;
     match command {
         DbCommand::Copy(_) => Ok(()),
@@ -173,20 +172,29 @@ async fn query(
         freshness_strict: read.freshness_strict,
         args: statement.args.as_deref(),
     };
-    client
-        .json_within(Method::POST, &["rqlite", "query"], &body, STATEMENT_TIMEOUT)
-        .await
+    let path = ["rqlite", "query"];
+    client.post_within(&path, &body, STATEMENT_TIMEOUT).await
+}
+
+/// The response to a query whose rows have a known type.
+#[derive(serde::Deserialize)]
+struct Rows<T> {
+    items: T,
+}
+
+/// Runs a query at the default read consistency and parses its list of rows.
+async fn select<T: DeserializeOwned>(
+    client: &Client,
+    statement: &Statement,
+) -> Result<T, CliError> {
+    let response = query(client, statement, &ReadArgs::default()).await?;
+    Ok(response.parse::<Rows<T>>()?.items)
 }
 
 /// Sends a statement that writes.
 async fn exec(client: &Client, statement: &Statement) -> Result<Response, CliError> {
     client
-        .json_within(
-            Method::POST,
-            &["rqlite", "exec"],
-            statement,
-            STATEMENT_TIMEOUT,
-        )
+        .post_within(&["rqlite", "exec"], statement, STATEMENT_TIMEOUT)
         .await
 }
 
@@ -220,9 +228,7 @@ async fn exec_without_foreign_keys(
         return_results: true,
     };
     let path = ["rqlite", "transaction"];
-    let mut response = client
-        .json_within(Method::POST, &path, &body, STATEMENT_TIMEOUT)
-        .await?;
+    let mut response = client.post_within(&path, &body, STATEMENT_TIMEOUT).await?;
     let [_, effect] = response.parse::<TransactionResponse>()?.results;
     response.body = effect.get().as_bytes().to_vec().into();
     Ok(response)

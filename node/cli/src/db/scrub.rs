@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use orama_proto::api::database::DatabaseScrubbed;
-use reqwest::Method;
 
 use crate::client::Client;
 use crate::error::CliError;
@@ -13,18 +12,14 @@ use crate::{App, prompt};
 const TIMEOUT: Duration = Duration::from_secs(330);
 
 pub(super) async fn run(app: &mut App, client: &Client, yes: bool) -> Result<(), CliError> {
-    let target = app.target()?;
-    let location = match target.namespace() {
-        Ok(namespace) => format!("{namespace} at {}", target.key()),
-        Err(_) => target.key(),
-    };
+    let location = app.target()?.location();
     let question = format!(
         "Erase the deleted rows and the history of the database of {location}? It can then no longer be restored to an \
          earlier time."
     );
     prompt::confirm_unless(app, yes, "--yes", &question).await?;
     let body = serde_json::json!({});
-    let request = client.json_within(Method::POST, &["rqlite", "scrub"], &body, TIMEOUT);
+    let request = client.post_within(&["rqlite", "scrub"], &body, TIMEOUT);
     let response = request.await?;
     app.out.response(&response, |out, report: DatabaseScrubbed| {
         out.line(format!(

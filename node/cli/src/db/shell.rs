@@ -88,11 +88,9 @@ impl Shell {
         let mut line_ends = super::line_ends::LineEnds::default();
         loop {
             if self.is_interactive {
-                let is_mid_statement = !self.lines.is_blank();
-                app.out.prompt(if is_mid_statement {
-                    "   ...> "
-                } else {
-                    "orama> "
+                app.out.prompt(match self.lines.is_blank() {
+                    true => "orama> ",
+                    false => "   ...> ",
                 });
             }
             match input.next().await {
@@ -226,28 +224,22 @@ impl Shell {
         let mut statement = Statement::plain(SCHEMA);
         if let Some(table) = table {
             statement.sql.push_str(" AND tbl_name = ? COLLATE NOCASE");
-            let table = table.trim_matches('"').to_owned();
-            statement.args = Some(super::values::array(
-                &serde_json::Value::from(vec![table]).to_string(),
-            )?);
+            let args = serde_json::json!([table.trim_matches('"')]);
+            statement.args = Some(super::values::array(&args.to_string())?);
         }
         statement.sql.push_str(" ORDER BY tbl_name, rowid");
         let response = query(client, &statement, &self.read).await?;
 
         #[derive(serde::Deserialize)]
-        struct SchemaRows {
-            items: Vec<SchemaRow>,
-        }
-        #[derive(serde::Deserialize)]
         struct SchemaRow {
             sql: String,
         }
         let out = &mut app.out;
-        out.response(&response, |out, SchemaRows { items: rows }| {
-            if let (Some(table), true) = (table, rows.is_empty()) {
+        out.response(&response, |out, rows: super::Rows<Vec<SchemaRow>>| {
+            if let (Some(table), true) = (table, rows.items.is_empty()) {
                 return Err(CliError::Failed(format!("there is no table {table}")));
             }
-            for row in rows {
+            for row in rows.items {
                 out.line(format!("{};", crate::output::printable(&row.sql)))?;
             }
             Ok(())
@@ -273,13 +265,9 @@ impl Shell {
                 return Ok(());
             }
         }
-        match self
-            .execute_interruptibly(app, client, input, statement)
+        self.execute_interruptibly(app, client, input, statement)
             .await
-        {
-            Ok(()) => Ok(()),
-            Err(error) => self.handle_error(app, error, line),
-        }
+            .or_else(|error| self.handle_error(app, error, line))
     }
 
     /// Runs a statement until it ends or is interrupted.

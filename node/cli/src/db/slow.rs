@@ -11,7 +11,8 @@ pub(super) async fn run(app: &mut App, client: &Client, limit: usize) -> Result<
     let response = client.get(&["rqlite", "statements"], &[]).await?;
     app.out.response(&response, |out, list: StatementList| {
         let mut table = Table::new(&["RUNS", "TOTAL", "MEAN", "LONGEST", "SCANNED", "STATEMENT"]);
-        for statement in list.statements.iter().take(limit) {
+        let mut shown = list.statements.iter().take(limit);
+        for statement in shown.clone() {
             table.row([
                 statement.runs.to_string(),
                 format!("{:.0} ms", statement.total_ms),
@@ -25,16 +26,11 @@ pub(super) async fn run(app: &mut App, client: &Client, limit: usize) -> Result<
             ]);
         }
         out.table(&table, "No statement has run since the nodes were started.")?;
-        match list
-            .statements
-            .iter()
-            .take(limit)
-            .any(|statement| statement.scanned_rows > 0)
-        {
-            true => out.line(
+        if shown.any(|statement| statement.scanned_rows > 0) {
+            out.line(
                 "\nSCANNED: rows that one run reads in a full scan because no index applies.",
-            ),
-            false => Ok(()),
+            )?;
         }
+        Ok(())
     })
 }

@@ -50,13 +50,9 @@ pub(super) fn parsed(array: &RawValue) -> Result<Vec<SqlValue>, CliError> {
         }
         Value::Array(_) => None,
     };
-    values
-        .iter()
-        .map(|value| {
-            parsed(value)
-                .ok_or_else(|| CliError::Usage(format!("--args: {value} is not an SQL value")))
-        })
-        .collect()
+    let invalid = |value: &Value| CliError::Usage(format!("--args: {value} is not an SQL value"));
+    let checked = |value: &Value| parsed(value).ok_or_else(|| invalid(value));
+    values.iter().map(checked).collect()
 }
 
 /// Converts an argument to a JSON value. Only numbers in canonical form become numbers: `007`, `+49` and integers

@@ -131,15 +131,9 @@ pub async fn build(
     let PartialFile(part) = &PartialFile(project.dir.join(&part_name));
     let mut fresh = false;
     match tool {
-        Tool::TinyGo(program) => {
-            Compiler::tinygo(program)
-                .build(project, &part_name, out)
-                .await?;
-        }
-        Tool::Go(program) => {
-            Compiler::go(program)
-                .build(project, &part_name, out)
-                .await?
+        Tool::TinyGo(program) | Tool::Go(program) => {
+            let compiler = Compiler::new(tool, program);
+            compiler.build(project, &part_name, out).await?;
         }
         Tool::Cargo(program) => {
             out.progress(format_args!("  with cargo ({})", program.display()));

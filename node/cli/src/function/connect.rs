@@ -44,12 +44,7 @@ fn lines() -> Result<mpsc::Receiver<Message>, CliError> {
 
 fn frame(line: Vec<u8>) -> Message {
     match String::from_utf8(line) {
-        Ok(mut text) => {
-            if text.ends_with('\r') {
-                text.pop();
-            }
-            Message::text(text)
-        }
+        Ok(text) => Message::text(text.strip_suffix('\r').unwrap_or(&text)),
         Err(error) => Message::binary(error.into_bytes()),
     }
 }
@@ -115,14 +110,10 @@ fn closed(app: &mut App, reason: Option<(u16, String)>) -> Result<(), CliError> 
                 .progress(format!("The function closed the connection{detail}."));
             Ok(())
         }
-        Some((code, detail)) => Err(CliError::Failed(format!(
-            "the connection was closed: {} ({code})",
-            if detail.is_empty() {
-                "no reason"
-            } else {
-                &detail
-            }
-        ))),
+        Some((code, detail)) => Err(CliError::Failed(match detail.as_str() {
+            "" => format!("the connection was closed: no reason ({code})"),
+            detail => format!("the connection was closed: {detail} ({code})"),
+        })),
         None => Err(CliError::Failed("the connection broke".into())),
     }
 }
@@ -145,7 +136,6 @@ mod tests {
         let home = Home::at(dir.path());
         Credentials::update(&home, |all| {
             all.set_key(&url, "shop", "ak_test:shop", DefaultKey::Yes);
-            Ok(())
         })
         .unwrap();
         let global = crate::GlobalArgs {

@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use orama_proto::api::events::{DeadLetter, DeadLetterChoice, DeadLetterList, DeadLettersMoved};
-use reqwest::Method;
 
 use super::super::App;
 use super::super::args::{DeadLetterFilterArgs, DeadLettersCommand};
@@ -60,14 +59,10 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
             let response = if choice == DeadLetterChoice::default() {
                 path.extend(event.as_deref());
                 path.push("retry");
-                client
-                    .json_within(Method::POST, &path, &(), MOVE_TIMEOUT)
-                    .await?
+                client.post_within(&path, &(), MOVE_TIMEOUT).await?
             } else {
                 path.push("retry-chosen");
-                client
-                    .json_within(Method::POST, &path, &choice, MOVE_TIMEOUT)
-                    .await?
+                client.post_within(&path, &choice, MOVE_TIMEOUT).await?
             };
             print_moved(app, &response)
         }
@@ -93,9 +88,7 @@ pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliEr
             let mut path = vec!["functions", function.as_str(), "dead-letters"];
             let response = if is_filtered {
                 path.push("discard-chosen");
-                client
-                    .json_within(Method::POST, &path, &choice, MOVE_TIMEOUT)
-                    .await?
+                client.post_within(&path, &choice, MOVE_TIMEOUT).await?
             } else {
                 path.extend(event.as_deref());
                 client.delete(&path).await?

@@ -59,25 +59,21 @@ pub async fn run(
     }
     let (response, interrupted) =
         upload_with_retries(app, &client, &project, wasm, args.if_version, interrupt).await?;
-    let deployed = match app.out.json() {
-        true => app
-            .out
-            .raw(&response.body)
-            .and_then(|()| response.parse())?,
-        false => {
-            let deployed: DeployResponse = response.parse()?;
-            if let Some(stage) = &project.manifest.stage {
-                let namespace = &deployed.function.namespace;
-                app.out.progress(format_args!(
-                    "The settings of stage {stage} are deployed in namespace {namespace}"
-                ));
-            }
-            let is_static = static_assets::is_static_only(&project);
-            print_deployed(app, &client.url(), &deployed.function, is_static)?;
-            report_rollout(app, &deployed)?;
-            deployed
+    if app.out.json() {
+        app.out.raw(&response.body)?;
+    }
+    let deployed: DeployResponse = response.parse()?;
+    if !app.out.json() {
+        if let Some(stage) = &project.manifest.stage {
+            let namespace = &deployed.function.namespace;
+            app.out.progress(format_args!(
+                "The settings of stage {stage} are deployed in namespace {namespace}"
+            ));
         }
-    };
+        let is_static = static_assets::is_static_only(&project);
+        print_deployed(app, &client.url(), &deployed.function, is_static)?;
+        report_rollout(app, &deployed)?;
+    }
     if interrupted {
         let FunctionInfo { name, version, .. } = deployed.function;
         let undo = match deployed.replaces {
@@ -117,45 +113,40 @@ fn print_deployed(
     function: &FunctionInfo,
     is_static: bool,
 ) -> Result<(), CliError> {
-    let FunctionInfo {
-        name, namespace, ..
-    } = function;
-    let orama = app.orama();
-    app.out.line(format!(
+    let (name, namespace) = (&function.name, &function.namespace);
+    let (orama, out) = (app.orama(), &mut app.out);
+    out.line(format!(
         "Deployed {name} version {} ({} bytes)",
         function.version, function.wasm_bytes
     ))?;
-    app.out.line(format!("  CID:     {}", function.wasm_cid))?;
+    out.line(format!("  CID:     {}", function.wasm_cid))?;
     if let Some(summary) = wrangler::summary(function) {
-        app.out.line(summary)?;
+        out.line(summary)?;
     }
     let assets = format!("{gateway}/v1/invoke/{namespace}/{name}/");
     if is_static {
-        return app.out.line(format!("  URL:     {assets}"));
+        return out.line(format!("  URL:     {assets}"));
     }
     if function.pages_cid.is_some() {
-        app.out.line(format!("  Assets:  {assets}"))?;
+        out.line(format!("  Assets:  {assets}"))?;
     }
     if function.options.ws_persistent {
-        app.out.line(format!(
+        out.line(format!(
             "  URL:     {gateway}/v1/functions/{name}/ws (a WebSocket)"
         ))?;
-        return app
-            .out
-            .line(format!("  Connect: {orama} function connect {name}"));
+        return out.line(format!("  Connect: {orama} function connect {name}"));
     }
     if function.is_internal || !function.options.invocable_by.is_empty() {
         // It has no public URL: only triggers, other functions and its developer can invoke it.
     } else if function.is_public {
         // An unauthenticated request must name the namespace.
         let url = format!("{gateway}/v1/invoke/{namespace}/{name}");
-        app.out.line(format!("  URL:     {url}"))?;
-        app.out.line(format!("  Anyone:  curl -d '{{}}' {url}"))?;
+        out.line(format!("  URL:     {url}"))?;
+        out.line(format!("  Anyone:  curl -d '{{}}' {url}"))?;
     } else {
-        app.out
-            .line(format!("  URL:     {gateway}/v1/functions/{name}/invoke"))?;
+        out.line(format!("  URL:     {gateway}/v1/functions/{name}/invoke"))?;
     }
-    app.out.line(format!(
+    out.line(format!(
         "  Invoke:  {orama} function invoke {name} --data '{{}}'"
     ))
 }
@@ -251,11 +242,8 @@ async fn upload(
     let is_fully_sent = Arc::new(AtomicBool::new(false));
     let form = form(&project.manifest, files, is_fully_sent.clone())?;
     let replaces = replaces.map(|version| version.to_string());
-    let query: Vec<_> = replaces
-        .iter()
-        .map(|v| ("if_version", v.as_str()))
-        .collect();
-    let response = client.form(&["functions"], &query, form, DEPLOY_TIMEOUT);
+    let query = replaces.as_deref().map(|version| ("if_version", version));
+    let response = client.form(&["functions"], query.as_slice(), form, DEPLOY_TIMEOUT);
     tokio::pin!(response);
     let mut interrupted = false;
     let response = loop {

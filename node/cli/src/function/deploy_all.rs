@@ -1,6 +1,5 @@
 //! `orama deploy`: applies a directory's migrations, then deploys all its functions atomically.
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
@@ -68,14 +67,14 @@ pub async fn run(
                     ..request.clone()
                 };
                 client
-                    .json_within(Method::POST, &["deployments"], &check, DEPLOY_TIMEOUT)
+                    .post_within(&["deployments"], &check, DEPLOY_TIMEOUT)
                     .await?;
             }
             migrate(app, &client, dir, false).await?.names
         }
     };
     let response = client
-        .json_within(Method::POST, &["deployments"], &request, DEPLOY_TIMEOUT)
+        .post_within(&["deployments"], &request, DEPLOY_TIMEOUT)
         .await?;
     let deployment: PublishTogetherResponse = response.parse()?;
     if app.out.json() {
@@ -103,10 +102,9 @@ pub async fn run(
             .line(format!("Unchanged: {name} version {version}"))?;
     }
     warn_of_late_nodes(app, &deployment.late_nodes);
-    deployment
-        .warnings
-        .iter()
-        .for_each(|text| app.out.warn(text));
+    for text in &deployment.warnings {
+        app.out.warn(text);
+    }
     Ok(())
 }
 
@@ -136,11 +134,6 @@ async fn build_and_upload(
     client.check_credential().await?;
     // Listed before building, so that a concurrent deploy is detected instead of overwritten.
     let list: FunctionList = client.get(&["functions"], &[]).await?.parse()?;
-    let deployed: BTreeMap<_, _> = list
-        .functions
-        .iter()
-        .map(|f| (f.name.as_str(), f))
-        .collect();
     let mut functions = Vec::with_capacity(projects.len());
     for project in projects {
         let name = project.manifest.name.as_str();
@@ -153,7 +146,7 @@ async fn build_and_upload(
         };
         let wasm = prepare_module(app, client, project, &args).await?;
         let wasm_cid = ContentId::of(&wasm).to_string();
-        let newest = deployed.get(name);
+        let newest = list.functions.iter().rfind(|info| info.name == name);
         let proof = match newest.is_some_and(|newest| newest.wasm_cid == wasm_cid) {
             true => None,
             false => {
@@ -168,14 +161,8 @@ async fn build_and_upload(
             pages = Some(match is_stored {
                 true => PagesStored { cid, proof: None },
                 false => {
-                    store(
-                        app,
-                        client,
-                        &format!("the static assets of {name}"),
-                        ASSETS,
-                        archive,
-                    )
-                    .await?
+                    let label = format!("the static assets of {name}");
+                    store(app, client, &label, ASSETS, archive).await?
                 }
             });
         }

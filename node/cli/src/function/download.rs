@@ -28,39 +28,34 @@ pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<(), 
     fs::create_dir_all(&dir).map_err(CliError::file("cannot make directory", &dir))?;
     let (yaml, wasm) = (dir.join(FILE_NAME), dir.join(WASM));
     // Existing files are never overwritten.
-    let targets = (
-        Target::check(&yaml, false, FILE_NAME)?,
-        Target::check(&wasm, false, WASM)?,
-    );
+    let yaml_target = Target::check(&yaml, false, FILE_NAME)?;
+    let wasm_target = Target::check(&wasm, false, WASM)?;
     let version = format!("{}@{}", function.name, function.version);
     if function.pages_cid.is_some() {
         let (mut archive, public) = (Vec::new(), dir.join(PUBLIC));
         let path = ["functions", &version, "pages"];
         client
-            .download(&path, &mut archive, &public, DEPLOY_TIMEOUT)
+            .download(&path, &[], &mut archive, &public, DEPLOY_TIMEOUT)
             .await?;
         unpack(&archive, &public)?;
     }
-    write(&targets.0, &yaml, manifest(&function).as_bytes())?;
-    let (part, mut file) = PartialFile::create(&targets.1, "part")?;
+    write(&yaml_target, &yaml, manifest(&function).as_bytes())?;
+    let (part, mut file) = PartialFile::create(&wasm_target, "part")?;
     let path = ["functions", &version, "module"];
-    let bytes = client.download(&path, &mut file, &wasm, DEPLOY_TIMEOUT);
+    let bytes = client.download(&path, &[], &mut file, &wasm, DEPLOY_TIMEOUT);
     let bytes = bytes.await?;
     sync_file(file, &wasm)?;
-    part.publish(&targets.1)?;
-    if app.out.json() {
-        return app
-            .out
-            .value(&json!({"dir": dir, "version": function.version, "bytes": bytes}));
-    }
-    app.out.line(format!(
+    part.publish(&wasm_target)?;
+    let json = json!({"dir": dir, "version": function.version, "bytes": bytes});
+    let text = format!(
         "{} has {} version {} ({bytes} bytes); `{} function deploy --no-build {}` deploys it again",
         dir.display(),
         function.name,
         function.version,
         app.orama(),
         dir.display()
-    ))
+    );
+    app.out.value_or_line(&json, text)
 }
 
 fn write(target: &Target, name: &Path, bytes: &[u8]) -> Result<(), CliError> {
@@ -79,13 +74,11 @@ fn manifest(function: &FunctionInfo) -> String {
     let mut line = |key: &str, value: String| {
         let _ = writeln!(text, "{key}: {value}");
     };
-    for (key, set) in [
-        ("public", function.is_public),
-        ("internal", function.is_internal),
-    ] {
-        if set {
-            line(key, "true".to_owned());
-        }
+    if function.is_public {
+        line("public", "true".to_owned());
+    }
+    if function.is_internal {
+        line("internal", "true".to_owned());
     }
     line("memory", function.memory_limit_mb.to_string());
     line("timeout", function.timeout_seconds.to_string());

@@ -10,6 +10,7 @@ use serde_json::json;
 use super::super::App;
 use super::super::error::CliError;
 use super::parse_name;
+use crate::new_file::write_with_parents;
 
 /// The language of a new project.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -268,13 +269,6 @@ fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'stat
         ErrorKind::AlreadyExists => CliError::Failed(format!("directory {name:?} already exists")),
         _ => CliError::file("cannot create", &dir)(e),
     })?;
-    let write = |file: &str, text: &str| {
-        let path = dir.join(file);
-        path.parent()
-            .map_or(Ok(()), fs::create_dir_all)
-            .and_then(|()| fs::write(&path, text))
-            .map_err(CliError::file("cannot write", &path))
-    };
     // Cargo rejects package names that begin with a digit.
     let package = match name.starts_with(|c: char| c.is_ascii_digit()) {
         true => format!("_{name}"),
@@ -286,13 +280,11 @@ fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'stat
         } else {
             name
         };
-        write(file, &text.replace("{{name}}", name))?;
+        write_with_parents(&dir.join(file), text.replace("{{name}}", name))?;
     }
     for (file, text) in template.sdk {
-        write(
-            file,
-            &text.replace(RUST_PACKAGE, &sdk_package_header(&package)),
-        )?;
+        let text = text.replace(RUST_PACKAGE, &sdk_package_header(&package));
+        write_with_parents(&dir.join(file), text)?;
     }
     let files = template.project.iter().chain(template.sdk);
     Ok(files.map(|(file, _)| *file).collect())

@@ -7,8 +7,8 @@ use orama_proto::api::events::{InvocationAccepted, InvocationState, ResultsDelet
 use orama_proto::limits::{
     INVOKE_BODY_LARGEST_BYTES, RETRY_BACKOFF_MAX_SECS, RETRY_MAX, TIMEOUT_MAX_SECS,
 };
+use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
-use reqwest::{Method, Url};
 
 use super::super::App;
 use super::super::args::InvokeArgs;
@@ -35,13 +35,10 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
     let input = input(&args.data, INVOKE_BODY_LARGEST_BYTES)?;
     let target = app.target()?;
     // Without a credential a public function can still be called.
-    let token = target.credential();
-    let namespace = target.named_namespace().map(str::to_owned);
-    let url = Url::clone(&target.url);
-    let client = Client::new(url, token)?;
+    let client = Client::new(target.url.clone(), target.credential())?;
     app.out
         .progress(format_args!("Invoking function \"{name}\"..."));
-    let path: Vec<&str> = match &namespace {
+    let path: Vec<&str> = match target.named_namespace() {
         Some(namespace) => vec!["invoke", namespace, &name],
         None => vec!["functions", &name, "invoke"],
     };
@@ -75,10 +72,8 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
             return out.line(format!("Its result:  {orama} function result {id}"));
         }
         out.line(format!("Request ID:  {}", response.header("x-request-id")))?;
-        out.line(format!(
-            "Duration:    {} ms",
-            response.header("x-duration-ms")
-        ))?;
+        let duration = response.header("x-duration-ms");
+        out.line(format!("Duration:    {duration} ms"))?;
         out.line("Output:")?;
         out.raw(&response.body)
     })
@@ -146,21 +141,13 @@ pub async fn delete_results(app: &mut App, path: &[&str]) -> Result<(), CliError
 }
 
 /// Adds a hint to read the log, which has the function's own messages.
-fn with_advice(error: CliError, orama: &str, name: &str) -> CliError {
-    match error {
-        CliError::Api(mut failure)
-            if matches!(
-                failure.code.as_str(),
-                "FUNCTION_EXECUTION_FAILED" | "TIMEOUT"
-            ) =>
-        {
-            let name = name.split('@').next().unwrap_or(name);
-            failure.advice = failure
-                .request_id
-                .as_ref()
-                .map(|id| format!("its log: {orama} function logs {name} --request-id {id}"));
-            CliError::Api(failure)
-        }
-        other => other,
+fn with_advice(mut error: CliError, orama: &str, name: &str) -> CliError {
+    if let CliError::Api(failure) = &mut error
+        && matches!(&*failure.code, "FUNCTION_EXECUTION_FAILED" | "TIMEOUT")
+    {
+        let name = name.split('@').next().unwrap_or(name);
+        let advice = |id| format!("its log: {orama} function logs {name} --request-id {id}");
+        failure.advice = failure.request_id.as_ref().map(advice);
     }
+    error
 }

@@ -10,7 +10,7 @@ use super::super::App;
 use super::super::args::LogsArgs;
 use super::super::client::{Client, Response};
 use super::super::error::{CliError, Exit};
-use super::super::logs::{Cursor, log_line, print, silent_nodes_warning};
+use super::super::logs::{Cursor, log_line, print, warn_if_silent_changed, warn_of_silent_nodes};
 use super::super::output::Output;
 use super::parse_name;
 
@@ -30,36 +30,28 @@ pub async fn run(app: &mut App, args: LogsArgs) -> Result<(), CliError> {
     }
     let response = fetch(&client, &name, &args, limit, None, false).await?;
     let response = response.parse::<LogsResponse>()?;
-    if let Some(text) = silent_nodes_warning(&response.silent) {
-        app.out.warn(text);
-    }
+    warn_of_silent_nodes(&mut app.out, &response.silent);
     let mut records = response.invocations;
     records.sort_by(|a, b| a.id.cmp(&b.id));
+    let out = &mut app.out;
     if args.wasm_only {
         let lines: Vec<&LogLine> = records.iter().flat_map(|r| &r.wasm_logs).collect();
         if lines.is_empty() {
-            return app
-                .out
-                .line(format!("No logs found for function \"{name}\"."));
+            return out.line(format!("No logs found for function \"{name}\"."));
         }
         let newest_lines = &lines[lines.len().saturating_sub(limit)..];
         for line in newest_lines {
-            app.out.line(log_line(line))?;
+            out.line(log_line(line))?;
         }
-        return app
-            .out
-            .line(format!("\nShowing {} log(s)", newest_lines.len()));
+        return out.line(format!("\nShowing {} log(s)", newest_lines.len()));
     }
     if records.is_empty() {
-        return app
-            .out
-            .line(format!("No invocations found for function \"{name}\"."));
+        return out.line(format!("No invocations found for function \"{name}\"."));
     }
     for record in &records {
-        print(&mut app.out, record, false)?;
+        print(out, record, false)?;
     }
-    app.out
-        .line(format!("\nShowing {} invocation(s)", records.len()))
+    out.line(format!("\nShowing {} invocation(s)", records.len()))
 }
 
 async fn fetch(
@@ -98,12 +90,7 @@ async fn follow(
                     is_disconnected = false;
                 }
                 let response = response.parse::<LogsResponse>()?;
-                if response.silent != silent {
-                    silent = response.silent;
-                    if let Some(text) = silent_nodes_warning(&silent) {
-                        app.out.warn(text);
-                    }
-                }
+                warn_if_silent_changed(app, response.silent, &mut silent);
                 let update = cursor.take(response.invocations, limit);
                 if update.gap {
                     app.out.warn(
@@ -131,19 +118,11 @@ async fn follow(
 
 /// Shows one record of `--follow`; as JSON it is one line.
 fn show(out: &mut Output, record: &InvocationRecord, wasm_only: bool) -> Result<(), CliError> {
-    let json_error = |e: serde_json::Error| CliError::Failed(e.to_string());
+    let mut lines = record.wasm_logs.iter();
     match (out.json(), wasm_only) {
-        (true, false) => out.value(&serde_json::to_value(record).map_err(json_error)?),
-        (json, true) => {
-            for line in &record.wasm_logs {
-                if json {
-                    out.value(&serde_json::to_value(line).map_err(json_error)?)?;
-                } else {
-                    out.line(log_line(line))?;
-                }
-            }
-            Ok(())
-        }
+        (true, true) => lines.try_for_each(|line| out.value(&serde_json::json!(line))),
+        (false, true) => lines.try_for_each(|line| out.line(log_line(line))),
+        (true, false) => out.value(&serde_json::json!(record)),
         (false, false) => print(out, record, false),
     }
 }

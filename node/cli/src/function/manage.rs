@@ -10,13 +10,12 @@ use orama_proto::api::{
 use orama_proto::function::{FunctionInfo, FunctionStatus};
 use orama_proto::limits::EVENTS_RETURNING_PER_SEC;
 use orama_proto::topology::Release;
-use reqwest::Method;
 use serde_json::Value;
 
 use super::super::App;
 use super::super::client::{CALL_TIMEOUT, Client};
 use super::super::error::CliError;
-use super::super::logs::{delete_logs, silent_nodes_warning};
+use super::super::logs::{delete_logs, warn_of_silent_nodes};
 use super::super::output::{Output, last_used, printable, seconds};
 use super::super::prompt::confirm;
 use super::super::table::Table;
@@ -29,9 +28,7 @@ pub async fn list(app: &mut App) -> Result<(), CliError> {
 }
 
 fn print_functions(out: &mut Output, list: FunctionList) -> Result<(), CliError> {
-    if let Some(text) = silent_nodes_warning(&list.silent) {
-        out.warn(text);
-    }
+    warn_of_silent_nodes(out, &list.silent);
     // The columns from CALLS to SLOWEST cover the last 24 hours.
     let mut table = Table::new(&[
         "NAME",
@@ -76,8 +73,7 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<(), CliError>
     for FunctionInfo { name, engine, .. } in &list.functions {
         let cli_version = env!("CARGO_PKG_VERSION");
         if let Some(engine) = engine
-            .as_ref()
-            .filter(|e| Release::from_version(e) < Release::from_version(cli_version))
+            && Release::from_version(engine) < Release::from_version(cli_version)
         {
             out.line(format!(
                 "{name} runs on the JavaScript engine of release {}; redeploy it to use the engine of {cli_version}",
@@ -224,7 +220,7 @@ pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<(), 
     };
     let path = ["functions", name.as_str(), "rollback"];
     let body = RollbackRequest { version };
-    let response = client.json(Method::POST, &path, &body).await?;
+    let response = client.post(&path, &body).await?;
     if app.out.json() {
         return app.out.raw(&response.body);
     }
@@ -258,10 +254,7 @@ pub async fn enable(app: &mut App, name: &str) -> Result<(), CliError> {
 }
 
 pub async fn disable(app: &mut App, name: &str, discard: bool) -> Result<(), CliError> {
-    let query: &[_] = match discard {
-        true => &[("discard", "1")],
-        false => &[],
-    };
+    let query: &[_] = if discard { &[("discard", "1")] } else { &[] };
     let Some(state) = set_enabled(app, name, "disable", query).await? else {
         return Ok(());
     };

@@ -48,7 +48,7 @@ fn enclosing_project() -> Option<PathBuf> {
 /// Reads a configuration file.
 pub fn read_text(path: &Path) -> Result<String, CliError> {
     let text = crate::text::into_text(file_bytes(path, MANIFEST_MAX_BYTES)?, encoding_rs::UTF_8);
-    text.map_err(|e| CliError::Failed(format!("{}: {e}", path.display())))
+    text.map_err(|e| CliError::in_file(path, e))
 }
 
 /// A directory with a valid function.yaml or Wrangler configuration.
@@ -67,10 +67,7 @@ impl Project {
     /// # Errors
     /// When the file is missing or invalid. The error names the key.
     pub fn open(dir: &Path, environment: Option<&str>) -> Result<Self, CliError> {
-        let found = match dir == Path::new(".") {
-            true => enclosing_project(),
-            false => None,
-        };
+        let found = (dir == Path::new(".")).then(enclosing_project).flatten();
         let dir = found.as_deref().unwrap_or(dir);
         let path = dir.join(FILE_NAME);
         let text = path.exists().then(|| read_text(&path)).transpose()?;
@@ -184,10 +181,8 @@ pub enum Freshness {
 
 /// Whether a source file in `dir` has changed since `output` was built.
 pub fn is_stale(output: &Path, dir: &Path) -> bool {
-    let (built_at, mut remaining) = (
-        fs::metadata(output).and_then(|it| it.modified()),
-        ENTRIES_MAX,
-    );
+    let built_at = fs::metadata(output).and_then(|it| it.modified());
+    let mut remaining = ENTRIES_MAX;
     let found = built_at.map(|at| newer_source(dir, at, DEPTH_MAX - 1, &mut remaining));
     matches!(found, Ok(Ok(Freshness::Older(_))))
 }

@@ -15,6 +15,7 @@ use orama_proto::manifest::FILE_NAME;
 use super::project::Project;
 use super::wrangler::assets;
 use crate::error::CliError;
+use crate::new_file::write_with_parents;
 use crate::output::Output;
 use crate::prompt::file_bytes;
 
@@ -63,13 +64,8 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, Cli
     };
     let (mut files, mut remaining) = (BTreeMap::new(), ASSETS_MAX_BYTES as u64);
     if dir.is_dir() {
-        collect(
-            &dir,
-            "",
-            &ignored(&dir, &hidden)?,
-            &mut files,
-            &mut remaining,
-        )?;
+        let ignored = ignored(&dir, &hidden)?;
+        collect(&dir, "", &ignored, &mut files, &mut remaining)?;
     }
     if files
         .keys()
@@ -105,44 +101,36 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, Cli
     if files.is_empty() {
         return Ok(None);
     }
-    let archive = asset_archive::pack(&files).map_err(|error| archive_error(&dir, &error))?;
+    let archive = asset_archive::pack(&files).map_err(|error| CliError::in_file(&dir, error))?;
     if options.asset_rules {
         // Validate the rules now, because the node does so only after `orama deploy` has applied the migrations.
-        asset_rules::check(&archive).map_err(|error| archive_error(&dir, &error))?;
+        asset_rules::check(&archive).map_err(|error| CliError::in_file(&dir, error))?;
     } else if options.asset_routing.is_some() {
         let rules =
             asset_archive::index(&archive).and_then(|index| AssetRules::read(&archive, &index));
-        for problem in rules.map_err(|error| archive_error(&dir, &error))?.skipped {
+        let rules = rules.map_err(|error| CliError::in_file(&dir, error))?;
+        for problem in rules.skipped {
             out.warn(format_args!("ignoring {problem}"));
         }
     }
     Ok(Some(archive.into()))
 }
 
-fn archive_error(path: &Path, error: &AssetArchiveError) -> CliError {
-    CliError::Failed(format!("{}: {error}", path.display()))
-}
-
 /// The patterns of `.assetsignore`, and after them `hidden`, which it therefore cannot undo.
 fn ignored(dir: &Path, hidden: &[&str]) -> Result<Gitignore, CliError> {
     let (path, mut patterns) = (dir.join(IGNORE_FILE), GitignoreBuilder::new(dir));
-    let invalid =
-        |error: &dyn std::fmt::Display| CliError::Failed(format!("{}: {error}", path.display()));
+    let invalid = |error: ignore::Error| CliError::in_file(&path, error);
     if path.exists() {
         let bytes = file_bytes(&path, ASSETS_MAX_BYTES)?;
-        let text = crate::text::decode(&bytes).map_err(|error| invalid(&error))?;
+        let text = crate::text::decode(&bytes).map_err(|error| CliError::in_file(&path, error))?;
         for line in text.split(['\r', '\n']) {
-            patterns
-                .add_line(None, line)
-                .map_err(|error| invalid(&error))?;
+            patterns.add_line(None, line).map_err(invalid)?;
         }
     }
     for name in hidden {
-        patterns
-            .add_line(None, name)
-            .map_err(|error| invalid(&error))?;
+        patterns.add_line(None, name).map_err(invalid)?;
     }
-    patterns.build().map_err(|error| invalid(&error))
+    patterns.build().map_err(invalid)
 }
 
 /// Reads a directory recursively. Fails if its files exceed `remaining` bytes.
@@ -166,21 +154,14 @@ fn collect(
         if ignored.matched(&path, metadata.is_dir()).is_ignore() {
             continue;
         }
+        let name = format!("{prefix}{name}");
         if metadata.is_dir() {
-            collect(
-                &path,
-                &format!("{prefix}{name}/"),
-                ignored,
-                files,
-                remaining,
-            )?;
+            collect(&path, &format!("{name}/"), ignored, files, remaining)?;
         } else if metadata.is_file() {
             let rest = remaining.checked_sub(metadata.len());
-            *remaining = rest.ok_or_else(|| archive_error(&path, &AssetArchiveError::TooLarge))?;
-            files.insert(
-                format!("{prefix}{name}"),
-                file_bytes(&path, ASSETS_MAX_BYTES)?,
-            );
+            *remaining =
+                rest.ok_or_else(|| CliError::in_file(&path, AssetArchiveError::TooLarge))?;
+            files.insert(name, file_bytes(&path, ASSETS_MAX_BYTES)?);
         } else {
             return Err(CliError::Failed(format!(
                 "{} is a symbolic link or a device, which could publish data from outside {PUBLIC}/; replace it \
@@ -197,14 +178,10 @@ fn collect(
 /// # Errors
 /// When it exists, or a file cannot be written.
 pub fn unpack(archive: &[u8], dir: &Path) -> Result<(), CliError> {
-    let files = asset_archive::index(archive).map_err(|error| archive_error(dir, &error))?;
+    let files = asset_archive::index(archive).map_err(|error| CliError::in_file(dir, error))?;
     fs::create_dir(dir).map_err(CliError::file("cannot create directory", dir))?;
     for (name, range) in files {
-        let path = dir.join(name);
-        path.parent()
-            .map_or(Ok(()), fs::create_dir_all)
-            .and_then(|()| fs::write(&path, &archive[range]))
-            .map_err(CliError::file("cannot write", &path))?;
+        write_with_parents(&dir.join(name), &archive[range])?;
     }
     Ok(())
 }

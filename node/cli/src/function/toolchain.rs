@@ -97,11 +97,9 @@ impl Finder {
             }
             return Ok(Some(go.clone()));
         }
-        let found = self.on_path("go").or_else(|| {
-            let candidates = self.go_homes.iter().map(|home| home.join("bin/go"));
-            candidates.into_iter().find(|file| is_program(file))
-        });
-        Ok(found)
+        let mut candidates = self.go_homes.iter().map(|home| home.join("bin/go"));
+        let in_homes = || candidates.find(|file| is_program(file));
+        Ok(self.on_path("go").or_else(in_homes))
     }
 
     fn cargo(&self) -> Result<Tool, CliError> {
@@ -123,30 +121,25 @@ impl Finder {
         if let Some(command) = &project.manifest.build.command {
             return Ok(Tool::Command(command.clone()));
         }
+        let tinygo = || self.on_path("tinygo").map(Tool::TinyGo);
         match project.manifest.build.language.as_deref() {
             Some("tinygo") => {
-                return self
-                    .on_path("tinygo")
-                    .map(Tool::TinyGo)
-                    .ok_or_else(|| missing("tinygo (build.language says tinygo)"));
+                let message = "not installed: tinygo (build.language says tinygo)";
+                return tinygo().ok_or_else(|| missing(message));
             }
             Some("go") => {
-                return self
-                    .go()?
-                    .map(Tool::Go)
-                    .ok_or_else(|| missing("go (build.language says go)"));
+                let message = "not installed: go (build.language says go)";
+                return self.go()?.map(Tool::Go).ok_or_else(|| missing(message));
             }
             Some("rust") => return self.cargo(),
             _ => {}
         }
         if !project.go_files()?.is_empty() {
-            if let Some(tinygo) = self.on_path("tinygo") {
-                return Ok(Tool::TinyGo(tinygo));
+            if let Some(tool) = tinygo() {
+                return Ok(tool);
             }
-            return self
-                .go()?
-                .map(Tool::Go)
-                .ok_or_else(|| missing("neither TinyGo nor Go"));
+            let message = "no compiler: neither TinyGo nor Go is installed";
+            return self.go()?.map(Tool::Go).ok_or_else(|| missing(message));
         }
         if project.has("Cargo.toml") {
             return self.cargo();
@@ -164,13 +157,9 @@ impl Finder {
     }
 }
 
-fn missing(tool: &str) -> CliError {
-    let message = match tool.strip_prefix("neither ") {
-        Some(rest) => format!("no compiler: neither {rest} is installed"),
-        None => format!("not installed: {tool}"),
-    };
+fn missing(message: &str) -> CliError {
     CliError::Toolchain {
-        message,
+        message: message.into(),
         hint: "install TinyGo (https://tinygo.org/getting-started/install/) or Go 1.24 or newer (https://go.dev/dl/), \
                or set ORAMA_GO to the path of `go`; scripts/install-go.sh of the source tree fetches Go from PyPI"
             .into(),

@@ -3,7 +3,6 @@
 use orama_proto::FunctionName;
 use orama_proto::api::events::{AddTriggerRequest, AddTriggerResponse, TriggerInfo, TriggerList};
 use orama_proto::trigger::TriggerSource;
-use reqwest::Method;
 
 use super::super::App;
 use super::super::admin::print_confirmation;
@@ -37,7 +36,7 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError
                 cron_expression: schedule,
             };
             let path = ["functions", function.as_str(), "triggers"];
-            let response = app.client()?.json(Method::POST, &path, &body).await?;
+            let response = app.client()?.post(&path, &body).await?;
             let out = &mut app.out;
             out.response(&response, |out, added: AddTriggerResponse| {
                 added.warnings.iter().for_each(|text| out.warn(text));

@@ -32,10 +32,9 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<(), CliError
         for (info, before) in list.versions.iter().zip(before) {
             let mut note = Vec::new();
             note.extend((Some(info.version) == current).then(|| "current".to_owned()));
-            note.extend(
-                info.rolled_back_from
-                    .map(|from| format!("copy of version {from}")),
-            );
+            if let Some(from) = info.rolled_back_from {
+                note.push(format!("copy of version {from}"));
+            }
             if let Some(before) = before {
                 note.extend(changes(before, info, values));
             }
@@ -70,18 +69,13 @@ fn changes(before: &FunctionInfo, after: &FunctionInfo, values: bool) -> Vec<Str
         let (old_value, new_value) = (old.get(name), new.get(name));
         // The values of environment variables may be sensitive.
         let hides_value = name.starts_with("env ") && !values;
-        changes.extend(match (old_value, new_value) {
-            (old_value, new_value) if old_value == new_value => None,
-            _ if hides_value => Some(name.clone()),
-            (old_value, new_value) => {
-                let or_dash = |value: Option<&String>| value.map_or("-", String::as_str).to_owned();
-                Some(format!(
-                    "{name} {} → {}",
-                    or_dash(old_value),
-                    or_dash(new_value)
-                ))
-            }
-        });
+        if old_value != new_value {
+            let [from, to] = [old_value, new_value].map(|value| value.map_or("-", String::as_str));
+            changes.push(match hides_value {
+                true => name.clone(),
+                false => format!("{name} {from} → {to}"),
+            });
+        }
     }
     changes
 }

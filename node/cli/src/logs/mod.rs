@@ -13,7 +13,7 @@ use orama_proto::invocation::InvocationRecord;
 use orama_proto::limits::LOGS_MAX;
 
 pub use self::follow::Cursor;
-pub use self::show::{log_line, print, silent_nodes_warning};
+pub use self::show::{log_line, print, warn_of_silent_nodes};
 pub use self::trace::{TraceArgs, run as trace};
 use super::App;
 use super::client::Client;
@@ -97,12 +97,11 @@ type Parameters = Vec<(&'static str, String)>;
 
 impl RangeArgs {
     fn parameters(&self) -> Parameters {
-        let range = [
+        query_parameters(&[
             ("function", &self.function),
             ("since", &self.since),
             ("before", &self.before),
-        ];
-        query_parameters(&range)
+        ])
     }
 }
 
@@ -144,9 +143,7 @@ async fn search(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
     if app.out.json() {
         return app.out.value(&serde_json::json!(page));
     }
-    if let Some(text) = silent_nodes_warning(&page.silent) {
-        app.out.warn(text);
-    }
+    warn_of_silent_nodes(&mut app.out, &page.silent);
     for record in page.invocations.iter().rev() {
         print(&mut app.out, record, true)?;
     }
@@ -215,12 +212,8 @@ async fn follow(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
     let client = app.client()?;
     let parameters = command.search.parameters();
     let mut cursor = Cursor::default();
-    let first = fetch_page(
-        &client,
-        &parameters,
-        command.limit.min(LOGS_MAX as u32) as usize,
-    )
-    .await?;
+    let limit = LOGS_MAX.min(command.limit as usize);
+    let first = fetch_page(&client, &parameters, limit).await?;
     let mut update = (first.invocations, false);
     let (mut silent, mut is_disconnected) = (Vec::new(), false);
     warn_if_silent_changed(app, first.silent, &mut silent);
@@ -257,12 +250,14 @@ async fn follow(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
 }
 
 /// Warns about unresponsive nodes whenever that set changes.
-fn warn_if_silent_changed(app: &mut App, silent_nodes: Vec<String>, reported: &mut Vec<String>) {
+pub fn warn_if_silent_changed(
+    app: &mut App,
+    silent_nodes: Vec<String>,
+    reported: &mut Vec<String>,
+) {
     if silent_nodes != *reported {
         *reported = silent_nodes;
-        if let Some(text) = silent_nodes_warning(reported) {
-            app.out.warn(text);
-        }
+        warn_of_silent_nodes(&mut app.out, reported);
     }
 }
 

@@ -6,14 +6,14 @@ use orama_proto::invocation::{InvocationRecord, LogLevel, LogLine};
 use crate::error::CliError;
 use crate::output::{Output, printable};
 
-/// A warning about the nodes that did not respond, if any.
-pub fn silent_nodes_warning(silent: &[String]) -> Option<String> {
-    (!silent.is_empty()).then(|| {
-        format!(
+/// Warns that the invocations of unresponsive nodes are missing, if there are such nodes.
+pub fn warn_of_silent_nodes(out: &mut Output, silent: &[String]) {
+    if !silent.is_empty() {
+        out.warn(format_args!(
             "these nodes did not respond, so their invocations are missing: {}",
             printable(&silent.join(", "))
-        )
-    })
+        ));
+    }
 }
 
 /// Prints an invocation with its log, and the name of its function when there are several.

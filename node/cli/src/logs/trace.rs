@@ -8,7 +8,7 @@ use orama_proto::invocation::{InvocationRecord, Trigger};
 
 use super::show::{format_timestamp, lines};
 use super::{
-    Parameters, Records, SearchArgs, collect, incomplete_search_warning, silent_nodes_warning,
+    Parameters, Records, SearchArgs, collect, incomplete_search_warning, warn_of_silent_nodes,
 };
 use crate::App;
 use crate::client::Client;
@@ -38,19 +38,13 @@ pub async fn run(app: &mut App, args: TraceArgs) -> Result<(), CliError> {
         None => newest(app, &client, args.search.parameters()).await?,
     };
     for id in &ids {
-        let page = collect(
-            &client,
-            vec![("trace", id.clone())],
-            INVOCATIONS_PER_TRACE_MAX,
-        )
-        .await?;
+        let parameters = vec![("trace", id.clone())];
+        let page = collect(&client, parameters, INVOCATIONS_PER_TRACE_MAX).await?;
         if app.out.json() {
             app.out.value(&serde_json::json!(page))?;
             continue;
         }
-        if let Some(text) = silent_nodes_warning(&page.silent) {
-            app.out.warn(text);
-        }
+        warn_of_silent_nodes(&mut app.out, &page.silent);
         if let Some(text) = incomplete_search_warning(&page) {
             app.out.warn(text);
         }

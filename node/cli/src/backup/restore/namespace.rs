@@ -90,7 +90,7 @@ impl<'a> Target<'a> {
         }
         let body = serde_json::json!({});
         let done = self.path(&["done"]);
-        self.client.json(Method::POST, &done, &body).await?;
+        self.client.post(&done, &body).await?;
         Ok(restored.api_key)
     }
 

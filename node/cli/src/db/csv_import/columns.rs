@@ -88,13 +88,10 @@ impl Column {
     }
 
     /// Enables thousands separators if the column's cells use them.
-    pub(super) fn with_thousands(self, thousands: &Thousands) -> Self {
-        let grouped_decimal_mark =
-            thousands.mark(matches!(self.rule, Rule::Integer | Rule::Number));
-        Self {
-            grouped_decimal_mark,
-            ..self
-        }
+    pub(super) fn with_thousands(mut self, thousands: &Thousands) -> Self {
+        let is_numeric = matches!(self.rule, Rule::Integer | Rule::Number);
+        self.grouped_decimal_mark = thousands.mark(is_numeric);
+        self
     }
 
     /// Name and type for CREATE TABLE.

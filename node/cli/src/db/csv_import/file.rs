@@ -97,7 +97,7 @@ pub(super) struct CsvOptions {
 }
 
 /// A CSV file whose rows all match its header.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct CsvFile {
     text: String,
     options: CsvOptions,
@@ -137,16 +137,9 @@ impl CsvFile {
         let mut csv_file = Self {
             options,
             separator,
-            header_line: 0,
-            names: Vec::new(),
-            stats: Vec::new(),
             keeps_empty_strings: true,
-            padded: false,
-            leading_space: None,
-            rows: 0,
             last_line: 1,
-            empty_rows: 0,
-            text: String::new(),
+            ..Self::default()
         };
         for record in Records::new(&text, separator) {
             let record = record?;
@@ -274,14 +267,11 @@ impl CsvFile {
         let column = |(name, stats): (&String, &CellSummary)| {
             let mut types = types.iter();
             match types.find(|given| given.name.eq_ignore_ascii_case(name)) {
-                Some(ColumnType { declared, .. }) => Column::with_type(
-                    name,
-                    declared,
-                    false,
-                    self.keeps_empty_strings,
-                    stats.has_commas(),
-                )
-                .with_thousands(&stats.thousands),
+                Some(ColumnType { declared, .. }) => {
+                    let commas = stats.has_commas();
+                    Column::with_type(name, declared, false, self.keeps_empty_strings, commas)
+                        .with_thousands(&stats.thousands)
+                }
                 None => stats.column(name, self.keeps_empty_strings),
             }
         };
@@ -331,11 +321,9 @@ impl CsvFile {
             let not_null = known.notnull != 0;
             let (name, declared) = (&known.name, &known.declared);
             let commas = stats.has_commas();
-            let keeps_empty_strings = self.keeps_empty_strings;
-            Ok(
-                Column::with_type(name, declared, not_null, keeps_empty_strings, commas)
-                    .with_thousands(&stats.thousands),
-            )
+            let column =
+                Column::with_type(name, declared, not_null, self.keeps_empty_strings, commas);
+            Ok(column.with_thousands(&stats.thousands))
         };
         let named = self.names.iter().zip(&self.stats);
         let named = named.filter(|(name, _)| !name.is_empty());

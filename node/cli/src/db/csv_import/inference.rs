@@ -88,14 +88,9 @@ impl CellSummary {
             (false, true, false) => "INTEGER",
             _ => "TEXT",
         };
-        Column::with_type(
-            name,
-            declared,
-            false,
-            keeps_empty_strings,
-            self.has_commas(),
-        )
-        .with_thousands(&self.thousands)
+        let commas = self.has_commas();
+        Column::with_type(name, declared, false, keeps_empty_strings, commas)
+            .with_thousands(&self.thousands)
     }
 
     /// Whether its numbers are read with thousands separators.

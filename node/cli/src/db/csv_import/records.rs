@@ -138,22 +138,21 @@ impl Iterator for Records<'_> {
         }
         let (mut cells, mut padded) = (Vec::new(), self.separator != ' ');
         loop {
-            match self.cell() {
-                Ok((cell, ends_row)) => {
-                    cells.push(cell);
-                    if ends_row {
-                        padded &= cells.len() > 1;
-                        return Some(Ok(Record {
-                            line,
-                            cells,
-                            padded,
-                        }));
-                    }
-                    padded &= self.rest.starts_with(' ');
-                }
+            let (cell, ends_row) = match self.cell() {
+                Ok(found) => found,
                 Err(unclosed) => return Some(Err(unclosed)),
+            };
+            cells.push(cell);
+            if ends_row {
+                break;
             }
+            padded &= self.rest.starts_with(' ');
         }
+        Some(Ok(Record {
+            line,
+            padded: padded && cells.len() > 1,
+            cells,
+        }))
     }
 }
 
@@ -181,10 +180,8 @@ pub(super) fn separator(text: &str) -> char {
             .map(|record| record.cells.len())
             .collect();
         let max_cells = lengths.iter().copied().max().unwrap_or(0);
-        (
-            max_cells > 1 && lengths.iter().all(|length| *length == max_cells),
-            max_cells,
-        )
+        let is_uniform = lengths.iter().all(|length| *length == max_cells);
+        (max_cells > 1 && is_uniform, max_cells)
     };
     // Reversed, because `max_by_key` returns the last of equal candidates.
     let best = SEPARATORS.into_iter().rev().max_by_key(score);

@@ -120,11 +120,8 @@ impl<'a> Transfer<'a> {
     }
 
     async fn rename_to_table(&self) -> Result<(), CliError> {
-        let sql = format!(
-            "ALTER TABLE {} RENAME TO {}",
-            self.stage.table,
-            quote_identifier(self.table)
-        );
+        let (stage, table) = (&self.stage.table, quote_identifier(self.table));
+        let sql = format!("ALTER TABLE {stage} RENAME TO {table}");
         match exec(self.client, &Statement::plain(&sql)).await {
             // A view or trigger uses the name.
             Err(CliError::Api(mut failure)) if SqliteError::BrokenDependent.caused(&failure) => {
@@ -177,13 +174,11 @@ impl<'a> Transfer<'a> {
                 progress.reached(app, sent);
             }
         }
-        match batch.positions.is_empty() {
-            true => Ok(()),
-            false => self
-                .send_chunk(batch, interrupt, &mut is_interrupted)
-                .await
-                .map(drop),
+        if !batch.positions.is_empty() {
+            self.send_chunk(batch, interrupt, &mut is_interrupted)
+                .await?;
         }
+        Ok(())
     }
 
     /// Sends one chunk and returns its number of rows. An interrupt waits for the chunk to finish.

@@ -18,13 +18,10 @@ pub(super) fn plain(text: &str, mark: char) -> Option<String> {
             .then(|| digits.push_str(group))?;
     }
     let is_padded = digits.len() > 1 && digits.starts_with('0');
-    (!is_padded && digits.len() <= DIGITS_MAX && decimals.is_none_or(is_digits)).then(|| {
-        format!(
-            "{sign}{digits}{}",
-            decimals
-                .map(|candidate| format!(".{candidate}"))
-                .unwrap_or_default()
-        )
+    let is_valid = !is_padded && digits.len() <= DIGITS_MAX && decimals.is_none_or(is_digits);
+    is_valid.then(|| match decimals {
+        Some(decimals) => format!("{sign}{digits}.{decimals}"),
+        None => format!("{sign}{digits}"),
     })
 }
 
@@ -85,12 +82,8 @@ impl Thousands {
             candidate.first_grouped.is_some() && candidate.failures <= failures_max
         });
         let best = interpretations.min_by_key(|candidate| candidate.failures)?;
-        Some((
-            best.first_failure
-                .as_ref()
-                .or(best.first_grouped.as_ref())?,
-            best.failures == 0,
-        ))
+        let cell = best.first_failure.as_ref().or(best.first_grouped.as_ref());
+        Some((cell?, best.failures == 0))
     }
 }
 

@@ -45,10 +45,6 @@ pub(super) fn is_dump_with_virtual_tables(text: &str) -> bool {
 
 /// Whether a statement begins with these words.
 pub(super) fn starts_with_words(parsed: &SqlSpan<'_>, words: &[&str], words_max: usize) -> bool {
-    let found: Vec<&str> = parsed.words(words_max).collect();
-    found.len() == words.len()
-        && found
-            .iter()
-            .zip(words)
-            .all(|(a, b)| a.eq_ignore_ascii_case(b))
+    let found = parsed.words(words_max).map(str::to_ascii_lowercase);
+    found.eq(words.iter().map(|word| word.to_ascii_lowercase()))
 }

@@ -125,8 +125,7 @@ impl Source {
     ) -> Result<Self, CliError> {
         let kind = Kind::from_extension(file)?;
         let meta = std::fs::metadata(file).map_err(CliError::file("cannot read", file))?;
-        let rejected =
-            |reason: String| Err(CliError::Failed(format!("{}: {reason}", file.display())));
+        let rejected = |reason: String| Err(CliError::in_file(file, reason));
         if meta.is_dir() {
             return rejected("it is a directory".into());
         }
@@ -291,8 +290,13 @@ impl Source {
         &self,
         mut visit: impl FnMut(FilePart) -> Result<(), ReadError>,
     ) -> Result<usize, ReadError> {
-        let mut number = 0;
-        let mut skipped = 0;
+        let (mut number, mut skipped) = (0, 0);
+        let mut numbered = |line: Option<usize>, op: Result<SqlOp, String>| {
+            number += 1;
+            let position = StatementPosition { number, line };
+            op.map(|op| FilePart::Statement(position, op))
+                .map_err(|reason| ReadError::Rejected(position, reason))
+        };
         match self {
             Self::Sql(text) => {
                 let is_dump = self.is_dump();
@@ -305,41 +309,27 @@ impl Source {
                         skipped += 1;
                         continue;
                     }
-                    number += 1;
-                    let line = Some(parsed.line);
-                    let position = StatementPosition { number, line };
                     let op = match is_dump && resets_counters(&parsed) {
                         true => bounded_op(&reset_dumped_counters(text)),
                         false => import_op(&parsed),
                     };
-                    let op = op.map_err(|reason| ReadError::Rejected(position, reason))?;
-                    visit(FilePart::Statement(position, op))?;
+                    visit(numbered(Some(parsed.line), op)?)?;
                 }
             }
             Self::Database(dump, table) => {
                 visit(FilePart::ForeignKeys(KeyPragma::Enforce(false)))?;
                 // With foreign keys off, the drop does not cascade to other tables.
                 if let Some(table) = table.as_ref().filter(|table| table.replace) {
-                    number += 1;
-                    let position = StatementPosition { number, line: None };
-                    let op = bounded_op(&format!(
-                        "DROP TABLE IF EXISTS {}",
-                        quote_identifier(&table.name)
-                    ));
-                    let op = op.map_err(|reason| ReadError::Rejected(position, reason))?;
-                    visit(FilePart::Statement(position, op))?;
+                    let sql = format!("DROP TABLE IF EXISTS {}", quote_identifier(&table.name));
+                    visit(numbered(None, bounded_op(&sql))?)?;
                 }
                 dump.each::<ReadError>(|statement| {
-                    number += 1;
-                    let position = StatementPosition { number, line: None };
                     // JSON cannot represent infinity, so it is sent as an SQL literal.
-                    let op = if statement.args().iter().all(is_finite) {
-                        statement.into_op()
-                    } else {
-                        bounded_op(&statement.to_sql())
-                            .map_err(|reason| ReadError::Rejected(position, reason))?
+                    let op = match statement.args().iter().all(is_finite) {
+                        true => Ok(statement.into_op()),
+                        false => bounded_op(&statement.to_sql()),
                     };
-                    visit(FilePart::Statement(position, op))
+                    visit(numbered(None, op)?)
                 })?;
             }
         }
@@ -358,27 +348,21 @@ fn encode_checked(position: StatementPosition, op: &SqlOp) -> Result<(String, us
         Some(table) => format!("the row of table {table}"),
         None => "the statement".to_owned(),
     };
-    let rejected = |reason: String| {
-        Err(ReadError::Rejected(
-            position,
-            format!("{subject} has {reason}"),
-        ))
-    };
-    if op.sql.len() > SQL_STATEMENT_MAX_BYTES {
-        return rejected(too_long(op.sql.len(), SQL_STATEMENT_MAX_BYTES));
-    }
-    if bytes > SQL_REQUEST_MAX_BYTES {
-        return rejected(too_long(bytes, SQL_REQUEST_MAX_BYTES));
-    }
-    if json.len() > BATCH_MAX_JSON_BYTES {
+    let reason = if op.sql.len() > SQL_STATEMENT_MAX_BYTES {
+        too_long(op.sql.len(), SQL_STATEMENT_MAX_BYTES)
+    } else if bytes > SQL_REQUEST_MAX_BYTES {
+        too_long(bytes, SQL_REQUEST_MAX_BYTES)
+    } else if json.len() > BATCH_MAX_JSON_BYTES {
         let reason = too_long(json.len(), BATCH_MAX_JSON_BYTES);
-        return rejected(format!("control characters, and as JSON {reason}"));
-    }
-    if op.args.len() > SQL_PARAMETERS_MAX {
+        format!("control characters, and as JSON {reason}")
+    } else if op.args.len() > SQL_PARAMETERS_MAX {
         let args = op.args.len();
-        return rejected(format!("{args} values, the limit is {SQL_PARAMETERS_MAX}"));
-    }
-    Ok((json, bytes))
+        format!("{args} values, the limit is {SQL_PARAMETERS_MAX}")
+    } else {
+        return Ok((json, bytes));
+    };
+    let message = format!("{subject} has {reason}");
+    Err(ReadError::Rejected(position, message))
 }
 
 fn too_long(bytes: usize, limit: usize) -> String {

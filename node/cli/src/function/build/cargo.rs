@@ -44,18 +44,13 @@ pub async fn build(
     command.args(flags);
     if let Some(found) = metadata(project, program, &["--no-deps"]).await {
         let target = target_dir.map_or(found.target_directory.clone(), |d| project.dir.join(d));
-        command.env(
-            "CARGO_TARGET_DIR",
-            own_target_dir(&target, &found.workspace_root),
-        );
+        let root = &found.workspace_root;
+        command.env("CARGO_TARGET_DIR", own_target_dir(&target, root));
         // Cargo may have another directory for intermediate files.
         if let Some(build_dir) = found.build_directory
             && build_dir != found.target_directory
         {
-            command.env(
-                "CARGO_BUILD_BUILD_DIR",
-                own_target_dir(&build_dir, &found.workspace_root),
-            );
+            command.env("CARGO_BUILD_BUILD_DIR", own_target_dir(&build_dir, root));
         }
     }
     if let Some((last_build, built_at)) = record.last() {
@@ -154,10 +149,7 @@ fn own_target_dir(dir: &Path, workspace: &Path) -> PathBuf {
     }
     let path = ContentId::of(workspace.as_os_str().as_encoded_bytes());
     let mut name = workspace.file_name().unwrap_or_default().to_owned();
-    let id: String = path.digest()[..6]
-        .iter()
-        .map(|b| format!("{b:02x}"))
-        .collect();
+    let id = data_encoding::HEXLOWER.encode(&path.digest()[..6]);
     name.push(format!("-{id}"));
     dir.join("orama").join(name)
 }
@@ -167,13 +159,8 @@ fn resolved(path: &Path) -> PathBuf {
     let real = path.ancestors().find_map(|ancestor| {
         let rest = path.strip_prefix(ancestor).ok()?;
         // Collecting the components drops the trailing slash that joining an empty path adds.
-        Some(
-            fs::canonicalize(ancestor)
-                .ok()?
-                .join(rest)
-                .components()
-                .collect(),
-        )
+        let joined = fs::canonicalize(ancestor).ok()?.join(rest);
+        Some(joined.components().collect())
     });
     real.unwrap_or_else(|| path.to_owned())
 }
@@ -229,10 +216,7 @@ fn artifact(messages: &[u8], dir: &Path) -> Option<(PathBuf, bool)> {
             found.extend(modules.map(|f| (PathBuf::from(f), message["fresh"] == true)));
         }
     }
-    match found.as_slice() {
-        [entry] => Some(entry.clone()),
-        _ => None,
-    }
+    found.pop().filter(|_| found.is_empty())
 }
 
 #[cfg(test)]

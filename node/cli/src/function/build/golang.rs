@@ -28,23 +28,16 @@ pub struct Compiler<'a> {
 }
 
 impl<'a> Compiler<'a> {
-    /// TinyGo.
-    pub fn tinygo(program: &'a Path) -> Self {
-        let is_tinygo = true;
-        Self { program, is_tinygo }
-    }
-
-    /// The Go toolchain.
-    pub fn go(program: &'a Path) -> Self {
-        let is_tinygo = false;
+    /// The compiler of a tool that is TinyGo or Go.
+    pub fn new(tool: &Tool, program: &'a Path) -> Self {
+        let is_tinygo = matches!(tool, Tool::TinyGo(_));
         Self { program, is_tinygo }
     }
 
     /// The compiler, if the tool is Go or TinyGo.
     pub fn for_tool(tool: &'a Tool) -> Option<Self> {
         match tool {
-            Tool::TinyGo(program) => Some(Self::tinygo(program)),
-            Tool::Go(program) => Some(Self::go(program)),
+            Tool::TinyGo(program) | Tool::Go(program) => Some(Self::new(tool, program)),
             Tool::Cargo(_) | Tool::Command(_) | Tool::Script(_) | Tool::Worker => None,
         }
     }
@@ -61,17 +54,15 @@ impl<'a> Compiler<'a> {
     ) -> Result<(), CliError> {
         let mut command = self.command(self.program, project)?;
         command.args(["build", "-o", part]);
+        let program = self.program.display();
         let name = if self.is_tinygo {
-            out.progress(format_args!("  with TinyGo ({})", self.program.display()));
+            out.progress(format_args!("  with TinyGo ({program})"));
             // TinyGo optimises for size by default. The project's flags come later and override these.
             command.args(["-target", "wasi", "-opt=2", "-no-debug"]);
             "tinygo"
         } else {
             let version = go_version(self.program)?;
-            out.progress(format_args!(
-                "  with {version} ({})",
-                self.program.display()
-            ));
+            out.progress(format_args!("  with {version} ({program})"));
             // Without embedded paths and revisions, the build is reproducible and has the same content id everywhere.
             command.args(["-trimpath", "-buildvcs=false", "-ldflags=-s -w"]);
             "go"
@@ -325,11 +316,8 @@ fn is_unlisted_in_workspace(module: &Path) -> bool {
     });
     workspace.is_some_and(|(dir, text)| {
         let mut args = text.split_whitespace().map(|word| word.trim_matches('"'));
-        !args.any(|word| {
-            dir.join(word)
-                .canonicalize()
-                .is_ok_and(|used| used == module)
-        })
+        let is_module = |path: PathBuf| path.canonicalize().is_ok_and(|used| used == module);
+        !args.any(|word| is_module(dir.join(word)))
     })
 }
 

@@ -53,18 +53,12 @@ impl BuildRecord {
     pub fn for_project(project: &Project, home: &Path) -> Self {
         let dir = fs::canonicalize(&project.dir).unwrap_or_else(|_| project.dir.clone());
         let name = ContentId::of(dir.as_os_str().as_encoded_bytes());
-        Self(
-            or_temporary(home)
-                .join("builds")
-                .join(format!("{name}.json")),
-        )
+        Self(or_temporary(home).join(format!("builds/{name}.json")))
     }
 
     /// The last build, and when it ended.
     pub fn last(&self) -> Option<(LastBuild, SystemTime)> {
-        let built_at = fs::metadata(&self.0)
-            .and_then(|file| file.modified())
-            .ok()?;
+        let built_at = fs::metadata(&self.0).ok()?.modified().ok()?;
         let last_build = serde_json::from_slice(&fs::read(&self.0).ok()?).ok()?;
         Some((last_build, built_at))
     }

@@ -116,12 +116,8 @@ pub async fn build_worker(
 pub fn pack_bundle(project: &Project, module: &Path) -> Result<(), CliError> {
     let map = project.has(SOURCE_MAP).then(|| project.read(SOURCE_MAP));
     let map = map.transpose().map_err(CliError::Build)?;
-    write(
-        project,
-        read_bundle(&WithNodeEnv(project))?,
-        map.as_deref(),
-        module,
-    )
+    let script = read_bundle(&WithNodeEnv(project))?;
+    write(project, script, map.as_deref(), module)
 }
 
 /// A project whose bundle sets `NODE_ENV` first. Packages such as better-auth accept insecure defaults without it.

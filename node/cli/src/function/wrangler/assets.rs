@@ -61,10 +61,8 @@ pub fn routing(config: &Config) -> Result<Option<AssetRouting>, CliError> {
             "it is not supported; move the files into a folder of that name",
         ));
     }
-    let run_worker_first = match (
-        config.path_at(PAGES_DIRECTORY),
-        config.value(WORKER_FIRST).as_bool(),
-    ) {
+    let is_first = config.value(WORKER_FIRST).as_bool();
+    let run_worker_first = match (config.path_at(PAGES_DIRECTORY), is_first) {
         (Some(dir), _) => pages_routes(config, &dir)?,
         _ if !config.has("main") => vec!["!/*".into()],
         (_, Some(is_first)) => Vec::from_iter(is_first.then(|| "/*".into())),
@@ -100,7 +98,7 @@ fn pages_routes(config: &Config, dir: &Path) -> Result<Vec<String>, CliError> {
         return Ok(Vec::from_iter((!is_static).then(|| "/*".into())));
     }
     let routes: PagesRoutes = serde_json::from_str(&read_text(&file)?)
-        .map_err(|error| CliError::Failed(format!("{}: {error}", file.display())))?;
+        .map_err(|error| CliError::in_file(&file, error))?;
     let excluded = routes.exclude.iter().map(|pattern| format!("!{pattern}"));
     Ok(excluded.chain(routes.include).collect())
 }

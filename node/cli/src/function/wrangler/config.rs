@@ -56,16 +56,13 @@ impl Config {
 
     fn read(file: PathBuf) -> Result<Self, CliError> {
         let text = read_text(&file)?;
-        let keys = match file
-            .extension()
-            .is_some_and(|extension| extension == "toml")
-        {
+        let keys = match file.extension().unwrap_or_default() == "toml" {
             true => toml::from_str(&text).map_err(|e| e.to_string()),
             false => jsonc_parser::parse_to_serde_value(&text, &Default::default())
                 .map_err(|e| e.to_string()),
         };
         Ok(Self {
-            keys: keys.map_err(|e| CliError::Failed(format!("{}: {e}", file.display())))?,
+            keys: keys.map_err(|e| CliError::in_file(&file, e))?,
             file,
             environment: None,
         })

@@ -8,6 +8,7 @@ use orama_proto::limits::WASM_MAX_BYTES;
 use super::super::project::is_stale;
 use super::{Config, OUTPUT_DIR};
 use crate::error::CliError;
+use crate::new_file::write_with_parents;
 use crate::prompt::file_bytes;
 
 /// The output of `wrangler pages functions build`.
@@ -104,9 +105,6 @@ pub(super) fn form_parts(form: &[u8]) -> Option<Vec<(&str, &[u8])>> {
 
 fn write_output(dir: &Path, name: &str, content: &[u8]) -> Result<PathBuf, CliError> {
     let path = dir.join(OUTPUT_DIR).join(name);
-    path.parent()
-        .map_or(Ok(()), fs::create_dir_all)
-        .and_then(|()| fs::write(&path, content))
-        .map_err(CliError::file("cannot write", &path))?;
+    write_with_parents(&path, content)?;
     Ok(path)
 }
