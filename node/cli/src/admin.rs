@@ -11,20 +11,20 @@ use super::App;
 use super::args::{KeyCommand, NamespaceCommand};
 use super::client::{Client, Response};
 use super::credentials::{Credentials, Default as DefaultKey};
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::output::short_time;
 use super::prompt;
 use super::table::Table;
 use super::target::Target;
 
-pub(super) fn admin_client(app: &App) -> Result<(Target, Client), CliError> {
+pub(super) fn admin_client(app: &App) -> Result<(Target, Client)> {
     let target = app.target()?;
     let token = target.require_admin()?;
     let client = Client::new(target.url.clone(), Some(token))?;
     Ok((target, client))
 }
 
-fn parse_namespace(name: &str) -> Result<Namespace, CliError> {
+fn parse_namespace(name: &str) -> Result<Namespace> {
     Namespace::parse(name).map_err(|e| CliError::Usage(e.to_string()))
 }
 
@@ -34,7 +34,7 @@ fn parse_namespace(name: &str) -> Result<Namespace, CliError> {
 pub(super) fn namespace_argument(
     app: &mut App,
     argument: Option<&str>,
-) -> Result<Option<Namespace>, CliError> {
+) -> Result<Option<Namespace>> {
     let flag = app.global.namespace.take();
     match (argument, flag.as_deref()) {
         (Some(argument), Some(flag)) if argument != flag => Err(CliError::Usage(format!(
@@ -45,7 +45,7 @@ pub(super) fn namespace_argument(
 }
 
 /// Parses a namespace argument. Fails if `--namespace` names a different namespace.
-fn required_namespace(app: &mut App, argument: &str) -> Result<Namespace, CliError> {
+fn required_namespace(app: &mut App, argument: &str) -> Result<Namespace> {
     namespace_argument(app, Some(argument))?.map_or_else(|| parse_namespace(argument), Ok)
 }
 
@@ -57,7 +57,7 @@ pub(super) enum Viewer {
 
 impl Viewer {
     /// Uses the admin token if there is one, and otherwise the API key of the named namespace, or the default key.
-    pub(super) fn resolve(app: &mut App, name: Option<&Namespace>) -> Result<Self, CliError> {
+    pub(super) fn resolve(app: &mut App, name: Option<&Namespace>) -> Result<Self> {
         match admin_client(app) {
             Err(missing @ CliError::Operator(_)) => {
                 app.global.namespace = name.map(Namespace::to_string);
@@ -78,12 +78,12 @@ pub(super) fn print_confirmation(
     app: &mut App,
     response: &Response,
     sentence: String,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let message = response.parse::<Message>().map_or(sentence, |m| m.message);
     app.out.body_or_line(response, message)
 }
 
-pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<(), CliError> {
+pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<()> {
     match command {
         NamespaceCommand::Create { name, save } => {
             let name = required_namespace(app, &name)?.to_string();
@@ -170,18 +170,14 @@ pub(super) fn scope_names(scopes: &[Scope]) -> String {
     names.join(",")
 }
 
-async fn change_suspension(
-    app: &mut App,
-    name: Option<String>,
-    action: &str,
-) -> Result<(), CliError> {
+async fn change_suspension(app: &mut App, name: Option<String>, action: &str) -> Result<()> {
     let name = namespace_argument(app, name.as_deref())?;
     let name = name.ok_or_else(|| CliError::Usage(format!("name the namespace to {action}")))?;
     change_state(app, name.as_str(), action).await
 }
 
 /// Pauses, resumes, suspends or unsuspends a namespace.
-async fn change_state(app: &mut App, name: &str, action: &str) -> Result<(), CliError> {
+async fn change_state(app: &mut App, name: &str, action: &str) -> Result<()> {
     let name = required_namespace(app, name)?;
     let (_, client) = admin_client(app)?;
     let path = ["admin", "namespaces", name.as_str(), action];
@@ -190,7 +186,7 @@ async fn change_state(app: &mut App, name: &str, action: &str) -> Result<(), Cli
     print_confirmation(app, &response, text)
 }
 
-pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
+pub async fn key(app: &mut App, command: KeyCommand) -> Result<()> {
     let (target, client) = admin_client(app)?;
     match command {
         KeyCommand::Create {
@@ -268,7 +264,7 @@ pub async fn key(app: &mut App, command: KeyCommand) -> Result<(), CliError> {
     }
 }
 
-fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Result<(), CliError> {
+fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Result<()> {
     app.out.response(response, |out, status: MasterKeyStatus| {
         if rotated {
             out.line(format!("Re-wrapped {} key(s).", status.rewrapped))?;

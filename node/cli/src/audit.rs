@@ -8,7 +8,7 @@ use orama_proto::audit::{AuditEvent, AuditPage, PAGE_DEFAULT, PAGE_MAX};
 use super::App;
 use super::client::Client;
 use super::csv_cell::csv_cell;
-use super::error::{CliError, Exit};
+use super::error::{CliError, Exit, Result};
 use super::output::{Output, printable, short_time};
 use super::table::Table;
 
@@ -64,7 +64,7 @@ struct Reader {
 }
 
 impl Reader {
-    fn new(app: &App, args: &AuditArgs) -> Result<Self, CliError> {
+    fn new(app: &App, args: &AuditArgs) -> Result<Self> {
         let target = app.target()?;
         let token = match args.all {
             true => target.require_admin()?,
@@ -93,7 +93,7 @@ impl Reader {
         })
     }
 
-    async fn page(&self, limit: u32, cursor: Option<(&str, u64)>) -> Result<AuditPage, CliError> {
+    async fn page(&self, limit: u32, cursor: Option<(&str, u64)>) -> Result<AuditPage> {
         let mut query: Vec<(&str, String)> = self.filters.clone();
         query.push(("limit", limit.min(PAGE_MAX).to_string()));
         query.extend(cursor.map(|(name, sequence)| (name, sequence.to_string())));
@@ -102,7 +102,7 @@ impl Reader {
     }
 
     /// Fetches the newest `limit` records, across several pages if necessary.
-    async fn newest(&self, limit: u32) -> Result<AuditPage, CliError> {
+    async fn newest(&self, limit: u32) -> Result<AuditPage> {
         let mut merged = self.page(limit, None).await?;
         while let Some(next) = merged.next
             && let remaining @ 1.. = limit.saturating_sub(merged.count as u32)
@@ -115,7 +115,7 @@ impl Reader {
     }
 }
 
-pub async fn run(app: &mut App, args: AuditArgs) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: AuditArgs) -> Result<()> {
     if args.csv && app.out.json() {
         return Err(CliError::Usage("use either --csv or --json".into()));
     }
@@ -143,12 +143,7 @@ pub async fn run(app: &mut App, args: AuditArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-async fn follow(
-    out: &mut Output,
-    reader: &Reader,
-    mut after: u64,
-    csv: bool,
-) -> Result<(), CliError> {
+async fn follow(out: &mut Output, reader: &Reader, mut after: u64, csv: bool) -> Result<()> {
     let mut is_connected = true;
     loop {
         match reader.page(PAGE_MAX, Some(("after", after))).await {
@@ -171,7 +166,7 @@ async fn follow(
     }
 }
 
-fn print(out: &mut Output, events: &[AuditEvent], csv: bool, header: bool) -> Result<(), CliError> {
+fn print(out: &mut Output, events: &[AuditEvent], csv: bool, header: bool) -> Result<()> {
     if out.json() {
         let mut events = events.iter();
         return events.try_for_each(|event| out.value(&serde_json::json!(event)));

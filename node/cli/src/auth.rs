@@ -9,12 +9,12 @@ use super::args::AuthCommand;
 use super::auth_providers;
 use super::client::Client;
 use super::credentials::{Credentials, Default as DefaultKey};
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::output::short_time;
 use super::prompt;
 use super::target::Token;
 
-pub async fn run(app: &mut App, command: AuthCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: AuthCommand) -> Result<()> {
     match command {
         AuthCommand::Login {
             api_key,
@@ -50,7 +50,7 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<(), CliError> {
     }
 }
 
-async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<(), CliError> {
+async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<()> {
     let target = app.target()?;
     let url = target.key();
     let client = Client::new(target.url.clone(), Some(token.clone()))?;
@@ -90,7 +90,7 @@ async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<(), CliErr
     app.out.body_or_line(&response, text)
 }
 
-async fn whoami(app: &mut App) -> Result<(), CliError> {
+async fn whoami(app: &mut App) -> Result<()> {
     let target = app.target()?;
     // Without any other credential, the admin token is used.
     let token = target
@@ -128,7 +128,7 @@ async fn whoami(app: &mut App) -> Result<(), CliError> {
     })
 }
 
-fn logout(app: &mut App) -> Result<(), CliError> {
+fn logout(app: &mut App) -> Result<()> {
     let target = app.target()?;
     let url = target.key();
     let removed = Credentials::update(&app.home, |store| {

@@ -5,7 +5,7 @@ use orama_proto::api::auth::{Issuer, IssuerList, WalletSettings};
 use reqwest::Method;
 
 use super::App;
-use super::error::CliError;
+use super::error::Result;
 use super::output::Output;
 use super::table::Table;
 
@@ -54,7 +54,7 @@ pub enum IssuersCommand {
     },
 }
 
-pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliError> {
+pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<()> {
     let (client, path) = (app.client()?, ["auth", "wallets"]);
     let put = async |settings: WalletSettings| client.json(Method::PUT, &path, &settings).await;
     let response = match command {
@@ -68,7 +68,7 @@ pub async fn wallets(app: &mut App, command: WalletsCommand) -> Result<(), CliEr
     app.out.response(&response, print_wallet_settings)
 }
 
-fn print_wallet_settings(out: &mut Output, settings: WalletSettings) -> Result<(), CliError> {
+fn print_wallet_settings(out: &mut Output, settings: WalletSettings) -> Result<()> {
     let sites = match settings.domains.is_empty() {
         true => "any site".to_owned(),
         false => settings.domains.join(", "),
@@ -81,7 +81,7 @@ fn print_wallet_settings(out: &mut Output, settings: WalletSettings) -> Result<(
     })
 }
 
-pub async fn issuers(app: &mut App, command: IssuersCommand) -> Result<(), CliError> {
+pub async fn issuers(app: &mut App, command: IssuersCommand) -> Result<()> {
     let (client, path) = (app.client()?, ["auth", "issuers"]);
     let response = match command {
         IssuersCommand::Add {

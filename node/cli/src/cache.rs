@@ -11,7 +11,7 @@ use serde_json::value::to_raw_value;
 
 use super::App;
 use super::client::{Client, Response};
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::output::printable;
 
 /// `orama cache …`
@@ -84,7 +84,7 @@ impl Entry {
 
 /// # Errors
 /// A missing key is a not-found error.
-pub async fn run(app: &mut App, command: CacheCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: CacheCommand) -> Result<()> {
     let client = app.client()?;
     let response = match command {
         CacheCommand::Get(entry) => {
@@ -129,7 +129,7 @@ pub async fn run(app: &mut App, command: CacheCommand) -> Result<(), CliError> {
 }
 
 /// Deletes all keys that match a pattern, in which `*` matches any text.
-async fn clear(app: &mut App, client: &Client, pattern: Entry) -> Result<(), CliError> {
+async fn clear(app: &mut App, client: &Client, pattern: Entry) -> Result<()> {
     let body = CacheScanRequest {
         dmap: pattern.map,
         expression: Some(pattern_to_regex(&pattern.key)),
@@ -158,15 +158,11 @@ fn pattern_to_regex(pattern: &str) -> String {
     expression + "$"
 }
 
-async fn call(
-    client: &Client,
-    operation: &str,
-    body: &impl Serialize,
-) -> Result<Response, CliError> {
+async fn call(client: &Client, operation: &str, body: &impl Serialize) -> Result<Response> {
     client.post(&["cache", operation], body).await
 }
 
-fn value(app: &mut App, response: &Response) -> Result<(), CliError> {
+fn value(app: &mut App, response: &Response) -> Result<()> {
     app.out.response(response, |out, found: CacheEntry| {
         if let Some(base64) = found.value_base64 {
             return out.line(base64);
@@ -180,7 +176,7 @@ fn value(app: &mut App, response: &Response) -> Result<(), CliError> {
     })
 }
 
-fn keys(app: &mut App, response: &Response) -> Result<(), CliError> {
+fn keys(app: &mut App, response: &Response) -> Result<()> {
     app.out.response(response, |out, found: CacheKeys| {
         for key in &found.keys {
             out.line(printable(key))?;

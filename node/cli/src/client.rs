@@ -14,7 +14,7 @@ use serde_json::Value;
 use tokio::net::TcpStream;
 
 use super::environments::normalized_url;
-use super::error::{ApiFailure, CliError};
+use super::error::{ApiFailure, CliError, Result};
 use super::target::Token;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -40,12 +40,12 @@ impl Response {
     }
 
     /// Parses the body as a type of the API.
-    pub fn parse<T: DeserializeOwned>(&self) -> Result<T, CliError> {
+    pub fn parse<T: DeserializeOwned>(&self) -> Result<T> {
         self.parse_borrowed()
     }
 
     /// Parses the body without copying its strings.
-    pub fn parse_borrowed<'a, T: Deserialize<'a>>(&'a self) -> Result<T, CliError> {
+    pub fn parse_borrowed<'a, T: Deserialize<'a>>(&'a self) -> Result<T> {
         serde_json::from_slice(&self.body).map_err(|e| CliError::BadResponse {
             url: self.url.clone(),
             reason: e.to_string(),
@@ -70,7 +70,7 @@ pub struct Client {
 
 impl Client {
     /// Creates a client, which connects on its first request.
-    pub fn new(base: Url, token: Option<Token>) -> Result<Self, CliError> {
+    pub fn new(base: Url, token: Option<Token>) -> Result<Self> {
         // This fails only if a provider is installed already, which is fine.
         #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -98,7 +98,7 @@ impl Client {
         normalized_url(&self.base)
     }
 
-    pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Response, CliError> {
+    pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Response> {
         let request = self.build_request(Method::GET, path, query)?;
         self.send(request).await
     }
@@ -107,7 +107,7 @@ impl Client {
     ///
     /// # Errors
     /// [`CliError::Auth`] when it does not.
-    pub async fn check_credential(&self) -> Result<(), CliError> {
+    pub async fn check_credential(&self) -> Result<()> {
         let response = self.get(&["auth", "whoami"], &[]).await?;
         if response.parse::<WhoAmI>()?.authenticated {
             return Ok(());
@@ -116,7 +116,7 @@ impl Client {
         Err(CliError::Auth(message))
     }
 
-    pub async fn delete(&self, path: &[&str]) -> Result<Response, CliError> {
+    pub async fn delete(&self, path: &[&str]) -> Result<Response> {
         self.delete_with_query(path, &[]).await
     }
 
@@ -124,7 +124,7 @@ impl Client {
         &self,
         path: &[&str],
         query: &[(&str, &str)],
-    ) -> Result<Response, CliError> {
+    ) -> Result<Response> {
         let request = self.build_request(Method::DELETE, path, query)?;
         self.send(request).await
     }
@@ -135,13 +135,13 @@ impl Client {
         method: Method,
         path: &[&str],
         body: &T,
-    ) -> Result<Response, CliError> {
+    ) -> Result<Response> {
         let request = self.build_request(method, path, &[])?;
         self.send(request.json(body)).await
     }
 
     /// Sends a JSON body with POST.
-    pub async fn post<T: Serialize>(&self, path: &[&str], body: &T) -> Result<Response, CliError> {
+    pub async fn post<T: Serialize>(&self, path: &[&str], body: &T) -> Result<Response> {
         self.post_within(path, body, CALL_TIMEOUT).await
     }
 
@@ -151,7 +151,7 @@ impl Client {
         path: &[&str],
         body: &T,
         timeout: Duration,
-    ) -> Result<Response, CliError> {
+    ) -> Result<Response> {
         let request = self.build_request(Method::POST, path, &[])?;
         self.send(request.timeout(timeout).json(body)).await
     }
@@ -163,7 +163,7 @@ impl Client {
         query: &[(&str, &str)],
         form: Form,
         timeout: Duration,
-    ) -> Result<Response, CliError> {
+    ) -> Result<Response> {
         let request = self.build_request(Method::POST, path, query)?;
         self.send(request.timeout(timeout).multipart(form)).await
     }
@@ -175,7 +175,7 @@ impl Client {
         query: &[(&str, &str)],
         body: Vec<u8>,
         timeout: Duration,
-    ) -> Result<Response, CliError> {
+    ) -> Result<Response> {
         let request = self.build_request(Method::POST, path, query)?;
         let request = request.header(reqwest::header::CONTENT_TYPE, "application/json");
         self.send(request.timeout(timeout).body(body)).await
@@ -192,7 +192,7 @@ impl Client {
         writer: &mut (impl std::io::Write + ?Sized),
         name: &std::path::Path,
         timeout: Duration,
-    ) -> Result<u64, CliError> {
+    ) -> Result<u64> {
         let request = self.build_request(Method::GET, path, query)?;
         let request = request.timeout(timeout);
         let mut response = request.send().await.map_err(|e| self.unreachable(&e))?;
@@ -216,7 +216,7 @@ impl Client {
     }
 
     /// The URL of these path segments and query parameters, each percent-encoded.
-    fn endpoint(&self, segments: &[&str], query: &[(&str, &str)]) -> Result<Url, CliError> {
+    fn endpoint(&self, segments: &[&str], query: &[(&str, &str)]) -> Result<Url> {
         // `Url` removes `.` and `..`, which would change the path.
         if segments.iter().any(|s| matches!(*s, "" | "." | "..")) {
             return Err(CliError::Usage("a name is empty, '.' or '..'".into()));
@@ -240,7 +240,7 @@ impl Client {
         method: Method,
         path: &[&str],
         query: &[(&str, &str)],
-    ) -> Result<RequestBuilder, CliError> {
+    ) -> Result<RequestBuilder> {
         let url = self.endpoint(path, query)?;
         let request = self.http.request(method, url).timeout(CALL_TIMEOUT);
         Ok(match &self.token {
@@ -250,10 +250,7 @@ impl Client {
     }
 
     /// Sends a request and returns its response without reading the body, for connections that stay open.
-    pub(super) async fn open(
-        &self,
-        request: RequestBuilder,
-    ) -> Result<reqwest::Response, CliError> {
+    pub(super) async fn open(&self, request: RequestBuilder) -> Result<reqwest::Response> {
         let response = request.send().await.map_err(|e| self.unreachable(&e))?;
         match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => Ok(response),
@@ -271,7 +268,7 @@ impl Client {
     }
 
     /// Sends a request that [`Self::build_request`] built.
-    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response, CliError> {
+    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response> {
         let response = request.send().await.map_err(|e| {
             if e.is_builder() {
                 CliError::Usage(format!("the request cannot be made: {}", root_cause(&e)))
@@ -302,14 +299,14 @@ impl Client {
         }
     }
 
-    async fn next_chunk(&self, from: &mut reqwest::Response) -> Result<Option<Bytes>, CliError> {
+    async fn next_chunk(&self, from: &mut reqwest::Response) -> Result<Option<Bytes>> {
         from.chunk().await.map_err(|error| CliError::Unreachable {
             url: self.url(),
             reason: format!("the response was cut off: {}", root_cause(&error)),
         })
     }
 
-    async fn read(&self, mut response: reqwest::Response) -> Result<Bytes, CliError> {
+    async fn read(&self, mut response: reqwest::Response) -> Result<Bytes> {
         let mut body = Vec::new();
         while let Some(chunk) = self.next_chunk(&mut response).await? {
             if body.len() + chunk.len() > RESPONSE_MAX_BYTES {
@@ -333,7 +330,7 @@ fn is_loopback(url: &Url) -> bool {
 ///
 /// # Errors
 /// [`CliError::Unreachable`] when nothing listens.
-pub async fn check_listening(url: &Url) -> Result<(), CliError> {
+pub async fn check_listening(url: &Url) -> Result<()> {
     let (Some(host), Some(port)) = (url.host_str(), url.port_or_known_default()) else {
         return Ok(());
     };

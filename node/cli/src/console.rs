@@ -4,9 +4,9 @@ use orama_proto::api::node::ConsoleLink;
 
 use super::App;
 use super::admin::admin_client;
-use super::error::CliError;
+use super::error::Result;
 
-pub(super) async fn run(app: &mut App) -> Result<(), CliError> {
+pub(super) async fn run(app: &mut App) -> Result<()> {
     let (_, client) = admin_client(app)?;
     let (path, body) = (["admin", "console", "link"], serde_json::json!({}));
     let response = client.post(&path, &body).await?;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
 use super::environments::{base_url, normalized_url};
-use super::error::CliError;
+use super::error::Result;
 use super::files::Home;
 
 const FILE: &str = "credentials.json";
@@ -68,7 +68,7 @@ pub struct Credentials {
 }
 
 impl Credentials {
-    pub fn load(home: &Home) -> Result<Self, CliError> {
+    pub fn load(home: &Home) -> Result<Self> {
         let mut store: Self = home.read(FILE)?;
         // Normalize the URLs, because other programs may have written the file.
         store.gateways = std::mem::take(&mut store.gateways)
@@ -86,7 +86,7 @@ impl Credentials {
     ///
     /// # Errors
     /// When the file cannot be read or written.
-    pub fn update<T>(home: &Home, change: impl FnOnce(&mut Self) -> T) -> Result<T, CliError> {
+    pub fn update<T>(home: &Home, change: impl FnOnce(&mut Self) -> T) -> Result<T> {
         let lock = home.lock()?;
         let mut store = Self::load(home)?;
         let result = change(&mut store);

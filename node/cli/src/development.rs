@@ -11,7 +11,7 @@ use super::args::Cli;
 use super::client::Client;
 use super::credentials::{Credentials, Default as DefaultKey};
 use super::environments::{Environments, LOCAL, base_url, normalized_url};
-use super::error::CliError;
+use super::error::Result;
 use super::files::Home;
 pub use super::function::wrangler::{is_project as is_wrangler_project, watched_paths};
 use super::output::Output;
@@ -91,7 +91,7 @@ async fn register_in(
     namespace: &str,
     api_key: &str,
     admin_token: &str,
-) -> Result<RegisteredNode, CliError> {
+) -> Result<RegisteredNode> {
     let parsed = base_url(url)?;
     let url = normalized_url(&parsed);
     let port = parsed.port_or_known_default().unwrap_or_default();
@@ -122,7 +122,7 @@ async fn register_in(
 }
 
 /// Whether the environment `local` points at a running node on another port that accepts the stored key.
-async fn is_another_node_running(home: &Home, port: u16) -> Result<bool, CliError> {
+async fn is_another_node_running(home: &Home, port: u16) -> Result<bool> {
     let environments = Environments::load(home)?;
     let local = environments.find(LOCAL);
     let Some(url) = local.and_then(|local| base_url(&local.gateway_url).ok()) else {

@@ -6,7 +6,7 @@ use orama_proto::domain::Domain;
 
 use super::App;
 use super::admin::{admin_client, print_confirmation};
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::table::Table;
 
 /// `orama domain …`
@@ -28,12 +28,12 @@ pub enum DomainCommand {
     },
 }
 
-fn parse_domain(domain: &str) -> Result<String, CliError> {
+fn parse_domain(domain: &str) -> Result<String> {
     let domain = Domain::parse(domain).map_err(|error| CliError::Usage(error.message))?;
     Ok(domain.to_string())
 }
 
-pub async fn run(app: &mut App, command: DomainCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: DomainCommand) -> Result<()> {
     let (_, client) = admin_client(app)?;
     match command {
         DomainCommand::Add { domain } => {

@@ -5,10 +5,10 @@ use serde_json::json;
 use super::App;
 use super::args::EnvCommand;
 use super::environments::{Environment, Environments};
-use super::error::CliError;
+use super::error::Result;
 use super::table::Table;
 
-pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
+pub fn run(app: &mut App, command: EnvCommand) -> Result<()> {
     match command {
         EnvCommand::Add {
             name,
@@ -66,7 +66,7 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<(), CliError> {
     }
 }
 
-fn current(app: &mut App, switched: bool) -> Result<(), CliError> {
+fn current(app: &mut App, switched: bool) -> Result<()> {
     let target = app.target()?;
     if app.out.json() {
         return app.out.value(&json!({

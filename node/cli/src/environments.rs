@@ -4,7 +4,7 @@ use reqwest::Url;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::files::Home;
 
 const FILE: &str = "environments.json";
@@ -41,7 +41,7 @@ pub struct Environments {
 
 impl Environments {
     /// Reads the file. There is always a `local`, and always an active environment.
-    pub fn load(home: &Home) -> Result<Self, CliError> {
+    pub fn load(home: &Home) -> Result<Self> {
         let mut all: Self = home.read(FILE)?;
         all.normalize();
         Ok(all)
@@ -51,10 +51,7 @@ impl Environments {
     ///
     /// # Errors
     /// The error of `change`, or when the file cannot be written.
-    pub fn update<T>(
-        home: &Home,
-        change: impl FnOnce(&mut Self) -> Result<T, CliError>,
-    ) -> Result<T, CliError> {
+    pub fn update<T>(home: &Home, change: impl FnOnce(&mut Self) -> Result<T>) -> Result<T> {
         let lock = home.lock()?;
         let mut all = Self::load(home)?;
         let result = change(&mut all)?;
@@ -93,7 +90,7 @@ impl Environments {
     ///
     /// # Errors
     /// When the name or the URL is not valid.
-    pub fn add(&mut self, name: &str, url: &str, description: &str) -> Result<bool, CliError> {
+    pub fn add(&mut self, name: &str, url: &str, description: &str) -> Result<bool> {
         check_name(name)?;
         let url = normalized_url(&base_url(url)?);
         let Some(existing) = self.environments.iter_mut().find(|e| e.name == name) else {
@@ -107,21 +104,21 @@ impl Environments {
         Ok(false)
     }
 
-    pub fn activate(&mut self, name: &str) -> Result<(), CliError> {
+    pub fn activate(&mut self, name: &str) -> Result<()> {
         self.require(name)?;
         self.active_environment = name.to_owned();
         Ok(())
     }
 
     /// Removes an environment. `local` gets its default URL back.
-    pub fn remove(&mut self, name: &str) -> Result<(), CliError> {
+    pub fn remove(&mut self, name: &str) -> Result<()> {
         self.require(name)?;
         self.environments.retain(|e| e.name != name);
         Ok(())
     }
 
     /// Finds an environment. The error for an unknown name lists the known ones.
-    pub fn require(&self, name: &str) -> Result<&Environment, CliError> {
+    pub fn require(&self, name: &str) -> Result<&Environment> {
         self.find(name).ok_or_else(|| {
             let names: Vec<&str> = self.all().iter().map(|e| e.name.as_str()).collect();
             let names = names.join(", ");
@@ -142,7 +139,7 @@ fn entry(name: &str, url: &str, description: &str) -> Environment {
     }
 }
 
-fn check_name(name: &str) -> Result<(), CliError> {
+fn check_name(name: &str) -> Result<()> {
     let is_valid = (1..=64).contains(&name.len())
         && name
             .bytes()
@@ -160,7 +157,7 @@ fn check_name(name: &str) -> Result<(), CliError> {
 ///
 /// # Errors
 /// [`CliError::Usage`] naming what is wrong.
-pub fn base_url(text: &str) -> Result<Url, CliError> {
+pub fn base_url(text: &str) -> Result<Url> {
     let invalid =
         |reason: &str| CliError::Usage(format!("{text:?} is not the URL of a gateway: {reason}"));
     let input = text.trim();

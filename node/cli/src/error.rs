@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
+pub type Result<T, E = CliError> = std::result::Result<T, E>;
+
 /// Exit codes. Scripts rely on them, so a code never changes its meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::new_file::replace_private;
 
 /// A sanity limit: the CLI never writes files this large.
@@ -27,7 +27,7 @@ impl Home {
     ///
     /// # Errors
     /// When there is no home directory either.
-    pub fn from_env() -> Result<Self, CliError> {
+    pub fn from_env() -> Result<Self> {
         if let Some(dir) = std::env::var_os("ORAMA_HOME").filter(|d| !d.is_empty()) {
             return Ok(Self(PathBuf::from(dir)));
         }
@@ -49,7 +49,7 @@ impl Home {
     }
 
     /// Reads a file, or returns the default if there is none.
-    pub fn read<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T, CliError> {
+    pub fn read<T: DeserializeOwned + Default>(&self, name: &str) -> Result<T> {
         let path = self.0.join(name);
         if fs::metadata(&path).is_ok_and(|meta| meta.len() > FILE_MAX_BYTES) {
             return Err(CliError::Failed(format!(
@@ -75,7 +75,7 @@ impl Home {
     }
 
     /// Waits until no other process changes files here. Creates the directory.
-    pub fn lock(&self) -> Result<HomeLock, CliError> {
+    pub fn lock(&self) -> Result<HomeLock> {
         fs::DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -98,12 +98,7 @@ impl Home {
     ///
     /// # Errors
     /// When it cannot be written; the old content is then still there.
-    pub fn write<T: Serialize>(
-        &self,
-        _lock: &HomeLock,
-        name: &str,
-        value: &T,
-    ) -> Result<(), CliError> {
+    pub fn write<T: Serialize>(&self, _lock: &HomeLock, name: &str, value: &T) -> Result<()> {
         let path = self.0.join(name);
         let mut text =
             serde_json::to_vec_pretty(value).map_err(|e| CliError::Failed(e.to_string()))?;

@@ -4,12 +4,12 @@ use std::path::Path;
 
 use serde::de::IgnoredAny;
 
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::prompt::{file_bytes, stdin_bytes};
 use crate::text;
 
 /// The bytes of a file for `@FILE`, of stdin for `-`, otherwise the argument itself.
-pub fn input(data: &str, limit: usize) -> Result<Vec<u8>, CliError> {
+pub fn input(data: &str, limit: usize) -> Result<Vec<u8>> {
     match data.strip_prefix('@') {
         Some("") => Err(CliError::Usage("@ names no file".into())),
         Some(file) => file_bytes(Path::new(file), limit).map(json_to_utf8),

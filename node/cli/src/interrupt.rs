@@ -4,7 +4,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 #[cfg(test)]
 use tokio::sync::mpsc;
 
-use super::error::CliError;
+use super::error::{CliError, Result};
 
 /// Receives SIGINT, SIGTERM and SIGHUP, which then do not end the process.
 pub enum Interrupt {
@@ -19,7 +19,7 @@ pub enum Interrupt {
 
 impl Interrupt {
     /// Starts to receive signals.
-    pub fn new() -> Result<Self, CliError> {
+    pub fn new() -> Result<Self> {
         let receive = |kind| {
             signal(kind).map_err(|e| CliError::Failed(format!("cannot receive signals: {e}")))
         };
@@ -33,8 +33,8 @@ impl Interrupt {
     /// Runs `work` until it ends or a signal arrives.
     pub async fn run_until_signal<T>(
         &mut self,
-        work: impl Future<Output = Result<T, CliError>>,
-    ) -> Result<T, CliError> {
+        work: impl Future<Output = Result<T>>,
+    ) -> Result<T> {
         tokio::select! {
             result = work => result,
             () = self.next() => Err(CliError::Interrupted("interrupted".into())),
@@ -44,9 +44,9 @@ impl Interrupt {
     /// Like [`Self::run_until_signal`], with a note on the state that an interrupt leaves behind.
     pub async fn run_with_note<T>(
         &mut self,
-        work: impl Future<Output = Result<T, CliError>>,
+        work: impl Future<Output = Result<T>>,
         note: &str,
-    ) -> Result<T, CliError> {
+    ) -> Result<T> {
         let finished = self.run_until_signal(async { Ok(work.await) }).await;
         finished.map_err(|interrupted| interrupted.and(note))?
     }

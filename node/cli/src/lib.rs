@@ -54,7 +54,7 @@ use clap::{CommandFactory, Parser};
 
 use args::{Cli, Command, GlobalArgs, NodeCommand};
 use client::Client;
-use error::{CliError, Exit};
+use error::{CliError, Exit, Result};
 use files::Home;
 use node_settings::{DevArgs, NodeRecoverArgs, NodeRunArgs};
 use output::Output;
@@ -85,12 +85,12 @@ impl App {
     }
 
     /// Finds the gateway and the credential.
-    fn target(&self) -> Result<Target, CliError> {
+    fn target(&self) -> Result<Target> {
         Target::resolve(&self.home, &self.vars, &self.global)
     }
 
     /// A client with the namespace's credential.
-    fn client(&self) -> Result<Client, CliError> {
+    fn client(&self) -> Result<Client> {
         let target = self.target()?;
         let token = target.require_credential()?;
         Client::new(target.url, Some(token))
@@ -153,7 +153,7 @@ fn node_exit_code(result: anyhow::Result<()>) -> ExitCode {
     }
 }
 
-fn run_blocking(global: GlobalArgs, command: Command, out: &mut Output) -> Result<(), CliError> {
+fn run_blocking(global: GlobalArgs, command: Command, out: &mut Output) -> Result<()> {
     let mut app = App {
         home: Home::from_env()?,
         vars: Variables::from_env()?,
@@ -174,7 +174,7 @@ fn run_blocking(global: GlobalArgs, command: Command, out: &mut Output) -> Resul
 
 /// Runs a command. If a credential is missing and the local node is not running, reports the latter, because a new user
 /// has to start a node first.
-async fn run(app: &mut App, command: Command) -> Result<(), CliError> {
+async fn run(app: &mut App, command: Command) -> Result<()> {
     let variable = command.credential_variable();
     let mut result = dispatch(app, command).await;
     if let Some(variable) = variable.filter(|name| app.vars.has_credential(name)) {
@@ -186,7 +186,7 @@ async fn run(app: &mut App, command: Command) -> Result<(), CliError> {
     result
 }
 
-async fn dispatch(app: &mut App, command: Command) -> Result<(), CliError> {
+async fn dispatch(app: &mut App, command: Command) -> Result<()> {
     match command {
         Command::Console => console::run(app).await,
         Command::Deploy(args) => function::deploy_all(app, &args).await,
@@ -218,7 +218,7 @@ async fn dispatch(app: &mut App, command: Command) -> Result<(), CliError> {
     }
 }
 
-fn completions(app: &mut App, shell: clap_complete::Shell) -> Result<(), CliError> {
+fn completions(app: &mut App, shell: clap_complete::Shell) -> Result<()> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut Cli::command(), "orama", &mut script);
     app.out.raw(&script)

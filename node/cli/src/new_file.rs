@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::{CWD, RenameFlags, renameat_with};
 
-use super::error::CliError;
+use super::error::{CliError, Result};
 
 /// How many temporary names are tried. A killed process leaves its file behind.
 const NAME_ATTEMPTS: u32 = 16;
@@ -27,7 +27,7 @@ pub struct Target {
 impl Target {
     /// Checks before any request to the gateway whether the file can be written. `example` is a file name for
     /// the error when the path is a directory.
-    pub fn check(path: &Path, force: bool, example: &str) -> Result<Self, CliError> {
+    pub fn check(path: &Path, force: bool, example: &str) -> Result<Self> {
         let usage = |problem: String| Err(CliError::Usage(format!("{}{problem}", path.display())));
         let meta = match fs::symlink_metadata(path) {
             Err(e) if e.kind() == ErrorKind::NotFound => None,
@@ -83,7 +83,7 @@ impl Target {
 }
 
 /// Writes a file, creating its parent directories if needed.
-pub fn write_with_parents(path: &Path, content: impl AsRef<[u8]>) -> Result<(), CliError> {
+pub fn write_with_parents(path: &Path, content: impl AsRef<[u8]>) -> Result<()> {
     path.parent()
         .map_or(Ok(()), fs::create_dir_all)
         .and_then(|()| fs::write(path, content))
@@ -124,7 +124,7 @@ impl PartialFile {
     }
 
     /// Creates the file in the target's directory, so that it can be renamed.
-    pub fn create(target: &Target, extension: &str) -> Result<(Self, File), CliError> {
+    pub fn create(target: &Target, extension: &str) -> Result<(Self, File)> {
         let name = target.file.file_name().unwrap_or_default();
         let mut attempt = 0;
         loop {
@@ -145,7 +145,7 @@ impl PartialFile {
     }
 
     /// Renames the file to its final name.
-    pub fn publish(&self, target: &Target) -> Result<(), CliError> {
+    pub fn publish(&self, target: &Target) -> Result<()> {
         let file = &target.file;
         let moved = if target.force {
             // The new file keeps the permissions of the old one.
@@ -210,7 +210,7 @@ impl Drop for PartialFile {
 }
 
 /// Syncs a file to disk.
-pub fn sync_file(mut file: File, name: &Path) -> Result<(), CliError> {
+pub fn sync_file(mut file: File, name: &Path) -> Result<()> {
     file.flush()
         .and_then(|()| file.sync_all())
         .map_err(CliError::file("cannot write", name))

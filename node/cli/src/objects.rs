@@ -12,7 +12,7 @@ use serde_json::json;
 
 use self::entry::Entry;
 use crate::App;
-use crate::error::CliError;
+use crate::error::Result;
 use crate::output::{last_used, printable};
 use crate::storage::TRANSFER_TIMEOUT;
 use crate::table::Table;
@@ -63,7 +63,7 @@ pub enum ObjectCommand {
     },
 }
 
-pub async fn run(app: &mut App, kind: &str, command: ObjectCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, kind: &str, command: ObjectCommand) -> Result<()> {
     let client = app.client()?;
     let name = |store: String| format!("{kind}{store}");
     let (store, entries) = match command {
@@ -107,7 +107,7 @@ pub async fn run(app: &mut App, kind: &str, command: ObjectCommand) -> Result<()
     out.value_or_line(&json!({ "stored": count }), format!("Keys stored: {count}"))
 }
 
-async fn list(app: &mut App, store: &str, prefix: &str) -> Result<(), CliError> {
+async fn list(app: &mut App, store: &str, prefix: &str) -> Result<()> {
     let client = app.client()?;
     let (mut objects, mut cursor) = (Vec::new(), None::<String>);
     loop {

@@ -11,7 +11,7 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::client::Response;
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::table::Table;
 
 /// The output of a command.
@@ -56,7 +56,7 @@ impl Output {
     ///
     /// # Errors
     /// [`CliError::StdoutClosed`] when the reader has closed the pipe.
-    pub fn line(&mut self, line: impl Display) -> Result<(), CliError> {
+    pub fn line(&mut self, line: impl Display) -> Result<()> {
         self.has_printed = true;
         let result = writeln!(self.out, "{line}").and_then(|()| self.out.flush());
         stdout_result(result)
@@ -76,7 +76,7 @@ impl Output {
 
     /// Prints bytes unchanged, with a line end if they have none. On a terminal, control characters in JSON are
     /// escaped, which does not change the parsed value.
-    pub fn raw(&mut self, bytes: &[u8]) -> Result<(), CliError> {
+    pub fn raw(&mut self, bytes: &[u8]) -> Result<()> {
         self.has_printed = true;
         let end: &[u8] = if bytes.ends_with(b"\n") { b"" } else { b"\n" };
         let bytes = match self.json && self.terminal {
@@ -92,7 +92,7 @@ impl Output {
     }
 
     /// Prints a value as JSON.
-    pub fn value(&mut self, value: &Value) -> Result<(), CliError> {
+    pub fn value(&mut self, value: &Value) -> Result<()> {
         self.raw(value.to_string().as_bytes())
     }
 
@@ -100,8 +100,8 @@ impl Output {
     pub fn json_or(
         &mut self,
         json: &[u8],
-        print_text: impl FnOnce(&mut Self) -> Result<(), CliError>,
-    ) -> Result<(), CliError> {
+        print_text: impl FnOnce(&mut Self) -> Result<()>,
+    ) -> Result<()> {
         match self.json {
             true => self.raw(json),
             false => print_text(self),
@@ -112,34 +112,30 @@ impl Output {
     pub fn response<T: DeserializeOwned>(
         &mut self,
         response: &Response,
-        print_text: impl FnOnce(&mut Self, T) -> Result<(), CliError>,
-    ) -> Result<(), CliError> {
+        print_text: impl FnOnce(&mut Self, T) -> Result<()>,
+    ) -> Result<()> {
         self.json_or(&response.body, |out| print_text(out, response.parse()?))
     }
 
     /// Prints the body of a response with `--json`, and otherwise `line`.
-    pub fn body_or_line(
-        &mut self,
-        response: &Response,
-        line: impl Display,
-    ) -> Result<(), CliError> {
+    pub fn body_or_line(&mut self, response: &Response, line: impl Display) -> Result<()> {
         self.json_or(&response.body, |out| out.line(line))
     }
 
     /// Prints a value with `--json`, and otherwise `line`.
-    pub fn value_or_line(&mut self, value: &Value, line: impl Display) -> Result<(), CliError> {
+    pub fn value_or_line(&mut self, value: &Value, line: impl Display) -> Result<()> {
         self.json_or(value.to_string().as_bytes(), |out| out.line(line))
     }
 
     /// Reports a file that the command has written.
-    pub fn wrote_file(&mut self, file: &Path, bytes: u64) -> Result<(), CliError> {
+    pub fn wrote_file(&mut self, file: &Path, bytes: u64) -> Result<()> {
         let file = file.display().to_string();
         let json = serde_json::json!({"file": file, "bytes": bytes});
         self.value_or_line(&json, format!("Wrote {file} ({bytes} bytes)."))
     }
 
     /// Prints a table, or `empty` when it has no rows.
-    pub fn table(&mut self, table: &Table, empty: &str) -> Result<(), CliError> {
+    pub fn table(&mut self, table: &Table, empty: &str) -> Result<()> {
         if table.is_empty() {
             return self.line(empty);
         }
@@ -176,7 +172,7 @@ impl Output {
     }
 }
 
-fn stdout_result(result: std::io::Result<()>) -> Result<(), CliError> {
+fn stdout_result(result: std::io::Result<()>) -> Result<()> {
     result.map_err(|e| match e.kind() {
         ErrorKind::BrokenPipe => CliError::StdoutClosed,
         _ => CliError::file("cannot write to", "stdout")(e),

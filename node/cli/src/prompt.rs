@@ -7,7 +7,7 @@ use orama_proto::limits::SQL_STATEMENT_MAX_BYTES;
 use zeroize::Zeroizing;
 
 use super::App;
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::target::Token;
 
 /// The size limit of a reply to a prompt.
@@ -17,7 +17,7 @@ const LINE_MAX_BYTES: u64 = 64 * 1024;
 ///
 /// # Errors
 /// When the user does not confirm, or stdin is not a terminal.
-pub async fn confirm(app: &mut App, force: bool, question: &str) -> Result<(), CliError> {
+pub async fn confirm(app: &mut App, force: bool, question: &str) -> Result<()> {
     confirm_unless(app, force, "--force", question).await
 }
 
@@ -27,7 +27,7 @@ pub async fn confirm_unless(
     skip_prompt: bool,
     flag: &str,
     question: &str,
-) -> Result<(), CliError> {
+) -> Result<()> {
     if skip_prompt {
         return Ok(());
     }
@@ -45,7 +45,7 @@ pub async fn confirm_unless(
 }
 
 /// Reads a credential: from the terminal without showing it, or as a line of stdin.
-pub async fn credential(app: &mut App, question: &str) -> Result<Token, CliError> {
+pub async fn credential(app: &mut App, question: &str) -> Result<Token> {
     let terminal = std::io::stdin().is_terminal();
     let is_echo_off = terminal && {
         app.out.prompt(format_args!("{question}: "));
@@ -77,7 +77,7 @@ fn echo(on: bool) -> bool {
         .is_ok_and(|status| status.success())
 }
 
-async fn line() -> Result<Zeroizing<String>, CliError> {
+async fn line() -> Result<Zeroizing<String>> {
     let read = tokio::task::spawn_blocking(|| {
         let mut line = Zeroizing::new(String::new());
         std::io::BufRead::read_line(&mut std::io::stdin().lock().take(LINE_MAX_BYTES), &mut line)
@@ -94,7 +94,7 @@ async fn line() -> Result<Zeroizing<String>, CliError> {
 ///
 /// # Errors
 /// When it is longer than a statement may be, or cannot be read.
-pub fn next_line(from: &mut impl BufRead) -> Result<Option<String>, CliError> {
+pub fn next_line(from: &mut impl BufRead) -> Result<Option<String>> {
     let limit = SQL_STATEMENT_MAX_BYTES as u64 + 1;
     let mut line = Vec::new();
     from.take(limit)
@@ -119,7 +119,7 @@ pub fn next_line(from: &mut impl BufRead) -> Result<Option<String>, CliError> {
 ///
 /// # Errors
 /// When there is more, or it cannot be read.
-pub fn stdin_bytes(limit: usize) -> Result<Vec<u8>, CliError> {
+pub fn stdin_bytes(limit: usize) -> Result<Vec<u8>> {
     bounded(std::io::stdin().lock(), limit, "stdin")
 }
 
@@ -127,12 +127,12 @@ pub fn stdin_bytes(limit: usize) -> Result<Vec<u8>, CliError> {
 ///
 /// # Errors
 /// When there are more, or it cannot be read.
-pub fn file_bytes(path: &std::path::Path, limit: usize) -> Result<Vec<u8>, CliError> {
+pub fn file_bytes(path: &std::path::Path, limit: usize) -> Result<Vec<u8>> {
     let file = std::fs::File::open(path).map_err(CliError::file("cannot read", path))?;
     bounded(file, limit, &path.display().to_string())
 }
 
-fn bounded(from: impl Read, limit: usize, name: &str) -> Result<Vec<u8>, CliError> {
+fn bounded(from: impl Read, limit: usize, name: &str) -> Result<Vec<u8>> {
     let mut bytes = Vec::new();
     from.take(limit as u64 + 1)
         .read_to_end(&mut bytes)

@@ -16,7 +16,7 @@ use tokio_tungstenite::tungstenite::Message;
 use super::App;
 use super::args::PubsubCommand;
 use super::client::{Client, Response};
-use super::error::{CliError, Exit};
+use super::error::{Exit, Result};
 use super::input::input;
 use super::interrupt::Interrupt;
 use super::output::printable;
@@ -39,7 +39,7 @@ struct Frame {
     count: Option<u64>,
 }
 
-pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: PubsubCommand) -> Result<()> {
     match command {
         PubsubCommand::Publish { topic, data } => {
             let data = input(&data, MESSAGE_MAX_BYTES)?;
@@ -73,7 +73,7 @@ pub async fn run(app: &mut App, command: PubsubCommand) -> Result<(), CliError> 
     }
 }
 
-fn show_allowed(app: &mut App, response: &Response) -> Result<(), CliError> {
+fn show_allowed(app: &mut App, response: &Response) -> Result<()> {
     app.out.response(response, |out, list: OpenTopicList| {
         let mut table = Table::new(&["TOPICS", "USERS MAY"]);
         for OpenTopic { pattern, publish } in list.allowed {
@@ -85,7 +85,7 @@ fn show_allowed(app: &mut App, response: &Response) -> Result<(), CliError> {
 }
 
 /// Prints messages until it is interrupted.
-async fn subscribe(app: &mut App, topic: &str, mut interrupt: Interrupt) -> Result<(), CliError> {
+async fn subscribe(app: &mut App, topic: &str, mut interrupt: Interrupt) -> Result<()> {
     let client = app.client()?;
     tokio::select! {
         result = receive(app, &client, topic) => result,
@@ -93,7 +93,7 @@ async fn subscribe(app: &mut App, topic: &str, mut interrupt: Interrupt) -> Resu
     }
 }
 
-async fn receive(app: &mut App, client: &Client, topic: &str) -> Result<(), CliError> {
+async fn receive(app: &mut App, client: &Client, topic: &str) -> Result<()> {
     let query = [("topic", topic)];
     let open = || client.socket(&["pubsub", "ws"], &query);
     let mut socket = open().await?;
@@ -118,7 +118,7 @@ async fn receive(app: &mut App, client: &Client, topic: &str) -> Result<(), CliE
 }
 
 /// Prints messages until the connection ends. Returns the reason.
-async fn print(app: &mut App, socket: &mut Socket) -> Result<String, CliError> {
+async fn print(app: &mut App, socket: &mut Socket) -> Result<String> {
     loop {
         let frame = match timeout(SILENCE_TIMEOUT, socket.next()).await {
             Ok(Some(Ok(Message::Text(frame)))) => frame,
@@ -140,7 +140,7 @@ async fn print(app: &mut App, socket: &mut Socket) -> Result<String, CliError> {
     }
 }
 
-fn show(app: &mut App, text: &str) -> Result<(), CliError> {
+fn show(app: &mut App, text: &str) -> Result<()> {
     if app.out.json() {
         return app.out.raw(text.as_bytes());
     }

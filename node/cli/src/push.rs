@@ -9,7 +9,7 @@ use reqwest::Method;
 use zeroize::{Zeroize, Zeroizing};
 
 use super::App;
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::prompt;
 
 const PATH: &[&str] = &["push", "config"];
@@ -58,7 +58,7 @@ pub struct SetArgs {
     expo_token_file: Option<PathBuf>,
 }
 
-pub async fn run(app: &mut App, command: PushCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: PushCommand) -> Result<()> {
     let PushCommand::Config(command) = command;
     let response = match command {
         ConfigCommand::Set(args) => {
@@ -95,7 +95,7 @@ pub async fn run(app: &mut App, command: PushCommand) -> Result<(), CliError> {
 }
 
 /// Takes the token from the argument, stdin or a file. Input from stdin or a file is trimmed.
-fn token(argument: Option<String>, file: Option<PathBuf>) -> Result<Option<String>, CliError> {
+fn token(argument: Option<String>, file: Option<PathBuf>) -> Result<Option<String>> {
     let bytes = match (argument, file) {
         (Some(argument), _) if argument != "-" => return Ok(Some(argument)),
         (Some(_), _) => prompt::stdin_bytes(SECRET_VALUE_MAX_BYTES)?,

@@ -10,7 +10,7 @@ use reqwest::Method;
 use super::App;
 use super::admin::{Viewer, admin_client, namespace_argument};
 use super::client::Response;
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::table::Table;
 
 const TENANT_LIMITS_PATH: [&str; 2] = ["namespace", "limits"];
@@ -50,7 +50,7 @@ pub struct LimitsArgs {
 }
 
 impl LimitsArgs {
-    fn changes(&self) -> Result<BTreeMap<String, String>, CliError> {
+    fn changes(&self) -> Result<BTreeMap<String, String>> {
         let flags = [
             (Limit::Requests, &self.requests),
             (Limit::Messages, &self.messages),
@@ -74,7 +74,7 @@ impl LimitsArgs {
     }
 }
 
-async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
+async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response> {
     let limits = args.changes()?;
     let name = namespace_argument(app, args.name.as_deref())?;
     let path = match (&name, args.defaults) {
@@ -109,7 +109,7 @@ async fn send(app: &mut App, args: &LimitsArgs) -> Result<Response, CliError> {
         .await
 }
 
-pub async fn run(app: &mut App, args: LimitsArgs) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: LimitsArgs) -> Result<()> {
     let response = send(app, &args).await?;
     app.out.response(&response, |out, list: LimitList| {
         out.line(match &list.namespace {

@@ -14,13 +14,13 @@ use super::App;
 use super::admin::print_confirmation;
 use super::args::SecretsCommand;
 use super::client::{Client, Response};
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::logs::warn_of_silent_nodes;
 use super::output::last_used;
 use super::prompt;
 use super::table::Table;
 
-pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: SecretsCommand) -> Result<()> {
     match command {
         SecretsCommand::Set {
             name,
@@ -76,7 +76,7 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<(), CliError>
     }
 }
 
-async fn set(client: &Client, name: &str, value: &str) -> Result<Response, CliError> {
+async fn set(client: &Client, name: &str, value: &str) -> Result<Response> {
     let mut body = SetSecretRequest {
         name: name.to_owned(),
         value: value.to_owned(),
@@ -87,14 +87,11 @@ async fn set(client: &Client, name: &str, value: &str) -> Result<Response, CliEr
     response
 }
 
-fn parse_name(name: &str) -> Result<SecretName, CliError> {
+fn parse_name(name: &str) -> Result<SecretName> {
     SecretName::parse(name).map_err(|e| CliError::Usage(e.to_string()))
 }
 
-fn read_value(
-    value: Option<String>,
-    from_file: Option<PathBuf>,
-) -> Result<Zeroizing<String>, CliError> {
+fn read_value(value: Option<String>, from_file: Option<PathBuf>) -> Result<Zeroizing<String>> {
     let bytes = match (value, from_file) {
         (Some(_), Some(_)) => {
             return Err(CliError::Usage(

@@ -11,12 +11,12 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::Role;
 
 use super::client::Client;
-use super::error::CliError;
+use super::error::Result;
 
 pub type Socket = WebSocketStream<reqwest::Upgraded>;
 
 impl Client {
-    pub async fn socket(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Socket, CliError> {
+    pub async fn socket(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Socket> {
         let key = generate_key();
         let request = self
             .build_request(Method::GET, path, query)?

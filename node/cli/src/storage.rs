@@ -16,7 +16,7 @@ use reqwest::multipart::{Form, Part as FormPart};
 use tokio::io::AsyncReadExt;
 
 use super::App;
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::interrupt::Interrupt;
 use super::logs::warn_of_silent_nodes;
 use super::new_file::{PartialFile, Target, sync_file};
@@ -89,7 +89,7 @@ pub enum StorageCommand {
     },
 }
 
-pub async fn run(app: &mut App, command: StorageCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: StorageCommand) -> Result<()> {
     match command {
         StorageCommand::Put {
             file,
@@ -145,7 +145,7 @@ fn whole_seconds(text: &str) -> Result<u64, &'static str> {
         .ok_or("expected a duration of at least one second, such as 90s, 1h or 7d")
 }
 
-async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Result<(), CliError> {
+async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Result<()> {
     let client = app.client()?;
     let part = match file == Path::new(STREAM) {
         true => FormPart::stream(stdin().map_err(CliError::file("cannot read", file))?),
@@ -187,7 +187,7 @@ fn stdin() -> std::io::Result<tokio::fs::File> {
     Ok(tokio::fs::File::from_std(input.into()))
 }
 
-async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), CliError> {
+async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<()> {
     let client = app.client()?;
     let path = ["storage", "get", cid];
     if file == Path::new(STREAM) {
@@ -216,7 +216,7 @@ async fn get(app: &mut App, cid: &str, file: &Path, force: bool) -> Result<(), C
     app.out.wrote_file(file, bytes)
 }
 
-async fn list(app: &mut App) -> Result<(), CliError> {
+async fn list(app: &mut App) -> Result<()> {
     let client = app.client()?;
     let (mut after, mut files) = (String::new(), Vec::new());
     loop {

@@ -10,7 +10,7 @@ use zeroize::Zeroizing;
 use super::args::GlobalArgs;
 use super::credentials::{Credentials, namespace_of};
 use super::environments::{Environments, base_url, normalized_url};
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::files::Home;
 
 /// A credential, which is zeroized when dropped.
@@ -40,7 +40,7 @@ impl Variables {
 
     /// # Errors
     /// When a `…_FILE` cannot be read.
-    pub fn from_env() -> Result<Self, CliError> {
+    pub fn from_env() -> Result<Self> {
         Ok(Self {
             api_url: variable("ORAMA_API_URL"),
             gateway_url: variable("ORAMA_GATEWAY_URL"),
@@ -57,7 +57,7 @@ fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|v| !v.trim().is_empty())
 }
 
-fn secret(name: &str, file: &str) -> Result<Option<Token>, CliError> {
+fn secret(name: &str, file: &str) -> Result<Option<Token>> {
     if let Some(value) = variable(name) {
         return Ok(Some(Zeroizing::new(value.trim().to_owned())));
     }
@@ -88,7 +88,7 @@ pub struct Target {
 impl Target {
     /// # Errors
     /// Two URLs that disagree, an unknown environment, unreadable files.
-    pub fn resolve(home: &Home, vars: &Variables, global: &GlobalArgs) -> Result<Self, CliError> {
+    pub fn resolve(home: &Home, vars: &Variables, global: &GlobalArgs) -> Result<Self> {
         let environments = Environments::load(home)?;
         let (url, source, environment) = choose_url(&environments, vars, global)?;
         let key = normalized_url(&url);
@@ -145,7 +145,7 @@ impl Target {
     ///
     /// # Errors
     /// When neither the flag nor the credential names a namespace.
-    pub fn namespace(&self) -> Result<&str, CliError> {
+    pub fn namespace(&self) -> Result<&str> {
         self.namespace
             .as_deref()
             .or(self.stored_namespace.as_deref())
@@ -158,7 +158,7 @@ impl Target {
     }
 
     /// The credential of a namespace, or an error.
-    pub fn require_credential(&self) -> Result<Token, CliError> {
+    pub fn require_credential(&self) -> Result<Token> {
         self.token.clone().ok_or_else(|| {
             let url = self.key();
             CliError::NoCredential(match &self.namespace {
@@ -169,7 +169,7 @@ impl Target {
     }
 
     /// The admin token, or an error.
-    pub fn require_admin(&self) -> Result<Token, CliError> {
+    pub fn require_admin(&self) -> Result<Token> {
         self.admin_token
             .clone()
             .ok_or_else(|| CliError::Operator(self.key()))
@@ -180,7 +180,7 @@ fn choose_url(
     environments: &Environments,
     vars: &Variables,
     global: &GlobalArgs,
-) -> Result<(Url, String, Option<String>), CliError> {
+) -> Result<(Url, String, Option<String>)> {
     if let Some(url) = &global.api_url {
         return Ok((base_url(url)?, "--api-url".into(), None));
     }

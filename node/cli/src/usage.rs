@@ -8,7 +8,7 @@ use orama_proto::{Namespace, Timestamp};
 use super::App;
 use super::admin::{Viewer, admin_client, namespace_argument};
 use super::csv_cell::csv_cell;
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::output::short_time;
 use super::table::Table;
 
@@ -32,7 +32,7 @@ pub struct UsageArgs {
     csv: bool,
 }
 
-pub async fn run(app: &mut App, args: UsageArgs) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: UsageArgs) -> Result<()> {
     let name = namespace_argument(app, args.name.as_deref())?;
     if args.month.is_none() && args.by.is_none() && !args.csv {
         return disk_usage(app, name.as_ref()).await;
@@ -64,7 +64,7 @@ async fn fetch(
     name: Option<&Namespace>,
     month: Month,
     by: UsagePeriod,
-) -> Result<UsageReport, CliError> {
+) -> Result<UsageReport> {
     let month = month.to_string();
     let mut query = vec![("by", by.as_str())];
     let client = match Viewer::resolve(app, name)? {
@@ -146,7 +146,7 @@ fn table(report: &UsageReport) -> Table {
     table
 }
 
-async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<(), CliError> {
+async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<()> {
     let (_, client) = admin_client(app)?;
     let response = client.get(&["admin", "usage"], &[]).await?;
     if app.out.json() && name.is_none() {

@@ -12,7 +12,7 @@ use serde_json::Value;
 
 use crate::App;
 use crate::client::{CALL_TIMEOUT, Client, Response};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::function::{first_line, parse_versioned_name};
 use crate::input::input;
 use crate::output::{printable, seconds, short_time};
@@ -101,7 +101,7 @@ pub enum WorkflowCommand {
     },
 }
 
-pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<()> {
     let client = app.client()?;
     match command {
         WorkflowCommand::Start {
@@ -171,7 +171,7 @@ async fn report_start(
     client: &Client,
     response: &Response,
     wait: bool,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let RunStarted {
         id,
         version,
@@ -199,7 +199,7 @@ async fn report_start(
 ///
 /// # Errors
 /// Also fails if the run has failed or was cancelled.
-async fn await_output(app: &mut App, client: &Client, id: &str) -> Result<(), CliError> {
+async fn await_output(app: &mut App, client: &Client, id: &str) -> Result<()> {
     let mut pause = POLL_FIRST;
     loop {
         tokio::time::sleep(pause).await;
@@ -239,14 +239,14 @@ fn explain_retry(app: &mut App, retried: &RunRetried) {
     }
 }
 
-fn print_action(app: &mut App, response: &Response, action: &str) -> Result<(), CliError> {
+fn print_action(app: &mut App, response: &Response, action: &str) -> Result<()> {
     app.out.response(response, |out, run: WorkflowRun| {
         let (id, function, version) = (run.id, run.function, run.version);
         out.line(format!("{action} run {id} of {function}@{version}"))
     })
 }
 
-fn list(app: &mut App, response: &Response) -> Result<(), CliError> {
+fn list(app: &mut App, response: &Response) -> Result<()> {
     app.out.response(response, |out, RunList { runs, next }| {
         let mut table = Table::new(&["RUN", "FUNCTION", "STATUS", "STARTED", "DETAILS"]);
         for run in runs {
@@ -271,7 +271,7 @@ fn list(app: &mut App, response: &Response) -> Result<(), CliError> {
     })
 }
 
-fn show(app: &mut App, response: &Response) -> Result<(), CliError> {
+fn show(app: &mut App, response: &Response) -> Result<()> {
     let orama = app.orama();
     app.out.response(response, |out, details: RunDetails| {
         let run = details.run;

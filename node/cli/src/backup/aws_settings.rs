@@ -7,7 +7,7 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::{Certificate, ClientOptions};
 use reqwest::Url;
 
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// The variables that name the S3 endpoint, by precedence.
 const ENDPOINTS: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
@@ -25,7 +25,7 @@ pub struct AwsSettings(BTreeMap<String, String>);
 
 impl AwsSettings {
     /// Reads the environment of the process. An empty variable counts as unset.
-    pub fn from_env() -> Result<Self, CliError> {
+    pub fn from_env() -> Result<Self> {
         let variables = std::env::vars_os()
             .filter_map(|(name, value)| Some((name.into_string().ok()?, value.into_string().ok()?)))
             .filter(|(name, _)| name.starts_with("AWS_") || name == "HOME")
@@ -70,7 +70,7 @@ impl AwsSettings {
     }
 
     /// Fills in missing settings from the profile. Environment variables take precedence.
-    fn with_profile(mut self) -> Result<Self, CliError> {
+    fn with_profile(mut self) -> Result<Self> {
         let Some(name) = self.get("AWS_PROFILE") else {
             return Ok(self);
         };
@@ -110,7 +110,7 @@ impl AwsSettings {
     }
 
     /// The settings of a profile. The credentials file takes precedence over the config file.
-    fn profile(&self, name: &str) -> Result<BTreeMap<String, String>, CliError> {
+    fn profile(&self, name: &str) -> Result<BTreeMap<String, String>> {
         let mut profile = BTreeMap::new();
         let home = self.get("HOME").unwrap_or_default();
         for (variable, file) in [
@@ -133,7 +133,7 @@ impl AwsSettings {
     ///
     /// # Errors
     /// For settings with which no request can succeed.
-    pub fn builder(&self) -> Result<AmazonS3Builder, CliError> {
+    pub fn builder(&self) -> Result<AmazonS3Builder> {
         if self.needs_instance_role() && self.is_true("AWS_EC2_METADATA_DISABLED") {
             return Err(CliError::Failed(
                 "there are no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or \

@@ -5,7 +5,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use super::bucket::Bucket;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::new_file::replace_private;
 
 /// The prefix of a bucket URL.
@@ -23,7 +23,7 @@ pub enum Backend {
 
 impl Backend {
     /// Opens a directory or bucket. With `create`, makes a directory that is missing.
-    pub fn open(location: &Path, create: bool) -> Result<Self, CliError> {
+    pub fn open(location: &Path, create: bool) -> Result<Self> {
         if let Some(bucket) = location.to_str().and_then(|text| text.strip_prefix(S3)) {
             return Bucket::open(bucket).map(Self::Bucket);
         }
@@ -48,7 +48,7 @@ impl Backend {
     }
 
     /// Reads a file; `None` when it does not exist.
-    pub fn read(&self, name: &str) -> Result<Option<Vec<u8>>, CliError> {
+    pub fn read(&self, name: &str) -> Result<Option<Vec<u8>>> {
         match self {
             Self::Directory { dir, .. } => match fs::read(dir.join(name)) {
                 Ok(bytes) => Ok(Some(bytes)),
@@ -60,7 +60,7 @@ impl Backend {
     }
 
     /// Whether a file exists.
-    pub fn has(&self, name: &str) -> Result<bool, CliError> {
+    pub fn has(&self, name: &str) -> Result<bool> {
         match self {
             Self::Directory { dir, .. } => Ok(dir.join(name).is_file()),
             Self::Bucket(bucket) => bucket.has(name),
@@ -68,7 +68,7 @@ impl Backend {
     }
 
     /// Writes a file. It is either complete and durable afterwards, or does not exist.
-    pub fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), CliError> {
+    pub fn write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
         match self {
             Self::Directory { dir, .. } => {
                 let path = dir.join(name);
@@ -79,7 +79,7 @@ impl Backend {
     }
 
     /// Deletes a file.
-    pub fn delete(&self, name: &str) -> Result<(), CliError> {
+    pub fn delete(&self, name: &str) -> Result<()> {
         match self {
             Self::Directory { dir, .. } => {
                 let path = dir.join(name);
@@ -90,7 +90,7 @@ impl Backend {
     }
 
     /// Makes the deletions in a directory durable.
-    pub fn sync(&self, prefix: &str) -> Result<(), CliError> {
+    pub fn sync(&self, prefix: &str) -> Result<()> {
         match self {
             Self::Directory { dir, .. } if dir.join(prefix).is_dir() => {
                 let synced = File::open(dir.join(prefix)).and_then(|dir| dir.sync_all());
@@ -101,7 +101,7 @@ impl Backend {
     }
 
     /// Lists the files under a directory recursively, with their sizes.
-    pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>, CliError> {
+    pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>> {
         match self {
             Self::Directory { dir, .. } => {
                 let mut found = Vec::new();
@@ -114,7 +114,7 @@ impl Backend {
     }
 }
 
-fn lock(dir: &Path) -> Result<File, CliError> {
+fn lock(dir: &Path) -> Result<File> {
     let path = dir.join("lock");
     let mut open = OpenOptions::new();
     let file = open.create(true).truncate(false).write(true).open(&path);

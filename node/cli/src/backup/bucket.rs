@@ -13,7 +13,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
 use super::aws_settings::AwsSettings;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// Retries connection errors, 429 and 5xx for 30 s. `max_retries` is set so high that only the timeout applies.
 const RETRY: RetryConfig = RetryConfig {
@@ -86,7 +86,7 @@ impl Bucket {
     ///
     /// # Errors
     /// When the AWS settings are invalid.
-    pub fn open(location: &str) -> Result<Self, CliError> {
+    pub fn open(location: &str) -> Result<Self> {
         // This fails only when a provider is installed already.
         #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -138,7 +138,7 @@ impl Bucket {
         action: &'static str,
         name: &str,
         request: impl Fn(Arc<dyn ObjectStore>, Path) -> F,
-    ) -> Result<T, CliError>
+    ) -> Result<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Error>> + Send + 'static,
@@ -160,7 +160,7 @@ impl Bucket {
     }
 
     /// Reads a file; `None` when it does not exist.
-    pub fn read(&self, name: &str) -> Result<Option<Vec<u8>>, CliError> {
+    pub fn read(&self, name: &str) -> Result<Option<Vec<u8>>> {
         self.block_on("cannot read", name, |store, path| async move {
             match store.get(&path).await {
                 Ok(found) => Ok(Some(found.bytes().await?.to_vec())),
@@ -171,7 +171,7 @@ impl Bucket {
     }
 
     /// Whether a file exists.
-    pub fn has(&self, name: &str) -> Result<bool, CliError> {
+    pub fn has(&self, name: &str) -> Result<bool> {
         let mut cached_names = self.cached_names.lock();
         let names = match cached_names.take() {
             Some(names) => names,
@@ -181,7 +181,7 @@ impl Bucket {
     }
 
     /// Writes a file.
-    pub fn write(&self, name: &str, bytes: Vec<u8>) -> Result<(), CliError> {
+    pub fn write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
         let payload = object_store::PutPayload::from(bytes);
         self.block_on("cannot write", name, |store, path| {
             let payload = payload.clone();
@@ -194,7 +194,7 @@ impl Bucket {
     }
 
     /// Deletes a file.
-    pub fn delete(&self, name: &str) -> Result<(), CliError> {
+    pub fn delete(&self, name: &str) -> Result<()> {
         self.block_on("cannot delete", name, |store, path| async move {
             store.delete(&path).await
         })?;
@@ -205,7 +205,7 @@ impl Bucket {
     }
 
     /// The names of all files below a directory, with their sizes.
-    pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>, CliError> {
+    pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>> {
         let listed = self.block_on("cannot list", prefix, |store, path| async move {
             let objects = store.list(Some(&path));
             objects

@@ -7,7 +7,7 @@ use orama_proto::backup::{ChunkId, NamespaceBackup, StoredFile};
 
 use super::key::BackupKey;
 use super::store::{CHUNK_BYTES, Store};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// A module or file. Its chunk names derive from its content id, so they are known before it is downloaded.
 #[derive(Debug, Clone)]
@@ -53,7 +53,7 @@ impl<'a> Content<'a> {
     }
 
     /// Whether all of its chunks exist.
-    pub fn is_in(&self, store: &Store) -> Result<bool, CliError> {
+    pub fn is_in(&self, store: &Store) -> Result<bool> {
         for id in self.chunks(store.key()) {
             if !store.has(id)? {
                 return Ok(false);
@@ -119,7 +119,7 @@ impl<'a> ChunkWriter<'a> {
         }
     }
 
-    fn put(&mut self) -> Result<(), CliError> {
+    fn put(&mut self) -> Result<()> {
         let (id, new_bytes) = match &self.expected_ids {
             None => self.store.put_data(&self.chunk)?,
             Some(names) => {
@@ -136,7 +136,7 @@ impl<'a> ChunkWriter<'a> {
     }
 
     /// Stores the last chunk. Returns all chunk ids and the number of newly written bytes.
-    pub fn end(mut self) -> Result<(Vec<ChunkId>, u64), CliError> {
+    pub fn end(mut self) -> Result<(Vec<ChunkId>, u64)> {
         if !self.chunk.is_empty() || self.ids.is_empty() {
             self.put()?;
         }

@@ -6,14 +6,14 @@
 use super::inspect::needed_chunks;
 use super::store::Store;
 use super::{contains, format_size};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::{App, prompt};
 
 /// Runs the command.
 ///
 /// # Errors
 /// Fails without changing anything if the remaining backups cannot be read.
-pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<(), CliError> {
+pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<()> {
     let Some(namespace) = app.global.namespace.clone() else {
         return Err(CliError::Usage(
             "name the namespace to remove with --namespace".into(),

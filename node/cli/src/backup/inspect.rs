@@ -9,12 +9,12 @@ use super::retention::{Origin, expired};
 use super::store::Store;
 use super::{PLATFORM_DATABASE, contains, format_size, namespace_names};
 use crate::App;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::output::short_time;
 use crate::table::Table;
 
 /// Runs `orama backup list`.
-pub fn list(app: &mut App, store: &Store) -> Result<(), CliError> {
+pub fn list(app: &mut App, store: &Store) -> Result<()> {
     let mut table = Table::new(&["BACKUP", "BEGUN", "NAMESPACES", "RELEASE"]);
     let mut json_rows = Vec::new();
     for name in store.backups()? {
@@ -47,7 +47,7 @@ pub fn list(app: &mut App, store: &Store) -> Result<(), CliError> {
 ///
 /// # Errors
 /// Fails if any file is damaged or missing, after printing a warning for each.
-pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
+pub fn verify(app: &mut App, store: &Store) -> Result<()> {
     let (mut seen, mut bytes) = (BTreeSet::new(), 0);
     // A set, because several backups may have the same damaged chunk.
     let mut problems = BTreeSet::new();
@@ -110,12 +110,7 @@ pub fn verify(app: &mut App, store: &Store) -> Result<(), CliError> {
 ///
 /// # Errors
 /// Fails without deleting anything if a retained backup cannot be read.
-pub fn prune(
-    app: &mut App,
-    store: &Store,
-    keep: usize,
-    all_clusters: bool,
-) -> Result<(), CliError> {
+pub fn prune(app: &mut App, store: &Store, keep: usize, all_clusters: bool) -> Result<()> {
     let (mut backups, mut origins) = (Vec::new(), Vec::new());
     let initial_backups = store.backups()?;
     for name in &initial_backups {
@@ -180,7 +175,7 @@ pub fn prune(
 pub(super) fn needed_chunks(
     store: &Store,
     backups: &[(String, Manifest)],
-) -> Result<BTreeSet<ChunkId>, CliError> {
+) -> Result<BTreeSet<ChunkId>> {
     let (mut needed, mut result) = (BTreeSet::new(), Ok(()));
     for (_, manifest) in backups {
         visit_chunks(store, manifest, &mut |entry| match entry {
@@ -192,7 +187,7 @@ pub(super) fn needed_chunks(
 }
 
 /// A chunk with its owner, or the error that prevented listing further chunks.
-type ChunkOrError<'a> = Result<(ChunkId, &'a str), CliError>;
+type ChunkOrError<'a> = Result<(ChunkId, &'a str)>;
 
 /// Calls `visit` for every chunk of a backup. An error in one namespace does not hide the chunks of others.
 fn visit_chunks(store: &Store, manifest: &Manifest, visit: &mut impl FnMut(ChunkOrError<'_>)) {

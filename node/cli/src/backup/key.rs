@@ -12,7 +12,7 @@ use reqwest::header::HeaderValue;
 use ring::hmac;
 use zeroize::Zeroizing;
 
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::target::{Token, Variables};
 
 const KEY_BYTES: usize = 32;
@@ -38,7 +38,7 @@ impl BackupKey {
     ///
     /// # Errors
     /// When the variable is unset or invalid.
-    pub fn from_variables(vars: &Variables) -> Result<Self, CliError> {
+    pub fn from_variables(vars: &Variables) -> Result<Self> {
         let text = vars.backup_key.as_ref().ok_or_else(|| {
             CliError::Usage(
                 "set ORAMA_BACKUP_KEY to the backup key; `openssl rand -base64 32` generates a new key, which you \
@@ -81,7 +81,7 @@ impl BackupKey {
     ///
     /// # Errors
     /// Never fails in practice, because base64 is valid in a header.
-    pub fn header(&self) -> Result<HeaderValue, CliError> {
+    pub fn header(&self) -> Result<HeaderValue> {
         let mut value = HeaderValue::from_str(&self.wrapping_key_base64())
             .map_err(|error| CliError::Failed(format!("the backup's key: {error}")))?;
         value.set_sensitive(true);
@@ -101,7 +101,7 @@ impl BackupKey {
     }
 
     /// Encrypts bytes for a file with this name. They cannot be decrypted under another name.
-    pub fn seal(&self, file_name: &str, bytes: &[u8]) -> Result<Vec<u8>, CliError> {
+    pub fn seal(&self, file_name: &str, bytes: &[u8]) -> Result<Vec<u8>> {
         let mut nonce = [0; NONCE_BYTES];
         getrandom::fill(&mut nonce).map_err(|error| {
             CliError::Failed(format!("the system has no random numbers: {error}"))

@@ -25,7 +25,7 @@ use self::key::BackupKey;
 use self::store::Store;
 use super::App;
 use super::client::{Client, Response};
-use super::error::CliError;
+use super::error::{CliError, Result};
 
 /// The header with the key that wraps other keys in requests and responses.
 const KEY_HEADER: &str = "orama-backup-key";
@@ -100,7 +100,7 @@ pub struct RestoreArgs {
 }
 
 /// Runs `orama backup …`.
-pub async fn run(app: &mut App, args: BackupArgs) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: BackupArgs) -> Result<()> {
     let key = BackupKey::from_variables(&app.vars)?;
     let Some(command) = args.command else {
         let missing = || CliError::Usage("name a directory for the backup".into());
@@ -121,7 +121,7 @@ pub async fn run(app: &mut App, args: BackupArgs) -> Result<(), CliError> {
 }
 
 /// Runs `orama restore`.
-pub async fn restore(app: &mut App, args: RestoreArgs) -> Result<(), CliError> {
+pub async fn restore(app: &mut App, args: RestoreArgs) -> Result<()> {
     let store = Store::open(&args.dir, BackupKey::from_variables(&app.vars)?)?;
     restore::run(app, store, args.from, args.new_name).await
 }
@@ -132,7 +132,7 @@ async fn send<T: Serialize>(
     store: &Store,
     path: &[&str],
     value: &T,
-) -> Result<Response, CliError> {
+) -> Result<Response> {
     let body = record::encode(BACKUP_VERSION, value)
         .map_err(|error| CliError::Failed(format!("a record cannot be sent: {error}")))?;
     let request = client.build_request(Method::POST, path, &[])?;

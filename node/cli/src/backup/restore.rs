@@ -23,7 +23,7 @@ use super::store::Store;
 use crate::App;
 use crate::admin::admin_client;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 
 /// Runs the command.
@@ -32,7 +32,7 @@ pub async fn run(
     store: Store,
     from: Option<String>,
     new_name: Option<String>,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let (target, client) = admin_client(app)?;
     let only = target.named_namespace();
     if new_name.is_some() && only.is_none() {
@@ -92,7 +92,7 @@ impl Restore {
         app: &mut App,
         manifest: &Manifest,
         new_name: Option<Namespace>,
-    ) -> Result<(), CliError> {
+    ) -> Result<()> {
         let existing = self.existing().await?;
         if let Some(keys) = &manifest.cluster_keys
             && !self.is_single
@@ -142,7 +142,7 @@ impl Restore {
         Ok(())
     }
 
-    async fn existing(&self) -> Result<BTreeMap<String, NamespaceState>, CliError> {
+    async fn existing(&self) -> Result<BTreeMap<String, NamespaceState>> {
         let response = self.client.get(&["admin", "namespaces"], &[]).await?;
         let list: NamespaceList = response.parse()?;
         let namespaces = list.namespaces.into_iter();
@@ -157,7 +157,7 @@ impl Restore {
         app: &mut App,
         name: &Namespace,
         existing: Option<&NamespaceState>,
-    ) -> Result<bool, CliError> {
+    ) -> Result<bool> {
         match existing {
             None => Ok(true),
             Some(NamespaceState::Restoring) => {
@@ -186,7 +186,7 @@ impl Restore {
         old_name: &Namespace,
         chunks: &[ChunkId],
         name: &Namespace,
-    ) -> Result<(), CliError> {
+    ) -> Result<()> {
         let target = Target::new(&self.client, &self.store, old_name, name);
         if let Some(key) = target.restore(app, chunks).await? {
             if !app.out.json() {
@@ -199,7 +199,7 @@ impl Restore {
         Ok(())
     }
 
-    fn report(&self, app: &mut App) -> Result<(), CliError> {
+    fn report(&self, app: &mut App) -> Result<()> {
         if app.out.json() {
             app.out.value(&serde_json::json!({
                 "restored": self.restored, "failed": self.failed, "api_keys": self.new_keys,

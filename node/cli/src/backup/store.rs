@@ -17,7 +17,7 @@ use serde::de::DeserializeOwned;
 
 use super::backend::Backend;
 use super::key::BackupKey;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::output::short_time;
 
 /// The size of a chunk before encryption. An object's last chunk may be shorter.
@@ -43,7 +43,7 @@ impl Store {
     ///
     /// # Errors
     /// When there are no backups, or they were encrypted with a different key.
-    pub fn open(location: &Path, key: BackupKey) -> Result<Self, CliError> {
+    pub fn open(location: &Path, key: BackupKey) -> Result<Self> {
         let backend = Backend::open(location, false)?;
         Self { backend, key }.verify_key(location)
     }
@@ -52,7 +52,7 @@ impl Store {
     ///
     /// # Errors
     /// When it contains unrelated files, or backups encrypted with a different key.
-    pub fn create(location: &Path, key: BackupKey) -> Result<Self, CliError> {
+    pub fn create(location: &Path, key: BackupKey) -> Result<Self> {
         let backend = Backend::open(location, true)?;
         if !backend.has(KEY_CHECK_FILE)? {
             let files = backend.list("")?;
@@ -68,7 +68,7 @@ impl Store {
         Self { backend, key }.verify_key(location)
     }
 
-    fn verify_key(self, location: &Path) -> Result<Self, CliError> {
+    fn verify_key(self, location: &Path) -> Result<Self> {
         let Some(sealed) = self.backend.read(KEY_CHECK_FILE)? else {
             return Err(CliError::NotFound(format!(
                 "{} has no backups",
@@ -91,12 +91,12 @@ impl Store {
     }
 
     /// Whether a chunk exists. This does not read it.
-    pub fn has(&self, id: ChunkId) -> Result<bool, CliError> {
+    pub fn has(&self, id: ChunkId) -> Result<bool> {
         self.backend.has(&chunk_path(id))
     }
 
     /// Writes a chunk unless it exists. Returns the number of bytes that were written.
-    pub fn put(&self, id: ChunkId, bytes: &[u8]) -> Result<u64, CliError> {
+    pub fn put(&self, id: ChunkId, bytes: &[u8]) -> Result<u64> {
         if self.has(id)? {
             return Ok(0);
         }
@@ -108,7 +108,7 @@ impl Store {
     }
 
     /// Writes a chunk that is named by the hash of its bytes.
-    pub fn put_data(&self, bytes: &[u8]) -> Result<(ChunkId, u64), CliError> {
+    pub fn put_data(&self, bytes: &[u8]) -> Result<(ChunkId, u64)> {
         let id = self.key.name("data", &[bytes]);
         Ok((id, self.put(id, bytes)?))
     }
@@ -117,7 +117,7 @@ impl Store {
     ///
     /// # Errors
     /// When the chunk is missing or damaged.
-    pub fn get(&self, id: ChunkId, owner: &str) -> Result<Vec<u8>, CliError> {
+    pub fn get(&self, id: ChunkId, owner: &str) -> Result<Vec<u8>> {
         let name = chunk_path(id);
         let failed = |problem: &str| {
             CliError::Failed(format!(
@@ -132,7 +132,7 @@ impl Store {
     }
 
     /// Writes a record as chunks.
-    pub fn put_record<T: Serialize>(&self, value: &T) -> Result<(Vec<ChunkId>, u64), CliError> {
+    pub fn put_record<T: Serialize>(&self, value: &T) -> Result<(Vec<ChunkId>, u64)> {
         let bytes = record::encode(BACKUP_VERSION, value).map_err(unwritable)?;
         let (mut ids, mut written) = (Vec::new(), 0);
         for part in bytes.chunks(CHUNK_BYTES) {
@@ -144,11 +144,7 @@ impl Store {
     }
 
     /// Reads a record that [`Self::put_record`] wrote.
-    pub fn get_record<T: DeserializeOwned>(
-        &self,
-        ids: &[ChunkId],
-        owner: &str,
-    ) -> Result<T, CliError> {
+    pub fn get_record<T: DeserializeOwned>(&self, ids: &[ChunkId], owner: &str) -> Result<T> {
         let mut bytes = Vec::new();
         for id in ids {
             bytes.extend_from_slice(&self.get(*id, owner)?);
@@ -157,7 +153,7 @@ impl Store {
     }
 
     /// Writes the manifest, which completes a backup. Returns the backup's name.
-    pub fn publish(&self, manifest: &Manifest) -> Result<String, CliError> {
+    pub fn publish(&self, manifest: &Manifest) -> Result<String> {
         let time = short_time(manifest.begun_at).replace(':', "-");
         let existing = self.backups()?;
         let numbered_names = (2..).map(|n| format!("{time}-{n}"));
@@ -170,7 +166,7 @@ impl Store {
     }
 
     /// Writes or atomically replaces the manifest of a backup.
-    pub fn write_manifest(&self, name: &str, manifest: &Manifest) -> Result<(), CliError> {
+    pub fn write_manifest(&self, name: &str, manifest: &Manifest) -> Result<()> {
         let file = format!("{BACKUPS_DIR}/{name}");
         let bytes = manifest.encode().map_err(unwritable)?;
         let sealed = self.key.seal(&file, &bytes)?;
@@ -178,7 +174,7 @@ impl Store {
     }
 
     /// The names of all complete backups, oldest first.
-    pub fn backups(&self) -> Result<Vec<String>, CliError> {
+    pub fn backups(&self) -> Result<Vec<String>> {
         let files = self.backend.list(BACKUPS_DIR)?.into_iter();
         let names = files.filter_map(|(file, _)| {
             Some(file.strip_prefix(BACKUPS_DIR)?.trim_matches('/').to_owned())
@@ -192,7 +188,7 @@ impl Store {
     ///
     /// # Errors
     /// When the backup does not exist, or its manifest is damaged.
-    pub fn manifest(&self, name: &str) -> Result<Manifest, CliError> {
+    pub fn manifest(&self, name: &str) -> Result<Manifest> {
         let file = format!("{BACKUPS_DIR}/{name}");
         let Some(sealed) = self.backend.read(&file)? else {
             return Err(CliError::NotFound(format!(
@@ -210,7 +206,7 @@ impl Store {
     }
 
     /// The cluster that a backup was taken from; `None` if the backup has no complete namespace record.
-    pub fn cluster_of(&self, manifest: &Manifest) -> Result<Option<ClusterId>, CliError> {
+    pub fn cluster_of(&self, manifest: &Manifest) -> Result<Option<ClusterId>> {
         'namespaces: for (name, chunks) in &manifest.namespaces {
             for id in chunks {
                 if !self.has(*id)? {
@@ -224,7 +220,7 @@ impl Store {
     }
 
     /// Deletes the manifest of a backup.
-    pub fn delete_backup(&self, name: &str) -> Result<(), CliError> {
+    pub fn delete_backup(&self, name: &str) -> Result<()> {
         self.backend.delete(&format!("{BACKUPS_DIR}/{name}"))
     }
 
@@ -232,11 +228,7 @@ impl Store {
     ///
     /// # Errors
     /// When there is a backup that is not `known`. A bucket has no lock, so one may have been added meanwhile.
-    pub fn sweep(
-        &self,
-        needed: &BTreeSet<ChunkId>,
-        known: &[String],
-    ) -> Result<(u64, u64), CliError> {
+    pub fn sweep(&self, needed: &BTreeSet<ChunkId>, known: &[String]) -> Result<(u64, u64)> {
         // Sync first, so that a power failure cannot bring back a manifest whose chunks are deleted.
         self.backend.sync(BACKUPS_DIR)?;
         let needed: BTreeSet<String> = needed.iter().map(|id| chunk_path(*id)).collect();

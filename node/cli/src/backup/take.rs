@@ -25,7 +25,7 @@ use super::{KEY_HEADER, PLATFORM_DATABASE, TRANSFER_TIMEOUT, format_size};
 use crate::App;
 use crate::admin::admin_client;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// Attempts for each namespace. A node may be restarting or busy.
 const ATTEMPTS: u32 = 6;
@@ -34,7 +34,7 @@ const TOO_SLOW: &str =
     "copying took too long to guarantee that every KV and R2 key has its content";
 
 /// Runs the command.
-pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliError> {
+pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<()> {
     let (target, client) = admin_client(app)?;
     let begun_at = Timestamp::now();
     let mut names = namespaces(&client).await?;
@@ -158,7 +158,7 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<(), CliErro
 }
 
 /// Records a complete backup in the cluster, which exports its age as a metric.
-async fn record_in_cluster(client: &Client, begun_at: Timestamp) -> Result<(), CliError> {
+async fn record_in_cluster(client: &Client, begun_at: Timestamp) -> Result<()> {
     let (group, key) = LAST_BACKUP;
     let group = group.to_string();
     let path = ["admin", "cluster", "groups", &group, "registers", key];
@@ -174,7 +174,7 @@ async fn record_in_cluster(client: &Client, begun_at: Timestamp) -> Result<(), C
 fn not_yet_restored(
     store: &Store,
     present: &BTreeMap<Namespace, NamespaceState>,
-) -> Result<Vec<(Namespace, Vec<ChunkId>)>, CliError> {
+) -> Result<Vec<(Namespace, Vec<ChunkId>)>> {
     let is_restoring = |name: &Namespace| present.get(name) == Some(&NamespaceState::Restoring);
     if present.keys().any(is_restoring) {
         for backup in store.backups()?.iter().rev() {
@@ -193,7 +193,7 @@ fn not_yet_restored(
 fn last_copy(
     store: &Store,
     find: impl Fn(Manifest) -> Option<Vec<ChunkId>>,
-) -> Result<Option<Vec<ChunkId>>, CliError> {
+) -> Result<Option<Vec<ChunkId>>> {
     for backup in store.backups()?.iter().rev() {
         if let Some(chunks) = find(store.manifest(backup)?) {
             return Ok(Some(chunks));
@@ -202,7 +202,7 @@ fn last_copy(
     Ok(None)
 }
 
-async fn namespaces(client: &Client) -> Result<BTreeMap<Namespace, NamespaceState>, CliError> {
+async fn namespaces(client: &Client) -> Result<BTreeMap<Namespace, NamespaceState>> {
     let response = client.get(&["admin", "namespaces"], &[]).await?;
     let list: NamespaceList = response.parse()?;
     let parsed = list
@@ -245,7 +245,7 @@ impl BackupRun<'_> {
         &mut self,
         app: &mut App,
         name: &Namespace,
-    ) -> Result<Option<(Vec<ChunkId>, String)>, CliError> {
+    ) -> Result<Option<(Vec<ChunkId>, String)>> {
         for _ in 1..ATTEMPTS {
             match self.namespace(name).await {
                 Err(error) if is_temporary(&error) => {
@@ -270,7 +270,7 @@ impl BackupRun<'_> {
     }
 
     /// Backs up the platform's database. Returns no chunks if the cluster is too old to have one.
-    async fn platform_database(&mut self) -> Result<Vec<ChunkId>, CliError> {
+    async fn platform_database(&mut self) -> Result<Vec<ChunkId>> {
         let mut attempt = 1;
         loop {
             let mut chunks = ChunkWriter::new(self.store);
@@ -286,10 +286,7 @@ impl BackupRun<'_> {
     }
 
     /// Returns the chunks with the namespace's description and a summary, or `None` if the copy took too long.
-    async fn namespace(
-        &mut self,
-        name: &Namespace,
-    ) -> Result<Option<(Vec<ChunkId>, String)>, CliError> {
+    async fn namespace(&mut self, name: &Namespace) -> Result<Option<(Vec<ChunkId>, String)>> {
         let base_path = ["admin", "backup", "namespaces", name.as_str()];
         let begun_at = Timestamp::now();
         let mut database = ChunkWriter::new(self.store);
@@ -331,7 +328,7 @@ impl BackupRun<'_> {
         &mut self,
         base_path: &[&str],
         begun_at: Timestamp,
-    ) -> Result<(Vec<ChunkId>, usize), CliError> {
+    ) -> Result<(Vec<ChunkId>, usize)> {
         let path = [base_path, &["files"]].concat();
         let (mut after, mut lists, mut count) = (String::new(), Vec::new(), 0);
         loop {
@@ -367,7 +364,7 @@ impl BackupRun<'_> {
         }
     }
 
-    async fn content(&mut self, path: &[&str], content: &Content<'_>) -> Result<(), CliError> {
+    async fn content(&mut self, path: &[&str], content: &Content<'_>) -> Result<()> {
         if content.is_in(self.store)? {
             return Ok(());
         }
@@ -382,7 +379,7 @@ impl BackupRun<'_> {
         chunks
     }
 
-    async fn download(&mut self, path: &[&str], to: &mut ChunkWriter<'_>) -> Result<u64, CliError> {
+    async fn download(&mut self, path: &[&str], to: &mut ChunkWriter<'_>) -> Result<u64> {
         let name = Path::new("the backup");
         let download = self.client.download(path, &[], to, name, TRANSFER_TIMEOUT);
         let bytes = download.await?;
@@ -391,7 +388,7 @@ impl BackupRun<'_> {
     }
 
     /// Requests a record in which the node has wrapped keys with the backup's key.
-    async fn record<T: DeserializeOwned>(&mut self, path: &[&str]) -> Result<T, CliError> {
+    async fn record<T: DeserializeOwned>(&mut self, path: &[&str]) -> Result<T> {
         let request = self.client.build_request(Method::GET, path, &[])?;
         let request = request.header(KEY_HEADER, self.store.key().header()?);
         let response = self.client.send(request).await?;

@@ -12,7 +12,7 @@ use tokio_tungstenite::tungstenite::Message;
 
 use crate::App;
 use crate::client::{CALL_TIMEOUT, Client};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 use crate::socket::Socket;
 use crate::target::Token;
@@ -40,11 +40,7 @@ const MODULE: [&[u8]; 8] = [
 ///
 /// # Errors
 /// The first step that failed, with the node's URL.
-pub(super) async fn run(
-    app: &mut App,
-    operator: &Client,
-    through: &[String],
-) -> Result<(), CliError> {
+pub(super) async fn run(app: &mut App, operator: &Client, through: &[String]) -> Result<()> {
     let mut urls = vec![app.target()?.url];
     urls.extend(expand(operator, through).await?);
     let mut interrupt = Interrupt::new()?;
@@ -67,7 +63,7 @@ pub(super) async fn run(
 }
 
 /// Parses the `--through` URLs, expanding `{name}` once per cluster member.
-async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>, CliError> {
+async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>> {
     let (_, status) = super::read_status(operator).await?;
     let texts = through
         .iter()
@@ -90,7 +86,7 @@ async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>, CliEr
 }
 
 /// Checks the nodes one after the other, and returns their URLs.
-async fn check_all(app: &mut App, urls: Vec<Url>, key: Token) -> Result<Vec<String>, CliError> {
+async fn check_all(app: &mut App, urls: Vec<Url>, key: Token) -> Result<Vec<String>> {
     let clients = urls
         .into_iter()
         .map(|url| Client::new(url, Some(key.clone())));
@@ -116,8 +112,8 @@ async fn check_all(app: &mut App, urls: Vec<Url>, key: Token) -> Result<Vec<Stri
 async fn step(
     description: &str,
     node: &Client,
-    work: impl Future<Output = Result<(), CliError>>,
-) -> Result<(), CliError> {
+    work: impl Future<Output = Result<()>>,
+) -> Result<()> {
     let timed_out = |_| CliError::Failed(format!("no response within {CALL_TIMEOUT:?}"));
     let result = tokio::time::timeout(CALL_TIMEOUT, work).await;
     let at = format!("{description} through {}", node.url());
@@ -125,7 +121,7 @@ async fn step(
     result.map_err(|error| error.at(at))
 }
 
-async fn prepare(node: &Client) -> Result<(), CliError> {
+async fn prepare(node: &Client) -> Result<()> {
     let module = Part::bytes(MODULE.concat()).file_name("function.wasm");
     let form = Form::new().text("name", NAME).part("wasm", module);
     node.form(&["functions"], &[], form, CALL_TIMEOUT).await?;
@@ -133,26 +129,26 @@ async fn prepare(node: &Client) -> Result<(), CliError> {
     sql(node, "exec", table).await.map(drop)
 }
 
-async fn call(node: &Client) -> Result<(), CliError> {
+async fn call(node: &Client) -> Result<()> {
     let path = ["functions", NAME, "invoke"];
     let response = node.post(&path, &json!({})).await?;
     expect(&response.parse()?, &EXPECTED_OUTPUT.into())
 }
 
 /// Inserts a row, and checks that the rows inserted through other nodes are visible too.
-async fn row(node: &Client, rows: u64) -> Result<(), CliError> {
+async fn row(node: &Client, rows: u64) -> Result<()> {
     sql(node, "exec", "INSERT INTO checks DEFAULT VALUES").await?;
     let found = sql(node, "query", "SELECT count(*) AS n FROM checks").await?;
     expect(&found["items"][0]["n"], &rows.into())
 }
 
-async fn sql(node: &Client, endpoint: &str, sql: &str) -> Result<Value, CliError> {
+async fn sql(node: &Client, endpoint: &str, sql: &str) -> Result<Value> {
     let body = json!({ "sql": sql });
     let response = node.post(&["rqlite", endpoint], &body).await;
     response?.parse()
 }
 
-async fn message(node: &Client, publisher: &Client) -> Result<(), CliError> {
+async fn message(node: &Client, publisher: &Client) -> Result<()> {
     let mut socket = node.socket(&["pubsub", "ws"], &[("topic", NAME)]).await?;
     let message = PublishRequest {
         topic: NAME.into(),
@@ -164,7 +160,7 @@ async fn message(node: &Client, publisher: &Client) -> Result<(), CliError> {
     expect(&received["data"], &message.data_base64.into())
 }
 
-async fn socket(node: &Client) -> Result<(), CliError> {
+async fn socket(node: &Client) -> Result<()> {
     let mut socket = node.socket(&["functions", NAME, "ws"], &[]).await?;
     socket
         .send(Message::text("{}"))
@@ -174,7 +170,7 @@ async fn socket(node: &Client) -> Result<(), CliError> {
     expect(&received["output"], &EXPECTED_OUTPUT.into())
 }
 
-async fn next_frame(socket: &mut Socket) -> Result<Value, CliError> {
+async fn next_frame(socket: &mut Socket) -> Result<Value> {
     while let Some(frame) = socket.next().await {
         if let Message::Text(text) = frame.map_err(socket_error)? {
             return serde_json::from_str(&text).map_err(socket_error);
@@ -187,7 +183,7 @@ fn socket_error(reason: impl std::fmt::Display) -> CliError {
     CliError::Failed(format!("the WebSocket failed: {reason}"))
 }
 
-fn expect(found: &Value, expected: &Value) -> Result<(), CliError> {
+fn expect(found: &Value, expected: &Value) -> Result<()> {
     match found == expected {
         true => Ok(()),
         false => Err(CliError::Failed(format!(

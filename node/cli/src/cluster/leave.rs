@@ -7,7 +7,7 @@ use orama_proto::cluster_health::leave_progress;
 
 use crate::App;
 use crate::client::{Client, Response};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::prompt;
 
 /// The timeout of the leave request.
@@ -31,12 +31,7 @@ const TIMINGS: Timings = Timings {
     total_timeout: Duration::from_secs(1800),
 };
 
-pub(super) async fn run(
-    app: &mut App,
-    client: &Client,
-    node: &str,
-    force: bool,
-) -> Result<(), CliError> {
+pub(super) async fn run(app: &mut App, client: &Client, node: &str, force: bool) -> Result<()> {
     let question = format!(
         "Permanently remove node {node:?} from the cluster? Its groups move to other nodes, and its data directory \
          cannot be reused."
@@ -45,12 +40,7 @@ pub(super) async fn run(
     leave(app, client, node, &TIMINGS).await
 }
 
-async fn leave(
-    app: &mut App,
-    client: &Client,
-    node: &str,
-    timings: &Timings,
-) -> Result<(), CliError> {
+async fn leave(app: &mut App, client: &Client, node: &str, timings: &Timings) -> Result<()> {
     let path = ["admin", "cluster", "nodes", node, "leave"];
     let body = serde_json::json!({});
     let leave = client.post_within(&path, &body, RESPONSE_TIMEOUT);
@@ -107,7 +97,7 @@ async fn leave(
 
 /// Reports that the leaving node, which also served the request, stopped responding. This is how a successful removal
 /// ends.
-fn report_stopped(app: &mut App, node: &str, response: Option<&Response>) -> Result<(), CliError> {
+fn report_stopped(app: &mut App, node: &str, response: Option<&Response>) -> Result<()> {
     app.out.progress(format_args!(
         "Node {node:?} served this request and has stopped responding. To confirm that it has left, run \
          `orama --api-url URL cluster status` against another node."

@@ -13,11 +13,11 @@ use super::App;
 use super::admin::{admin_client, print_confirmation};
 use super::args::ClusterCommand;
 use super::client::{Client, Response};
-use super::error::CliError;
+use super::error::{CliError, Result};
 
 const STATUS_PATH: [&str; 2] = ["admin", "cluster"];
 
-pub async fn run(app: &mut App, command: ClusterCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: ClusterCommand) -> Result<()> {
     if let ClusterCommand::Status {
         wait: Some(limit),
         without: None,
@@ -73,7 +73,7 @@ fn check_safe_to_stop(
     response: &Response,
     status: &ClusterStatus,
     name_or_id: &str,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let found = status
         .nodes
         .iter()
@@ -92,14 +92,14 @@ fn check_safe_to_stop(
 }
 
 /// Reads the cluster's status.
-async fn read_status(client: &Client) -> Result<(Response, ClusterStatus), CliError> {
+async fn read_status(client: &Client) -> Result<(Response, ClusterStatus)> {
     let response = client.get(&STATUS_PATH, &[]).await?;
     let status = response.parse()?;
     Ok((response, status))
 }
 
 /// Prints the cluster status. The health verdict comes first, so that it is seen at once during an incident.
-fn show(app: &mut App, response: &Response, status: &ClusterStatus) -> Result<(), CliError> {
+fn show(app: &mut App, response: &Response, status: &ClusterStatus) -> Result<()> {
     let verdict = Verdict::new(status);
     app.out.json_or(&response.body, |out| {
         for line in verdict.lines() {

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 use crate::App;
 use crate::client::{Client, Response};
-use crate::error::{CliError, Exit};
+use crate::error::{CliError, Exit, Result};
 
 /// The pause between two requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -23,7 +23,7 @@ pub(super) async fn until_healthy(
     app: &mut App,
     client: &Client,
     timeout: Duration,
-) -> Result<(Response, ClusterStatus), CliError> {
+) -> Result<(Response, ClusterStatus)> {
     let deadline = Instant::now() + timeout;
     let mut last_reason = String::new();
     loop {
@@ -56,7 +56,7 @@ pub(super) async fn until_healthy(
 ///
 /// # Errors
 /// The last error when the timeout expires.
-pub(super) async fn until_gateway_ready(app: &mut App, timeout: Duration) -> Result<(), CliError> {
+pub(super) async fn until_gateway_ready(app: &mut App, timeout: Duration) -> Result<()> {
     let client = Client::new(app.target()?.url, None)?;
     let deadline = Instant::now() + timeout;
     let mut last_reason = String::new();

@@ -11,7 +11,7 @@ use super::{history, import};
 use crate::App;
 use crate::args::{CopyArgs, GlobalArgs, ImportArgs};
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 use crate::prompt;
 use crate::target::{Target, Variables};
@@ -26,7 +26,7 @@ struct Database {
 impl Database {
     /// Resolves `ENVIRONMENT` or `ENVIRONMENT/NAMESPACE` with its stored credential. Environment variables are ignored,
     /// because their credential may belong to the other gateway.
-    fn resolve(app: &App, argument: &str) -> Result<Self, CliError> {
+    fn resolve(app: &App, argument: &str) -> Result<Self> {
         let (environment, namespace) = match argument.split_once('/') {
             Some((environment, namespace)) => (environment, Some(namespace.to_owned())),
             None => (argument, None),
@@ -53,11 +53,7 @@ struct SchemaObject {
 const LIST_OBJECTS: &str = "SELECT type AS kind, name FROM sqlite_schema WHERE type IN ('table', 'view') \
     AND name NOT LIKE 'sqlite\\_%' ESCAPE '\\' AND name NOT LIKE '\\_orama\\_%' ESCAPE '\\' ORDER BY type DESC, name";
 
-pub(super) async fn run(
-    app: &mut App,
-    args: CopyArgs,
-    interrupt: &mut Interrupt,
-) -> Result<(), CliError> {
+pub(super) async fn run(app: &mut App, args: CopyArgs, interrupt: &mut Interrupt) -> Result<()> {
     let from = Database::resolve(app, &args.from)?;
     let to = Database::resolve(app, &args.to)?;
     if from.name == to.name {
@@ -94,7 +90,7 @@ pub(super) async fn run(
 }
 
 /// Drops a table or a view, even if foreign keys refer to it.
-async fn drop_object(client: &Client, object: &SchemaObject) -> Result<(), CliError> {
+async fn drop_object(client: &Client, object: &SchemaObject) -> Result<()> {
     let (kind, name) = (&object.kind, quote_identifier(&object.name));
     let sql = format!("DROP {kind} IF EXISTS {name}");
     let body = serde_json::json!({"statements": ["PRAGMA foreign_keys=OFF", sql]});

@@ -5,7 +5,7 @@
 
 use super::response::{Items, Text};
 use crate::csv_cell::{csv_cell, is_formula};
-use crate::error::CliError;
+use crate::error::Result;
 use crate::output::{Output, printable};
 
 /// Buffered lines are flushed at this size.
@@ -42,7 +42,7 @@ impl CsvWriter {
         csv_cell(text).into_owned()
     }
 
-    pub(super) fn write(&mut self, out: &mut Output, rows: &Items<'_>) -> Result<(), CliError> {
+    pub(super) fn write(&mut self, out: &mut Output, rows: &Items<'_>) -> Result<()> {
         let columns = rows.columns();
         if columns.is_empty() {
             return Ok(());

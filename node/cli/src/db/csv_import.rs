@@ -21,7 +21,7 @@ use super::{Statement, progress, select, values};
 use crate::App;
 use crate::args::ImportArgs;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 use crate::prompt::file_bytes;
 
@@ -39,7 +39,7 @@ pub(super) async fn run(
     args: &ImportArgs,
     table: &str,
     interrupt: &mut Interrupt,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let invalid = |invalid| CliError::in_file(&args.file, invalid).and(NOT_IMPORTED);
     let file = args.file.clone();
     let options = CsvOptions {
@@ -97,7 +97,7 @@ async fn import_atomically(
     app: &mut App,
     transfer: &Transfer<'_>,
     interrupt: &mut Interrupt,
-) -> Result<bool, CliError> {
+) -> Result<bool> {
     transfer.begin().await?;
     let mut is_loaded = false;
     let import = async {
@@ -160,7 +160,7 @@ fn report(
     table: &str,
     new_columns: Option<&Vec<Column>>,
     dry_run: bool,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let rows = csv_file.rows;
     if app.out.json() {
         let mut response =
@@ -190,7 +190,7 @@ pub(super) async fn query_rows<T: DeserializeOwned>(
     client: &Client,
     sql: &str,
     texts: &[&str],
-) -> Result<Vec<T>, CliError> {
+) -> Result<Vec<T>> {
     let mut statement = Statement::plain(sql);
     statement.args = Some(values::array(&serde_json::json!(texts).to_string())?);
     select(client, &statement).await

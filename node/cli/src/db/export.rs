@@ -13,7 +13,7 @@ use super::history;
 use super::import::Kind;
 use crate::App;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 use crate::new_file::{PartialFile, Target, sync_file};
 
@@ -27,7 +27,7 @@ pub(super) async fn run(
     force: bool,
     at: Option<Timestamp>,
     interrupt: &mut Interrupt,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let kind = Kind::from_extension(file)?;
     let target = Target::check(file, force, "backup.db")?.private();
     // Dropping the download removes the partial file.
@@ -38,18 +38,13 @@ pub(super) async fn run(
 }
 
 /// Creates a temporary file for a copy of a database.
-pub(super) fn temporary(extension: &str) -> Result<(PartialFile, File), CliError> {
+pub(super) fn temporary(extension: &str) -> Result<(PartialFile, File)> {
     let target = Target::check(&std::env::temp_dir().join("orama-copy"), true, "")?;
     PartialFile::create(&target.private(), extension)
 }
 
 /// Returns the length of the file.
-async fn write(
-    client: &Client,
-    kind: Kind,
-    at: Option<Timestamp>,
-    target: &Target,
-) -> Result<u64, CliError> {
+async fn write(client: &Client, kind: Kind, at: Option<Timestamp>, target: &Target) -> Result<u64> {
     let (copy, mut writer) = PartialFile::create(target, "part")?;
     let received = history::download(client, at, &mut writer, &copy.0).await?;
     if kind == Kind::Database {
@@ -77,7 +72,7 @@ enum WriteError {
 
 /// Writes an SQLite file as an SQL dump. Like `sqlite3 .dump`, it uses one transaction with foreign keys off, so that
 /// the dump loads quickly and table order does not matter.
-fn as_sql(database_path: &Path, dump_file: File, dump_path: &Path) -> Result<u64, CliError> {
+fn as_sql(database_path: &Path, dump_file: File, dump_path: &Path) -> Result<u64> {
     let mut out = BufWriter::new(dump_file);
     let write = |out: &mut BufWriter<File>| -> Result<(), WriteError> {
         let dump = Dump::open(database_path)?;

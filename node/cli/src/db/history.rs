@@ -16,7 +16,7 @@ use super::export::EXPORT_TIMEOUT;
 use crate::App;
 use crate::args::DbRestoreArgs;
 use crate::client::{Client, Response};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::output::{printable, short_time};
 use crate::prompt;
 use crate::table::Table;
@@ -24,7 +24,7 @@ use crate::table::Table;
 /// Longer than the gateway's own limit, so that the gateway reports the outcome.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(660);
 
-pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result<(), CliError> {
+pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result<()> {
     let response = client.get(&["rqlite", "history"], &[]).await?;
     let orama = app.orama();
     let out = &mut app.out;
@@ -62,11 +62,7 @@ pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result
     })
 }
 
-pub(super) async fn restore(
-    app: &mut App,
-    client: &Client,
-    args: DbRestoreArgs,
-) -> Result<(), CliError> {
+pub(super) async fn restore(app: &mut App, client: &Client, args: DbRestoreArgs) -> Result<()> {
     let subject = describe_tables(&args.tables);
     let (at, location) = (exact_time(args.at), app.target()?.location());
     app.out.warn(format_args!(
@@ -124,7 +120,7 @@ async fn preview(
     app: &mut App,
     client: &Client,
     body: &DatabaseRestoreRequest,
-) -> Result<Vec<String>, CliError> {
+) -> Result<Vec<String>> {
     let path = ["rqlite", "history", "preview"];
     let preview = match client.post_within(&path, body, REPLAY_TIMEOUT).await {
         Ok(response) => response.parse()?,
@@ -164,7 +160,7 @@ pub(super) async fn query(
     client: &Client,
     statement: &Statement,
     at: Timestamp,
-) -> Result<Response, CliError> {
+) -> Result<Response> {
     #[derive(Serialize)]
     struct Body<'a> {
         at: Timestamp,
@@ -181,7 +177,7 @@ pub(super) async fn download(
     at: Option<Timestamp>,
     writer: &mut File,
     name: &Path,
-) -> Result<u64, CliError> {
+) -> Result<u64> {
     let at = at.map(exact_time);
     let (path, query) = match at.as_deref() {
         Some(at) => (vec!["rqlite", "history", "export"], vec![("at", at)]),

@@ -23,7 +23,7 @@ use super::{STATEMENT_TIMEOUT, Statement, csv_import, select};
 use crate::App;
 use crate::args::ImportArgs;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 
 /// The endpoint for a tenant's transactions.
@@ -41,7 +41,7 @@ pub(super) async fn run(
     client: &Client,
     args: ImportArgs,
     interrupt: &mut Interrupt,
-) -> Result<(), CliError> {
+) -> Result<()> {
     match (&args.table, Kind::from_extension(&args.file)) {
         (Some(_), Err(_)) if args.replace => {
             return Err(CliError::Usage("--replace is only for SQLite files".into()));
@@ -116,7 +116,7 @@ pub(crate) async fn import_through(
     client: &Client,
     file: &Path,
     endpoint: &[&str],
-) -> Result<(), CliError> {
+) -> Result<()> {
     let path = file.to_owned();
     let (source, summary) = blocking(move || open_and_check(&path, None, None)).await??;
     let mut import = Import::new(client, endpoint, summary);
@@ -126,7 +126,7 @@ pub(crate) async fn import_through(
 }
 
 /// Reads a file of SQL as one transaction. Blocks.
-pub(super) fn read_transaction(file: &Path) -> Result<Batch, CliError> {
+pub(super) fn read_transaction(file: &Path) -> Result<Batch> {
     let source = Source::open(file, None, None)?;
     let rejected = |error| CliError::in_file(file, error);
     source.read_whole().map_err(rejected)
@@ -142,7 +142,7 @@ fn open_and_check(
     file: &Path,
     encoding: Option<&'static Encoding>,
     table: Option<OneTable>,
-) -> Result<(Source, FileSummary), CliError> {
+) -> Result<(Source, FileSummary)> {
     let source = Source::open(file, encoding, table).map_err(|error| match error {
         CliError::Failed(_) => error.and(NOT_IMPORTED),
         other => other,
@@ -156,7 +156,7 @@ fn open_and_check(
 /// Runs slow work on another thread, so that an interrupt is noticed meanwhile.
 pub(super) async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
-) -> Result<T, CliError> {
+) -> Result<T> {
     tokio::task::spawn_blocking(work)
         .await
         .map_err(|e| CliError::Failed(format!("reading the file failed: {e}")))
@@ -184,7 +184,7 @@ fn report(
     statements: usize,
     transactions: usize,
     dry_run: bool,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let mut json = serde_json::json!({"statements": statements, "transactions": transactions});
     let text = if dry_run {
         let total = summary.statements;
@@ -236,7 +236,7 @@ impl<'a> Import<'a> {
         file: &Path,
         source: Source,
         interrupt: &mut Interrupt,
-    ) -> Result<(), CliError> {
+    ) -> Result<()> {
         let (sender, mut batches) = mpsc::channel(READ_AHEAD);
         let from = self.from;
         let mut progress = Progress::begin(app, "statements", self.total);
@@ -267,12 +267,7 @@ impl<'a> Import<'a> {
         }
     }
 
-    async fn send(
-        &mut self,
-        app: &mut App,
-        batch: Batch,
-        interrupt: &mut Interrupt,
-    ) -> Result<(), CliError> {
+    async fn send(&mut self, app: &mut App, batch: Batch, interrupt: &mut Interrupt) -> Result<()> {
         let positions = batch.positions.clone();
         let Some(last) = positions.last() else {
             return Ok(());

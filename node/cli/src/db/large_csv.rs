@@ -11,7 +11,7 @@ use super::import::blocking;
 use super::{Statement, csv, history, response, values};
 use crate::App;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 
 /// How many batches of rows are read in advance.
@@ -30,7 +30,7 @@ pub(super) async fn write(
     at: Option<Timestamp>,
     mut writer: csv::CsvWriter,
     interrupt: &mut Interrupt,
-) -> Result<(), CliError> {
+) -> Result<()> {
     app.out
         .progress("The result is too large for one response; downloading a copy of the database.");
     let (copy, mut copy_file) = temporary("db")?;

@@ -19,7 +19,7 @@ use super::{Statement, select};
 use crate::App;
 use crate::args::MigrateArgs;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::function::project::Project;
 use crate::function::wrangler::{self, d1};
 use crate::text::into_text;
@@ -53,7 +53,7 @@ struct Migration {
 
 impl Migration {
     /// Whether another tool has recorded its name, its path or the hash of its text.
-    fn is_recorded_in(&self, records: &BTreeSet<String>) -> Result<bool, CliError> {
+    fn is_recorded_in(&self, records: &BTreeSet<String>) -> Result<bool> {
         if records.is_empty() {
             return Ok(false);
         }
@@ -78,7 +78,7 @@ pub(crate) struct MigrationReport {
     pub(crate) before: usize,
 }
 
-pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Result<(), CliError> {
+pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Result<()> {
     let MigrateArgs { mut dir, dry_run } = args;
     if dir.is_none() && wrangler::is_project(Path::new(".")) {
         let project = Project::open(Path::new("."), app.target()?.environment.as_deref())?;
@@ -106,7 +106,7 @@ pub(crate) async fn migrate(
     client: &Client,
     dir: PathBuf,
     dry_run: bool,
-) -> Result<MigrationReport, CliError> {
+) -> Result<MigrationReport> {
     let migrations = blocking(move || find(&dir)).await??;
     let applied = applied_digests(client).await?;
     let has_unapplied = migrations.iter().any(|it| !applied.contains_key(&it.name));
@@ -163,7 +163,7 @@ enum DigestMatch {
 }
 
 /// Compares a file with its recorded digest. Blocks.
-fn compare(path: &Path, recorded: &str) -> Result<DigestMatch, CliError> {
+fn compare(path: &Path, recorded: &str) -> Result<DigestMatch> {
     let current = read_transaction(path);
     let is_recorded = |batch: &Batch| digest_of(batch) == recorded;
     if current.as_ref().is_ok_and(is_recorded) {
@@ -197,7 +197,7 @@ async fn apply(
     migration: &Migration,
     mut batch: Batch,
     digest: &str,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let (positions, pragmas) = (batch.positions.clone(), batch.leading_pragmas());
     let record = "INSERT INTO orama_migrations(name, digest) VALUES(?, ?)";
     batch.push_op(&op(CREATE_TABLE, &[]));
@@ -262,7 +262,7 @@ struct Row {
 }
 
 /// The migration names or hashes that [`OTHER_TOOLS`] recorded in this database, typically before it was imported.
-async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>, CliError> {
+async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>> {
     let names = async |sql: &str| {
         let rows: Vec<Row> = select(client, &Statement::plain(sql)).await?;
         Ok::<_, CliError>(BTreeSet::from_iter(rows.into_iter().map(|row| row.name)))
@@ -278,7 +278,7 @@ async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>, Cli
 }
 
 /// The applied migrations with their digests.
-async fn applied_digests(client: &Client) -> Result<BTreeMap<String, String>, CliError> {
+async fn applied_digests(client: &Client) -> Result<BTreeMap<String, String>> {
     match select::<Vec<Row>>(client, &Statement::plain(LIST_APPLIED)).await {
         Ok(rows) => Ok(rows.into_iter().map(|row| (row.name, row.digest)).collect()),
         Err(CliError::Api(failure)) if failure.message.contains(NO_TABLE) => Ok(BTreeMap::new()),
@@ -287,7 +287,7 @@ async fn applied_digests(client: &Client) -> Result<BTreeMap<String, String>, Cl
 }
 
 /// The migrations of a directory, in the order of their names: `NAME.sql`, or `NAME/migration.sql`. Blocks.
-fn find(dir: &Path) -> Result<Vec<Migration>, CliError> {
+fn find(dir: &Path) -> Result<Vec<Migration>> {
     let read_error = || CliError::file("cannot read", dir);
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(read_error())? {

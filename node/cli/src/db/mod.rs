@@ -32,7 +32,7 @@ use serde_json::value::RawValue;
 use super::App;
 use super::args::{DbCommand, ReadArgs, StatementArgs};
 use super::client::{Client, Response};
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::interrupt::Interrupt;
 use super::output::{Output, seconds};
 use super::prompt::stdin_bytes;
@@ -45,7 +45,7 @@ const EXEC_PATH: &str = "/v1/rqlite/exec";
 /// A part of the gateway's error for a query that writes.
 const WRITE_REJECTED: &str = "this changes the database";
 
-pub async fn run(app: &mut App, command: DbCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: DbCommand) -> Result<()> {
     if let DbCommand::Copy(args) = command {
         return copy::run(app, args, &mut Interrupt::new()?).await;
     }
@@ -120,7 +120,7 @@ impl Statement {
     }
 
     /// Reads a statement from the command line.
-    fn from_args(arguments: StatementArgs) -> Result<Self, CliError> {
+    fn from_args(arguments: StatementArgs) -> Result<Self> {
         let sql = if arguments.sql == "-" {
             let bytes = stdin_bytes(SQL_STATEMENT_MAX_BYTES)?;
             let text = text::into_text(bytes, encoding_rs::UTF_8)
@@ -148,11 +148,7 @@ impl Statement {
 }
 
 /// Sends a statement that reads.
-async fn query(
-    client: &Client,
-    statement: &Statement,
-    read: &ReadArgs,
-) -> Result<Response, CliError> {
+async fn query(client: &Client, statement: &Statement, read: &ReadArgs) -> Result<Response> {
     #[derive(Serialize)]
     struct Body<'a> {
         sql: &'a str,
@@ -183,26 +179,20 @@ struct Rows<T> {
 }
 
 /// Runs a query at the default read consistency and parses its list of rows.
-async fn select<T: DeserializeOwned>(
-    client: &Client,
-    statement: &Statement,
-) -> Result<T, CliError> {
+async fn select<T: DeserializeOwned>(client: &Client, statement: &Statement) -> Result<T> {
     let response = query(client, statement, &ReadArgs::default()).await?;
     Ok(response.parse::<Rows<T>>()?.items)
 }
 
 /// Sends a statement that writes.
-async fn exec(client: &Client, statement: &Statement) -> Result<Response, CliError> {
+async fn exec(client: &Client, statement: &Statement) -> Result<Response> {
     client
         .post_within(&["rqlite", "exec"], statement, STATEMENT_TIMEOUT)
         .await
 }
 
 /// Sends a statement that writes, without checking foreign keys.
-async fn exec_without_foreign_keys(
-    client: &Client,
-    statement: &Statement,
-) -> Result<Response, CliError> {
+async fn exec_without_foreign_keys(client: &Client, statement: &Statement) -> Result<Response> {
     #[derive(Serialize)]
     struct Op<'a> {
         kind: &'static str,
@@ -250,11 +240,7 @@ fn with_exec_hint(mut error: CliError) -> CliError {
     error
 }
 
-fn show_rows(
-    out: &mut Output,
-    response: &Response,
-    elapsed: Option<Duration>,
-) -> Result<(), CliError> {
+fn show_rows(out: &mut Output, response: &Response, elapsed: Option<Duration>) -> Result<()> {
     let rows: response::Items<'_> = response.parse_borrowed()?;
     print_table(out, &rows)?;
     let count = match rows.items.len() {
@@ -264,11 +250,7 @@ fn show_rows(
     out.line(with_time(count, elapsed))
 }
 
-fn show_effect(
-    out: &mut Output,
-    response: &Response,
-    elapsed: Option<Duration>,
-) -> Result<(), CliError> {
+fn show_effect(out: &mut Output, response: &Response, elapsed: Option<Duration>) -> Result<()> {
     let effect: response::Effect<'_> = response.parse_borrowed()?;
     if let Some(items) = effect.rows {
         let columns = Vec::new();
@@ -284,7 +266,7 @@ fn show_effect(
     out.line(with_time(text, elapsed))
 }
 
-fn print_table(out: &mut Output, rows: &response::Items<'_>) -> Result<(), CliError> {
+fn print_table(out: &mut Output, rows: &response::Items<'_>) -> Result<()> {
     grid::table(rows)
         .lines(grid::terminal_width())
         .try_for_each(|line| out.line(line))

@@ -5,13 +5,13 @@ use std::time::Duration;
 use orama_proto::api::database::DatabaseScrubbed;
 
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::Result;
 use crate::{App, prompt};
 
 /// Longer than the gateway's own limit.
 const TIMEOUT: Duration = Duration::from_secs(330);
 
-pub(super) async fn run(app: &mut App, client: &Client, yes: bool) -> Result<(), CliError> {
+pub(super) async fn run(app: &mut App, client: &Client, yes: bool) -> Result<()> {
     let location = app.target()?.location();
     let question = format!(
         "Erase the deleted rows and the history of the database of {location}? It can then no longer be restored to an \

@@ -14,7 +14,7 @@ use super::{Statement, exec, exec_without_foreign_keys, query, show_effect, show
 use crate::App;
 use crate::args::ReadArgs;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 const HELP: &str = "\
 A statement ends with a semicolon, may span several lines, and runs in its own transaction.
@@ -38,7 +38,7 @@ const SCHEMA: &str = "SELECT sql FROM sqlite_master WHERE sql IS NOT NULL \
 /// # Errors
 /// When the input cannot be read. A script also fails with its first error and that error's line. An interactive shell
 /// only prints such errors.
-pub(super) async fn run(app: &mut App, client: &Client, read: ReadArgs) -> Result<(), CliError> {
+pub(super) async fn run(app: &mut App, client: &Client, read: ReadArgs) -> Result<()> {
     let is_interactive = std::io::stdin().is_terminal();
     let mut shell = Shell::new(read, is_interactive);
     if is_interactive {
@@ -79,12 +79,7 @@ impl Shell {
         }
     }
 
-    async fn run(
-        &mut self,
-        app: &mut App,
-        client: &Client,
-        mut input: Input,
-    ) -> Result<(), CliError> {
+    async fn run(&mut self, app: &mut App, client: &Client, mut input: Input) -> Result<()> {
         let mut line_ends = super::line_ends::LineEnds::default();
         loop {
             if self.is_interactive {
@@ -140,7 +135,7 @@ impl Shell {
         client: &Client,
         input: &mut Input,
         line: &str,
-    ) -> Result<ShellState, CliError> {
+    ) -> Result<ShellState> {
         if self.lines.is_blank() && line.trim_start().starts_with('.') {
             let at = self.lines.line_count() + 1;
             // Push an empty line in place of the dot command, to keep line numbers correct.
@@ -179,7 +174,7 @@ impl Shell {
         client: &Client,
         input: &mut Input,
         line: &str,
-    ) -> Result<ShellState, CliError> {
+    ) -> Result<ShellState> {
         let mut words = line.trim_end_matches(';').split_whitespace();
         let command = words.next().unwrap_or_default().to_ascii_lowercase();
         let argument = words.next();
@@ -215,12 +210,7 @@ impl Shell {
         Ok(ShellState::Line)
     }
 
-    async fn schema(
-        &self,
-        app: &mut App,
-        client: &Client,
-        table: Option<&str>,
-    ) -> Result<(), CliError> {
+    async fn schema(&self, app: &mut App, client: &Client, table: Option<&str>) -> Result<()> {
         let mut statement = Statement::plain(SCHEMA);
         if let Some(table) = table {
             statement.sql.push_str(" AND tbl_name = ? COLLATE NOCASE");
@@ -254,7 +244,7 @@ impl Shell {
         input: &mut Input,
         statement: &Statement,
         line: usize,
-    ) -> Result<(), CliError> {
+    ) -> Result<()> {
         if let Some(KeyPragma::Enforce(on)) = KeyPragma::parse(&statement.sql) {
             self.foreign_keys = on;
             if !on {
@@ -277,7 +267,7 @@ impl Shell {
         client: &Client,
         input: &mut Input,
         statement: &Statement,
-    ) -> Result<(), CliError> {
+    ) -> Result<()> {
         tokio::select! {
             result = self.execute(app, client, statement) => result,
             () = input.interrupted() => {
@@ -287,12 +277,7 @@ impl Shell {
         }
     }
 
-    async fn execute(
-        &self,
-        app: &mut App,
-        client: &Client,
-        statement: &Statement,
-    ) -> Result<(), CliError> {
+    async fn execute(&self, app: &mut App, client: &Client, statement: &Statement) -> Result<()> {
         let began = Instant::now();
         if statement.reads() {
             match query(client, statement, &self.read).await {
@@ -317,7 +302,7 @@ impl Shell {
     }
 
     /// Shows an error on a terminal, or ends a script with it.
-    fn handle_error(&self, app: &mut App, error: CliError, line: usize) -> Result<(), CliError> {
+    fn handle_error(&self, app: &mut App, error: CliError, line: usize) -> Result<()> {
         // Stdout is closed, so the shell ends.
         if matches!(error, CliError::StdoutClosed) {
             return Err(error);

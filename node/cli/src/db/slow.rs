@@ -4,10 +4,10 @@ use orama_proto::api::database::StatementList;
 
 use crate::App;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::Result;
 use crate::table::Table;
 
-pub(super) async fn run(app: &mut App, client: &Client, limit: usize) -> Result<(), CliError> {
+pub(super) async fn run(app: &mut App, client: &Client, limit: usize) -> Result<()> {
     let response = client.get(&["rqlite", "statements"], &[]).await?;
     app.out.response(&response, |out, list: StatementList| {
         let mut table = Table::new(&["RUNS", "TOTAL", "MEAN", "LONGEST", "SCANNED", "STATEMENT"]);

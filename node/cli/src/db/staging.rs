@@ -9,7 +9,7 @@ use std::cell::Cell;
 use super::sqlite_error::SqliteError;
 use super::{Statement, exec};
 use crate::client::Client;
-use crate::error::{ApiFailure, CliError};
+use crate::error::{ApiFailure, CliError, Result};
 
 /// The state of an import after an attempt to abort it.
 pub(super) enum AbortOutcome {
@@ -40,10 +40,7 @@ impl<'a> Stage<'a> {
     }
 
     /// Runs the final transaction, which must remove the staging table.
-    pub(super) async fn commit(
-        &self,
-        transaction: impl Future<Output = Result<(), CliError>>,
-    ) -> Result<(), CliError> {
+    pub(super) async fn commit(&self, transaction: impl Future<Output = Result<()>>) -> Result<()> {
         self.may_have_committed.set(true);
         let result = transaction.await;
         if matches!(&result, Err(CliError::Api(failure)) if failure.changed_nothing()) {

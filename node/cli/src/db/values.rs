@@ -6,10 +6,10 @@ use orama_proto::sql::SqlValue;
 use serde_json::Value;
 use serde_json::value::RawValue;
 
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// Checks the JSON array of `--args`, which is sent unchanged.
-pub(super) fn array(text: &str) -> Result<Box<RawValue>, CliError> {
+pub(super) fn array(text: &str) -> Result<Box<RawValue>> {
     let raw: Box<RawValue> = serde_json::from_str(text)
         .map_err(|e| CliError::Usage(format!("--args is not JSON: {e}")))?;
     if !raw.get().starts_with('[') {
@@ -21,7 +21,7 @@ pub(super) fn array(text: &str) -> Result<Box<RawValue>, CliError> {
 }
 
 /// Converts the words after the statement to a JSON array.
-pub(super) fn from_words(words: &[String]) -> Result<Box<RawValue>, CliError> {
+pub(super) fn from_words(words: &[String]) -> Result<Box<RawValue>> {
     let mut values = Vec::with_capacity(words.len());
     for (index, word) in words.iter().enumerate() {
         values.push(value(word).map_err(|problem| {
@@ -33,7 +33,7 @@ pub(super) fn from_words(words: &[String]) -> Result<Box<RawValue>, CliError> {
 }
 
 /// The values of a JSON array, as the gateway understands them.
-pub(super) fn parsed(array: &RawValue) -> Result<Vec<SqlValue>, CliError> {
+pub(super) fn parsed(array: &RawValue) -> Result<Vec<SqlValue>> {
     let values: Vec<Value> = serde_json::from_str(array.get())
         .map_err(|e| CliError::Usage(format!("--args is not JSON: {e}")))?;
     let parsed = |value: &Value| match value {

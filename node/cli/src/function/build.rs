@@ -27,7 +27,7 @@ pub use self::inputs::BuildRecord;
 use self::inputs::{Inputs, LastBuild};
 use self::process_group::ProcessGroup;
 use super::super::App;
-use super::super::error::CliError;
+use super::super::error::{CliError, Result};
 use super::super::interrupt::Interrupt;
 use super::super::new_file::PartialFile;
 use super::super::output::{Output, seconds};
@@ -52,7 +52,7 @@ pub struct BuildOutput {
     fresh: bool,
 }
 
-pub async fn run(app: &mut App, dir: &Path, interrupt: &mut Interrupt) -> Result<(), CliError> {
+pub async fn run(app: &mut App, dir: &Path, interrupt: &mut Interrupt) -> Result<()> {
     let environment = app.target().ok().and_then(|target| target.environment);
     let project = Project::open(dir, environment.as_deref())?;
     let finder = Finder::from_env(app.home.path());
@@ -101,7 +101,7 @@ pub async fn build(
     tool: &Tool,
     home: &Path,
     out: &mut Output,
-) -> Result<BuildOutput, CliError> {
+) -> Result<BuildOutput> {
     let timer = Instant::now();
     // The module gets the build's start time, so that a source saved during the build is newer than the module.
     let started_at = SystemTime::now();
@@ -213,7 +213,7 @@ async fn run_build_command(
     line: &str,
     part: &str,
     out: &mut Output,
-) -> Result<(), CliError> {
+) -> Result<()> {
     out.progress(format_args!("  with build.command: {line}"));
     let wasm = project.wasm();
     // Delete old outputs first, so that they are not mistaken for the command's result.
@@ -242,11 +242,7 @@ async fn run_build_command(
 }
 
 /// Runs a compiler in the project. Its output goes to stderr, because stdout is reserved for the result.
-async fn run_compiler(
-    project: &Project,
-    command: &mut Command,
-    name: &str,
-) -> Result<(), CliError> {
+async fn run_compiler(project: &Project, command: &mut Command, name: &str) -> Result<()> {
     if command.as_std().get_current_dir().is_none() {
         command.current_dir(&project.dir);
     }

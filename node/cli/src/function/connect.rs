@@ -9,7 +9,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_tungstenite::tungstenite::Message;
 
 use super::super::App;
-use super::super::error::CliError;
+use super::super::error::{CliError, Result};
 use super::super::interrupt::Interrupt;
 use super::super::output::printable;
 use super::parse_versioned_name;
@@ -19,13 +19,13 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long to wait after the last response once there are as many responses as lines.
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
-pub async fn run(app: &mut App, name: &str) -> Result<(), CliError> {
+pub async fn run(app: &mut App, name: &str) -> Result<()> {
     let interrupt = Interrupt::new()?;
     relay(app, name, lines()?, interrupt).await
 }
 
 /// Streams the lines of stdin as frames. A line that is not UTF-8 becomes a binary frame.
-fn lines() -> Result<mpsc::Receiver<Message>, CliError> {
+fn lines() -> Result<mpsc::Receiver<Message>> {
     let (send, lines) = mpsc::channel(16);
     let read = move || {
         for line in std::io::stdin().lock().split(b'\n') {
@@ -54,7 +54,7 @@ async fn relay(
     name: &str,
     mut lines: mpsc::Receiver<Message>,
     mut interrupt: Interrupt,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let client = app.client()?;
     let function = parse_versioned_name(name)?;
     let mut socket = client.socket(&["functions", &function, "ws"], &[]).await?;
@@ -99,7 +99,7 @@ async fn relay(
 }
 
 /// The function or its node has closed the connection.
-fn closed(app: &mut App, reason: Option<(u16, String)>) -> Result<(), CliError> {
+fn closed(app: &mut App, reason: Option<(u16, String)>) -> Result<()> {
     match reason {
         Some((1000, detail)) => {
             let detail = match detail.is_empty() {

@@ -7,7 +7,7 @@ use orama_proto::api::events::{DeadLetter, DeadLetterChoice, DeadLetterList, Dea
 use super::super::App;
 use super::super::args::{DeadLetterFilterArgs, DeadLettersCommand};
 use super::super::client::Response;
-use super::super::error::CliError;
+use super::super::error::Result;
 use super::super::output::{printable, short_time};
 use super::super::prompt::confirm;
 use super::super::table::Table;
@@ -17,7 +17,7 @@ use super::triggers::first_line;
 /// The timeout of moving many dead letters.
 const MOVE_TIMEOUT: Duration = Duration::from_secs(300);
 
-pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: DeadLettersCommand) -> Result<()> {
     match command {
         DeadLettersCommand::List {
             function,
@@ -116,7 +116,7 @@ async fn list(
     choice: DeadLetterChoice,
     all: bool,
     input: bool,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let function = parse_name(function)?;
     let client = app.client()?;
     let path = ["functions", function.as_str(), "dead-letters"];
@@ -160,12 +160,7 @@ async fn list(
     }
 }
 
-fn show(
-    app: &mut App,
-    function: &str,
-    list: &DeadLetterList,
-    is_first: bool,
-) -> Result<(), CliError> {
+fn show(app: &mut App, function: &str, list: &DeadLetterList, is_first: bool) -> Result<()> {
     if list.dead_letters.is_empty() && !is_first {
         return Ok(());
     }
@@ -185,7 +180,7 @@ fn show(
     app.out.table(&table, &empty_message)
 }
 
-fn print_moved(app: &mut App, response: &Response) -> Result<(), CliError> {
+fn print_moved(app: &mut App, response: &Response) -> Result<()> {
     app.out.response(response, |out, moved: DeadLettersMoved| {
         out.line(moved.message)
     })

@@ -18,7 +18,7 @@ use reqwest::multipart::{Form, Part};
 use super::super::App;
 use super::super::args::DeployArgs;
 use super::super::client::{Client, Response};
-use super::super::error::{ApiFailure, CliError};
+use super::super::error::{ApiFailure, CliError, Result};
 use super::super::interrupt::Interrupt;
 use super::super::output::{printable, seconds};
 use super::build::{BuildLock, BuildRecord, MARK, build, external_sources};
@@ -37,11 +37,7 @@ const RETRY_AFTER_MAX_SECS: u16 = 60;
 /// The module is sent in chunks of this size.
 const CHUNK_BYTES: usize = 64 * 1024;
 
-pub async fn run(
-    app: &mut App,
-    args: &DeployArgs,
-    interrupt: &mut Interrupt,
-) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
     let project = Project::open(&args.dir, target.environment.as_deref())?;
     let token = target.require_credential()?;
@@ -89,7 +85,7 @@ pub async fn run(
 }
 
 /// Reports which version the new one replaces, and which nodes do not have it yet.
-pub fn report_rollout(app: &mut App, deployed: &DeployResponse) -> Result<(), CliError> {
+pub fn report_rollout(app: &mut App, deployed: &DeployResponse) -> Result<()> {
     if let Some(replaced) = deployed.replaces {
         app.out.line(format!("  It replaces version {replaced}."))?;
     }
@@ -112,7 +108,7 @@ fn print_deployed(
     gateway: &str,
     function: &FunctionInfo,
     is_static: bool,
-) -> Result<(), CliError> {
+) -> Result<()> {
     let (name, namespace) = (&function.name, &function.namespace);
     let (orama, out) = (app.orama(), &mut app.out);
     out.line(format!(
@@ -170,7 +166,7 @@ async fn upload_with_retries(
     wasm: Vec<u8>,
     replaces: Option<u64>,
     interrupt: &mut Interrupt,
-) -> Result<(Response, bool), CliError> {
+) -> Result<(Response, bool)> {
     let files = Files {
         wasm: wasm.into(),
         // Read after the build, which may have generated them.
@@ -200,7 +196,7 @@ pub(super) fn retry_delay(
     app: &mut App,
     mut failure: ApiFailure,
     attempts: usize,
-) -> Result<Duration, CliError> {
+) -> Result<Duration> {
     failure.of_deploy = true;
     let signs = ["unknown field", "is not a host function of this node"];
     if signs.iter().any(|sign| failure.message.contains(sign)) {
@@ -231,7 +227,7 @@ async fn upload(
     files: Files,
     replaces: Option<u64>,
     interrupt: &mut Interrupt,
-) -> Result<(Response, bool), CliError> {
+) -> Result<(Response, bool)> {
     let name = &project.manifest.name;
     app.out.progress(format_args!(
         "Deploying {name} to {} ({} bytes)...",
@@ -286,7 +282,7 @@ pub(super) async fn prepare_module(
     client: &Client,
     project: &Project,
     args: &DeployArgs,
-) -> Result<Vec<u8>, CliError> {
+) -> Result<Vec<u8>> {
     if let Some(config) = &project.wrangler {
         wrangler::bindings::warn_of_shared_stores(config, &mut app.out);
         wrangler::bindings::warn_of_missing_main(config, &mut app.out);
@@ -324,7 +320,7 @@ pub(super) async fn prepare_module(
 }
 
 /// The module for `--no-build`.
-fn existing_module(app: &mut App, project: &Project) -> Result<Vec<u8>, CliError> {
+fn existing_module(app: &mut App, project: &Project) -> Result<Vec<u8>> {
     if !project.wasm().is_file() {
         return Err(CliError::NotFound(format!(
             "there is no {WASM} in {}; leave out --no-build to build it",
@@ -343,10 +339,7 @@ fn existing_module(app: &mut App, project: &Project) -> Result<Vec<u8>, CliError
 
 /// Whether the author built the module manually, so that a build would overwrite it. Release 0.1 did not mark its
 /// modules, but backdated them to the start of the build, before the file was created.
-async fn is_newer_and_made_by_hand(
-    project: &Project,
-    tool: Option<&Tool>,
-) -> Result<bool, CliError> {
+async fn is_newer_and_made_by_hand(project: &Project, tool: Option<&Tool>) -> Result<bool> {
     let wasm = project.wasm();
     let is_backdated = |file: Metadata| Ok(file.modified()? < file.created()?);
     if fs::metadata(&wasm).and_then(is_backdated).unwrap_or(true)
@@ -363,11 +356,7 @@ async fn is_newer_and_made_by_hand(
 }
 
 /// Accepts a module that was built on another machine when there is no compiler on this one.
-fn accept_prebuilt(
-    app: &mut App,
-    project: &Project,
-    no_compiler: CliError,
-) -> Result<(), CliError> {
+fn accept_prebuilt(app: &mut App, project: &Project, no_compiler: CliError) -> Result<()> {
     let reason = match project.freshness()? {
         Freshness::Missing => return Err(no_compiler),
         Freshness::Fresh => {
@@ -393,11 +382,7 @@ fn accept_prebuilt(
 
 /// Builds the multipart form: settings, `metadata`, static assets, then the module. `is_fully_sent` is set when the
 /// module's last chunk is read.
-fn form(
-    manifest: &Manifest,
-    files: Files,
-    is_fully_sent: Arc<AtomicBool>,
-) -> Result<Form, CliError> {
+fn form(manifest: &Manifest, files: Files, is_fully_sent: Arc<AtomicBool>) -> Result<Form> {
     let spec = &manifest.spec;
     let failed =
         |e: &dyn std::fmt::Display| CliError::Failed(format!("cannot build the deploy form: {e}"));

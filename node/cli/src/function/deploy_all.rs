@@ -26,7 +26,7 @@ use crate::App;
 use crate::args::{DeployAllArgs, DeployArgs};
 use crate::client::Client;
 use crate::db::migrate::migrate;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 
 const MIGRATIONS: &str = "migrations";
@@ -36,11 +36,7 @@ const ASSETS: (&str, &str) = ("pages", "application/x-tar");
 /// How many levels of directories are searched for projects.
 const DEPTH_MAX: usize = 5;
 
-pub async fn run(
-    app: &mut App,
-    args: &DeployAllArgs,
-    interrupt: &mut Interrupt,
-) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
     let projects = projects(&args.dir, target.environment.as_deref())?;
     let token = target.require_credential()?;
@@ -130,7 +126,7 @@ async fn build_and_upload(
     client: &Client,
     projects: &[Project],
     args: &DeployAllArgs,
-) -> Result<PublishTogetherRequest, CliError> {
+) -> Result<PublishTogetherRequest> {
     client.check_credential().await?;
     // Listed before building, so that a concurrent deploy is detected instead of overwritten.
     let list: FunctionList = client.get(&["functions"], &[]).await?.parse()?;
@@ -186,7 +182,7 @@ async fn store<T: DeserializeOwned>(
     name: &str,
     (path, kind): (&str, &str),
     content: Bytes,
-) -> Result<T, CliError> {
+) -> Result<T> {
     app.out.progress(format_args!(
         "Storing {name} ({} bytes) at {}...",
         content.len(),
@@ -211,7 +207,7 @@ async fn store<T: DeserializeOwned>(
 }
 
 /// The projects in a directory, in the order of their paths.
-fn projects(dir: &Path, environment: Option<&str>) -> Result<Vec<Project>, CliError> {
+fn projects(dir: &Path, environment: Option<&str>) -> Result<Vec<Project>> {
     let mut found = Vec::new();
     find(dir, DEPTH_MAX, &mut found)?;
     found.sort();
@@ -244,7 +240,7 @@ fn projects(dir: &Path, environment: Option<&str>) -> Result<Vec<Project>, CliEr
     Ok(projects)
 }
 
-fn find(dir: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<(), CliError> {
+fn find(dir: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<()> {
     if dir.join(FILE_NAME).is_file() {
         found.push(dir.to_owned());
         return Ok(());

@@ -14,10 +14,10 @@ use super::parse_versioned_name;
 use super::project::WASM;
 use super::static_assets::{PUBLIC, unpack};
 use crate::App;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::new_file::{PartialFile, Target, sync_file};
 
-pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<(), CliError> {
+pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<()> {
     let name = parse_versioned_name(name)?;
     let client = app.client()?;
     let response = client
@@ -58,7 +58,7 @@ pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<(), 
     app.out.value_or_line(&json, text)
 }
 
-fn write(target: &Target, name: &Path, bytes: &[u8]) -> Result<(), CliError> {
+fn write(target: &Target, name: &Path, bytes: &[u8]) -> Result<()> {
     use std::io::Write as _;
     let (part, mut file) = PartialFile::create(target, "part")?;
     file.write_all(bytes)

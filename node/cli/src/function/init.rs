@@ -8,7 +8,7 @@ use clap::ValueEnum;
 use serde_json::json;
 
 use super::super::App;
-use super::super::error::CliError;
+use super::super::error::{CliError, Result};
 use super::parse_name;
 use crate::new_file::write_with_parents;
 
@@ -207,7 +207,7 @@ fn sdk_package_header(project: &str) -> String {
     format!("[lib]\nname = \"orama_fn\"\n\n[package]\nname = \"{project}-fn\"\n")
 }
 
-fn template(language: Language, purpose: Purpose) -> Result<Template, CliError> {
+fn template(language: Language, purpose: Purpose) -> Result<Template> {
     match (language, purpose) {
         (Language::Go, Purpose::Greeting) => Ok(GO),
         (Language::Rust, Purpose::Greeting) => Ok(RUST),
@@ -223,12 +223,7 @@ fn template(language: Language, purpose: Purpose) -> Result<Template, CliError> 
 
 /// # Errors
 /// When the name is not valid, the directory exists, or a file cannot be written.
-pub fn run(
-    app: &mut App,
-    name: &str,
-    language: Language,
-    purpose: Purpose,
-) -> Result<(), CliError> {
+pub fn run(app: &mut App, name: &str, language: Language, purpose: Purpose) -> Result<()> {
     let name = parse_name(name)?;
     let template = template(language, purpose)?;
     let files = scaffold(Path::new("."), name.as_str(), &template)?;
@@ -262,7 +257,7 @@ pub fn run(
 }
 
 /// Writes the files and returns their names.
-fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'static str>, CliError> {
+fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'static str>> {
     let dir = parent.join(name);
     // This also fails for an existing file or dangling link of that name.
     fs::create_dir(&dir).map_err(|e| match e.kind() {

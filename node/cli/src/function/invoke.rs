@@ -13,7 +13,7 @@ use reqwest::header::CONTENT_TYPE;
 use super::super::App;
 use super::super::args::InvokeArgs;
 use super::super::client::{CALL_TIMEOUT, Client};
-use super::super::error::CliError;
+use super::super::error::{CliError, Result};
 use super::super::input::input;
 use super::super::output::short_time;
 use super::parse_versioned_name;
@@ -30,7 +30,7 @@ const SCHEDULED_POLL_MAX: Duration = Duration::from_secs(5);
 
 /// # Errors
 /// A failed invocation is [`CliError::Api`].
-pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: InvokeArgs) -> Result<()> {
     let name = parse_versioned_name(&args.name)?;
     let input = input(&args.data, INVOKE_BODY_LARGEST_BYTES)?;
     let target = app.target()?;
@@ -84,7 +84,7 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<(), CliError> {
 ///
 /// # Errors
 /// Also fails if the function failed.
-pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError> {
+pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<()> {
     let client = app.client()?;
     let (response, state) = loop {
         let response = client.get(&["invocations", id], &[]).await?;
@@ -124,7 +124,7 @@ pub async fn result(app: &mut App, id: &str, wait: bool) -> Result<(), CliError>
 }
 
 /// `orama function cancel`
-pub async fn cancel(app: &mut App, id: &str) -> Result<(), CliError> {
+pub async fn cancel(app: &mut App, id: &str) -> Result<()> {
     let (client, path) = (app.client()?, ["invocations", id, "cancel"]);
     let response = client.bytes(&path, &[], Vec::new(), CALL_TIMEOUT).await?;
     let text = format!("Cancelled invocation {id}");
@@ -132,7 +132,7 @@ pub async fn cancel(app: &mut App, id: &str) -> Result<(), CliError> {
 }
 
 /// Deletes the results of asynchronous invocations at an API path.
-pub async fn delete_results(app: &mut App, path: &[&str]) -> Result<(), CliError> {
+pub async fn delete_results(app: &mut App, path: &[&str]) -> Result<()> {
     let response = app.client()?.delete(path).await?;
     let out = &mut app.out;
     out.response(&response, |out, ResultsDeleted { count }| {

@@ -9,7 +9,7 @@ use orama_proto::limits::LOGS_MAX;
 use super::super::App;
 use super::super::args::LogsArgs;
 use super::super::client::{Client, Response};
-use super::super::error::{CliError, Exit};
+use super::super::error::{Exit, Result};
 use super::super::logs::{Cursor, log_line, print, warn_if_silent_changed, warn_of_silent_nodes};
 use super::super::output::Output;
 use super::parse_name;
@@ -17,7 +17,7 @@ use super::parse_name;
 /// The pause between two requests of `--follow`.
 const POLL_INTERVAL: Duration = Duration::from_millis(if cfg!(test) { 1 } else { 1_000 });
 
-pub async fn run(app: &mut App, args: LogsArgs) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: LogsArgs) -> Result<()> {
     let name = parse_name(&args.name)?.to_string();
     let client = app.client()?;
     if args.follow {
@@ -61,7 +61,7 @@ async fn fetch(
     limit: usize,
     after: Option<&str>,
     wasm_only: bool,
-) -> Result<Response, CliError> {
+) -> Result<Response> {
     let limit = limit.to_string();
     let mut query = vec![("limit", limit.as_str())];
     query.extend(after.map(|id| ("after", id)));
@@ -71,12 +71,7 @@ async fn fetch(
     client.get(&["functions", name, "logs"], &query).await
 }
 
-async fn follow(
-    app: &mut App,
-    client: &Client,
-    name: &str,
-    args: &LogsArgs,
-) -> Result<(), CliError> {
+async fn follow(app: &mut App, client: &Client, name: &str, args: &LogsArgs) -> Result<()> {
     let mut cursor = Cursor::default();
     let mut limit = args.limit as usize;
     let mut is_disconnected = false;
@@ -117,7 +112,7 @@ async fn follow(
 }
 
 /// Shows one record of `--follow`; as JSON it is one line.
-fn show(out: &mut Output, record: &InvocationRecord, wasm_only: bool) -> Result<(), CliError> {
+fn show(out: &mut Output, record: &InvocationRecord, wasm_only: bool) -> Result<()> {
     let mut lines = record.wasm_logs.iter();
     match (out.json(), wasm_only) {
         (true, true) => lines.try_for_each(|line| out.value(&serde_json::json!(line))),

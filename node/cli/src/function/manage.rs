@@ -14,7 +14,7 @@ use serde_json::Value;
 
 use super::super::App;
 use super::super::client::{CALL_TIMEOUT, Client};
-use super::super::error::CliError;
+use super::super::error::{CliError, Result};
 use super::super::logs::{delete_logs, warn_of_silent_nodes};
 use super::super::output::{Output, last_used, printable, seconds};
 use super::super::prompt::confirm;
@@ -22,12 +22,12 @@ use super::super::table::Table;
 use super::deploy::report_rollout;
 use super::{parse_name, parse_versioned_name};
 
-pub async fn list(app: &mut App) -> Result<(), CliError> {
+pub async fn list(app: &mut App) -> Result<()> {
     let response = app.client()?.get(&["functions"], &[("calls", "1")]).await?;
     app.out.response(&response, print_functions)
 }
 
-fn print_functions(out: &mut Output, list: FunctionList) -> Result<(), CliError> {
+fn print_functions(out: &mut Output, list: FunctionList) -> Result<()> {
     warn_of_silent_nodes(out, &list.silent);
     // The columns from CALLS to SLOWEST cover the last 24 hours.
     let mut table = Table::new(&[
@@ -84,7 +84,7 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<(), CliError>
     Ok(())
 }
 
-pub async fn get(app: &mut App, name: &str) -> Result<(), CliError> {
+pub async fn get(app: &mut App, name: &str) -> Result<()> {
     let name = parse_versioned_name(name)?;
     let response = app.client()?.get(&["functions", &name], &[]).await?;
     app.out.response(&response, |out, value: Value| {
@@ -92,7 +92,7 @@ pub async fn get(app: &mut App, name: &str) -> Result<(), CliError> {
     })
 }
 
-pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Result<(), CliError> {
+pub async fn delete(app: &mut App, name: &str, logs: bool, force: bool) -> Result<()> {
     let name = parse_versioned_name(name)?;
     if logs && name.contains('@') {
         return Err(CliError::Usage(
@@ -170,7 +170,7 @@ async fn effect_of_deleting(
     client: &Client,
     function: &str,
     version: &str,
-) -> Result<Option<String>, CliError> {
+) -> Result<Option<String>> {
     let mut versions = existing(client, function).await?.into_iter().rev();
     let newest = versions.next();
     if newest.is_none_or(|newest| newest.version.to_string() != version) {
@@ -183,7 +183,7 @@ async fn effect_of_deleting(
 }
 
 /// The versions that are not deleted, the newest last.
-async fn existing(client: &Client, function: &str) -> Result<Vec<FunctionInfo>, CliError> {
+async fn existing(client: &Client, function: &str) -> Result<Vec<FunctionInfo>> {
     let response = client
         .get(&["functions", function, "versions"], &[])
         .await?;
@@ -207,7 +207,7 @@ fn previous(versions: &[FunctionInfo]) -> Option<u64> {
     None
 }
 
-pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<(), CliError> {
+pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<()> {
     let name = parse_name(name)?;
     let client = app.client()?;
     let version = match to {
@@ -239,7 +239,7 @@ pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<(), 
     report_rollout(app, &deployed)
 }
 
-pub async fn enable(app: &mut App, name: &str) -> Result<(), CliError> {
+pub async fn enable(app: &mut App, name: &str) -> Result<()> {
     let Some(state) = set_enabled(app, name, "enable", &[]).await? else {
         return Ok(());
     };
@@ -253,7 +253,7 @@ pub async fn enable(app: &mut App, name: &str) -> Result<(), CliError> {
     }
 }
 
-pub async fn disable(app: &mut App, name: &str, discard: bool) -> Result<(), CliError> {
+pub async fn disable(app: &mut App, name: &str, discard: bool) -> Result<()> {
     let query: &[_] = if discard { &[("discard", "1")] } else { &[] };
     let Some(state) = set_enabled(app, name, "disable", query).await? else {
         return Ok(());
@@ -275,7 +275,7 @@ async fn set_enabled(
     name: &str,
     action: &str,
     query: &[(&str, &str)],
-) -> Result<Option<EnabledResponse>, CliError> {
+) -> Result<Option<EnabledResponse>> {
     let name = parse_name(name)?;
     let path = ["functions", name.as_str(), action];
     let client = app.client()?;

@@ -23,11 +23,11 @@ use orama_proto::FunctionName;
 pub(crate) use triggers::first_line;
 
 use super::args::{DeployAllArgs, FunctionCommand};
-use super::error::CliError;
+use super::error::{CliError, Result};
 use super::interrupt::Interrupt;
 use super::{App, secrets};
 
-pub async fn run(app: &mut App, command: FunctionCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: FunctionCommand) -> Result<()> {
     match command {
         FunctionCommand::Init {
             name,
@@ -64,19 +64,19 @@ pub async fn run(app: &mut App, command: FunctionCommand) -> Result<(), CliError
 }
 
 /// `orama deploy`
-pub async fn deploy_all(app: &mut App, args: &DeployAllArgs) -> Result<(), CliError> {
+pub async fn deploy_all(app: &mut App, args: &DeployAllArgs) -> Result<()> {
     deploy_all::run(app, args, &mut Interrupt::new()?).await
 }
 
 /// Parses the name of a function.
-fn parse_name(text: &str) -> Result<FunctionName, CliError> {
+fn parse_name(text: &str) -> Result<FunctionName> {
     FunctionName::parse(text)
         .map_err(|e| CliError::Usage(format!("invalid function name {}: {}", e.given, e.rule)))
 }
 
 /// Parses `NAME` or `NAME@VERSION`. An invalid version is an error, because it must not silently become the
 /// latest one.
-pub(crate) fn parse_versioned_name(text: &str) -> Result<String, CliError> {
+pub(crate) fn parse_versioned_name(text: &str) -> Result<String> {
     let Some((name, version)) = text.split_once('@') else {
         return Ok(parse_name(text)?.to_string());
     };

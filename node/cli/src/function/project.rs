@@ -8,7 +8,7 @@ use orama_proto::limits::WASM_MAX_BYTES;
 use orama_proto::manifest::{FILE_NAME, Manifest};
 use wasmparser::Payload;
 
-use super::super::error::CliError;
+use super::super::error::{CliError, Result};
 use super::super::prompt::file_bytes;
 use super::wrangler::{self, Config, OUTPUT_DIR};
 
@@ -46,7 +46,7 @@ fn enclosing_project() -> Option<PathBuf> {
 }
 
 /// Reads a configuration file.
-pub fn read_text(path: &Path) -> Result<String, CliError> {
+pub fn read_text(path: &Path) -> Result<String> {
     let text = crate::text::into_text(file_bytes(path, MANIFEST_MAX_BYTES)?, encoding_rs::UTF_8);
     text.map_err(|e| CliError::in_file(path, e))
 }
@@ -66,7 +66,7 @@ impl Project {
     ///
     /// # Errors
     /// When the file is missing or invalid. The error names the key.
-    pub fn open(dir: &Path, environment: Option<&str>) -> Result<Self, CliError> {
+    pub fn open(dir: &Path, environment: Option<&str>) -> Result<Self> {
         let found = (dir == Path::new(".")).then(enclosing_project).flatten();
         let dir = found.as_deref().unwrap_or(dir);
         let path = dir.join(FILE_NAME);
@@ -114,7 +114,7 @@ impl Project {
     }
 
     /// The Go files of the directory itself, sorted and without tests.
-    pub fn go_files(&self) -> Result<Vec<String>, CliError> {
+    pub fn go_files(&self) -> Result<Vec<String>> {
         let entries = fs::read_dir(&self.dir).map_err(CliError::file("cannot read", &self.dir))?;
         let mut names: Vec<String> = entries
             .filter_map(|entry| entry.ok()?.file_name().into_string().ok())
@@ -136,12 +136,12 @@ impl Project {
     }
 
     /// Compares the module's modification time with the project's source files.
-    pub fn freshness(&self) -> Result<Freshness, CliError> {
+    pub fn freshness(&self) -> Result<Freshness> {
         self.freshness_against(std::slice::from_ref(&self.dir))
     }
 
     /// Compares the module's modification time with these files, and with the source files in these directories.
-    pub fn freshness_against(&self, sources: &[PathBuf]) -> Result<Freshness, CliError> {
+    pub fn freshness_against(&self, sources: &[PathBuf]) -> Result<Freshness> {
         let wasm = self.wasm();
         let Ok(meta) = fs::metadata(&wasm) else {
             return Ok(Freshness::Missing);
@@ -192,7 +192,7 @@ fn newer_source(
     built_at: SystemTime,
     depth: usize,
     remaining: &mut usize,
-) -> Result<Freshness, CliError> {
+) -> Result<Freshness> {
     let entries = fs::read_dir(dir).map_err(CliError::file("cannot read", dir))?;
     for entry in entries {
         let entry = entry.map_err(CliError::file("cannot read", dir))?;
@@ -239,7 +239,7 @@ fn is_source(path: &Path, name: &str) -> bool {
 ///
 /// # Errors
 /// An error that says what the bytes are instead.
-pub fn check_wasm(path: &Path, bytes: &[u8]) -> Result<(), CliError> {
+pub fn check_wasm(path: &Path, bytes: &[u8]) -> Result<()> {
     let reject = |problem: &str| Err(CliError::Failed(format!("{} {problem}", path.display())));
     match bytes {
         [0x00, b'a', b's', b'm', 1, 0, 0, 0, ..] => Ok(()),
@@ -267,7 +267,7 @@ pub fn exports(module: &[u8], name: &str) -> bool {
 ///
 /// # Errors
 /// When the file is missing, too large, or not a module.
-pub fn read_wasm(path: &Path) -> Result<Vec<u8>, CliError> {
+pub fn read_wasm(path: &Path) -> Result<Vec<u8>> {
     let size = fs::metadata(path)
         .map_err(CliError::file("cannot read", path))?
         .len();

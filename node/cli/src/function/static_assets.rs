@@ -14,7 +14,7 @@ use orama_proto::manifest::FILE_NAME;
 
 use super::project::Project;
 use super::wrangler::assets;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::new_file::write_with_parents;
 use crate::output::Output;
 use crate::prompt::file_bytes;
@@ -56,7 +56,7 @@ pub fn is_static_only(project: &Project) -> bool {
 ///
 /// # Errors
 /// When they cannot be read, are over a limit, or have an unsupported rule.
-pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, CliError> {
+pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
     let (dir, hidden) = match &project.wrangler {
         Some(config) if !assets::are_declared(config) => return Ok(None),
         Some(config) => (assets::directory(config)?, assets::hidden(config)),
@@ -117,7 +117,7 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>, Cli
 }
 
 /// The patterns of `.assetsignore`, and after them `hidden`, which it therefore cannot undo.
-fn ignored(dir: &Path, hidden: &[&str]) -> Result<Gitignore, CliError> {
+fn ignored(dir: &Path, hidden: &[&str]) -> Result<Gitignore> {
     let (path, mut patterns) = (dir.join(IGNORE_FILE), GitignoreBuilder::new(dir));
     let invalid = |error: ignore::Error| CliError::in_file(&path, error);
     if path.exists() {
@@ -140,7 +140,7 @@ fn collect(
     ignored: &Gitignore,
     files: &mut BTreeMap<String, Vec<u8>>,
     remaining: &mut u64,
-) -> Result<(), CliError> {
+) -> Result<()> {
     for entry in fs::read_dir(dir).map_err(CliError::file("cannot read", dir))? {
         let entry = entry.map_err(CliError::file("cannot read", dir))?;
         let (path, name) = (entry.path(), entry.file_name());
@@ -177,7 +177,7 @@ fn collect(
 ///
 /// # Errors
 /// When it exists, or a file cannot be written.
-pub fn unpack(archive: &[u8], dir: &Path) -> Result<(), CliError> {
+pub fn unpack(archive: &[u8], dir: &Path) -> Result<()> {
     let files = asset_archive::index(archive).map_err(|error| CliError::in_file(dir, error))?;
     fs::create_dir(dir).map_err(CliError::file("cannot create directory", dir))?;
     for (name, range) in files {

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::super::error::CliError;
+use super::super::error::{CliError, Result};
 use super::project::Project;
 use super::script_entry;
 
@@ -83,7 +83,7 @@ impl Finder {
             .find(|file| is_program(file))
     }
 
-    fn go(&self) -> Result<Option<PathBuf>, CliError> {
+    fn go(&self) -> Result<Option<PathBuf>> {
         if let Some(go) = &self.go {
             // ORAMA_GO is set, so do not fall back to another toolchain.
             if !is_program(go) {
@@ -102,7 +102,7 @@ impl Finder {
         Ok(self.on_path("go").or_else(in_homes))
     }
 
-    fn cargo(&self) -> Result<Tool, CliError> {
+    fn cargo(&self) -> Result<Tool> {
         let found = self.on_path("cargo").map(Tool::Cargo);
         found.ok_or_else(|| CliError::Toolchain {
             message: "cargo is not installed".into(),
@@ -114,7 +114,7 @@ impl Finder {
     /// # Errors
     /// [`CliError::Toolchain`] saying what to install, or that nothing here
     /// can be built.
-    pub fn choose(&self, project: &Project) -> Result<Tool, CliError> {
+    pub fn choose(&self, project: &Project) -> Result<Tool> {
         if project.wrangler.is_some() {
             return Ok(Tool::Worker);
         }
@@ -172,7 +172,7 @@ fn is_program(file: &Path) -> bool {
 }
 
 /// Reads the version of a Go toolchain, and rejects one without WASI.
-pub fn go_version(go: &Path) -> Result<String, CliError> {
+pub fn go_version(go: &Path) -> Result<String> {
     let output = Command::new(go)
         .args(["env", "GOVERSION"])
         .env("GOTOOLCHAIN", "local")

@@ -7,12 +7,12 @@ use orama_proto::trigger::TriggerSource;
 use super::super::App;
 use super::super::admin::print_confirmation;
 use super::super::args::TriggersCommand;
-use super::super::error::CliError;
+use super::super::error::{CliError, Result};
 use super::super::output::short_time;
 use super::super::table::Table;
 use super::parse_name;
 
-pub async fn run(app: &mut App, command: TriggersCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: TriggersCommand) -> Result<()> {
     match command {
         TriggersCommand::Add {
             function,
@@ -79,7 +79,7 @@ fn sole_trigger(
     app: &mut App,
     function: &FunctionName,
     triggers: &[TriggerInfo],
-) -> Result<String, CliError> {
+) -> Result<String> {
     match triggers {
         [trigger] => Ok(trigger.id.clone()),
         [] => Err(CliError::NotFound(format!(

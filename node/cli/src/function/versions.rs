@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use super::manage::status;
 use super::parse_name;
 use crate::App;
-use crate::error::CliError;
+use crate::error::Result;
 use crate::output::{printable, short_time};
 use crate::table::Table;
 
-pub async fn run(app: &mut App, name: &str, values: bool) -> Result<(), CliError> {
+pub async fn run(app: &mut App, name: &str, values: bool) -> Result<()> {
     let name = parse_name(name)?;
     let path = ["functions", name.as_str(), "versions"];
     let query: &[_] = match app.out.json() && !values {

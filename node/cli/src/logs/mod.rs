@@ -17,7 +17,7 @@ pub use self::show::{log_line, print, warn_of_silent_nodes};
 pub use self::trace::{TraceArgs, run as trace};
 use super::App;
 use super::client::Client;
-use super::error::{CliError, Exit};
+use super::error::{CliError, Exit, Result};
 use super::output::short_time;
 use super::prompt;
 
@@ -128,7 +128,7 @@ fn borrowed(parameters: &Parameters) -> Vec<(&str, &str)> {
     pairs.map(|(name, value)| (*name, value.as_str())).collect()
 }
 
-pub async fn run(app: &mut App, command: LogsCommand) -> Result<(), CliError> {
+pub async fn run(app: &mut App, command: LogsCommand) -> Result<()> {
     match command.command {
         Some(LogsSubcommand::Delete { range, all, force }) => delete(app, &range, all, force).await,
         None if command.follow => follow(app, &command).await,
@@ -136,7 +136,7 @@ pub async fn run(app: &mut App, command: LogsCommand) -> Result<(), CliError> {
     }
 }
 
-async fn search(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
+async fn search(app: &mut App, command: &LogsCommand) -> Result<()> {
     let client = app.client()?;
     let parameters = command.search.parameters();
     let page = collect(&client, parameters, command.limit as usize).await?;
@@ -170,11 +170,7 @@ fn incomplete_search_warning(page: &LogsPage) -> Option<String> {
 }
 
 /// Reads pages until it has `limit` invocations, reaches the oldest log, or times out.
-async fn collect(
-    client: &Client,
-    mut parameters: Parameters,
-    limit: usize,
-) -> Result<LogsPage, CliError> {
+async fn collect(client: &Client, mut parameters: Parameters, limit: usize) -> Result<LogsPage> {
     let began = Instant::now();
     let mut merged = LogsPage::default();
     loop {
@@ -197,18 +193,14 @@ async fn collect(
     Ok(merged)
 }
 
-async fn fetch_page(
-    client: &Client,
-    parameters: &Parameters,
-    limit: usize,
-) -> Result<LogsPage, CliError> {
+async fn fetch_page(client: &Client, parameters: &Parameters, limit: usize) -> Result<LogsPage> {
     let limit = limit.to_string();
     let mut query = borrowed(parameters);
     query.push(("limit", &limit));
     client.get(&["logs"], &query).await?.parse()
 }
 
-async fn follow(app: &mut App, command: &LogsCommand) -> Result<(), CliError> {
+async fn follow(app: &mut App, command: &LogsCommand) -> Result<()> {
     let client = app.client()?;
     let parameters = command.search.parameters();
     let mut cursor = Cursor::default();
@@ -266,7 +258,7 @@ async fn fetch_newer(
     client: &Client,
     parameters: &Parameters,
     cursor: &Cursor,
-) -> Result<(LogsPage, bool), CliError> {
+) -> Result<(LogsPage, bool)> {
     let mut parameters = parameters.clone();
     parameters.extend(cursor.after().map(|after| ("after", after.to_owned())));
     let mut merged = LogsPage::default();
@@ -283,7 +275,7 @@ async fn fetch_newer(
     Ok((merged, true))
 }
 
-async fn delete(app: &mut App, range: &RangeArgs, all: bool, force: bool) -> Result<(), CliError> {
+async fn delete(app: &mut App, range: &RangeArgs, all: bool, force: bool) -> Result<()> {
     let mut parameters = range.parameters();
     if parameters.is_empty() && !all {
         return Err(CliError::Usage(
@@ -316,7 +308,7 @@ pub async fn delete_logs(
     app: &mut App,
     client: &Client,
     parameters: &[(&str, &str)],
-) -> Result<(), CliError> {
+) -> Result<()> {
     let response = client.delete_with_query(&["logs"], parameters).await?;
     let deleted = response.parse::<LogsDeleted>()?;
     let text = format!("{} invocation(s) deleted.", deleted.deleted);

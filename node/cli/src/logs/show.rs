@@ -3,7 +3,7 @@
 use orama_proto::Timestamp;
 use orama_proto::invocation::{InvocationRecord, LogLevel, LogLine};
 
-use crate::error::CliError;
+use crate::error::Result;
 use crate::output::{Output, printable};
 
 /// Warns that the invocations of unresponsive nodes are missing, if there are such nodes.
@@ -17,7 +17,7 @@ pub fn warn_of_silent_nodes(out: &mut Output, silent: &[String]) {
 }
 
 /// Prints an invocation with its log, and the name of its function when there are several.
-pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Result<(), CliError> {
+pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Result<()> {
     let attempt = match record.attempt {
         0 | 1 => String::new(),
         n => format!(" attempt={n}"),

@@ -12,7 +12,7 @@ use super::{
 };
 use crate::App;
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::Result;
 use crate::output::printable;
 
 /// The limit on the invocations printed per trace.
@@ -31,7 +31,7 @@ pub struct TraceArgs {
     search: SearchArgs,
 }
 
-pub async fn run(app: &mut App, args: TraceArgs) -> Result<(), CliError> {
+pub async fn run(app: &mut App, args: TraceArgs) -> Result<()> {
     let client = app.client()?;
     let ids = match args.id {
         Some(id) => vec![id],
@@ -65,11 +65,7 @@ pub async fn run(app: &mut App, args: TraceArgs) -> Result<(), CliError> {
 }
 
 /// The ids of the newest traces that a search finds.
-async fn newest(
-    app: &mut App,
-    client: &Client,
-    parameters: Parameters,
-) -> Result<Vec<String>, CliError> {
+async fn newest(app: &mut App, client: &Client, parameters: Parameters) -> Result<Vec<String>> {
     let page = collect(client, parameters, 500).await?;
     let mut ids: Vec<&RequestId> = Vec::new();
     for record in &page.invocations {

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 
 use super::{KV, R2, TRANSFER_TIMEOUT, VALUE_PATH};
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 const ATTEMPTS_MAX: u32 = 30;
 
@@ -38,7 +38,7 @@ impl Entry {
         }
     }
 
-    pub fn of_file(kind: &str, key: String, path: &Path) -> Result<Self, CliError> {
+    pub fn of_file(kind: &str, key: String, path: &Path) -> Result<Self> {
         let meta = fs::metadata(path).map_err(CliError::file("cannot read", path))?;
         if !meta.is_file() {
             return Err(CliError::Usage(format!("{} is not a file", path.display())));
@@ -52,7 +52,7 @@ impl Entry {
     }
 
     /// Checks the limits of the KV binding, which are lower than the API's.
-    pub fn check(&self, kind: &str) -> Result<(), CliError> {
+    pub fn check(&self, kind: &str) -> Result<()> {
         let size = self.file_bytes + self.value.len() as u64;
         let is_bad_key = self.key.len() > 512 || matches!(&*self.key, "" | "." | "..");
         if kind == KV && (is_bad_key || self.metadata.len() > 1024 || size > 25 << 20) {
@@ -63,7 +63,7 @@ impl Entry {
     }
 
     /// Retries while the gateway asks for it, so that an import survives a rate limit.
-    pub async fn put(&self, client: &Client, store: &str) -> Result<(), CliError> {
+    pub async fn put(&self, client: &Client, store: &str) -> Result<()> {
         let expires = self.expiration.map(|seconds| format!("{seconds}000"));
         let mut query = vec![("store", store), ("key", &*self.key)];
         query.push(("metadata", &*self.metadata));
@@ -96,7 +96,7 @@ impl Entry {
 }
 
 /// A link to a folder is an error, so there are no cycles.
-pub fn read_folder(kind: &str, dir: &Path, prefix: &str) -> Result<Vec<Entry>, CliError> {
+pub fn read_folder(kind: &str, dir: &Path, prefix: &str) -> Result<Vec<Entry>> {
     let mut entries = Vec::new();
     for file in fs::read_dir(dir).map_err(CliError::file("cannot read", dir))? {
         let path = file.map_err(CliError::file("cannot read", dir))?.path();
@@ -121,7 +121,7 @@ struct BulkItem {
 }
 
 /// Reads the input of `wrangler kv bulk put` or the output of `wrangler kv bulk get`, without expired entries.
-pub fn read_bulk_file(path: &Path) -> Result<Vec<Entry>, CliError> {
+pub fn read_bulk_file(path: &Path) -> Result<Vec<Entry>> {
     let bytes = fs::read(path).map_err(CliError::file("cannot read", path))?;
     let invalid = |error| CliError::Failed(format!("not a file of `wrangler kv bulk`: {error}"));
     parse_bulk(&bytes).map_err(|error| invalid(error).at(path.display()))

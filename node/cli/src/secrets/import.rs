@@ -10,10 +10,10 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::App;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::function::project::read_text;
 
-pub async fn run(app: &mut App, file: &Path, overwrite: bool) -> Result<(), CliError> {
+pub async fn run(app: &mut App, file: &Path, overwrite: bool) -> Result<()> {
     let text = Zeroizing::new(read_text(file)?);
     let secrets = parse(&text).map_err(|line| {
         CliError::Failed(format!(

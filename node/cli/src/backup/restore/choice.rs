@@ -6,7 +6,7 @@ use orama_proto::backup::Manifest;
 use super::super::contains;
 use super::super::store::Store;
 use crate::App;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// Finds the backup named `from`. Without a name, finds the newest backup that has the namespace `only`, or the newest
 /// full-cluster backup.
@@ -18,7 +18,7 @@ pub(super) fn choose(
     store: &Store,
     from: Option<String>,
     only: Option<&str>,
-) -> Result<(String, Manifest), CliError> {
+) -> Result<(String, Manifest)> {
     let is_candidate = |manifest: &Manifest| {
         only.map_or(manifest.cluster_keys.is_some(), |only| {
             contains(manifest, only)
@@ -94,7 +94,7 @@ fn newest(
     store: &Store,
     names: &[String],
     is_candidate: impl Fn(&Manifest) -> bool,
-) -> Result<Option<(String, Manifest)>, CliError> {
+) -> Result<Option<(String, Manifest)>> {
     for name in names.iter().rev() {
         let manifest = store.manifest(name)?;
         if is_candidate(&manifest) {

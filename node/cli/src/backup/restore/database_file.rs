@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use super::super::store::Store;
 use super::super::{PLATFORM_DATABASE, send};
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::new_file::{PRIVATE_MODE, PartialFile};
 
 /// Bytes of rows in one request. A log entry has at most 1 MiB.
@@ -28,11 +28,7 @@ pub(super) struct DatabaseFile {
 }
 
 impl DatabaseFile {
-    pub(super) fn decrypt(
-        store: &Store,
-        chunks: &[ChunkId],
-        owner: &str,
-    ) -> Result<Self, CliError> {
+    pub(super) fn decrypt(store: &Store, chunks: &[ChunkId], owner: &str) -> Result<Self> {
         let name = format!("orama-restore-{}.db", uuid::Uuid::new_v4());
         let path = std::env::temp_dir().join(name);
         let failed = || CliError::file("cannot write", &path);
@@ -52,8 +48,8 @@ impl DatabaseFile {
         &self,
         max: usize,
         read: fn(&Path, &mut Batches<T>) -> Result<(), DumpError>,
-        send: impl AsyncFn(Vec<T>) -> Result<(), CliError>,
-    ) -> Result<(), CliError> {
+        send: impl AsyncFn(Vec<T>) -> Result<()>,
+    ) -> Result<()> {
         let (sender, mut ready) = mpsc::channel(PREFETCH_BATCHES);
         let mut batches = Batches {
             sender,
@@ -123,7 +119,7 @@ pub(super) async fn restore_platform_database(
     client: &Client,
     store: &Store,
     chunks: &[ChunkId],
-) -> Result<(), CliError> {
+) -> Result<()> {
     let database = DatabaseFile::decrypt(store, chunks, PLATFORM_DATABASE)?;
     let path = ["admin", "restore", "platform"];
     let merge = async |ops: Vec<SqlOp>| send(client, store, &path, &ops).await.map(drop);

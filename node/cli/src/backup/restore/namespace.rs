@@ -24,7 +24,7 @@ use super::database_file::{Batches, DatabaseFile, size};
 use crate::App;
 use crate::client::Client;
 use crate::db::import_through;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// The namespace that is being restored.
 pub(super) struct Target<'a> {
@@ -63,7 +63,7 @@ impl<'a> Target<'a> {
         &self,
         app: &mut App,
         chunks: &[ChunkId],
-    ) -> Result<Option<String>, CliError> {
+    ) -> Result<Option<String>> {
         let backup: NamespaceBackup = self.store.get_record(chunks, &self.owner)?;
         self.modules(&backup).await?;
         let response = send(self.client, self.store, &self.path(&[]), &backup.record).await?;
@@ -95,7 +95,7 @@ impl<'a> Target<'a> {
     }
 
     /// Sends the modules of all functions, which must exist before their versions.
-    async fn modules(&self, backup: &NamespaceBackup) -> Result<(), CliError> {
+    async fn modules(&self, backup: &NamespaceBackup) -> Result<()> {
         for module in modules(backup) {
             let owner = format!("{module} of {}", self.owner);
             let mut bytes = Vec::new();
@@ -112,11 +112,7 @@ impl<'a> Target<'a> {
 
     /// Decrypts the database into a temporary file, then sends the tenant's tables and the platform's internal tables.
     /// Returns the content ids of the files that objects refer to.
-    async fn database(
-        &self,
-        app: &mut App,
-        backup: &NamespaceBackup,
-    ) -> Result<HashSet<String>, CliError> {
+    async fn database(&self, app: &mut App, backup: &NamespaceBackup) -> Result<HashSet<String>> {
         let owner = format!("the database of {}", self.owner);
         let database = DatabaseFile::decrypt(self.store, &backup.database, &owner)?;
         let path = self.path(&["transaction"]);
@@ -136,7 +132,7 @@ impl<'a> Target<'a> {
         Ok(parts.into_inner())
     }
 
-    async fn file(&self, file: &StoredFile) -> Result<(), CliError> {
+    async fn file(&self, file: &StoredFile) -> Result<()> {
         let ids = Content::file(file).chunks(self.store.key()).into_iter();
         let owner = format!("file {} ({:?}) of {}", file.cid, file.name, self.owner);
         // Check for missing chunks first, because an error during the upload would not name the chunk.

@@ -17,7 +17,7 @@ use crate::db::progress::Progress;
 use crate::db::sqlite_error::SqliteError;
 use crate::db::staging::Stage;
 use crate::db::{Statement, exec};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 
 /// The size and row limits of one INSERT. Its last row may exceed the size.
@@ -66,7 +66,7 @@ impl<'a> Transfer<'a> {
     ///
     /// # Errors
     /// When the table exists already or cannot be created.
-    pub(super) async fn begin(&self) -> Result<(), CliError> {
+    pub(super) async fn begin(&self) -> Result<()> {
         let stage = &self.stage.table;
         let columns: Vec<String> = match self.table_exists {
             true => std::iter::once("line INTEGER PRIMARY KEY".to_owned())
@@ -89,7 +89,7 @@ impl<'a> Transfer<'a> {
     }
 
     /// Sends all rows to the staging table.
-    pub(super) async fn load(&self, app: &mut App) -> Result<(), CliError> {
+    pub(super) async fn load(&self, app: &mut App) -> Result<()> {
         let mut rows = self.csv_file.rows(self.columns);
         let mut batch = Batch::new(ForeignKeys::default());
         let mut progress = Progress::begin(app, "rows", self.csv_file.rows);
@@ -112,14 +112,14 @@ impl<'a> Transfer<'a> {
     ///
     /// # Errors
     /// No row was added, unless [`Stage::abort`] says otherwise.
-    pub(super) async fn commit(&self) -> Result<(), CliError> {
+    pub(super) async fn commit(&self) -> Result<()> {
         match self.table_exists {
             true => self.stage.commit(self.copy_to_table()).await,
             false => self.stage.commit(self.rename_to_table()).await,
         }
     }
 
-    async fn rename_to_table(&self) -> Result<(), CliError> {
+    async fn rename_to_table(&self) -> Result<()> {
         let (stage, table) = (&self.stage.table, quote_identifier(self.table));
         let sql = format!("ALTER TABLE {stage} RENAME TO {table}");
         match exec(self.client, &Statement::plain(&sql)).await {
@@ -140,11 +140,7 @@ impl<'a> Transfer<'a> {
     ///
     /// # Errors
     /// The rows before the line that the error names are committed.
-    pub(super) async fn in_chunks(
-        &self,
-        app: &mut App,
-        interrupt: &mut Interrupt,
-    ) -> Result<(), CliError> {
+    pub(super) async fn in_chunks(&self, app: &mut App, interrupt: &mut Interrupt) -> Result<()> {
         let names = self.column_names();
         let sql = format!(
             "INSERT INTO {}({}) VALUES ({})",
@@ -187,7 +183,7 @@ impl<'a> Transfer<'a> {
         batch: Batch,
         interrupt: &mut Interrupt,
         is_interrupted: &mut bool,
-    ) -> Result<usize, CliError> {
+    ) -> Result<usize> {
         let positions = batch.positions.clone();
         let first_line = positions
             .first()
@@ -225,7 +221,7 @@ impl<'a> Transfer<'a> {
     fn insert(
         &self,
         rows: &mut impl Iterator<Item = Result<(usize, Vec<SqlValue>), super::file::CsvError>>,
-    ) -> Result<(SqlOp, usize), CliError> {
+    ) -> Result<(SqlOp, usize)> {
         let (mut args, mut bytes, mut count) = (Vec::new(), 0, 0);
         let width = self.columns.len() + usize::from(self.table_exists);
         let rows_max = (SQL_PARAMETERS_MAX / width).clamp(1, INSERT_ROWS);
@@ -252,7 +248,7 @@ impl<'a> Transfer<'a> {
 
     /// Copies the staged rows to the existing table. After a constraint violation, it retries with ever smaller line
     /// ranges until the error points at one line.
-    async fn copy_to_table(&self) -> Result<(), CliError> {
+    async fn copy_to_table(&self) -> Result<()> {
         let mut parts = vec![1..=self.csv_file.last_line];
         loop {
             let failure = match self.copy_line_ranges(&parts).await {
@@ -277,7 +273,7 @@ impl<'a> Transfer<'a> {
     }
 
     /// Copies the rows of these lines in one transaction, part by part.
-    async fn copy_line_ranges(&self, parts: &[RangeInclusive<usize>]) -> Result<(), CliError> {
+    async fn copy_line_ranges(&self, parts: &[RangeInclusive<usize>]) -> Result<()> {
         let stage = &self.stage.table;
         let names = self.column_names();
         let staged: Vec<String> = (0..names.len()).map(staging_column).collect();
@@ -298,7 +294,7 @@ impl<'a> Transfer<'a> {
         batch.send(self.client).await
     }
 
-    async fn is_self_referencing(&self) -> Result<bool, CliError> {
+    async fn is_self_referencing(&self) -> Result<bool> {
         let sql = "SELECT 1 FROM pragma_foreign_key_list(?) WHERE \"table\" = ? COLLATE NOCASE";
         let found: Vec<serde::de::IgnoredAny> =
             query_rows(self.client, sql, &[self.table, self.table]).await?;

@@ -9,7 +9,7 @@ use orama_sql::KeyPragma;
 use super::TRANSACTION;
 use crate::client::Client;
 use crate::db::STATEMENT_TIMEOUT;
-use crate::error::CliError;
+use crate::error::Result;
 
 /// The size limit of the SQL and values in one transaction, which is below the server's limit.
 const BATCH_MAX_BYTES: usize = 900 << 10;
@@ -168,7 +168,7 @@ impl Batch {
     }
 
     /// Runs the transaction on the tenant's database.
-    pub(in crate::db) async fn send(self, client: &Client) -> Result<(), CliError> {
+    pub(in crate::db) async fn send(self, client: &Client) -> Result<()> {
         let request = client.bytes(&TRANSACTION, &[], self.into_body(), STATEMENT_TIMEOUT);
         request.await.map(drop)
     }

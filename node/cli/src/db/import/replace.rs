@@ -15,7 +15,7 @@ use crate::client::Client;
 use crate::db::progress::Progress;
 use crate::db::staging::{self, AbortOutcome, Stage};
 use crate::db::{Statement, exec};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 
 /// The table through which a dump passes long values. Its name may have a suffix.
@@ -30,7 +30,7 @@ pub(super) async fn run(
     source: Source,
     statements: usize,
     interrupt: &mut Interrupt,
-) -> Result<usize, CliError> {
+) -> Result<usize> {
     let random = getrandom::u32()
         .map_err(|e| CliError::Failed(format!("the system has no random numbers: {e}")))?;
     let table = format!("orama_import_{random:08x}");
@@ -76,7 +76,7 @@ async fn load(
     stage: &str,
     statements: usize,
     interrupt: &mut Interrupt,
-) -> Result<(Batch, usize), CliError> {
+) -> Result<(Batch, usize)> {
     let (sender, mut batches) = mpsc::channel(READ_AHEAD);
     let stage = stage.to_owned();
     let reader_task = tokio::task::spawn_blocking(move || split(&source, &stage, &sender));

@@ -19,7 +19,7 @@ use super::shell_dump::{
     writes_schema,
 };
 use crate::db::line_ends;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::prompt::file_bytes;
 use crate::text::{ENCODING_HINT, into_text};
 
@@ -59,7 +59,7 @@ impl Kind {
     ///
     /// # Errors
     /// For another extension.
-    pub(in crate::db) fn from_extension(file: &Path) -> Result<Self, CliError> {
+    pub(in crate::db) fn from_extension(file: &Path) -> Result<Self> {
         let extension = file.extension().and_then(|e| e.to_str()).unwrap_or("");
         match extension.to_ascii_lowercase().as_str() {
             "sql" => Ok(Self::Sql),
@@ -122,7 +122,7 @@ impl Source {
         file: &Path,
         encoding: Option<&'static Encoding>,
         table: Option<OneTable>,
-    ) -> Result<Self, CliError> {
+    ) -> Result<Self> {
         let kind = Kind::from_extension(file)?;
         let meta = std::fs::metadata(file).map_err(CliError::file("cannot read", file))?;
         let rejected = |reason: String| Err(CliError::in_file(file, reason));

@@ -7,7 +7,7 @@ use std::io::BufRead;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::mpsc;
 
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::prompt::next_line;
 use crate::text;
 
@@ -28,7 +28,7 @@ pub(super) enum Event {
 pub(super) enum Input {
     /// A thread reads one line in advance, so that a statement can be interrupted.
     Stdin {
-        lines: mpsc::Receiver<Result<Option<String>, CliError>>,
+        lines: mpsc::Receiver<Result<Option<String>>>,
         /// `None` without a terminal, where SIGINT ends the process.
         interrupt: Option<Signal>,
     },
@@ -37,7 +37,7 @@ pub(super) enum Input {
 }
 
 impl Input {
-    pub(super) fn stdin(is_interactive: bool) -> Result<Self, CliError> {
+    pub(super) fn stdin(is_interactive: bool) -> Result<Self> {
         let failed = |e| CliError::Failed(format!("cannot start: {e}"));
         let interrupt = match is_interactive {
             true => Some(signal(SignalKind::interrupt()).map_err(failed)?),
@@ -72,7 +72,7 @@ impl Input {
         Ok(Self::Stdin { lines, interrupt })
     }
 
-    pub(super) async fn next(&mut self) -> Result<Event, CliError> {
+    pub(super) async fn next(&mut self) -> Result<Event> {
         match self {
             Self::Stdin { lines, interrupt } => {
                 tokio::select! {

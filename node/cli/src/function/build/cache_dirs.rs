@@ -9,14 +9,14 @@ use rustix::fs::{Access, access};
 use rustix::process::getuid;
 use tokio::process::Command;
 
-use super::super::super::error::CliError;
+use super::super::super::error::{CliError, Result};
 
 /// Package download directories: the variable that overrides each, and its default path under the home directory. An
 /// existing directory is used even if it is read-only.
 const PACKAGES: [(&str, &str); 2] = [("GOPATH", "go"), ("CARGO_HOME", ".cargo")];
 
 /// Redirects the compiler's `caches` and package downloads to a temporary directory if the home directory is unusable.
-pub fn set_cache_dirs(command: &mut Command, caches: &[&str]) -> Result<(), CliError> {
+pub fn set_cache_dirs(command: &mut Command, caches: &[&str]) -> Result<()> {
     let variable = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty());
     let home = variable("HOME").map(PathBuf::from);
     let in_home = |subdir: &str| home.as_ref().map(|home| home.join(subdir));
@@ -54,7 +54,7 @@ fn is_writable(dir: &Path) -> bool {
 
 /// A temporary directory of this user only. Otherwise other users could put files there that end up in a
 /// module.
-fn temporary() -> Result<PathBuf, CliError> {
+fn temporary() -> Result<PathBuf> {
     let user = getuid().as_raw();
     let dir = std::env::temp_dir().join(format!("orama-{user}"));
     let _ = DirBuilder::new().mode(0o700).create(&dir);

@@ -10,7 +10,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
 
-use super::super::super::error::CliError;
+use super::super::super::error::{CliError, Result};
 use super::super::project::Project;
 use super::cache_dirs::set_cache_dirs;
 use super::inputs::{BuildRecord, Inputs};
@@ -33,7 +33,7 @@ pub async fn build(
     program: &Path,
     part: &Path,
     record: &BuildRecord,
-) -> Result<CargoBuild, CliError> {
+) -> Result<CargoBuild> {
     let (target_dir, flags) = split_target_dir(&project.manifest.build.flags);
     let mut command = cargo(project, program)?;
     command.args(["build", "--target", "wasm32-wasip1"]);
@@ -92,7 +92,7 @@ pub async fn path_dependencies(project: &Project, program: &Path) -> Vec<PathBuf
     dirs.filter(|dir| resolved(dir) != project_dir).collect()
 }
 
-fn cargo(project: &Project, program: &Path) -> Result<Command, CliError> {
+fn cargo(project: &Project, program: &Path) -> Result<Command> {
     let mut command = Command::new(program);
     command
         .current_dir(&project.dir)
@@ -167,7 +167,7 @@ fn resolved(path: &Path) -> PathBuf {
 
 /// Touches files that changed but have an old modification time, such as a restored backup. Cargo compares times, and
 /// would not rebuild them otherwise.
-fn touch_backdated_changes(last: &Inputs, built_at: SystemTime) -> Result<(), CliError> {
+fn touch_backdated_changes(last: &Inputs, built_at: SystemTime) -> Result<()> {
     for (path, content) in &last.files {
         let Ok(modified) = fs::metadata(path).and_then(|file| file.modified()) else {
             continue;

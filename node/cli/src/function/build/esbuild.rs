@@ -9,7 +9,7 @@ use serde::Deserialize;
 use serde_json::json;
 use tokio::process::Command;
 
-use super::super::super::error::CliError;
+use super::super::super::error::{CliError, Result};
 use super::super::project::Project;
 use super::process_group::ProcessGroup;
 use super::script::BUNDLE;
@@ -53,7 +53,7 @@ pub fn has_own_node_env(project: &Project) -> bool {
 
 /// Bundles the script with the entry point `entry`. `reason` explains why bundling is needed, and is shown if a tool is
 /// missing.
-pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bundle, CliError> {
+pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bundle> {
     let options = json!({
         "entry": entry,
         "outfile": BUNDLE,

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tokio::process::Command;
 
-use super::super::super::error::CliError;
+use super::super::super::error::{CliError, Result};
 use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::{Project, exports};
@@ -46,12 +46,7 @@ impl<'a> Compiler<'a> {
     ///
     /// # Errors
     /// The compiler's own messages are already on stderr.
-    pub async fn build(
-        self,
-        project: &Project,
-        part: &str,
-        out: &mut Output,
-    ) -> Result<(), CliError> {
+    pub async fn build(self, project: &Project, part: &str, out: &mut Output) -> Result<()> {
         let mut command = self.command(self.program, project)?;
         command.args(["build", "-o", part]);
         let program = self.program.display();
@@ -93,11 +88,7 @@ impl<'a> Compiler<'a> {
     }
 
     /// Checks that the compiler can build reactors. An older TinyGo would only print its usage text.
-    async fn require_reactor_support(
-        self,
-        project: &Project,
-        required_by: &str,
-    ) -> Result<(), CliError> {
+    async fn require_reactor_support(self, project: &Project, required_by: &str) -> Result<()> {
         if !self.is_tinygo {
             return Ok(());
         }
@@ -211,7 +202,7 @@ impl<'a> Compiler<'a> {
     }
 
     /// A command with the environment for builds.
-    fn command(self, program: &Path, project: &Project) -> Result<Command, CliError> {
+    fn command(self, program: &Path, project: &Project) -> Result<Command> {
         let mut command = Command::new(program);
         if !self.is_tinygo {
             command

@@ -9,7 +9,7 @@ use orama_proto::function::Compatibility;
 use orama_proto::limits::WASM_MAX_BYTES;
 use tokio::process::Command;
 
-use super::super::super::error::CliError;
+use super::super::super::error::{CliError, Result};
 use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::Project;
@@ -38,12 +38,7 @@ impl Files for Project {
 }
 
 /// Writes the module for the script with the entry point `entry`, bundling it first if necessary.
-pub async fn build(
-    project: &Project,
-    entry: &str,
-    module: &Path,
-    out: &mut Output,
-) -> Result<(), CliError> {
+pub async fn build(project: &Project, entry: &str, module: &Path, out: &mut Output) -> Result<()> {
     if project.manifest.spec.options.compatibility != Compatibility::Workers
         && let Some(file) = wrangler_file(&project.dir)
     {
@@ -69,18 +64,14 @@ async fn bundle(
     reason: &str,
     module: &Path,
     out: &mut Output,
-) -> Result<(), CliError> {
+) -> Result<()> {
     out.progress("  with esbuild");
     let bundle = esbuild::bundle(project, entry, reason).await?;
     write(project, read_bundle(&bundle)?, Some(&bundle.map), module)
 }
 
 /// Runs a Wrangler project's build command, and writes its module.
-pub async fn build_worker(
-    project: &Project,
-    module: &Path,
-    out: &mut Output,
-) -> Result<(), CliError> {
+pub async fn build_worker(project: &Project, module: &Path, out: &mut Output) -> Result<()> {
     let Some(config) = &project.wrangler else {
         return Ok(());
     };
@@ -113,7 +104,7 @@ pub async fn build_worker(
 }
 
 /// Writes the module of the bundle that `build.command` made.
-pub fn pack_bundle(project: &Project, module: &Path) -> Result<(), CliError> {
+pub fn pack_bundle(project: &Project, module: &Path) -> Result<()> {
     let map = project.has(SOURCE_MAP).then(|| project.read(SOURCE_MAP));
     let map = map.transpose().map_err(CliError::Build)?;
     let script = read_bundle(&WithNodeEnv(project))?;
@@ -141,7 +132,7 @@ impl Files for WithNodeEnv<'_> {
     }
 }
 
-fn read_bundle(files: &impl Files) -> Result<Script, CliError> {
+fn read_bundle(files: &impl Files) -> Result<Script> {
     Script::read(files, BUNDLE).map_err(|e| CliError::Build(e.to_string()))
 }
 
@@ -181,7 +172,7 @@ fn write(
     mut script: Script,
     source_map: Option<&str>,
     module: &Path,
-) -> Result<(), CliError> {
+) -> Result<()> {
     if let Some(config) = &project.wrangler {
         script.declared = Some(bindings::declared(config, &script)?);
     }

@@ -6,7 +6,7 @@ use orama_proto::asset_routing::AssetRouting;
 use serde::Deserialize;
 
 use super::Config;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::function::project::read_text;
 
 const PAGES_DIRECTORY: &str = "pages_build_output_dir";
@@ -26,7 +26,7 @@ pub fn are_declared(config: &Config) -> bool {
 }
 
 /// The directory of the assets, which must have been built.
-pub fn directory(config: &Config) -> Result<PathBuf, CliError> {
+pub fn directory(config: &Config) -> Result<PathBuf> {
     let key = if config.is_pages() {
         PAGES_DIRECTORY
     } else {
@@ -54,7 +54,7 @@ pub fn hidden(config: &Config) -> Vec<&'static str> {
     patterns
 }
 
-pub fn routing(config: &Config) -> Result<Option<AssetRouting>, CliError> {
+pub fn routing(config: &Config) -> Result<Option<AssetRouting>> {
     if !matches!(&*config.get::<String>("assets.base_path")?, "" | "/") {
         return Err(config.invalid(
             "assets.base_path",
@@ -86,7 +86,7 @@ pub fn routing(config: &Config) -> Result<Option<AssetRouting>, CliError> {
 }
 
 /// Without `_routes.json`, a project's code gets every request, and passes it on to `env.ASSETS` if it has no route.
-fn pages_routes(config: &Config, dir: &Path) -> Result<Vec<String>, CliError> {
+fn pages_routes(config: &Config, dir: &Path) -> Result<Vec<String>> {
     let file = dir.join("_routes.json");
     if !file.is_file() {
         let code = [

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::config::{Config, field, items};
 use super::cron;
-use crate::error::CliError;
+use crate::error::Result;
 use crate::output::Output;
 
 /// The keys whose entries have a `binding`.
@@ -84,7 +84,7 @@ fn expression(config: &Config, key: &str, entry: &Value) -> String {
 }
 
 /// The expression of each binding, by name.
-fn bindings(config: &Config) -> Result<BTreeMap<String, String>, CliError> {
+fn bindings(config: &Config) -> Result<BTreeMap<String, String>> {
     let mut bindings = BTreeMap::new();
     let mut bind = |key: &str, name: &str, expression: String| {
         let is_taken = bindings.insert(name.to_owned(), expression).is_some();
@@ -109,7 +109,7 @@ fn bindings(config: &Config) -> Result<BTreeMap<String, String>, CliError> {
 }
 
 /// The source of `declared.js`.
-pub fn declared(config: &Config, script: &Script) -> Result<String, CliError> {
+pub fn declared(config: &Config, script: &Script) -> Result<String> {
     let bindings = bindings(config)?;
     let vars: Map<String, Value> = config.get("vars")?;
     let mut source = format!(

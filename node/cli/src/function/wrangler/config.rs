@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 
 use super::super::project::read_text;
 use super::unsupported::binding_names;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// In Wrangler's order of precedence.
 pub const FILES: [&str; 3] = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
@@ -32,7 +32,7 @@ pub struct Config {
 
 impl Config {
     /// The configuration to deploy: the generated file if there is one, else the author's.
-    pub fn find(dir: &Path, environment: Option<&str>) -> Result<Option<Self>, CliError> {
+    pub fn find(dir: &Path, environment: Option<&str>) -> Result<Option<Self>> {
         if !dir.join(REDIRECT).is_file() {
             return Self::find_original(dir, environment);
         }
@@ -49,12 +49,12 @@ impl Config {
     }
 
     /// The author's configuration.
-    pub fn find_original(dir: &Path, environment: Option<&str>) -> Result<Option<Self>, CliError> {
+    pub fn find_original(dir: &Path, environment: Option<&str>) -> Result<Option<Self>> {
         let open = |file| Self::read(dir.join(file))?.select(environment);
         wrangler_file(dir).map(open).transpose()
     }
 
-    fn read(file: PathBuf) -> Result<Self, CliError> {
+    fn read(file: PathBuf) -> Result<Self> {
         let text = read_text(&file)?;
         let keys = match file.extension().unwrap_or_default() == "toml" {
             true => toml::from_str(&text).map_err(|e| e.to_string()),
@@ -68,7 +68,7 @@ impl Config {
         })
     }
 
-    fn select(mut self, environment: Option<&str>) -> Result<Self, CliError> {
+    fn select(mut self, environment: Option<&str>) -> Result<Self> {
         // Wrangler's own variable overrides the name of the CLI's environment.
         let named = std::env::var("CLOUDFLARE_ENV")
             .ok()
@@ -114,7 +114,7 @@ impl Config {
     }
 
     /// Parses the value of a key. An absent key has the type's default.
-    pub fn get<T: DeserializeOwned + Default>(&self, key: &str) -> Result<T, CliError> {
+    pub fn get<T: DeserializeOwned + Default>(&self, key: &str) -> Result<T> {
         let value = serde_json::from_value::<Option<T>>(self.value(key).clone());
         Ok(value.map_err(|e| self.invalid(key, e))?.unwrap_or_default())
     }

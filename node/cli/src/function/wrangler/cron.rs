@@ -4,12 +4,12 @@
 use std::collections::BTreeMap;
 
 use super::Config;
-use crate::error::CliError;
+use crate::error::Result;
 
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
 
 /// The schedules to deploy, each with the expression that it was translated from.
-pub fn schedules(config: &Config) -> Result<BTreeMap<String, String>, CliError> {
+pub fn schedules(config: &Config) -> Result<BTreeMap<String, String>> {
     let mut schedules = BTreeMap::new();
     for cron in config.get::<Vec<String>>("triggers.crons")? {
         let problem = format!(

@@ -9,14 +9,14 @@ use super::super::project::Project;
 use super::bindings::store;
 use super::config::{Config, field, items};
 use crate::client::Client;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 const KEY: &str = "d1_databases";
 const ADVICE: &str =
     "a namespace has one database; use a new namespace for each (`orama namespace create NAME`)";
 
 /// Identifies the database. The name is preferred, because the ids in published projects are often placeholders.
-pub fn name(config: &Config) -> Result<Option<String>, CliError> {
+pub fn name(config: &Config) -> Result<Option<String>> {
     let name = |entry| store(config, entry, &["database_name", "database_id"]);
     let mut names: BTreeSet<_> = items(config.value(KEY)).iter().map(name).collect();
     match names.len() {
@@ -26,7 +26,7 @@ pub fn name(config: &Config) -> Result<Option<String>, CliError> {
 }
 
 /// The directory of the migrations, if a database is bound.
-pub fn migrations_dir(project: &Project) -> Result<Option<PathBuf>, CliError> {
+pub fn migrations_dir(project: &Project) -> Result<Option<PathBuf>> {
     let (dir, Some(config)) = (&project.dir, &project.wrangler) else {
         return Ok(None);
     };
@@ -41,7 +41,7 @@ pub fn migrations_dir(project: &Project) -> Result<Option<PathBuf>, CliError> {
 
 /// Fails if the projects and the deployed functions bind different databases. The CLI checks this, and not the node,
 /// because it must precede the migrations.
-pub async fn check_single(client: &Client, projects: &[Project]) -> Result<(), CliError> {
+pub async fn check_single(client: &Client, projects: &[Project]) -> Result<()> {
     let manifests = projects.iter().map(|project| &project.manifest);
     let mut bound = manifests
         .filter_map(|it| Some((it.name.to_string(), it.spec.options.d1_database.clone()?)));

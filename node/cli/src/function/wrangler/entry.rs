@@ -7,7 +7,7 @@ use orama_proto::limits::WASM_MAX_BYTES;
 
 use super::super::project::is_stale;
 use super::{Config, OUTPUT_DIR};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::new_file::write_with_parents;
 use crate::prompt::file_bytes;
 
@@ -16,7 +16,7 @@ const PAGES_BUNDLE: &str = "_worker.bundle";
 const ASSETS_ONLY: &str = "export default { fetch: (request, env) => env.ASSETS.fetch(request) };";
 
 /// The path of the entry point, relative to the project's directory `dir`.
-pub fn prepare(dir: &Path, config: &Config) -> Result<String, CliError> {
+pub fn prepare(dir: &Path, config: &Config) -> Result<String> {
     write_output(dir, ".gitignore", b"*\n")?;
     let entry = match config.path_at("pages_build_output_dir") {
         Some(output) => pages_entry(dir, &output)?,
@@ -45,7 +45,7 @@ pub fn prepare(dir: &Path, config: &Config) -> Result<String, CliError> {
     relative.ok_or_else(|| config.invalid("main", "the path is not UTF-8"))
 }
 
-fn pages_entry(dir: &Path, output: &Path) -> Result<Option<PathBuf>, CliError> {
+fn pages_entry(dir: &Path, output: &Path) -> Result<Option<PathBuf>> {
     let workers = ["_worker.js", "_worker.js/index.js"].map(|file| output.join(file));
     let worker = workers.into_iter().find(|file| file.is_file());
     let bundle = dir.join(PAGES_BUNDLE);
@@ -103,7 +103,7 @@ pub(super) fn form_parts(form: &[u8]) -> Option<Vec<(&str, &[u8])>> {
     Some(parts)
 }
 
-fn write_output(dir: &Path, name: &str, content: &[u8]) -> Result<PathBuf, CliError> {
+fn write_output(dir: &Path, name: &str, content: &[u8]) -> Result<PathBuf> {
     let path = dir.join(OUTPUT_DIR).join(name);
     write_with_parents(&path, content)?;
     Ok(path)

@@ -23,7 +23,7 @@ pub use self::config::Config;
 use self::config::{FILES, REDIRECT, items, wrangler_file};
 use super::project::{Project, read_text};
 use crate::environments::LOCAL;
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 
 /// Holds everything that a build writes, and a `.gitignore` that hides it.
 pub const OUTPUT_DIR: &str = ".wrangler/orama";
@@ -56,11 +56,7 @@ pub fn advice(dir: &Path) -> &'static str {
 }
 
 /// The function's settings. `overrides`, the text of a function.yaml, takes precedence.
-pub fn manifest(
-    config: &Config,
-    overrides: &str,
-    environment: Option<&str>,
-) -> Result<Manifest, CliError> {
+pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> Result<Manifest> {
     let is_public = config.get::<Option<bool>>("workers_dev")? != Some(false)
         || config.has("routes")
         || config.has("route");

@@ -5,12 +5,12 @@ use orama_proto::limits::TIMEOUT_MAX_SECS;
 use serde_json::{Value, json};
 
 use super::config::{Config, items};
-use crate::error::CliError;
+use crate::error::Result;
 
 const KEY: &str = "queues.consumers";
 
 /// Adds the consumers to `settings`, which has the keys of a function.yaml.
-pub fn with_consumers(config: &Config, mut settings: Value) -> Result<Value, CliError> {
+pub fn with_consumers(config: &Config, mut settings: Value) -> Result<Value> {
     let entries = items(config.value(KEY));
     if entries.iter().any(|entry| entry["type"] == "http_pull") {
         let problem = "pull consumers are not supported: export a `queue` handler";

@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use super::bindings::KEYS;
 use super::config::{Config, field, items};
-use crate::error::CliError;
+use crate::error::{CliError, Result};
 use crate::output::Output;
 
 /// The names that a key binds. Bindings are recognised by their shape, so that kinds that Cloudflare adds are found.
@@ -38,7 +38,7 @@ fn alternative(key: &str) -> &'static str {
 }
 
 /// Fails if a binding is not supported, or only warns with `skip`.
-pub fn check(config: &Config, skip: bool, out: &mut Output) -> Result<(), CliError> {
+pub fn check(config: &Config, skip: bool, out: &mut Output) -> Result<()> {
     let mut lines = Vec::new();
     for (key, value) in &config.keys {
         let names = match (key.as_str(), value) {
