@@ -101,7 +101,7 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
                 Err(error) => tracing::error!(%error, "prefetching a module was interrupted"),
             },
             Some(_) = snapshots.join_next() => {}
-            () = sleep_until(retry_at) => {}
+            () = sleep_until(retry_at), if running.len() < CONCURRENCY => {}
         }
     }
 }
