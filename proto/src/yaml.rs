@@ -100,7 +100,7 @@ impl<'de> Visitor<'de> for AsWritten<'_> {
     type Value = Yaml;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("the file as it was a moment ago")
+        f.write_str("the same structure as in the first parsing pass")
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut items: A) -> Result<Yaml, A::Error> {

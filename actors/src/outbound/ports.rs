@@ -1,5 +1,5 @@
 //! The ports that TCP sockets may connect to. A node's internal ports are closed at every address, because a socket
-//! cannot be marked as an HTTP request is, and the cluster does not know all addresses of its nodes.
+//! has no header that marks it as a tenant's, and the cluster does not know all addresses of its nodes.
 
 use std::collections::HashMap;
 use std::sync::Arc;

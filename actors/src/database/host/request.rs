@@ -1,6 +1,6 @@
 //! The host functions that take a list of statements, in their blocking and their asynchronous form.
 //!
-//! `db_start` runs a request as an operation without frames, and `db_finish` returns its envelope. An invocation has
+//! `db_start` runs a request as a background operation, and `db_finish` returns its result. An invocation has
 //! one such request in flight. The guest queues further requests, which keeps its statements in order.
 
 use std::task::Poll;
@@ -97,7 +97,7 @@ impl Request {
         }
     }
 
-    /// Reads see the log entry `at_least`, at every level of consistency.
+    /// At every consistency level, reads see all writes up to the log index `at_least`.
     async fn run(self, store: &dyn SqlStore, context: &CallerContext, at_least: u64) -> Response {
         let (sql_caller, deadline) = (context.sql_caller(), context.deadline);
         match self {
