@@ -138,6 +138,10 @@ impl Release {
     pub const SQL_SESSIONS: Self = Self(0, 2, 17);
     /// Introduced the bindings and settings of Wrangler projects.
     pub const BINDINGS: Self = Self(0, 2, 18);
+    /// Reads invocation records with a method, path and response status.
+    pub const RESPONSE_STATUS: Self = Self(0, 2, 18);
+    /// Introduced canary releases.
+    pub const CANARIES: Self = Self(0, 2, 18);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn from_version(version: &str) -> Self {

@@ -1,0 +1,1 @@
+//! Black-box tests of releasing safely: error rates, canaries and HTTPS.
