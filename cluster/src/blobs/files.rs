@@ -93,18 +93,14 @@ impl Files {
     ) -> Result<bool, BlobError> {
         let to_blob_error = |source| failure(cid, source);
         if bytes.len() > BLOB_MAX_BYTES {
-            return Err(to_blob_error(io::Error::new(
-                ErrorKind::FileTooLarge,
-                format!("{} bytes, a blob has at most {BLOB_MAX_BYTES}", bytes.len()),
-            )));
+            let why = format!("{} bytes, a blob has at most {BLOB_MAX_BYTES}", bytes.len());
+            return Err(to_blob_error(io::Error::new(ErrorKind::FileTooLarge, why)));
         }
         let path = self.path(cid);
         let _guard = self.lock(cid);
         let set_aside = |problem: &str| self.set_aside_blob(cid, &path, problem);
-        if self
-            .refresh_if_equal(cid, &path, bytes, set_aside)
-            .map_err(to_blob_error)?
-        {
+        let is_stored = self.refresh_if_equal(cid, &path, bytes, set_aside);
+        if is_stored.map_err(to_blob_error)? {
             return Ok(false);
         }
         let written = match may_split.then(|| Split::new(cid, bytes)).flatten() {
@@ -210,12 +206,18 @@ impl Files {
         }
         // A put may be replacing the file right now, so check again under the lock.
         let _guard = self.lock(cid);
-        let bytes = self.read(cid, &path).map_err(to_blob_error)?;
+        self.read_or_set_aside(cid, &path).map(Bytes::from)
+    }
+
+    /// Reads a blob, and sets it aside if it does not match its hash. The caller holds the blob's lock.
+    fn read_or_set_aside(&self, cid: ContentId, path: &Path) -> Result<Vec<u8>, BlobError> {
+        let to_blob_error = |e| read_failure(cid, e);
+        let bytes = self.read(cid, path).map_err(to_blob_error)?;
         let found = ContentId::of(&bytes);
         if found == cid {
-            return Ok(bytes.into());
+            return Ok(bytes);
         }
-        self.set_aside_blob(cid, &path, &format!("hashes to {found}"))
+        self.set_aside_blob(cid, path, &format!("hashes to {found}"))
             .map_err(to_blob_error)?;
         Err(BlobError::Corrupt { cid, found })
     }
@@ -236,30 +238,19 @@ impl Files {
         offset: u64,
         len: usize,
     ) -> Result<(Vec<u8>, u64), BlobError> {
-        let to_blob_error = |e| read_failure(cid, e);
-        let stored =
-            OpenBlob::open(cid, &self.path(cid), &self.shared_dir()).map_err(to_blob_error)?;
-        Ok((
-            stored.read(offset, len).map_err(to_blob_error)?,
-            stored.size(),
-        ))
+        OpenBlob::open(cid, &self.path(cid), &self.shared_dir())
+            .and_then(|stored| Ok((stored.read(offset, len)?, stored.size())))
+            .map_err(|e| read_failure(cid, e))
     }
 
     /// Verifies and fsyncs the file, and updates its mtime.
     pub(super) fn verify_and_refresh(&self, cid: ContentId) -> Result<(), BlobError> {
         let path = self.path(cid);
         let shard = path.parent().unwrap_or(&self.dir);
-        let to_blob_error = |e| read_failure(cid, e);
         let _guard = self.lock(cid);
-        let found = ContentId::of(&self.read(cid, &path).map_err(to_blob_error)?);
-        if found == cid {
-            return refresh(&path)
-                .and_then(|()| sync_dir(shard))
-                .map_err(to_blob_error);
-        }
-        self.set_aside_blob(cid, &path, &format!("hashes to {found}"))
-            .map_err(to_blob_error)?;
-        Err(BlobError::Corrupt { cid, found })
+        self.read_or_set_aside(cid, &path)?;
+        let refreshed = refresh(&path).and_then(|()| sync_dir(shard));
+        refreshed.map_err(|e| read_failure(cid, e))
     }
 
     pub(super) fn has_space(&self, bytes: u64) -> bool {
@@ -288,9 +279,8 @@ impl Files {
 
     /// Moves a damaged file aside for inspection, so that it is no longer read as a blob.
     fn set_aside(&self, cid: ContentId, path: &Path, problem: &str) -> io::Result<()> {
-        let new_path = self
-            .corrupt_dir()
-            .join(format!("{cid}.{}", unix_seconds(SystemTime::now())));
+        let now = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
+        let new_path = self.corrupt_dir().join(format!("{cid}.{now}"));
         fs::rename(path, &new_path)?;
         self.metrics.corrupt.inc();
         tracing::warn!(blob = %cid, kept = %new_path.display(), "a blob's file {problem}; it was set aside");
@@ -434,8 +424,4 @@ fn refresh(path: &Path) -> io::Result<()> {
     let file = OpenOptions::new().write(true).open(path)?;
     file.set_modified(SystemTime::now())?;
     file.sync_all()
-}
-
-fn unix_seconds(at: SystemTime) -> u64 {
-    at.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs()
 }

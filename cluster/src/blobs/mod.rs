@@ -56,10 +56,7 @@ pub enum BlobError {
     #[error("no space left for blob {0}")]
     Full(ContentId),
     #[error("blob {cid}: {source}")]
-    Io {
-        cid: ContentId,
-        source: std::io::Error,
-    },
+    Io { cid: ContentId, source: io::Error },
 }
 
 /// The blobs of this node. Cheap to clone.
@@ -74,15 +71,11 @@ pub struct BlobStore {
 
 impl BlobStore {
     /// Opens the directory, and removes the temporary files of interrupted writes.
-    pub fn open(dir: &Path, registry: &prometheus::Registry) -> Result<Self, std::io::Error> {
+    pub fn open(dir: &Path, registry: &prometheus::Registry) -> io::Result<Self> {
         Self::open_with(dir, BULK_RESERVED_BYTES, registry)
     }
 
-    fn open_with(
-        dir: &Path,
-        reserve: u64,
-        registry: &prometheus::Registry,
-    ) -> Result<Self, std::io::Error> {
+    fn open_with(dir: &Path, reserve: u64, registry: &prometheus::Registry) -> io::Result<Self> {
         let metrics = Metrics::register(registry).map_err(io::Error::other)?;
         Ok(Self {
             cluster: Arc::default(),
@@ -130,14 +123,13 @@ impl BlobStore {
     /// Reads and verifies a blob. A corrupt one is set aside, not deleted.
     pub async fn get(&self, cid: ContentId) -> Result<Bytes, BlobError> {
         let metrics = self.metrics.clone();
-        self.blocking(move |files| {
+        self.with_blob(cid, move |files| {
             let since = Instant::now();
             let result = files.get(cid);
             metrics.get(since, &result);
             result
         })
         .await
-        .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
     }
 
     /// Whether the blob's files are here; does not verify them.
@@ -147,9 +139,7 @@ impl BlobStore {
 
     /// Size of the blob, if it is here; does not verify it.
     pub(crate) async fn size(&self, cid: ContentId) -> Result<Option<u64>, BlobError> {
-        self.blocking(move |files| files.size(cid))
-            .await
-            .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
+        self.with_blob(cid, move |files| files.size(cid)).await
     }
 
     /// Returns up to [`BLOB_CHUNK_BYTES`] at `offset`, and the blob's size. At offset 0 the whole blob is verified
@@ -164,16 +154,14 @@ impl BlobStore {
             let first = &blob[..blob.len().min(BLOB_CHUNK_BYTES)];
             return Ok((first.to_vec(), blob.len() as u64));
         }
-        self.blocking(move |files| files.read_at(cid, offset, BLOB_CHUNK_BYTES))
-            .await
-            .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
+        let read = move |files: &Files| files.read_at(cid, offset, BLOB_CHUNK_BYTES);
+        self.with_blob(cid, read).await
     }
 
     /// Verifies and fsyncs the blob, and resets its age for [`BlobStore::sweep`], as a repeated put would.
     pub(crate) async fn verify_and_refresh(&self, cid: ContentId) -> Result<(), BlobError> {
-        self.blocking(move |files| files.verify_and_refresh(cid))
+        self.with_blob(cid, move |files| files.verify_and_refresh(cid))
             .await
-            .unwrap_or_else(|source| Err(BlobError::Io { cid, source }))
     }
 
     /// Whether a blob of this size fits without using the space reserved for the metadata.
@@ -185,11 +173,7 @@ impl BlobStore {
     ///
     /// `min_age` must be longer than a deploy takes from its put to its commit:
     /// until then nothing refers to the blob but the deploy itself.
-    pub async fn sweep(
-        &self,
-        keep: HashSet<ContentId>,
-        min_age: Duration,
-    ) -> Result<u64, std::io::Error> {
+    pub async fn sweep(&self, keep: HashSet<ContentId>, min_age: Duration) -> io::Result<u64> {
         self.blocking(move |files| files.sweep(&keep, min_age))
             .await?
     }
@@ -203,15 +187,23 @@ impl BlobStore {
         .await?
     }
 
+    /// Like [`Self::blocking`], but reports a failed task as an I/O error of the blob.
+    async fn with_blob<T: Send + 'static>(
+        &self,
+        cid: ContentId,
+        work: impl FnOnce(&Files) -> Result<T, BlobError> + Send + 'static,
+    ) -> Result<T, BlobError> {
+        let result = self.blocking(work).await;
+        result.map_err(|source| BlobError::Io { cid, source })?
+    }
+
     /// Runs `work` on a blocking thread. The thread owns the permit, and finishes even if the caller is cancelled.
     async fn blocking<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Files) -> T + Send + 'static,
     ) -> io::Result<T> {
-        let permit = Arc::clone(&self.permits)
-            .acquire_owned()
-            .await
-            .map_err(io::Error::other)?;
+        let permit = Arc::clone(&self.permits).acquire_owned().await;
+        let permit = permit.map_err(io::Error::other)?;
         let files = Arc::clone(&self.files);
         tokio::task::spawn_blocking(move || {
             let result = work(&files);

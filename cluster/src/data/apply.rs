@@ -8,15 +8,14 @@ use std::io;
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::{DatabaseId, OpKind, SqlOp, SqlTransaction, Stamp};
-use parking_lot::Mutex;
 
 use super::command::{Command, Reply};
-use super::dropped::{self, Tombstones};
+use super::dropped;
 use super::shape::{self, Shape};
-use super::state_machine::{DatabaseLocks, affects_event_queue};
+use super::state_machine::{DataStateMachine, affects_event_queue};
 use super::{Expect, KEY_MAX_BYTES, REGISTERS_MAX, VALUE_MAX_BYTES};
 use orama_raft::CommittedEntry;
-use orama_sql::{Applied, Databases, EngineFault, Fenced, Item};
+use orama_sql::{Applied, Databases, EngineFault, Item};
 
 /// Converts an engine fault to an I/O error whose kind lets Raft distinguish a full disk from a broken disk.
 pub(super) fn fault(fault: EngineFault) -> io::Error {
@@ -36,17 +35,11 @@ struct PendingTransaction {
     needs_reply: bool,
 }
 
-/// Called with the duration of each newly applied entry, and the total billable time.
-pub(super) type OnApplied<'a> = &'a dyn Fn(&DatabaseId, &[(Shape, Duration)], Duration);
-
 /// A batch of entries that is being applied. If a database proves damaged, `try_repair` tries to rebuild it
 /// immediately, and returns whether it is healthy and has all entries before the given index.
-pub(super) struct Batch<'a, M> {
+pub(super) struct Batch<'a> {
+    machine: &'a DataStateMachine,
     databases: &'a Databases,
-    dropped: &'a Mutex<Tombstones>,
-    locks: &'a DatabaseLocks,
-    try_repair: M,
-    on_applied: OnApplied<'a>,
     replies: Vec<Reply>,
     waiting: BTreeMap<DatabaseId, Vec<PendingTransaction>>,
     /// Databases with a transaction that contains platform statements.
@@ -62,20 +55,11 @@ struct Registers {
     index: u64,
 }
 
-impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
-    pub(super) fn new(
-        databases: &'a Databases,
-        dropped: &'a Mutex<Tombstones>,
-        locks: &'a DatabaseLocks,
-        try_repair: M,
-        on_applied: OnApplied<'a>,
-    ) -> Self {
+impl<'a> Batch<'a> {
+    pub(super) fn new(machine: &'a DataStateMachine, databases: &'a Databases) -> Self {
         Self {
+            machine,
             databases,
-            dropped,
-            locks,
-            try_repair,
-            on_applied,
             replies: Vec::new(),
             waiting: BTreeMap::new(),
             with_platform_writes: BTreeSet::new(),
@@ -102,7 +86,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
             })?;
             match command {
                 Command::Transaction(transaction) => {
-                    let dropped_by = self.dropped.lock().by(&transaction.database);
+                    let dropped_by = self.machine.dropped.lock().by(&transaction.database);
                     if let Some(drop_index) = dropped_by {
                         // An entry from before the drop is a replay, and its effects were deleted.
                         self.replies[position] = match index > drop_index {
@@ -115,27 +99,25 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
                     if affects_event_queue(&transaction) {
                         self.with_platform_writes.insert(id.clone());
                     }
-                    self.waiting
-                        .entry(id)
-                        .or_default()
-                        .push(PendingTransaction {
-                            position,
-                            index,
-                            stamp,
-                            transaction,
-                            needs_reply: entry.needs_reply,
-                        });
+                    let pending = PendingTransaction {
+                        position,
+                        index,
+                        stamp,
+                        transaction,
+                        needs_reply: entry.needs_reply,
+                    };
+                    self.waiting.entry(id).or_default().push(pending);
                 }
                 Command::Drop(id) => {
                     if let Some(waiting) = self.waiting.remove(&id) {
                         self.apply(&id, &waiting)?;
                     }
-                    let locked = self.locks.lock(&id);
+                    let locked = self.machine.locks.lock(&id);
                     self.databases.remove(&id, index).map_err(fault)?;
                     locked.passed(index);
                     drop(locked);
                     if index > registers_applied {
-                        self.dropped.lock().record_drop(index, id);
+                        self.machine.dropped.lock().record_drop(index, id);
                         self.registers.index = index;
                     }
                 }
@@ -151,13 +133,11 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         for (id, waiting) in std::mem::take(&mut self.waiting) {
             self.apply(&id, &waiting)?;
         }
-        let Registers {
-            mut changes, index, ..
-        } = self.registers;
+        let (mut changes, index) = (self.registers.changes, self.registers.index);
         // Only a batch with drops or register writes stores tombstones. Any other batch could pick up those of a
         // concurrent drop.
         if index > 0 {
-            changes.extend(self.dropped.lock().changed());
+            changes.extend(self.machine.dropped.lock().changed());
         }
         if !changes.is_empty() {
             let changes: Vec<_> = changes.into_iter().collect();
@@ -170,10 +150,8 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
             Some(_) => reply.encode().map_err(io::Error::other),
             None => Ok(Vec::new()),
         });
-        Ok((
-            replies.collect::<io::Result<_>>()?,
-            self.with_platform_writes,
-        ))
+        let replies = replies.collect::<io::Result<_>>()?;
+        Ok((replies, self.with_platform_writes))
     }
 
     fn apply(&mut self, id: &DatabaseId, waiting: &[PendingTransaction]) -> io::Result<()> {
@@ -189,12 +167,12 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         let (Some(first), Some(last)) = (items.first(), items.last()) else {
             return Ok(());
         };
-        let locks = self.locks;
-        let locked = locks.lock(id);
+        let machine = self.machine;
+        let locked = machine.locks.lock(id);
         let mut started = Instant::now();
         let mut applied = self.databases.apply(id, &items).map_err(fault)?;
         if let Err(fenced) = &applied
-            && (self.try_repair)(fenced, first.index)
+            && machine.try_repair(self.databases, &fenced.id, &fenced.why, first.index)
         {
             // The time of a repair is charged to no entry.
             started = Instant::now();
@@ -205,7 +183,7 @@ impl<'a, M: FnMut(&Fenced, u64) -> bool> Batch<'a, M> {
         match applied {
             Ok(applied) => {
                 let (costs, billed) = costs(waiting, &applied, started.elapsed());
-                (self.on_applied)(id, &costs, billed);
+                machine.record_costs(id, &costs, billed);
                 for (pending, result) in waiting.iter().zip(applied) {
                     self.replies[pending.position] =
                         result.outcome.map_or(Reply::NotKnown, Reply::Outcome);
@@ -263,10 +241,8 @@ impl Registers {
         if is_reserved || key.len() > KEY_MAX_BYTES || value.len() > VALUE_MAX_BYTES {
             return Reply::TooLong;
         }
-        let current = match self.changes.get(&key) {
-            Some(value) => Some(value.clone()),
-            None => databases.register(&key),
-        };
+        let changed = self.changes.get(&key).cloned();
+        let current = changed.or_else(|| databases.register(&key));
         let is_expected = match expect {
             Expect::Anything => true,
             Expect::Absent => current.is_none(),

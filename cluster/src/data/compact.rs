@@ -24,10 +24,7 @@ const PAGE_BYTES: u64 = 4096;
 
 pub(super) async fn run(inner: Weak<Inner>, interval: Duration) {
     let mut cooldowns = HashMap::<DatabaseId, Instant>::new();
-    loop {
-        tokio::time::sleep(interval).await;
-        let Some(inner) = inner.upgrade() else { return };
-        let groups = DataGroups(inner);
+    while let Some(groups) = DataGroups::next_round(&inner, interval).await {
         cooldowns.retain(|_, until| *until > Instant::now());
         for group in groups.led_groups() {
             let Some(id) = groups.most_wasteful(group, &cooldowns).await else {
@@ -37,6 +34,26 @@ pub(super) async fn run(inner: Weak<Inner>, interval: Duration) {
             groups.compact(group, &id).await;
             cooldowns.insert(id, Instant::now() + began.elapsed() * COOLDOWN_FACTOR);
         }
+    }
+}
+
+/// A transaction of one platform statement, without a limit on the database's size.
+pub(super) fn maintenance_transaction(
+    id: &DatabaseId,
+    request_id: RequestId,
+    sql: &str,
+    steps: u64,
+) -> SqlTransaction {
+    let pages = u32::MAX;
+    SqlTransaction {
+        database: id.clone(),
+        request_id,
+        limits: SqlLimits { pages, steps },
+        ops: vec![SqlOp {
+            kind: OpKind::Own,
+            sql: sql.to_owned(),
+            args: Vec::new(),
+        }],
     }
 }
 
@@ -71,23 +88,10 @@ impl DataGroups {
     }
 
     async fn compact(&self, group: GroupId, id: &DatabaseId) {
-        let transaction = SqlTransaction {
-            database: id.clone(),
-            request_id: RequestId::random(),
-            limits: SqlLimits {
-                pages: u32::MAX,
-                steps: limits::SQL_STEPS_MAX,
-            },
-            ops: vec![SqlOp {
-                kind: OpKind::Own,
-                sql: COMPACT.to_owned(),
-                args: Vec::new(),
-            }],
-        };
-        let (Ok(command), Some(replica)) = (
-            Command::encode_transaction(&transaction),
-            self.replica(group),
-        ) else {
+        let transaction =
+            maintenance_transaction(id, RequestId::random(), COMPACT, limits::SQL_STEPS_MAX);
+        let command = Command::encode_transaction(&transaction);
+        let (Ok(command), Some(replica)) = (command, self.replica(group)) else {
             return;
         };
         let began = Instant::now();
@@ -96,9 +100,7 @@ impl DataGroups {
             .await;
         let millis = u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
         match result {
-            Ok(_) => {
-                tracing::info!(%group, database = %id, millis, "compacted a database")
-            }
+            Ok(_) => tracing::info!(%group, database = %id, millis, "compacted a database"),
             Err(error) => {
                 tracing::info!(%group, database = %id, %error, "cannot compact a database now; will retry");
             }

@@ -107,16 +107,12 @@ fn points_to_compare(listed: Vec<DatabaseInfo>, verified: &mut VerifiedMarks) ->
 /// Runs as long as the node.
 pub(super) async fn run(inner: Weak<Inner>, interval: Duration) {
     let mut verified = VerifiedByGroup::new();
-    loop {
-        tokio::time::sleep(interval).await;
-        let Some(inner) = inner.upgrade() else { return };
-        let groups = DataGroups(inner);
-        let local_groups: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
+    while let Some(groups) = DataGroups::next_round(&inner, interval).await {
+        let local_groups = groups.local_groups();
         verified.retain(|group, _| local_groups.contains(group));
         for group in local_groups {
-            groups
-                .compare(group, verified.entry(group).or_default())
-                .await;
+            let marks = verified.entry(group).or_default();
+            groups.compare(group, marks).await;
         }
     }
 }
@@ -126,10 +122,7 @@ impl DataGroups {
         let Some(replica) = self.replica(group) else {
             return;
         };
-        let Some(databases) = replica.machine.databases() else {
-            return;
-        };
-        let Ok(listed) = tokio::task::spawn_blocking(move || databases.list()).await else {
+        let Some(listed) = replica.list_databases().await else {
             return;
         };
         let mut points = points_to_compare(listed, verified);

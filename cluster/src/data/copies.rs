@@ -225,9 +225,8 @@ impl Export {
                 };
             }
         }
-        let chunk = self
-            .chunk
-            .split_to(self.chunk.len().min(EXPORT_CHUNK_BYTES));
+        let len = self.chunk.len().min(EXPORT_CHUNK_BYTES);
+        let chunk = self.chunk.split_to(len);
         if chunk.is_empty() {
             return Err(lost_error("it is truncated".into()));
         }
@@ -267,11 +266,8 @@ impl DataGroups {
             None => DataError::Unavailable(group),
             Some(replica) => {
                 let try_until = attempt_deadline(deadline, self.tries());
-                let database_copy = self.copy_here(group, &replica, database, copy_for, try_until);
-                match database_copy
-                    .await
-                    .and_then(|database_copy| self.export_local(group, database_copy))
-                {
+                let copied = self.copy_here(group, &replica, database, copy_for, try_until);
+                match copied.await.and_then(|copy| self.export_local(group, copy)) {
                     Ok(export) => return Ok(export),
                     Err(error) => error,
                 }
@@ -282,10 +278,8 @@ impl DataGroups {
             database: database.clone(),
             copy_for,
         };
-        match self
-            .forward_read(group, &request, deadline, fallback)
-            .await?
-        {
+        let forwarded = self.forward_read(group, &request, deadline, fallback);
+        match forwarded.await? {
             (Response::Copied(copied), node) => {
                 Ok(self.export_transfer(group, node, copied.token, copied.bytes))
             }
@@ -332,10 +326,8 @@ impl DataGroups {
             });
         };
         let node = self.0.node;
-        let token = self
-            .0
-            .transfers
-            .put(Source::File(database_copy.copy.into()), node);
+        let source = Source::File(database_copy.copy.into());
+        let token = self.0.transfers.put(source, node);
         let token = token.ok_or(DataError::Unavailable(group))?;
         Ok(self.export_transfer(group, node, token, database_copy.backup.bytes))
     }
@@ -385,11 +377,8 @@ impl DataGroups {
                 tracing::warn!(%group, database = %id, %error, "a database cannot be copied");
                 DataError::Unavailable(group)
             };
-            let copy = groups
-                .0
-                .copies
-                .new_file(Some(permit))
-                .map_err(|e| copy_error(&e))?;
+            let copy = groups.0.copies.new_file(Some(permit));
+            let copy = copy.map_err(|e| copy_error(&e))?;
             let began = Instant::now();
             let backup = databases.backup(&id, copy.path()).map_err(|e| {
                 machine.queue_repair(&id);
@@ -426,20 +415,17 @@ impl DataGroups {
         to: NodeId,
         deadline: Instant,
     ) -> Result<Response, DataError> {
-        let unavailable = || DataError::Unavailable(group);
-        let replica = self.replica(group).ok_or_else(unavailable)?;
+        let replica = self.require_replica(group)?;
         let at = replica.group.applied_index();
         let database_copy = self.copy_here(group, &replica, id, copy_for, deadline);
         let Some(database_copy) = database_copy.await? else {
             return Ok(Response::NoDatabase { at });
         };
         let Backup { bytes, sum, .. } = database_copy.backup;
-        let token = self
-            .0
-            .transfers
-            .put(Source::File(database_copy.copy.into()), to);
+        let source = Source::File(database_copy.copy.into());
+        let token = self.0.transfers.put(source, to);
         Ok(Response::Copied(Copied {
-            token: token.ok_or_else(unavailable)?,
+            token: token.ok_or(DataError::Unavailable(group))?,
             bytes,
             sum,
             at: database_copy.at,

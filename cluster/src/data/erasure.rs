@@ -4,13 +4,14 @@ use std::io;
 use std::sync::Arc;
 use std::time::Instant;
 
-use orama_proto::sql::{DatabaseId, OpKind, SqlLimits, SqlOp, SqlOutcome, SqlTransaction};
+use orama_proto::sql::{DatabaseId, SqlOutcome};
 use orama_proto::{GroupId, RequestId, limits};
 use orama_raft::Group;
 use orama_sql::{Databases, SCRUB};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::command::Command;
+use super::compact::maintenance_transaction;
 use super::{DataError, DataGroups, Expect, dropped};
 use crate::erasure::Deletions;
 
@@ -37,19 +38,8 @@ impl DataGroups {
         deadline: Instant,
     ) -> Result<SqlOutcome, DataError> {
         let group = self.group_of(database)?;
-        let transaction = SqlTransaction {
-            database: database.clone(),
-            request_id: request_id.clone(),
-            limits: SqlLimits {
-                pages: u32::MAX,
-                steps: limits::SQL_INDEX_STEPS_MAX,
-            },
-            ops: vec![SqlOp {
-                kind: OpKind::Own,
-                sql: SCRUB.to_owned(),
-                args: Vec::new(),
-            }],
-        };
+        let steps = limits::SQL_INDEX_STEPS_MAX;
+        let transaction = maintenance_transaction(database, request_id.clone(), SCRUB, steps);
         let written = self.execute(transaction, deadline).await;
         if matches!(written, Ok(_) | Err(DataError::Unknown(_))) {
             let value = RequestId::random().to_string();
@@ -63,12 +53,8 @@ impl DataGroups {
     /// Hashes of the drops and scrubs that the local replica has applied. `None` if it is not running.
     pub(crate) fn deletions(&self, group: GroupId) -> Option<Deletions> {
         let databases = self.0.machines.read().get(&group)?.databases()?;
-        let hash = |key| {
-            databases
-                .register(key)
-                .map_or(0, |it| xxh3_64(it.as_bytes()))
-        };
-        Some([hash(dropped::KEY), hash(SCRUBBED)])
+        let values = [dropped::KEY, SCRUBBED].map(|key| databases.register(key));
+        Some(values.map(|value| value.map_or(0, |it| xxh3_64(it.as_bytes()))))
     }
 
     /// The databases of deleted namespaces that this node still has.

@@ -11,7 +11,6 @@ use orama_proto::{GroupId, NodeId};
 use tokio::task::JoinHandle;
 
 use super::command::Command;
-use super::state_machine::DataStateMachine;
 use super::wire::{self, Request, Response};
 use super::{DataGroups, Inner, compact, compare, repair};
 
@@ -63,14 +62,10 @@ async fn run_checkpoints(inner: Weak<Inner>, interval: Duration) {
     let (mut last_warning, mut last_transfer) = (LastRun::new(), LastRun::new());
     // Each group has its own task, so that an entry that runs for minutes does not let other groups' logs grow.
     let mut in_flight = BTreeMap::<GroupId, JoinHandle<io::Result<()>>>::new();
-    loop {
-        tokio::time::sleep(interval).await;
-        let Some(inner) = inner.upgrade() else { return };
-        let groups = DataGroups(inner);
+    while let Some(groups) = DataGroups::next_round(&inner, interval).await {
         groups.0.transfers.sweep();
         let mut max_postponed_secs = 0;
-        let machines: Vec<Arc<DataStateMachine>> =
-            groups.0.machines.read().values().cloned().collect();
+        let machines: Vec<_> = groups.0.machines.read().values().cloned().collect();
         for machine in machines {
             let group = machine.group;
             // The databases are closed while the group starts or stops.
@@ -98,12 +93,8 @@ async fn run_checkpoints(inner: Weak<Inner>, interval: Duration) {
 }
 
 async fn run_orphan_cleanup(inner: Weak<Inner>, interval: Duration) {
-    loop {
-        tokio::time::sleep(interval).await;
-        let Some(inner) = inner.upgrade() else { return };
-        let groups = DataGroups(inner);
-        let local_groups: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
-        for group in local_groups {
+    while let Some(groups) = DataGroups::next_round(&inner, interval).await {
+        for group in groups.local_groups() {
             groups.resume_orphan_cleanup(group).await;
             groups.drop_orphans(group).await;
         }
@@ -126,11 +117,8 @@ impl DataGroups {
         };
         let is_eligible =
             |node: &NodeId| view.voters.contains(node) && view.caught_up(*node, HAND_OVER_BEHIND);
-        for node in self
-            .peers_with_replica(group)
-            .into_iter()
-            .filter(is_eligible)
-        {
+        let peers = self.peers_with_replica(group);
+        for node in peers.into_iter().filter(is_eligible) {
             let deadline = Instant::now() + HEALTH_TIMEOUT;
             let response = self.call_node(node, body.clone(), deadline).await;
             if !matches!(response, Ok(Response::Healthy(true))) {
@@ -163,17 +151,11 @@ impl DataGroups {
         if replica.group.view().leader != Some(self.0.node) || self.orphan_cleanup_paused(group) {
             return;
         }
-        let Some(databases) = replica.machine.databases() else {
-            return;
-        };
-        let Ok(listed) = tokio::task::spawn_blocking(move || databases.list()).await else {
+        let Some(listed) = replica.list_databases().await else {
             return;
         };
         let ids = listed.into_iter().map(|d| d.id);
-        let orphans: Vec<DatabaseId> = ids
-            .filter(|id| self.is_orphan(id))
-            .take(DROPS_PER_ROUND)
-            .collect();
+        let orphans = Vec::from_iter(ids.filter(|id| self.is_orphan(id)).take(DROPS_PER_ROUND));
         if orphans.is_empty() {
             return;
         }

@@ -38,8 +38,8 @@ mod writes;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::AtomicUsize;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
@@ -57,7 +57,7 @@ use orama_raft::{
     Backend, DiskMachine, Group, GroupOptions, Groups, OpenFault, ProposeFault, ReadFault,
     StartMode, StorageFault,
 };
-use orama_sql::DatabasesOptions;
+use orama_sql::{DatabaseInfo, DatabasesOptions};
 use scheduler::QueueBudget;
 use state_machine::{
     DataStateMachine, NodeShared, OwnWrites, POSTPONE_MIN_FREE_BYTES, SqlTime, StateMachineOptions,
@@ -234,6 +234,15 @@ struct Replica {
     machine: Arc<DataStateMachine>,
 }
 
+impl Replica {
+    /// Lists the databases on a blocking thread. `None` if they are closed.
+    async fn list_databases(&self) -> Option<Vec<DatabaseInfo>> {
+        let databases = self.machine.databases()?;
+        let listed = tokio::task::spawn_blocking(move || databases.list());
+        listed.await.ok()
+    }
+}
+
 impl DataGroups {
     /// Registers the mesh service and starts maintenance, but no group yet. Must be called within a runtime.
     pub(crate) fn new(
@@ -324,6 +333,17 @@ impl DataGroups {
         self.0.groups.remove(group).await
     }
 
+    /// The groups that have a state machine on this node.
+    fn local_groups(&self) -> Vec<GroupId> {
+        self.0.machines.read().keys().copied().collect()
+    }
+
+    /// Waits for a background task's next round. `None` once the groups have been dropped.
+    async fn next_round(inner: &Weak<Inner>, interval: Duration) -> Option<Self> {
+        tokio::time::sleep(interval).await;
+        inner.upgrade().map(Self)
+    }
+
     /// Returns the local replica if the group is placed on this node and has formed. Before that, the founding node is
     /// the only voter and would commit unreplicated writes.
     fn replica(&self, group: GroupId) -> Option<Replica> {
@@ -336,6 +356,10 @@ impl DataGroups {
             group: self.0.groups.get(group)?,
             machine: self.0.machines.read().get(&group).cloned()?,
         })
+    }
+
+    fn require_replica(&self, group: GroupId) -> Result<Replica, DataError> {
+        self.replica(group).ok_or(DataError::Unavailable(group))
     }
 
     fn check_group(&self, group: GroupId) -> Result<(), DataError> {

@@ -22,10 +22,8 @@ const BUSY_RETRY_DELAY: Duration = Duration::from_millis(5);
 pub(super) fn serve(inner: &Arc<Inner>) {
     if let Some(mesh) = &inner.mesh {
         // Accept any peer, so that data groups keep working while this node's metadata lags.
-        mesh.serve(
-            Service::Data,
-            rpc::handler(inner, Callers::AnyPeer, respond),
-        );
+        let handler = rpc::handler(inner, Callers::AnyPeer, respond);
+        mesh.serve(Service::Data, handler);
     }
 }
 
@@ -85,7 +83,7 @@ impl DataGroups {
         match request {
             Request::Get { group, key } => {
                 let value = self.register_here(group, &key, deadline).await;
-                value.unwrap_or(Err(no_replica(group))).map(Response::Value)
+                value.map(Response::Value)
             }
             Request::Set {
                 group,
@@ -124,21 +122,17 @@ impl DataGroups {
                     read,
                     own,
                 };
-                let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
+                let replica = self.require_replica(group)?;
                 let rows = self.query_here(group, &replica, read_request, deadline);
                 rows.await.map(Response::Rows)
             }
             Request::Databases { group } => {
                 let databases = self.databases_here(group).await;
-                databases
-                    .ok_or_else(|| no_replica(group))
-                    .map(Response::Databases)
+                databases.map(Response::Databases).ok_or(no_replica(group))
             }
             Request::Statements { group, database } => {
                 let statements = self.statements_here(group, &database);
-                statements
-                    .ok_or_else(|| no_replica(group))
-                    .map(Response::Statements)
+                Ok(Response::Statements(statements.ok_or(no_replica(group))?))
             }
             Request::History { group, database } => {
                 self.histories()
@@ -172,17 +166,13 @@ impl DataGroups {
                     .fetch_restore_file(group, &database, file, from, copied)
                     .await
             }
+            Request::Hashes { group, of } if of.len() > COMPARED_MAX => Err(no_replica(group)),
             Request::Hashes { group, of } => {
-                if of.len() > COMPARED_MAX {
-                    return Err(no_replica(group));
-                }
-                self.hashes_here(group, of)
-                    .await
-                    .ok_or_else(|| no_replica(group))
-                    .map(Response::Hashes)
+                let hashes = self.hashes_here(group, of).await;
+                hashes.map(Response::Hashes).ok_or(no_replica(group))
             }
             Request::Healthy { group } => {
-                let replica = self.replica(group).ok_or_else(|| no_replica(group))?;
+                let replica = self.require_replica(group)?;
                 Ok(Response::Healthy(replica.machine.fenced_count() == 0))
             }
             Request::Copy {
@@ -323,9 +313,7 @@ impl DataGroups {
                 Ok(Response::Full) => last_error = DataError::Full(group),
                 Ok(Response::Unknown) => {}
                 Ok(response) => return Ok((response, node)),
-                Err(error) => {
-                    tracing::debug!(%group, %node, %error, "asking another replica");
-                }
+                Err(error) => tracing::debug!(%group, %node, %error, "asking another replica"),
             }
             if Instant::now() >= deadline {
                 break;
@@ -347,9 +335,7 @@ impl DataGroups {
             match self.call_node(node, body.clone(), deadline).await {
                 Ok(response) => return outcome(response, group),
                 Err(error) if error.maybe_handled() => return Err(DataError::Unknown(group)),
-                Err(error) => {
-                    tracing::debug!(%group, %node, %error, "asking another replica");
-                }
+                Err(error) => tracing::debug!(%group, %node, %error, "asking another replica"),
             }
         }
         Err(fallback)

@@ -178,6 +178,7 @@ impl DataGroups {
         let until = attempt_deadline(deadline, self.tries());
         let from_read_fault = |fault| DataError::from_read_fault(group, fault);
         let (raft, queue) = (&replica.group, replica.machine.queue_of(database));
+        let stale = |why: String| Err(DataError::Stale(why));
         match read.level {
             ReadLevel::Linearizable => raft
                 .confirm_in(queue, until)
@@ -190,37 +191,23 @@ impl DataGroups {
             }
             ReadLevel::None => {
                 if let Some(freshness) = read.freshness {
-                    match replica.group.since_leader_contact() {
-                        Some(ago) if ago <= freshness => {}
-                        Some(ago) => {
-                            let millis = ago.as_millis();
-                            return Err(DataError::Stale(format!(
-                                "it heard from its leader {millis} ms ago"
-                            )));
-                        }
-                        None => {
-                            let reason = "it has not heard from its leader since it started";
-                            return Err(DataError::Stale(reason.into()));
-                        }
-                    }
-                    let behind = if read.strict {
-                        raft.behind_in(queue)
-                    } else {
-                        0
+                    let Some(ago) = raft.since_leader_contact() else {
+                        return stale("it has not heard from its leader since it started".into());
                     };
-                    if behind > 0 {
-                        return Err(DataError::Stale(format!(
-                            "it has yet to apply {behind} entries"
-                        )));
+                    if ago > freshness {
+                        let millis = ago.as_millis();
+                        return stale(format!("it heard from its leader {millis} ms ago"));
+                    }
+                    if read.strict
+                        && let behind @ 1.. = raft.behind_in(queue)
+                    {
+                        return stale(format!("it has yet to apply {behind} entries"));
                     }
                 }
             }
         }
         if !raft.wait_applied_in(queue, read.at_least, until).await {
-            let entry = read.at_least;
-            return Err(DataError::Stale(format!(
-                "it has not applied entry {entry}"
-            )));
+            return stale(format!("it has not applied entry {}", read.at_least));
         }
         Ok(())
     }

@@ -96,38 +96,27 @@ impl<'a> Rebuild<'a> {
     }
 
     fn replay(&mut self, to: u64) -> io::Result<()> {
-        let mut batch = ReplayBatch {
-            bytes: 0,
-            entries: Vec::new(),
-        };
-        let Self {
-            log,
-            staged,
-            id,
-            budget,
-            until,
-            ..
-        } = self;
-        let batch_size = until.map_or(BATCH_ENTRIES, |_| IMMEDIATE_BATCH);
-        log.commands(self.after, to, &mut |index, bytes| {
-            *budget = budget.checked_sub(bytes.len()).ok_or_else(|| {
+        let mut batch = ReplayBatch::default();
+        let batch_size = self.until.map_or(BATCH_ENTRIES, |_| IMMEDIATE_BATCH);
+        self.log.commands(self.after, to, &mut |index, bytes| {
+            self.budget = self.budget.checked_sub(bytes.len()).ok_or_else(|| {
                 io::Error::other("the log has too many bytes of entries to replay immediately")
             })?;
             let (command, stamp) = Command::decode(bytes).map_err(io::Error::other)?;
             match command {
-                Command::Transaction(transaction) if transaction.database == **id => {
+                Command::Transaction(transaction) if transaction.database == *self.id => {
                     batch.bytes += bytes.len();
                     batch.entries.push((index, stamp, transaction));
                     if batch.entries.len() >= batch_size || batch.bytes >= BATCH_BYTES {
-                        batch.flush(staged)?;
-                        if until.is_some_and(|until| Instant::now() > until) {
+                        batch.flush(&mut self.staged)?;
+                        if self.until.is_some_and(|until| Instant::now() > until) {
                             return Err(io::Error::other(
                                 "its entries take too long to replay immediately",
                             ));
                         }
                     }
                 }
-                Command::Drop(dropped) if dropped == **id => {
+                Command::Drop(dropped) if dropped == *self.id => {
                     // No entry follows a drop, and the normal apply path removes the database.
                     return Err(io::Error::other("it was dropped"));
                 }
@@ -135,7 +124,7 @@ impl<'a> Rebuild<'a> {
             }
             Ok(())
         })?;
-        batch.flush(staged)
+        batch.flush(&mut self.staged)
     }
 }
 
@@ -274,6 +263,7 @@ pub(super) fn immediately(
     })
 }
 
+#[derive(Default)]
 struct ReplayBatch {
     bytes: usize,
     entries: Vec<(u64, Stamp, SqlTransaction)>,

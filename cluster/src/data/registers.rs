@@ -20,20 +20,15 @@ impl DataGroups {
     ) -> Result<Option<String>, DataError> {
         self.check_register(group, key, "")?;
         let fallback = match self.register_here(group, key, deadline).await {
-            Some(Ok(value)) => return Ok(value),
+            Ok(value) => return Ok(value),
             // Another replica may be running and able to reach the leader.
-            Some(Err(error @ (DataError::Unavailable(_) | DataError::Stopped { .. }))) => error,
-            Some(Err(error)) => return Err(error),
-            None => DataError::Unavailable(group),
+            Err(error @ (DataError::Unavailable(_) | DataError::Stopped { .. })) => error,
+            Err(error) => return Err(error),
         };
-        let request = Request::Get {
-            group,
-            key: key.to_owned(),
-        };
-        match self
-            .forward_read(group, &request, deadline, fallback)
-            .await?
-        {
+        let key = key.to_owned();
+        let request = Request::Get { group, key };
+        let forwarded = self.forward_read(group, &request, deadline, fallback);
+        match forwarded.await? {
             (Response::Value(value), _) => Ok(value),
             _ => Err(DataError::Unavailable(group)),
         }
@@ -67,10 +62,8 @@ impl DataGroups {
             value,
             expect,
         };
-        match self
-            .forward_write(group, &request, deadline, unavailable)
-            .await?
-        {
+        let forwarded = self.forward_write(group, &request, deadline, unavailable);
+        match forwarded.await? {
             Response::Done => Ok(()),
             _ => Err(DataError::Unknown(group)),
         }
@@ -79,10 +72,7 @@ impl DataGroups {
     /// Whether the local replica is running and has received all committed entries. It does not wait for databases to
     /// apply them, so that one tenant's long entry cannot make the node unready.
     pub(crate) async fn is_current(&self, group: GroupId, deadline: Instant) -> bool {
-        matches!(
-            self.register_here(group, "ready", deadline).await,
-            Some(Ok(_))
-        )
+        self.register_here(group, "ready", deadline).await.is_ok()
     }
 
     /// Whether other nodes serve a group.
@@ -113,22 +103,18 @@ impl DataGroups {
         Ok(())
     }
 
-    /// Reads a register on the local replica; `None` without a replica.
+    /// Reads a register on the local replica; `Unavailable` without a replica.
     pub(super) async fn register_here(
         &self,
         group: GroupId,
         key: &str,
         deadline: Instant,
-    ) -> Option<Result<Option<String>, DataError>> {
-        let replica = self.replica(group)?;
+    ) -> Result<Option<String>, DataError> {
+        let replica = self.require_replica(group)?;
         let confirmed = replica.group.confirm_in(QueueKey::GROUP, deadline).await;
-        Some(match confirmed {
-            Ok(()) => match replica.machine.databases() {
-                Some(databases) => Ok(databases.register(key)),
-                None => Err(DataError::Unavailable(group)),
-            },
-            Err(fault) => Err(DataError::from_read_fault(group, fault)),
-        })
+        confirmed.map_err(|fault| DataError::from_read_fault(group, fault))?;
+        let closed = DataError::Unavailable(group);
+        Ok(replica.machine.databases().ok_or(closed)?.register(key))
     }
 
     /// Sets a register through the local replica; `None` without a replica.

@@ -101,9 +101,7 @@ pub(super) async fn run(inner: Weak<Inner>) {
                 }
                 Err(why) => {
                     groups.0.metrics.rebuilt("failed");
-                    let failed_key = key.clone();
-                    let delay = schedule_retry(&mut retries, key, Instant::now());
-                    let (group, id) = &failed_key;
+                    let delay = schedule_retry(&mut retries, key.clone(), Instant::now());
                     tracing::warn!(%group, database = %id, why, pause = ?delay, "a database cannot be rebuilt yet");
                 }
             }
@@ -113,8 +111,7 @@ pub(super) async fn run(inner: Weak<Inner>) {
 
 impl DataGroups {
     async fn fenced_here(&self) -> Vec<(GroupId, DatabaseId)> {
-        let machines: Vec<Arc<DataStateMachine>> =
-            self.0.machines.read().values().cloned().collect();
+        let machines: Vec<_> = self.0.machines.read().values().cloned().collect();
         let fenced = tokio::task::spawn_blocking(move || {
             let all = machines.iter().flat_map(|machine| {
                 let fenced = machine.all_fenced().into_iter();

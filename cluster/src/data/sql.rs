@@ -163,11 +163,10 @@ impl DataGroups {
 
     /// The data groups that this node leads now, as far as it knows.
     pub fn led_groups(&self) -> Vec<GroupId> {
-        let local_groups: Vec<GroupId> = self.0.machines.read().keys().copied().collect();
         let leads = |group: &GroupId| {
             let replica = self.replica(*group);
             replica.is_some_and(|r| r.group.view().leader == Some(self.0.node))
         };
-        local_groups.into_iter().filter(leads).collect()
+        self.local_groups().into_iter().filter(leads).collect()
     }
 }

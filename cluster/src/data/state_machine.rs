@@ -25,9 +25,9 @@ use super::command::{self, Command, Stamper, Target};
 use super::dropped::Tombstones;
 use super::metrics::Metrics;
 use super::scheduler::{QueueBudget, WriteScheduler};
-use super::shape;
-use floor::{Progress, resumed};
-pub(super) use locks::DatabaseLocks;
+use super::shape::{self, Shape};
+use floor::{floor_at, index_of, resumed};
+use locks::DatabaseLocks;
 use orama_raft::{
     Admission, CommandLog, CommittedEntry, DiskMachine, Manifest, MembershipRecord, Position,
     QueueKey, ResumePoint, Route, StorageFault,
@@ -96,12 +96,8 @@ pub(super) struct DataStateMachine {
     pub(super) group: GroupId,
     dir: PathBuf,
     options: StateMachineOptions,
-    counters: orama_sql::Metrics,
-    pub(super) metrics: Metrics,
+    node: NodeShared,
     stamper: Stamper,
-    rules: CurrentRules,
-    own_writes: OwnWrites,
-    sql_time: SqlTime,
     is_stale: IsStaleDatabase,
     scheduler: Arc<WriteScheduler>,
     log: OnceLock<Arc<dyn CommandLog>>,
@@ -112,9 +108,10 @@ pub(super) struct DataStateMachine {
     pub(super) locks: DatabaseLocks,
     /// Held while a rebuilt file is installed, and while a snapshot replaces all databases.
     pub(super) replacing: Mutex<()>,
-    progress: Mutex<Progress>,
+    /// The entry up to which all databases have finished applying, and the members at that point.
+    progress: Mutex<ResumePoint>,
     /// Tombstones of recently dropped databases.
-    dropped: Mutex<Tombstones>,
+    pub(super) dropped: Mutex<Tombstones>,
     /// The snapshots that are kept, newest first.
     saved: Mutex<Vec<Saved>>,
     /// The floor's index, and when it was last set. Held while it is raised.
@@ -123,8 +120,6 @@ pub(super) struct DataStateMachine {
     awaiting_repair: Mutex<BTreeSet<DatabaseId>>,
     /// Since when a due snapshot has been postponed.
     postponed: Mutex<Option<Instant>>,
-    /// Notified when a database is fenced.
-    pub(super) fenced: Arc<Notify>,
 }
 
 impl DataStateMachine {
@@ -135,26 +130,13 @@ impl DataStateMachine {
         node: NodeShared,
         is_stale: IsStaleDatabase,
     ) -> Self {
-        let NodeShared {
-            counters,
-            metrics,
-            fenced,
-            waiting,
-            rules,
-            own_writes,
-            sql_time,
-        } = node;
         Self {
             group,
             dir,
             options,
-            counters,
-            scheduler: WriteScheduler::new(group, metrics.clone(), waiting),
-            metrics,
+            scheduler: WriteScheduler::new(group, node.metrics.clone(), Arc::clone(&node.waiting)),
+            node,
             stamper: Stamper::default(),
-            rules,
-            own_writes,
-            sql_time,
             is_stale,
             log: OnceLock::new(),
             databases: RwLock::default(),
@@ -167,7 +149,6 @@ impl DataStateMachine {
             floor: Mutex::new((0, Instant::now())),
             awaiting_repair: Mutex::default(),
             postponed: Mutex::default(),
-            fenced,
         }
     }
 
@@ -196,16 +177,30 @@ impl DataStateMachine {
         // Read `locks` before `progress`, because `finished` advances `progress` before it removes a database from
         // `locks`.
         let last = self.locks.last(id);
-        last.max(self.progress.lock().index())
+        last.max(index_of(&self.progress.lock()))
     }
 
     pub(super) fn saved(&self) -> Vec<Saved> {
         self.saved.lock().clone()
     }
 
+    /// Called with the duration of each newly applied entry, and the total billable time.
+    pub(super) fn record_costs(
+        &self,
+        id: &DatabaseId,
+        costs: &[(Shape, Duration)],
+        billed: Duration,
+    ) {
+        self.scheduler.applied(id, costs);
+        if let Some(listener) = self.node.sql_time.get().filter(|_| !billed.is_zero()) {
+            listener(id, billed);
+        }
+    }
+
     fn try_open(&self) -> io::Result<Result<ResumePoint, String>> {
         let options = self.options.databases.clone();
-        let databases = match Databases::open(&self.dir, self.group, options, &self.counters)? {
+        let databases = match Databases::open(&self.dir, self.group, options, &self.node.counters)?
+        {
             Ok(databases) => databases,
             Err(why) => return Ok(Err(why)),
         };
@@ -223,14 +218,14 @@ impl DataStateMachine {
     }
 
     /// Loads the in-memory state after the files were opened or replaced.
-    fn load_state(&self, databases: &Databases, at: &ResumePoint, progress: &mut Progress) {
-        *progress = Progress::from_resumed(at);
+    fn load_state(&self, databases: &Databases, at: &ResumePoint, progress: &mut ResumePoint) {
+        *progress = at.clone();
         self.locks.forget_up_to(u64::MAX);
         *self.dropped.lock() = Tombstones::read(databases);
-        *self.floor.lock() = (at.at.map_or(0, |at| at.index), Instant::now());
+        *self.floor.lock() = (index_of(at), Instant::now());
         let fenced = databases.list().into_iter().filter(|d| d.fenced.is_some());
         *self.awaiting_repair.lock() = fenced.map(|d| d.id).collect();
-        self.fenced.notify_one();
+        self.node.fenced.notify_one();
     }
 }
 
@@ -245,15 +240,12 @@ impl DiskMachine for DataStateMachine {
         if let Some(databases) = self.databases.write().take() {
             databases.close();
         }
-        let floor = match snapshot {
-            Some((_, at)) => Some(Progress::from_resumed(at).floor()?),
-            None => None,
-        };
+        let floor = snapshot.map(|(_, at)| floor_at(at)).transpose()?;
         let pairs = snapshot.map_or_else(Manifest::new, |(manifest, _)| without_index(manifest));
         Databases::reset_dir(&self.dir, &pairs, floor.as_ref())?;
         self.try_open()?.map(drop).map_err(io::Error::other)?;
         let saved = snapshot.map(|(_, at)| Saved {
-            at: at.at.map_or(0, |at| at.index),
+            at: index_of(at),
             pairs,
         });
         *self.saved.lock() = saved.into_iter().collect();
@@ -281,24 +273,8 @@ impl DiskMachine for DataStateMachine {
 
     fn apply(&self, entries: Vec<CommittedEntry>) -> io::Result<Vec<Vec<u8>>> {
         let databases = self.opened()?;
-        let try_repair = |fenced: &orama_sql::Fenced, index| {
-            self.try_repair(&databases, &fenced.id, &fenced.why, index)
-        };
-        let on_applied = |id: &DatabaseId, costs: &[_], billed: Duration| {
-            self.scheduler.applied(id, costs);
-            if let Some(listener) = self.sql_time.get().filter(|_| !billed.is_zero()) {
-                listener(id, billed);
-            }
-        };
-        let batch = Batch::new(
-            &databases,
-            &self.dropped,
-            &self.locks,
-            try_repair,
-            &on_applied,
-        );
-        let (replies, with_platform_writes) = batch.run(&entries)?;
-        if let Some(listener) = self.own_writes.get() {
+        let (replies, with_platform_writes) = Batch::new(self, &databases).run(&entries)?;
+        if let Some(listener) = self.node.own_writes.get() {
             with_platform_writes.iter().for_each(listener);
         }
         Ok(replies)
@@ -310,7 +286,7 @@ impl DiskMachine for DataStateMachine {
         if progress.membership != *membership {
             progress.membership = membership.clone();
         }
-        self.locks.forget_up_to(progress.index());
+        self.locks.forget_up_to(index_of(&progress));
     }
 
     fn hash(&self) -> u128 {
@@ -319,16 +295,10 @@ impl DiskMachine for DataStateMachine {
 
     fn save(&self, at: &ResumePoint) -> io::Result<Manifest> {
         let databases = self.opened()?;
-        self.raise(&databases, &Progress::from_resumed(at))?;
+        self.raise(&databases, at)?;
         let mut manifest = databases.save().map_err(save_fault)?;
-        let index = at.at.map_or(0, |at| at.index);
-        self.saved.lock().insert(
-            0,
-            Saved {
-                at: index,
-                pairs: manifest.clone(),
-            },
-        );
+        let (index, pairs) = (index_of(at), manifest.clone());
+        self.saved.lock().insert(0, Saved { at: index, pairs });
         manifest.push((AT.to_vec(), index.to_be_bytes().to_vec()));
         Ok(manifest)
     }
@@ -372,7 +342,7 @@ impl DiskMachine for DataStateMachine {
     fn adopt(&self, manifest: &Manifest, at: &ResumePoint) -> io::Result<()> {
         let databases = self.opened()?;
         let pairs = without_index(manifest);
-        let floor = Progress::from_resumed(at).floor()?;
+        let floor = floor_at(at)?;
         // The lock keeps a concurrent rebuild from installing a file that predates this snapshot.
         let _replacing = self.replacing.lock();
         let mut progress = self.progress.lock();
@@ -389,7 +359,7 @@ impl DiskMachine for DataStateMachine {
         // have extended a known kind.
         let (decoded, _) = Command::decode(command)
             .map_err(|error| format!("the leader cannot read the command: {error}"))?;
-        let mut rules = (self.rules)();
+        let mut rules = (self.node.rules)();
         if let Command::Transaction(transaction) = &decoded {
             if (self.is_stale)(&transaction.database) {
                 return Err("the namespace was deleted and recreated".into());

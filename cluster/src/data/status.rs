@@ -96,20 +96,15 @@ impl DataGroups {
         let nodes = self.peers_with_replica(group).into_iter();
         let calls = nodes.map(|node| self.call_node(node, body.clone(), deadline));
         let responses = futures::future::join_all(calls).await.into_iter();
-        responses
-            .filter_map(|response| {
-                let log_failure =
-                    |error| tracing::debug!(%group, %error, "a replica did not respond");
-                response.map_err(log_failure).ok()
-            })
-            .collect()
+        let log_failure = |error| tracing::debug!(%group, %error, "a replica did not respond");
+        let received = responses.filter_map(|response| response.map_err(log_failure).ok());
+        received.collect()
     }
 
     pub(super) async fn databases_here(&self, group: GroupId) -> Option<Vec<DatabaseStatus>> {
-        let databases = self.replica(group)?.machine.databases()?;
-        let listed = tokio::task::spawn_blocking(move || databases.list()).await;
+        let listed = self.replica(group)?.list_databases().await?;
         let node = self.0.node;
-        let status = listed.ok()?.into_iter().map(|info| DatabaseStatus {
+        let status = listed.into_iter().map(|info| DatabaseStatus {
             database: info.id,
             node,
             applied: info.mark.applied,

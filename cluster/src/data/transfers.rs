@@ -111,10 +111,7 @@ impl Transfers {
     /// Deletes a transfer that is not needed any more.
     pub(super) fn release(&self, token: u128, requester: NodeId) {
         let mut waiting = self.waiting.lock();
-        if waiting
-            .get(&token)
-            .is_some_and(|p| p.recipient == requester)
-        {
+        if matches!(waiting.get(&token), Some(transfer) if transfer.recipient == requester) {
             waiting.remove(&token);
         }
         self.count(waiting.len());

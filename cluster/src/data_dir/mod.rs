@@ -316,10 +316,8 @@ fn take_lock(dir: &Path) -> Result<File, DataDirError> {
         Err(TryLockError::Error(e)) => return Err(io(e)),
     }
     // The pid is only informational. A full disk must not keep a node from starting.
-    if let Err(error) = file
-        .set_len(0)
-        .and_then(|()| writeln!(file, "{}", std::process::id()))
-    {
+    let pid = std::process::id();
+    if let Err(error) = file.set_len(0).and_then(|()| writeln!(file, "{pid}")) {
         tracing::warn!(path = %path.display(), %error, "the pid cannot be written");
     }
     Ok(file)
@@ -329,18 +327,16 @@ fn take_lock(dir: &Path) -> Result<File, DataDirError> {
 fn read_or_initialize(dir: &Path) -> Result<NodeKey, DataDirError> {
     let format_path = dir.join("FORMAT");
     let key_path = dir.join(KEY_FILE);
+    let key_error = |e| DataDirError::io(&key_path, e);
     let wrong_format = |found: &str| DataDirError::Format {
         path: dir.to_owned(),
         found: found.to_owned(),
         known: FORMAT,
-        older: found
-            .trim_matches('"')
-            .parse()
-            .is_ok_and(|found: u32| found < FORMAT),
+        older: matches!(found.trim_matches('"').parse::<u32>(), Ok(found) if found < FORMAT),
     };
     match read_small(&format_path) {
         Ok(text) if text.trim() == FORMAT.to_string() => {
-            return read_key(&key_path).map_err(|e| DataDirError::io(&key_path, e));
+            return read_key(&key_path).map_err(key_error);
         }
         Ok(text) => return Err(wrong_format(&format!("{:?}", text.trim()))),
         Err(e) if e.kind() == ErrorKind::NotFound => {}
@@ -355,12 +351,11 @@ fn read_or_initialize(dir: &Path) -> Result<NodeKey, DataDirError> {
         Ok(key) => key,
         // No peer can know this node yet, so a partly written key is safe to replace.
         Err(e) if matches!(e.kind(), ErrorKind::NotFound | ErrorKind::InvalidData) => {
-            let key = generate_key().map_err(|e| DataDirError::io(&key_path, e))?;
-            write_atomically(dir, KEY_FILE, &key_line(key.expose()))
-                .map_err(|e| DataDirError::io(&key_path, e))?;
+            let key = generate_key().map_err(key_error)?;
+            write_atomically(dir, KEY_FILE, &key_line(key.expose())).map_err(key_error)?;
             key
         }
-        Err(e) => return Err(DataDirError::io(&key_path, e)),
+        Err(e) => return Err(key_error(e)),
     };
     write_atomically(dir, "FORMAT", &format!("{FORMAT}\n"))
         .map_err(|e| DataDirError::io(&format_path, e))?;

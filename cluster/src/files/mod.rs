@@ -179,10 +179,7 @@ impl Files {
             let mut files = HashSet::new();
             for file in fs::read_dir(self.0.dir.join(&name))? {
                 let file = file?;
-                let id = file
-                    .file_name()
-                    .to_str()
-                    .and_then(|n| FileId::parse(n).ok());
+                let id = FileId::parse(&file.file_name().to_string_lossy()).ok();
                 files.extend(id.filter(|_| is_older(&file.path(), age)));
             }
             by_directory.push((name, files));

@@ -42,12 +42,8 @@ impl Index {
 
     /// The length of a chunk, or 0 past the end of the file.
     pub(super) fn chunk_bytes(&self, chunk: u64) -> usize {
-        let remaining = self
-            .bytes
-            .saturating_sub(chunk.saturating_mul(CHUNK_BYTES as u64));
-        usize::try_from(remaining)
-            .unwrap_or(usize::MAX)
-            .min(CHUNK_BYTES)
+        let start = chunk.saturating_mul(CHUNK_BYTES as u64);
+        self.bytes.saturating_sub(start).min(CHUNK_BYTES as u64) as usize
     }
 
     /// Whether the bytes have the chunk's length and digest.

@@ -60,12 +60,9 @@ impl Inner {
             return Ok(BlobResponse::Absent);
         }
         match self.store.verify_and_refresh(cid).await {
-            Ok(()) => Ok(BlobResponse::Held),
-            Err(error) if worth_fetching(&error) => self
-                .fetch(cid, Some(from))
-                .await
-                .map(|_| BlobResponse::Held),
-            Err(error) => Err(error),
+            Err(error) if worth_fetching(&error) => drop(self.fetch(cid, Some(from)).await?),
+            verified => verified?,
         }
+        Ok(BlobResponse::Held)
     }
 }

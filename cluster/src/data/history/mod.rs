@@ -10,6 +10,7 @@ use orama_proto::sql::{DatabaseId, ReadOptions, SqlError, SqlLimits};
 use orama_proto::sql_history::DatabaseHistory;
 use orama_proto::topology::Release;
 use orama_proto::{GroupId, NodeId, Timestamp};
+use orama_sql::Databases;
 
 use super::wire::{self, PointInTimeOperation, Request, Response};
 use super::{DataError, DataGroups, Export, QueryResponse, Replica, SqlQuery};
@@ -163,10 +164,8 @@ impl Histories<'_> {
         let body = wire::encode(&request).map_err(|why| DataError::Stopped { group, why })?;
         let local = self.groups.replica(group).map(|_| local_node);
         let (mut last_error, mut earliest_times) = (None, Vec::new());
-        for node in local
-            .into_iter()
-            .chain(self.groups.peers_with_replica(group))
-        {
+        let peers = self.groups.peers_with_replica(group);
+        for node in local.into_iter().chain(peers) {
             if Instant::now() >= deadline {
                 break;
             }
@@ -214,10 +213,7 @@ impl Histories<'_> {
         database: &DatabaseId,
         deadline: Instant,
     ) -> Result<Replica, DataError> {
-        let replica = self
-            .groups
-            .replica(group)
-            .ok_or(DataError::Unavailable(group))?;
+        let replica = self.groups.require_replica(group)?;
         let until = deadline.min(Instant::now() + CATCH_UP_TIMEOUT);
         self.groups
             .wait_until_fresh(group, &replica, database, ReadOptions::default(), until)
@@ -237,10 +233,8 @@ impl Histories<'_> {
     ) -> Result<Response, DataError> {
         let replica = self.wait_until_caught_up(group, database, deadline).await?;
         let id = database.clone();
-        self.run_blocking(&replica, database, move |databases| {
-            databases.histories().describe(&id)
-        })
-        .await
-        .map(Response::History)
+        let describe = move |databases: &Databases| databases.histories().describe(&id);
+        let history = self.run_blocking(&replica, database, describe).await?;
+        Ok(Response::History(history))
     }
 }

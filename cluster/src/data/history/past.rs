@@ -139,10 +139,8 @@ impl Histories<'_> {
                 return Err(io::ErrorKind::StorageFull.into());
             }
             let copy = groups.0.copies.new_file(None)?;
-            match databases
-                .histories()
-                .write_past(&id, at, copy.path(), &cancelled)
-            {
+            let histories = databases.histories();
+            match histories.write_past(&id, at, copy.path(), &cancelled) {
                 Ok(_) => make_readable(copy.path()).map(|_| Ok(copy)),
                 Err(PastError::Before(since)) => Ok(Err(since)),
                 Err(PastError::Io(error)) => Err(error),
@@ -189,9 +187,7 @@ impl Histories<'_> {
             read_copy(copy.path(), &queries, max_rows, bytes, until, &cancelled)
                 .map_err(io::Error::other)
         };
-        self.run_blocking(replica, id, read)
-            .await
-            .map(Response::Rows)
+        Ok(Response::Rows(self.run_blocking(replica, id, read).await?))
     }
 
     async fn cached_copy(self, id: &DatabaseId, at: Timestamp) -> Option<Arc<TempCopy>> {

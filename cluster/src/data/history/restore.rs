@@ -27,30 +27,18 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Deletes unneeded past copies for as long as the node runs.
 pub(in crate::data) async fn sweep(inner: Weak<Inner>, every: Duration) {
-    loop {
-        tokio::time::sleep(every).await;
-        let Some(inner) = inner.upgrade() else { return };
-        let groups = DataGroups(inner);
+    while let Some(groups) = DataGroups::next_round(&inner, every).await {
         groups.histories().evict_past_copy().await;
-        let local_groups: Vec<GroupId> = groups.0.machines.read().keys().copied().collect();
+        let restores = groups.restores();
         let mut copies = 0;
-        for group in local_groups {
+        for group in groups.local_groups() {
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
-            match groups
-                .restores()
-                .delete_restore_files(group, 0, deadline)
-                .await
+            if let Err(error) = restores.delete_restore_files(group, 0, deadline).await
+                && error.kind() != io::ErrorKind::TimedOut
             {
-                Err(error) if error.kind() != io::ErrorKind::TimedOut => {
-                    tracing::warn!(%group, %error, "cannot delete the past copies of restores; will retry");
-                }
-                _ => {}
+                tracing::warn!(%group, %error, "cannot delete the past copies of restores; will retry");
             }
-            copies += groups
-                .restores()
-                .advance_snapshots(group)
-                .await
-                .unwrap_or(0);
+            copies += restores.advance_snapshots(group).await.unwrap_or(0);
         }
         let copies = i64::try_from(copies).unwrap_or(i64::MAX);
         groups.0.metrics.restore_copies.set(copies);
@@ -85,20 +73,16 @@ impl Restores<'_> {
             let message = format!("a restore may name at most {TABLES_MAX} tables");
             return Ok(Response::Rejected(SqlError::invalid(message)));
         }
-        let copy_owners = self
-            .groups
-            .histories()
-            .run_blocking(replica, id, |databases| databases.restore_files().owners())
-            .await?;
+        let histories = self.groups.histories();
+        let owners = |databases: &Databases| databases.restore_files().owners();
+        let copy_owners = histories.run_blocking(replica, id, owners).await?;
         if copy_owners.iter().filter(|owner| *owner == id).count() >= FILES_MAX {
             let message = format!(
                 "the database has had {FILES_MAX} restores since its oldest Raft snapshot; nothing was restored; \
                  try again in 15 minutes"
             );
-            return Ok(Response::Rejected(SqlError::new(
-                SqlCode::Unavailable,
-                message,
-            )));
+            let error = SqlError::new(SqlCode::Unavailable, message);
+            return Ok(Response::Rejected(error));
         }
         let copy = Arc::new(copy);
         let (bytes, sum, version) = match self.rehearse(replica, id, &copy, tables, limits).await? {
@@ -116,9 +100,8 @@ impl Restores<'_> {
 
         let until = attempt_deadline(deadline, 2);
         let send = |node| self.send_restore_file(node, (group, id), file, &copy, bytes, until);
-        let sent =
-            futures::future::join_all(self.groups.peers_with_replica(group).into_iter().map(send))
-                .await;
+        let peers = self.groups.peers_with_replica(group);
+        let sent = futures::future::join_all(peers.into_iter().map(send)).await;
         let mut holders: Vec<NodeId> = sent.into_iter().flatten().collect();
         holders.push(self.groups.0.node);
         // Require the copy on a quorum, from which other replicas can rebuild, and on the leader, which reports the
@@ -138,11 +121,8 @@ impl Restores<'_> {
             limits,
             ops: vec![Restore { file, tables }.op()],
         };
-        match self
-            .groups
-            .execute_here(group, &transaction, deadline)
-            .await
-        {
+        let written = self.groups.execute_here(group, &transaction, deadline);
+        match written.await {
             Some(Ok(written)) => {
                 let undo_at = Restore::undo_at(written.outcome);
                 Ok(undo_at.map_or_else(Response::Rejected, Response::Restored))
@@ -169,30 +149,24 @@ impl Restores<'_> {
         let (groups, id) = (self.groups.clone(), database.clone());
         let (copy, tables) = (Arc::clone(copy), tables.to_vec());
         let rehearse = move |databases: &Databases| {
-            groups
-                .restores()
-                .check_room(databases, &id, std::fs::metadata(copy.path())?.len())?;
+            groups.restores().check_room(databases, &id, &copy)?;
             let scratch = groups.0.copies.new_file(None)?;
             let (past, scratch) = (copy.path(), scratch.path());
-            match databases
-                .restore_files()
-                .rehearse(&id, past, &tables, limits.pages, scratch)
-            {
+            let files = databases.restore_files();
+            match files.rehearse(&id, past, &tables, limits.pages, scratch) {
                 Ok(rehearsed) => Ok(Ok(rehearsed)),
                 Err(RestoreError::Rejected(error)) => Ok(Err(error)),
                 Err(RestoreError::Fault(error)) => Err(fault(error)),
             }
         };
-        self.groups
-            .histories()
-            .run_blocking(replica, database, rehearse)
-            .await
+        let histories = self.groups.histories();
+        histories.run_blocking(replica, database, rehearse).await
     }
 
     /// Checks disk space in advance, because a full disk while applying would stop the group. The merged database is
     /// written twice: to a new file, and to the write-ahead log.
-    fn check_room(self, databases: &Databases, id: &DatabaseId, past_bytes: u64) -> io::Result<()> {
-        let merged_bytes = past_bytes + databases.bytes_of(id);
+    fn check_room(self, databases: &Databases, id: &DatabaseId, past: &TempCopy) -> io::Result<()> {
+        let merged_bytes = std::fs::metadata(past.path())?.len() + databases.bytes_of(id);
         match disk::has_space_for_files(&self.groups.0.options.dir, 2 * merged_bytes) {
             true => Ok(()),
             false => Err(io::ErrorKind::StorageFull.into()),
@@ -209,11 +183,8 @@ impl Restores<'_> {
         bytes: u64,
         deadline: Instant,
     ) -> Option<NodeId> {
-        let token = self
-            .groups
-            .0
-            .transfers
-            .put(Source::File(Arc::clone(copy)), node)?;
+        let source = Source::File(Arc::clone(copy));
+        let token = self.groups.0.transfers.put(source, node)?;
         let request = wire::encode(&Request::FetchRestoreFile {
             group,
             database: id.clone(),
@@ -239,10 +210,7 @@ impl Restores<'_> {
         from: NodeId,
         copied: Copied,
     ) -> Result<Response, DataError> {
-        let replica = self
-            .groups
-            .replica(group)
-            .ok_or(DataError::Unavailable(group))?;
+        let replica = self.groups.require_replica(group)?;
         let copy = self.groups.fetch_copy(from, &copied).await;
         let copy = copy.map_err(|why| {
             tracing::warn!(%group, database = %id, why, "cannot fetch the past copy for a restore");
@@ -262,15 +230,11 @@ impl Restores<'_> {
     ) -> Result<(), DataError> {
         let (groups, id) = (self.groups.clone(), database.clone());
         let keep = move |databases: &Databases| {
-            groups
-                .restores()
-                .check_room(databases, &id, std::fs::metadata(copy.path())?.len())?;
+            groups.restores().check_room(databases, &id, &copy)?;
             databases.restore_files().keep(&id, file, copy.path())
         };
-        self.groups
-            .histories()
-            .run_blocking(replica, database, keep)
-            .await
+        let histories = self.groups.histories();
+        histories.run_blocking(replica, database, keep).await
     }
 
     /// Proposes a no-op in an idle group that keeps past copies, and returns their number. A copy is deleted only after

@@ -15,7 +15,7 @@ impl DataStateMachine {
     pub(in crate::data) fn fence(&self, id: &DatabaseId, why: &str) -> io::Result<()> {
         self.awaiting_repair.lock().insert(id.clone());
         let result = self.opened()?.fence(id, why).map_err(apply::fault);
-        self.fenced.notify_one();
+        self.node.fenced.notify_one();
         result
     }
 
@@ -26,7 +26,7 @@ impl DataStateMachine {
         // never be removed.
         let fenced = self.databases().is_some_and(|d| d.is_fenced(id));
         if fenced && awaiting_repair.insert(id.clone()) {
-            self.fenced.notify_one();
+            self.node.fenced.notify_one();
         }
     }
 
@@ -65,7 +65,7 @@ impl DataStateMachine {
 
     /// Tries to rebuild, from local data, a database that proved damaged while the entry `index` was applied. Called
     /// with the database locked.
-    pub(super) fn try_repair(
+    pub(in crate::data) fn try_repair(
         &self,
         databases: &Databases,
         id: &DatabaseId,
@@ -78,7 +78,7 @@ impl DataStateMachine {
         tracing::error!(group = %self.group, database = %id, why, "a database is damaged; rebuilding it");
         match rebuild::immediately(self, databases, id, index.saturating_sub(1)) {
             Ok(from) => {
-                self.metrics.rebuilt("local");
+                self.node.metrics.rebuilt("local");
                 tracing::warn!(group = %self.group, database = %id, from, "a damaged database was rebuilt from its last copy and the log");
                 true
             }

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use orama_proto::record;
 
 use super::{DataStateMachine, save_fault};
-use orama_raft::{MembershipRecord, Position, ResumePoint};
+use orama_raft::ResumePoint;
 use orama_sql::{Databases, Floor};
 
 /// The version of the group's record in a floor.
@@ -16,35 +16,16 @@ const FLOOR_ENTRIES: u64 = 10_000;
 /// It is also raised after this time, when there is anything new.
 const FLOOR_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The entry up to which all databases have finished applying, and the members at that point.
-#[derive(Debug, Clone, Default)]
-pub(in crate::data) struct Progress {
-    pub(in crate::data) at: Option<Position>,
-    pub(in crate::data) membership: MembershipRecord,
+/// Index of the last applied entry; 0 before the first.
+pub(super) fn index_of(point: &ResumePoint) -> u64 {
+    point.at.map_or(0, |at| at.index)
 }
 
-impl Progress {
-    /// Index of the last applied entry; 0 before the first.
-    pub(in crate::data) fn index(&self) -> u64 {
-        self.at.map_or(0, |at| at.index)
-    }
-    pub(super) fn from_resumed(resumed: &ResumePoint) -> Self {
-        Self {
-            at: resumed.at,
-            membership: resumed.membership.clone(),
-        }
-    }
-    pub(super) fn floor(&self) -> io::Result<Floor> {
-        let resumed = ResumePoint {
-            at: self.at,
-            membership: self.membership.clone(),
-        };
-        let opaque = record::encode(FLOOR_VERSION, &resumed);
-        Ok(Floor {
-            index: self.index(),
-            opaque: opaque.map_err(io::Error::other)?,
-        })
-    }
+pub(super) fn floor_at(point: &ResumePoint) -> io::Result<Floor> {
+    Ok(Floor {
+        index: index_of(point),
+        opaque: record::encode(FLOOR_VERSION, point).map_err(io::Error::other)?,
+    })
 }
 
 pub(super) fn resumed(floor: &Floor) -> Result<ResumePoint, String> {
@@ -60,21 +41,20 @@ impl DataStateMachine {
         let progress = self.progress.lock().clone();
         let due = {
             let floor = self.floor.lock();
-            let new_entries = progress.index().saturating_sub(floor.0);
+            let new_entries = index_of(&progress).saturating_sub(floor.0);
             new_entries >= FLOOR_ENTRIES || (new_entries > 0 && floor.1.elapsed() >= FLOOR_INTERVAL)
         };
         if due {
-            self.raise(&databases, &progress)
-        } else {
-            Ok(())
+            self.raise(&databases, &progress)?;
         }
+        Ok(())
     }
 
-    pub(super) fn raise(&self, databases: &Databases, to: &Progress) -> io::Result<()> {
+    pub(super) fn raise(&self, databases: &Databases, to: &ResumePoint) -> io::Result<()> {
         let mut floor = self.floor.lock();
-        if to.index() > floor.0 {
-            databases.raise_floor(&to.floor()?).map_err(save_fault)?;
-            *floor = (to.index(), Instant::now());
+        if index_of(to) > floor.0 {
+            databases.raise_floor(&floor_at(to)?).map_err(save_fault)?;
+            *floor = (index_of(to), Instant::now());
         }
         Ok(())
     }

@@ -9,17 +9,16 @@ use orama_sql::Floor;
 fn golden_floors() {
     let mut golden = Golden::open("floors");
     for (sample, at) in [("floor", Some(AT)), ("floor-of-nothing", None)] {
-        let progress = Progress {
+        let progress = ResumePoint {
             at,
             membership: membership(),
         };
-        golden.holds(sample, &progress.floor().unwrap().opaque, |bytes| {
+        golden.holds(sample, &floor_at(&progress).unwrap().opaque, |bytes| {
             let floor = Floor {
                 index: 0,
                 opaque: bytes.to_vec(),
             };
-            let read = Progress::from_resumed(&resumed(&floor).unwrap());
-            read.floor().unwrap().opaque
+            floor_at(&resumed(&floor).unwrap()).unwrap().opaque
         });
     }
 }

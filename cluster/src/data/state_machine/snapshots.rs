@@ -86,11 +86,8 @@ impl DataStateMachine {
         bytes: u64,
         unsaved: u64,
     ) -> Option<&'static str> {
-        let limit = self
-            .options
-            .snapshot_entries
-            .saturating_mul(POSTPONE_MAX_FACTOR);
-        if entries >= limit {
+        let usual_entries = self.options.snapshot_entries;
+        if entries >= usual_entries.saturating_mul(POSTPONE_MAX_FACTOR) {
             return Some("too many entries since the last snapshot");
         }
         if bytes >= POSTPONE_MAX_BYTES {
