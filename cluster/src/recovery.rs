@@ -63,11 +63,8 @@ fn list(groups: &[GroupId]) -> String {
 }
 
 fn flags(groups: &[GroupId]) -> String {
-    let flags: Vec<String> = groups
-        .iter()
-        .map(|g| format!("--accept-data-loss {g}"))
-        .collect();
-    flags.join(" ")
+    let flags = groups.iter().map(|g| format!("--accept-data-loss {g}"));
+    Vec::from_iter(flags).join(" ")
 }
 
 /// The progress of a replica. A greater value is more recent.
@@ -198,11 +195,8 @@ fn require_same_cluster(reports: &[DirectoryReport]) -> Result<(), RecoveryError
 /// [`RecoveryError::DifferentClusters`].
 pub fn best(reports: &[DirectoryReport]) -> Result<Option<&DirectoryReport>, RecoveryError> {
     require_same_cluster(reports)?;
-    let groups: BTreeSet<GroupId> = reports
-        .iter()
-        .flat_map(|l| &l.groups)
-        .map(|g| g.group)
-        .collect();
+    let groups = reports.iter().flat_map(|report| &report.groups);
+    let groups: BTreeSet<GroupId> = groups.map(|g| g.group).collect();
     let up_to_date_groups = |report: &DirectoryReport| {
         let is_most_recent = |group: &&GroupId| {
             let progress = report.progress(**group);

@@ -126,14 +126,9 @@ async fn reconcile_meta_members(
     locations: &Locations,
 ) -> bool {
     let hold: BTreeSet<NodeId> = topology.all_nodes().map(|node| node.id).collect();
-    let in_state = |wanted: &[NodeState]| -> BTreeSet<NodeId> {
-        let nodes = topology.nodes.values();
-        nodes
-            .filter(|m| wanted.contains(&m.state))
-            .map(|m| m.id)
-            .collect()
-    };
-    let want = in_state(&[NodeState::Active, NodeState::Draining]);
+    let members = topology.nodes.values();
+    let staying = members.filter(|m| matches!(m.state, NodeState::Active | NodeState::Draining));
+    let want: BTreeSet<NodeId> = staying.map(|m| m.id).collect();
     let view = core.meta_group.view();
     let planner = MembershipPlanner {
         me: core.node,
@@ -193,34 +188,17 @@ async fn execute(
     action: Action,
     leader_moved_at: &mut BTreeMap<GroupId, Instant>,
 ) -> Result<(), String> {
-    match action {
-        Action::Remove(node) => {
-            let command = MetaCommand::RemoveMember { node };
-            core.propose(command).await.map_err(|e| e.to_string())?;
-        }
+    let proposed = match action {
+        Action::Remove(node) => core.propose(MetaCommand::RemoveMember { node }).await,
         Action::Grow { total, open } => {
             let command = MetaCommand::GrowDataGroups { total, open };
-            core.propose(command).await.map_err(|e| e.to_string())?;
+            core.propose(command).await
         }
-        Action::Place(group, placement) => {
-            let placed = core.place(group, placement, topology.epoch).await;
-            placed.map_err(|e| e.to_string())?;
-        }
+        Action::Place(group, placement) => core.place(group, placement, topology.epoch).await,
         Action::Lead { group, from, to } => {
             leader_moved_at.insert(group, Instant::now());
-            if from == core.node {
-                return replicas::hand_over(core, group, to).await;
-            }
-            match core
-                .call(from, &Request::Lead { group, to }, STEP_TIMEOUT)
-                .await
-            {
-                Ok(Response::Done) => {}
-                Ok(Response::RetryLater(why)) => return Err(why),
-                Ok(_) => return Err("cannot decode the response".into()),
-                Err(error) => return Err(error.to_string()),
-            }
+            return replicas::move_leader(core, group, from, to, STEP_TIMEOUT).await;
         }
-    }
-    Ok(())
+    };
+    proposed.map(drop).map_err(|e| e.to_string())
 }

@@ -80,57 +80,14 @@ pub(super) struct Core {
     pub(super) confirmed_at: Mutex<Instant>,
     /// The check that is made before this node is removed.
     pub(super) before_leaving: OnceLock<MayLeave>,
-    tasks: Mutex<Vec<JoinHandle<()>>>,
+    pub(super) tasks: Mutex<Vec<JoinHandle<()>>>,
     /// Addresses that peers reported, with at most one entry per member.
-    address_book: Mutex<BTreeMap<NodeId, Vec<String>>>,
+    pub(super) address_book: Mutex<BTreeMap<NodeId, Vec<String>>>,
     /// When each member was last reached, or when this node first learned of it.
-    contact: Mutex<BTreeMap<NodeId, Instant>>,
+    pub(super) contact: Mutex<BTreeMap<NodeId, Instant>>,
 }
 
 impl Core {
-    #[allow(clippy::too_many_arguments)]
-    pub(super) fn new(
-        node: NodeId,
-        options: ClusterOptions,
-        groups: Groups,
-        meta: MetaStore,
-        meta_group: Group,
-        data: DataGroups,
-        pubsub: PubSub,
-        live: LiveState,
-        mesh: Option<Mesh>,
-        metrics: Metrics,
-        disk: PathBuf,
-        starts: Starts,
-    ) -> Arc<Self> {
-        Arc::new(Self {
-            node,
-            erasure: Erasure::new(options.erasure_deadline),
-            options,
-            groups,
-            meta,
-            meta_group,
-            data,
-            pubsub,
-            live,
-            mesh,
-            metrics,
-            disk,
-            starts,
-            locations: locations::LocationCache::default(),
-            removed: watch::Sender::new(false),
-            expelled: OnceLock::new(),
-            stop: watch::Sender::new(false),
-            was_member: AtomicBool::new(false),
-            must_rejoin: AtomicBool::new(false),
-            confirmed_at: Mutex::new(Instant::now()),
-            before_leaving: OnceLock::new(),
-            tasks: Mutex::default(),
-            address_book: Mutex::default(),
-            contact: Mutex::default(),
-        })
-    }
-
     /// Spawns a task that is cancelled when the node stops.
     pub(super) fn spawn(self: &Arc<Self>, work: impl Future<Output = ()> + Send + 'static) {
         let mut stop = self.stop.subscribe();
@@ -309,6 +266,17 @@ impl Core {
             Some(mesh) => self::call(mesh, node, request, within).await,
             None => Err(NoResponse("this node has no mesh".into())),
         }
+    }
+
+    /// Sends a request to all `nodes` at once. The responses are in the order of `nodes`.
+    pub(super) async fn call_all(
+        &self,
+        nodes: &[NodeId],
+        request: &Request,
+        within: Duration,
+    ) -> Vec<Result<Response, NoResponse>> {
+        let calls = nodes.iter().map(|node| self.call(*node, request, within));
+        futures::future::join_all(calls).await
     }
 
     /// Proposes a change of the topology.

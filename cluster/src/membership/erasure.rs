@@ -68,12 +68,7 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
         tokio::time::sleep((deadline / 60).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
         let work = eraser.find_work();
         let due_before = Timestamp::ago(deadline / 2);
-        let is_due = |id: &GroupId| {
-            eraser
-                .pending
-                .get(id)
-                .is_some_and(|since| *since <= due_before)
-        };
+        let is_due = |id: &GroupId| eraser.pending.get(id).is_some_and(|at| *at <= due_before);
         if Instant::now() >= retry_at && work.iter().any(|(id, _)| is_due(id)) {
             if let Err(error) = eraser.pass(work).await {
                 tracing::warn!(%error, "cannot erase deleted data yet; will retry");
@@ -93,10 +88,8 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
 fn parse_line(line: &str) -> Option<(GroupId, Deletions)> {
     let mut words = line.split(' ');
     let group = GroupId(words.next()?.parse().ok()?);
-    Some((
-        group,
-        [words.next()?.parse().ok()?, words.next()?.parse().ok()?],
-    ))
+    let deletions = [words.next()?.parse().ok()?, words.next()?.parse().ok()?];
+    Some((group, deletions))
 }
 
 fn save(dir: &Path, erased: &BTreeMap<GroupId, Deletions>) -> io::Result<()> {

@@ -167,18 +167,13 @@ async fn announce_start(core: &Core, topology: &Topology) {
     };
     let others = core.linked_with(topology, Release::PROVEN_COPIES);
     let request = Request::Started(start);
-    let responses = others
-        .iter()
-        .map(|node| core.call(*node, &request, PROBE_TIMEOUT));
-    let responses = futures::future::join_all(responses).await;
+    let responses = core.call_all(&others, &request, PROBE_TIMEOUT).await;
     // All members must confirm. A member that is still starting may know of a later start, so it is retried.
     if !responses.is_empty() && responses.iter().all(|a| matches!(a, Ok(Response::Done))) {
         core.starts.mark_confirmed();
     }
-    if responses
-        .iter()
-        .any(|a| matches!(a, Ok(Response::Rejected(_))))
-    {
+    let mut received = responses.iter().flatten();
+    if received.any(|response| matches!(response, Response::Rejected(_))) {
         core.expel(STALE_DATA_DIR);
     }
 }

@@ -61,12 +61,10 @@ impl LocationCache {
 pub(super) async fn known(core: &Core, topology: &Topology, within: Duration) -> Locations {
     let linked = core.linked(topology);
     let known = core.locations.all();
-    match linked
-        .iter()
-        .all(|node| known.contains_key(node) || !topology.nodes.contains_key(node))
-    {
-        true => known,
-        false => gather(core, topology, within).await,
+    let is_missing = |node: &NodeId| topology.nodes.contains_key(node) && !known.contains_key(node);
+    match linked.iter().any(is_missing) {
+        true => gather(core, topology, within).await,
+        false => known,
     }
 }
 
@@ -83,10 +81,7 @@ pub(super) async fn gather(core: &Core, topology: &Topology, within: Duration) -
         let is_old = |(at, _): &(Instant, Location)| at.elapsed() >= LOCATION_MAX_AGE;
         outdated.retain(|node| cache.get(node).is_none_or(is_old));
     }
-    let calls = outdated
-        .iter()
-        .map(|node| core.call(*node, &Request::Location, within));
-    let results = futures::future::join_all(calls).await;
+    let results = core.call_all(&outdated, &Request::Location, within).await;
     let mut cache = core.locations.0.lock();
     for (node, response) in outdated.into_iter().zip(results) {
         if let Ok(Response::Location(location)) = response {

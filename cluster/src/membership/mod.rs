@@ -216,7 +216,13 @@ impl Cluster {
         options: ClusterOptions,
         registry: &prometheus::Registry,
     ) -> Result<Self, ClusterError> {
-        start::start(dir, options, registry).await
+        let files = start::NodeFiles {
+            dir: dir.path().to_owned(),
+            paths: dir.groups(),
+            node: dir.node_id(),
+            key: options.links.is_some().then(|| dir.key().clone()),
+        };
+        start::start_in(files, options, registry).await
     }
     /// Waits until the databases of every data group can be read and written through this node. It gives up with a
     /// warning if a group is unavailable for 30 s, or if this node's replicas make no progress for ten minutes. Await

@@ -88,15 +88,9 @@ pub(super) fn wrong_clocks(core: &Core) -> BTreeSet<NodeId> {
 pub(super) fn may_lead(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
     let links = core.mesh.as_ref().map(Links::last_probed);
     let wrong_clocks = wrong_clocks(core);
-    let is_unstable = |node| {
-        links
-            .as_ref()
-            .is_some_and(|it| it.is_unstable(node, topology))
-    };
-    let active = topology
-        .nodes
-        .values()
-        .filter(|m| m.state == NodeState::Active);
+    let is_unstable = |node| matches!(&links, Some(links) if links.is_unstable(node, topology));
+    let members = topology.nodes.values();
+    let active = members.filter(|m| m.state == NodeState::Active);
     let ids = active.map(|member| member.id);
     ids.filter(|node| !wrong_clocks.contains(node) && !is_unstable(*node))
         .collect()

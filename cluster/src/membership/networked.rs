@@ -75,10 +75,8 @@ async fn start_core(
     links: &LinkOptions,
     idle: &Arc<watch::Sender<bool>>,
 ) -> Result<Arc<Core>, ClusterError> {
-    let pristine = starting
-        .groups
-        .is_pristine(GroupId::META)
-        .map_err(storage)?;
+    let groups = &starting.groups;
+    let pristine = groups.is_pristine(GroupId::META).map_err(storage)?;
     let choice = match pristine {
         // A worker never founds a cluster. It retries until a cluster admits it.
         _ if starting.is_worker() => None,
@@ -93,13 +91,10 @@ async fn start_core(
     starting.groups.set_votes(pristine);
     let core = starting.run_meta(mode).await?;
     let result = become_member(&core, mesh, server, seed_search, idle, choice, pristine).await;
-    match result {
-        Ok(()) => Ok(core),
-        Err(error) => {
-            core.stop_tasks().await;
-            Err(error)
-        }
+    if result.is_err() {
+        core.stop_tasks().await;
     }
+    result.map(|()| core)
 }
 
 async fn become_member(
@@ -242,12 +237,8 @@ async fn wait_until_member(
         if logged_at.elapsed() >= LOG_INTERVAL {
             logged_at = Instant::now();
             let linked = core.linked(&topology);
-            let missing: Vec<&str> = topology
-                .nodes
-                .values()
-                .filter(|m| !linked.contains(&m.id))
-                .map(|m| m.name.as_str())
-                .collect();
+            let missing = topology.nodes.values().filter(|m| !linked.contains(&m.id));
+            let missing: Vec<&str> = missing.map(|m| m.name.as_str()).collect();
             tracing::info!(awaits = why, unreachable = ?missing, "waiting for the cluster");
         }
         tokio::time::sleep(CHECK_INTERVAL).await;

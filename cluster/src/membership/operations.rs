@@ -9,7 +9,6 @@ use orama_proto::{GroupId, NodeId, RequestId};
 
 use super::core::Core;
 use super::quorum::has_quorum;
-use super::wire::{Request, Response};
 use super::{Cluster, Departure, OperationError};
 use super::{replicas, status};
 use crate::meta::ProposeError;
@@ -66,28 +65,16 @@ pub(super) fn reason_to_stay(
     node: NodeId,
 ) -> Option<String> {
     let is_staying = |m: &&Member| m.id != node && m.state != NodeState::Leaving;
-    let staying: BTreeSet<NodeId> = topology
-        .nodes
-        .values()
-        .filter(is_staying)
-        .map(|m| m.id)
-        .collect();
+    let staying: Vec<&Member> = topology.nodes.values().filter(is_staying).collect();
     if staying.is_empty() {
         return Some("it is the last node".into());
     }
-    let is_active = |n: &NodeId| {
-        topology
-            .nodes
-            .get(n)
-            .is_some_and(|m| m.state == NodeState::Active)
-    };
-    if !staying.intersection(linked).any(is_active) {
+    let can_take_over = |m: &Member| m.state == NodeState::Active && linked.contains(&m.id);
+    if !staying.into_iter().any(can_take_over) {
         return Some("no other active node can be reached".into());
     }
-    if !voters
-        .get(&GroupId::META)
-        .is_some_and(|v| has_quorum(v, linked))
-    {
+    let meta_voters = voters.get(&GroupId::META);
+    if !meta_voters.is_some_and(|v| has_quorum(v, linked)) {
         return Some("too few voters of meta can be reached".into());
     }
     for (group, placement) in &topology.groups {
@@ -147,17 +134,12 @@ impl Cluster {
         let member = find(&topology, node)?;
         let id = member.id;
         if member.state != NodeState::Leaving {
-            let mut voters: BTreeMap<_, _> = status::leaders(core, CONFIRM_TIMEOUT)
-                .await
-                .into_iter()
-                .map(|(group, view)| (group, view.voters))
-                .collect();
+            let views = status::leaders(core, CONFIRM_TIMEOUT).await.into_iter();
+            let mut voters = BTreeMap::from_iter(views.map(|(group, view)| (group, view.voters)));
             voters.insert(GroupId::META, core.meta_group.view().voters);
             if let Some(why) = reason_to_stay(&topology, &voters, &core.linked(&topology), id) {
-                let name = &member.name;
-                return Err(OperationError::Rejected(format!(
-                    "{name} cannot leave: {why}"
-                )));
+                let why = format!("{} cannot leave: {why}", member.name);
+                return Err(OperationError::Rejected(why));
             }
             set_state(core, request_id, id, NodeState::Leaving).await?;
         }
@@ -175,10 +157,8 @@ impl Cluster {
         };
         // After the deadline, the removal continues in the background.
         let departure = tokio::time::timeout_at(deadline.into(), departure).await;
-        Ok(Departure {
-            id,
-            has_left: departure.unwrap_or(false),
-        })
+        let has_left = departure.unwrap_or(false);
+        Ok(Departure { id, has_left })
     }
 
     /// Raises the number of data groups. Returns whether the new groups are ready for namespaces by the deadline. If
@@ -202,10 +182,8 @@ impl Cluster {
                 return Err(OperationError::Rejected(why.into()));
             }
             let command = MetaCommand::GrowDataGroups { total, open: 0 };
-            core.meta
-                .propose(request_id, command)
-                .await
-                .map_err(operation_error)?;
+            let proposed = core.meta.propose(request_id, command).await;
+            proposed.map_err(operation_error)?;
         }
         let mut changes = core.meta.changes();
         let all_open = async {
@@ -227,10 +205,8 @@ impl Cluster {
         tracing::info!(%request_id, %group, node, "leadership transfer requested");
         let core = &*self.core;
         // This is best effort, because a transfer must also work while `meta` has no leader.
-        let _ = core
-            .meta
-            .confirm(Instant::now() + CONFIRM_TIMEOUT / 3)
-            .await;
+        let confirm_by = Instant::now() + CONFIRM_TIMEOUT / 3;
+        let _ = core.meta.confirm(confirm_by).await;
         let topology = core.meta.topology();
         if group.0 > topology.data_groups {
             return Err(OperationError::Missing(format!("group {}", group.0)));
@@ -266,22 +242,9 @@ impl Cluster {
                 "{name} is not a voter of {group}"
             )));
         }
-        if leader == core.node {
-            let moved = replicas::hand_over(core, group, to).await;
-            return moved.map_err(OperationError::Unavailable);
-        }
         let within = deadline.saturating_duration_since(Instant::now());
-        match core
-            .call(leader, &Request::Lead { group, to }, within)
-            .await
-        {
-            Ok(Response::Done) => Ok(()),
-            Ok(Response::RetryLater(why)) => Err(OperationError::Unavailable(why)),
-            Ok(_) => Err(OperationError::Unavailable(
-                "cannot decode the response".into(),
-            )),
-            Err(error) => Err(OperationError::Unavailable(error.to_string())),
-        }
+        let moved = replicas::move_leader(core, group, leader, to, within).await;
+        moved.map_err(OperationError::Unavailable)
     }
 }
 

@@ -235,14 +235,12 @@ impl ClusterView<'_> {
             .iter()
             .filter(|n| settled || !in_group(n))
             .find(|n| is_leaving(n) || is_lost(n));
+        let mut replicas = current.replicas.clone();
         if let Some(outgoing) = outgoing {
-            let mut replicas = current.replicas.clone();
             match self.best_candidate(&current.replicas, Some(*outgoing)) {
                 Some(other) => {
-                    for node in &mut replicas {
-                        if node == outgoing {
-                            *node = other;
-                        }
+                    for node in replicas.iter_mut().filter(|node| **node == *outgoing) {
+                        *node = other;
                     }
                 }
                 // The group shrinks only for a member that leaves permanently, and only if an up-to-date replica
@@ -259,28 +257,21 @@ impl ClusterView<'_> {
                 // This is the only up-to-date replica, so add another before removing it.
                 let can_grow = settled && current.replicas.len() < self.replicas.max(2);
                 replicas = current.replicas.clone();
-                replicas.push(
-                    self.best_candidate(&current.replicas, Some(*outgoing))
-                        .filter(|_| can_grow)?,
-                );
+                let candidate = self.best_candidate(&current.replicas, Some(*outgoing));
+                replicas.push(candidate.filter(|_| can_grow)?);
                 if !replicas.iter().any(is_up_to_date) {
                     return None;
                 }
             }
-            return Some(Placement {
-                replicas,
-                ..current.clone()
-            });
-        }
-        if settled && current.replicas.len() < self.replicas {
-            let mut replicas = current.replicas.clone();
+        } else if settled && current.replicas.len() < self.replicas {
             replicas.push(self.best_candidate(&current.replicas, None)?);
-            return Some(Placement {
-                replicas,
-                ..current.clone()
-            });
+        } else {
+            return None;
         }
-        None
+        Some(Placement {
+            replicas,
+            ..current.clone()
+        })
     }
 
     /// Moves one replica, once all groups are settled. A move must spread the group over more zones or machines. If the
@@ -328,13 +319,9 @@ impl ClusterView<'_> {
     }
 
     fn balance_leaders(&self) -> Option<Action> {
-        let mut leader_counts: BTreeMap<NodeId, usize> = self
-            .topology
-            .nodes
-            .keys()
-            .filter(|n| self.eligible(**n) && !self.unfit.contains(n))
-            .map(|n| (*n, 0))
-            .collect();
+        let members = self.topology.nodes.keys();
+        let fit = members.filter(|n| self.eligible(**n) && !self.unfit.contains(n));
+        let mut leader_counts: BTreeMap<NodeId, usize> = fit.map(|n| (*n, 0)).collect();
         for view in self.groups.values() {
             if let Some(count) = view.leader.and_then(|n| leader_counts.get_mut(&n)) {
                 *count += 1;

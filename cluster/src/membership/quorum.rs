@@ -85,11 +85,8 @@ impl MembershipPlanner<'_> {
         if !has_quorum(&view.voters, self.linked) {
             return None;
         }
-        let missing = self
-            .hold
-            .iter()
-            .find(|n| !self.present(**n) && self.linked.contains(n));
-        if let Some(node) = missing {
+        let mut reachable = self.hold.intersection(self.linked);
+        if let Some(node) = reachable.find(|n| !self.present(**n)) {
             return Some(Step::AddLearner(*node));
         }
         if let Some(step) = self.change_voters() {
@@ -158,11 +155,8 @@ impl MembershipPlanner<'_> {
             let mut others = voters.clone();
             others.remove(old);
             let crowding_of = |node: &NodeId| crowding(self.locations, *node, &others);
-            let new = self
-                .want
-                .iter()
-                .filter(may_vote)
-                .min_by_key(|n| crowding_of(n))?;
+            let candidates = self.want.iter().filter(may_vote);
+            let new = candidates.min_by_key(|n| crowding_of(n))?;
             (crowding_of(new) < crowding_of(old))
                 .then(|| others.iter().chain([new]).copied().collect())
         })

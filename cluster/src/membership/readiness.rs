@@ -45,10 +45,10 @@ pub(super) async fn usable(core: &Core) {
     loop {
         let checks = missing.iter().map(|group| check_group(core, *group));
         let results = futures::future::join_all(checks).await;
-        let lagging: Vec<u64> = results
-            .iter()
-            .filter_map(GroupCheck::replica_progress)
-            .collect();
+        let lagging = Vec::from_iter(results.iter().filter_map(|check| match check {
+            GroupCheck::Behind(progress) => Some(*progress),
+            _ => None,
+        }));
         let missing_before = missing.len();
         let mut results = results.into_iter();
         missing.retain(|_| results.next() != Some(GroupCheck::Usable));
@@ -72,15 +72,6 @@ pub(super) async fn usable(core: &Core) {
             return;
         }
         tokio::time::sleep(CHECK_INTERVAL).await;
-    }
-}
-
-impl GroupCheck {
-    fn replica_progress(&self) -> Option<u64> {
-        match self {
-            Self::Behind(last_progress) => Some(*last_progress),
-            _ => None,
-        }
     }
 }
 

@@ -11,6 +11,7 @@ use orama_proto::{GroupId, NodeId};
 use super::core::Core;
 use super::locations::Locations;
 use super::quorum::{MembershipPlanner, Step};
+use super::wire::{Request, Response};
 use super::{controller, network_health, status};
 use crate::meta::ProposeError;
 use orama_raft::{Group, GroupView, OpenFault, StartMode};
@@ -175,8 +176,7 @@ async fn reconcile_members(core: &Core) -> bool {
     let results = steps
         .iter()
         .map(|(id, group, step)| controller::take_step(core, *id, group, step.clone()));
-    let results = futures::future::join_all(results).await;
-    results.into_iter().any(|succeeded| succeeded)
+    futures::future::join_all(results).await.contains(&true)
 }
 
 /// The reachable voters that remain after a step that removes a member. `None` for other steps.
@@ -196,12 +196,8 @@ async fn drop_replicas(core: &Core) -> bool {
         let placement = t.groups.get(&g);
         placement.is_some_and(|p| p.formed && !p.replicas.contains(&core.node))
     };
-    let candidates: Vec<GroupId> = topology
-        .groups
-        .keys()
-        .copied()
-        .filter(|g| is_placed_elsewhere(&topology, *g) && core.groups.get(*g).is_some())
-        .collect();
+    let mut candidates: Vec<GroupId> = topology.groups.keys().copied().collect();
+    candidates.retain(|g| is_placed_elsewhere(&topology, *g) && core.groups.get(*g).is_some());
     if candidates.is_empty() || core.mesh.is_none() || !confirm_metadata(core).await {
         return false;
     }
@@ -247,6 +243,25 @@ pub(super) fn running(core: &Core, group: GroupId) -> Option<Group> {
         return Some(core.meta_group.clone());
     }
     core.groups.get(group)
+}
+
+/// Makes the group's leader `from`, which may be this node, transfer its leadership.
+pub(super) async fn move_leader(
+    core: &Core,
+    group: GroupId,
+    from: NodeId,
+    to: NodeId,
+    within: Duration,
+) -> Result<(), String> {
+    if from == core.node {
+        return hand_over(core, group, to).await;
+    }
+    match core.call(from, &Request::Lead { group, to }, within).await {
+        Ok(Response::Done) => Ok(()),
+        Ok(Response::RetryLater(why)) => Err(why),
+        Ok(_) => Err("cannot decode the response".into()),
+        Err(error) => Err(error.to_string()),
+    }
 }
 
 /// Hands the leadership of a group from this node to `to`.

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
-use super::{join, network_health, status, workers};
+use super::{join, network_health, replicas, status, workers};
 use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
 
@@ -112,10 +112,7 @@ impl MembershipServer {
         let core = self.core();
         match (request, core) {
             (Request::Probe { known }, core) => Ok(self.probe(from, known, core).await),
-            (Request::Agree { expect }, _) => Ok(match self.agree(from, expect) {
-                Ok(()) => Response::Done,
-                Err(why) => Response::RetryLater(why),
-            }),
+            (Request::Agree { expect }, _) => Ok(done_or_retry(self.agree(from, expect))),
             (Request::Stopping, core) => {
                 self.mesh.expect_disconnect(from);
                 if let Some(core) = core {
@@ -158,18 +155,12 @@ impl MembershipServer {
             (Request::MetadataHash { after }, Some(core)) => {
                 Ok(Response::MetadataHash(core.meta_group.hash_after(after)))
             }
-            (Request::Needed, Some(core)) => {
-                let may_leave = match core.before_leaving.get() {
-                    Some(may_leave) => may_leave().await,
-                    None => Ok(()),
-                };
-                Ok(may_leave.map_or_else(Response::RetryLater, |()| Response::Done))
-            }
+            (Request::Needed, Some(core)) => match core.before_leaving.get() {
+                Some(may_leave) => Ok(done_or_retry(may_leave().await)),
+                None => Ok(Response::Done),
+            },
             (Request::Lead { group, to }, Some(core)) => {
-                match super::replicas::hand_over(&core, group, to).await {
-                    Ok(()) => Ok(Response::Done),
-                    Err(why) => Ok(Response::RetryLater(why)),
-                }
+                Ok(done_or_retry(replicas::hand_over(&core, group, to).await))
             }
         }
     }
@@ -190,15 +181,10 @@ impl MembershipServer {
             };
         };
         core.learn_addresses(known);
-        if core.groups.lost_acknowledged(from) {
-            return Response::Probe {
-                phase,
-                status: MemberStatus::StaleDataDir,
-                known: core.known_addresses(),
-            };
-        }
         let is_known = || core.meta.topology().knows(from);
-        let status = if is_known() {
+        let status = if core.groups.lost_acknowledged(from) {
+            MemberStatus::StaleDataDir
+        } else if is_known() {
             MemberStatus::Member
         } else {
             let deadline = Instant::now() + CONFIRM_TIMEOUT;
@@ -215,6 +201,10 @@ impl MembershipServer {
             known: core.known_addresses(),
         }
     }
+}
+
+fn done_or_retry(result: Result<(), String>) -> Response {
+    result.map_or_else(Response::RetryLater, |()| Response::Done)
 }
 
 /// Serves every peer, because a node that joins is not a member yet.

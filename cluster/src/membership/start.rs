@@ -2,17 +2,22 @@
 //! metadata group. [`super::single_node`] and [`super::networked`] continue from there.
 
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, OnceLock};
+use std::time::Instant;
 
 use orama_proto::topology::ClusterId;
 use orama_proto::{GroupId, NodeId, limits};
+use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::core::Core;
+use super::locations::LocationCache;
 use super::metrics::Metrics;
 use super::starts::Starts;
 use super::{Cluster, ClusterError, ClusterOptions, backup_age, erasure, networked, single_node};
 use crate::data::{DataGroups, DataOptions};
-use crate::data_dir::DataDir;
+use crate::erasure::Erasure;
 use crate::live::LiveState;
 use crate::meta::{MetaMachine, MetaStore};
 use crate::pubsub::PubSub;
@@ -106,20 +111,32 @@ impl StartingNode {
             &self.registry,
         )
         .map_err(MeshError::Metrics)?;
-        Ok(Core::new(
-            self.node,
-            self.options,
-            self.groups,
+        Ok(Arc::new(Core {
+            node: self.node,
+            erasure: Erasure::new(self.options.erasure_deadline),
+            options: self.options,
+            groups: self.groups,
             meta,
-            group,
+            meta_group: group,
             data,
             pubsub,
             live,
-            self.mesh,
-            self.metrics,
-            self.databases,
-            self.starts,
-        ))
+            mesh: self.mesh,
+            metrics: self.metrics,
+            disk: self.databases,
+            starts: self.starts,
+            locations: LocationCache::default(),
+            removed: watch::Sender::new(false),
+            expelled: OnceLock::new(),
+            stop: watch::Sender::new(false),
+            was_member: AtomicBool::new(false),
+            must_rejoin: AtomicBool::new(false),
+            confirmed_at: Mutex::new(Instant::now()),
+            before_leaving: OnceLock::new(),
+            tasks: Mutex::default(),
+            address_book: Mutex::default(),
+            contact: Mutex::default(),
+        }))
     }
 }
 
@@ -132,38 +149,18 @@ pub(super) struct NodeFiles {
     pub(super) key: Option<NodeKey>,
 }
 
-/// See [`Cluster::start`].
-pub(super) async fn start(
-    dir: &DataDir,
-    options: ClusterOptions,
-    registry: &prometheus::Registry,
-) -> Result<Cluster, ClusterError> {
-    let files = NodeFiles {
-        dir: dir.path().to_owned(),
-        paths: dir.groups(),
-        node: dir.node_id(),
-        key: options.links.is_some().then(|| dir.key().clone()),
-    };
-    start_in(files, options, registry).await
-}
-
-/// Like [`start`], but without a data directory's lock and key file.
+/// Like [`Cluster::start`], but without a data directory's lock and key file.
 pub(super) async fn start_in(
     files: NodeFiles,
     options: ClusterOptions,
     registry: &prometheus::Registry,
 ) -> Result<Cluster, ClusterError> {
-    let NodeFiles {
-        dir,
-        paths,
-        node,
-        key,
-    } = files;
+    let (dir, paths, node) = (files.dir, files.paths, files.node);
     check(&options)?;
     let metrics_error = |e: prometheus::Error| ClusterError::Mesh(MeshError::Metrics(e));
     let metrics = Metrics::register(registry).map_err(metrics_error)?;
     let consensus = orama_raft::Metrics::register(registry).map_err(metrics_error)?;
-    let mesh = match (&options.links, key) {
+    let mesh = match (&options.links, files.key) {
         (None, _) => None,
         (Some(_), None) => return Err(ClusterError::Settings("the node has no key".into())),
         (Some(links), Some(key)) => {

@@ -19,10 +19,8 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 pub(super) fn local_views(core: &Core) -> Vec<(GroupId, GroupView)> {
     let groups = (1..=core.meta.topology().data_groups).map(GroupId);
     let data = groups.filter_map(|g| Some((g, core.groups.get(g)?.view())));
-    [(GroupId::META, core.meta_group.view())]
-        .into_iter()
-        .chain(data)
-        .collect()
+    let meta = (GroupId::META, core.meta_group.view());
+    std::iter::once(meta).chain(data).collect()
 }
 
 /// Collects each member's view of each group, and the members that did not respond.
@@ -31,12 +29,8 @@ async fn gather(
     within: Duration,
 ) -> (Vec<(NodeId, GroupId, GroupView)>, BTreeSet<NodeId>) {
     let topology = core.meta.topology();
-    let others: Vec<NodeId> = topology
-        .nodes
-        .keys()
-        .copied()
-        .filter(|n| *n != core.node)
-        .collect();
+    let members = topology.nodes.keys().copied();
+    let others: Vec<NodeId> = members.filter(|n| *n != core.node).collect();
     let linked = core.linked(&topology);
     let responses = others.iter().map(|node| async {
         match linked.contains(node) {
@@ -49,13 +43,10 @@ async fn gather(
     let local_views = local_views(core).into_iter();
     let mut views: Vec<_> = local_views.map(|(g, v)| (core.node, g, v)).collect();
     for (node, response) in others.into_iter().zip(responses) {
-        match response {
-            Some(Response::Views(peer_views)) => {
-                views.extend(peer_views.into_iter().map(|(g, v)| (node, g, v)));
-            }
-            _ => {
-                silent.insert(node);
-            }
+        if let Some(Response::Views(peer_views)) = response {
+            views.extend(peer_views.into_iter().map(|(g, v)| (node, g, v)));
+        } else {
+            silent.insert(node);
         }
     }
     (views, silent)
@@ -66,10 +57,8 @@ fn best(views: Vec<(NodeId, GroupId, GroupView)>) -> BTreeMap<GroupId, (NodeId, 
     let mut best: BTreeMap<GroupId, (NodeId, GroupView)> = BTreeMap::new();
     let rank = |node: NodeId, v: &GroupView| (v.leader == Some(node), v.term, v.applied);
     for (node, group, view) in views {
-        let is_better = best
-            .get(&group)
-            .is_none_or(|(other, current)| rank(node, &view) > rank(*other, current));
-        if is_better {
+        let current = best.get(&group);
+        if current.is_none_or(|(other, current)| rank(node, &view) > rank(*other, current)) {
             best.insert(group, (node, view));
         }
     }
@@ -142,9 +131,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
     let mut workers: Vec<ClusterNode> = topology.workers.values().map(&mut describe).collect();
     workers.sort_by(|a, b| a.name.cmp(&b.name));
-    let groups = [GroupId::META]
-        .into_iter()
-        .chain((1..=topology.data_groups).map(GroupId));
+    let groups = (0..=topology.data_groups).map(GroupId);
     let groups = groups.map(|group| {
         let mut view = best.remove(&group).map(|(_, v)| v).unwrap_or_default();
         // Omit workers from the learners: they replicate the metadata, but no group depends on them.

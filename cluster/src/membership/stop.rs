@@ -32,10 +32,8 @@ async fn announce_shutdown(core: &Core) {
     let mut others = core.linked_with(&topology, Release::PROVEN_COPIES);
     let linked = core.linked_nodes(&topology).into_iter();
     others.extend(linked.filter(|node| *node != core.node && topology.workers.contains_key(node)));
-    let calls = others
-        .iter()
-        .map(|node| core.call(*node, &Request::Stopping, ANNOUNCE_TIMEOUT));
-    futures::future::join_all(calls).await;
+    core.call_all(&others, &Request::Stopping, ANNOUNCE_TIMEOUT)
+        .await;
 }
 
 /// Transfers leaderships to voters that have caught up, so that no request waits for an election.
@@ -61,10 +59,8 @@ pub(super) async fn hand_over_all(core: &Core) {
         let successor = *successor;
         (view.leader == Some(core.node)).then_some(async move {
             let _paused = core.live.pause(id).await;
-            if let Err(error) = group
-                .transfer(successor, Instant::now() + HAND_OVER_TIMEOUT)
-                .await
-            {
+            let deadline = Instant::now() + HAND_OVER_TIMEOUT;
+            if let Err(error) = group.transfer(successor, deadline).await {
                 tracing::info!(group = %id, %error, "the leadership transfer failed");
             }
         })

@@ -25,11 +25,8 @@ pub(super) struct NodeAddresses {
 impl NodeAddresses {
     /// Whether the addresses are within the limits of a member's record. Otherwise they are ignored.
     pub(super) fn is_within_limits(&self) -> bool {
-        self.addresses.len() <= limits::ADDRESSES_PER_MEMBER
-            && self
-                .addresses
-                .iter()
-                .all(|a| a.len() <= limits::ADDRESS_MAX_BYTES)
+        let fits = |address: &String| address.len() <= limits::ADDRESS_MAX_BYTES;
+        self.addresses.len() <= limits::ADDRESSES_PER_MEMBER && self.addresses.iter().all(fits)
     }
 }
 

@@ -51,15 +51,12 @@ pub(super) async fn admit(core: &Core, from: NodeId, worker: Member) -> Response
         return Response::Rejected(why);
     }
     let (name, existing) = (worker.name.clone(), topology.workers.get(&from));
-    let record = Member {
+    let worker = Member {
         state: NodeState::Active,
         joined_at: existing.map_or_else(Timestamp::now, |existing| existing.joined_at),
         ..worker
     };
-    match core
-        .propose(MetaCommand::PutWorker { worker: record })
-        .await
-    {
+    match core.propose(MetaCommand::PutWorker { worker }).await {
         Ok(_) => {
             tracing::info!(node = %from, name, "a worker joined");
             joined_response(core)
@@ -120,8 +117,7 @@ pub(super) async fn remove_unreachable(core: &Core, topology: &Topology) -> bool
     let silent =
         workers.filter(|n| !linked.contains(n) && core.unreachable_for(*n) >= REMOVE_AFTER);
     let removed = silent.map(|node| remove(core, node));
-    let removed = futures::future::join_all(removed).await;
-    removed.into_iter().any(|was_removed| was_removed)
+    futures::future::join_all(removed).await.contains(&true)
 }
 
 /// Removes a worker that announced its shutdown. Only the leader acts on the announcement.

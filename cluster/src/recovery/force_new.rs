@@ -25,9 +25,7 @@ pub async fn force_new_cluster(
     others: &[PathBuf],
     accepted_losses: &[GroupId],
 ) -> Result<DirectoryReport, RecoveryError> {
-    let paths = [path]
-        .into_iter()
-        .chain(others.iter().map(PathBuf::as_path));
+    let paths = std::iter::once(path).chain(others.iter().map(PathBuf::as_path));
     let dirs: Result<Vec<DataDir>, _> = paths.map(DataDir::open_existing).collect();
     let dirs = dirs?;
     let reports: Result<Vec<DirectoryReport>, _> = dirs.iter().map(inspect_dir).collect();
