@@ -121,7 +121,7 @@ impl Contents {
             } => self.put(key, value, expires_at, Some(client)),
             Effect::Remove(key) | Effect::Disown { key, .. } => self.remove(&key),
             Effect::RemoveAll(prefix) => {
-                for key in self.keys_of(&prefix) {
+                for key in Vec::from_iter(self.keys_with(&prefix).cloned()) {
                     self.remove(&key);
                 }
             }
@@ -248,10 +248,8 @@ impl Contents {
 
     /// Up to `max` entries that have expired.
     pub(super) fn expired(&self, now: Timestamp, max: usize) -> Vec<LiveKey> {
-        let expired = self
-            .by_expiry
-            .iter()
-            .take_while(|(expires_at, _)| *expires_at <= now);
+        let entries = self.by_expiry.iter();
+        let expired = entries.take_while(|(expires_at, _)| *expires_at <= now);
         expired.take(max).map(|(_, key)| key.clone()).collect()
     }
 
@@ -264,8 +262,8 @@ impl Contents {
             total: unused.clamp(budget.total / 16, budget.total / 2),
             per_namespace: budget.per_namespace / 2,
         };
-        let mut evictions = self.excess(false, other_bytes, budget);
-        evictions.extend(self.excess(true, self.response_bytes, for_responses));
+        let mut evictions = self.choose_pool_evictions(false, other_bytes, budget);
+        evictions.extend(self.choose_pool_evictions(true, self.response_bytes, for_responses));
         if evictions.len() > max {
             evictions.truncate(max);
             self.grown.extend(self.namespaces.keys().cloned());
@@ -273,31 +271,35 @@ impl Contents {
         evictions
     }
 
-    /// The evictions among either the cached responses or the other entries, which take `bytes`.
-    fn excess(&mut self, of_responses: bool, bytes: u64, budget: MemoryBudget) -> Vec<LiveKey> {
-        let is_in_share = |prefix: &str| prefix.ends_with(RESPONSES) == of_responses;
+    /// Chooses the keys to evict so that one pool fits its `budget`, first per namespace and then in total. There are
+    /// two pools: cached responses, and all other entries. `pool_bytes` is the pool's current size.
+    fn choose_pool_evictions(
+        &mut self,
+        is_response_pool: bool,
+        pool_bytes: u64,
+        budget: MemoryBudget,
+    ) -> Vec<LiveKey> {
+        let is_in_pool = |prefix: &str| prefix.ends_with(RESPONSES) == is_response_pool;
         let mut evictions = Vec::new();
         let mut freed = 0;
-        for prefix in Vec::from_iter(self.grown.extract_if(|prefix| is_in_share(prefix))) {
+        for prefix in Vec::from_iter(self.grown.extract_if(|prefix| is_in_pool(prefix))) {
             let used = self.namespaces.get(&prefix).map_or(0, |usage| usage.bytes);
             if used > budget.per_namespace {
                 freed +=
                     self.least_recently_used(&prefix, used - budget.per_namespace, &mut evictions);
             }
         }
-        let used = bytes - freed;
+        let used = pool_bytes - freed;
         if used > budget.total {
             let evictable = |usage: &NamespaceUsage| usage.bytes - usage.owned;
             let largest = self
                 .namespaces
                 .iter()
-                .filter(|(prefix, _)| is_in_share(prefix))
+                .filter(|(prefix, _)| is_in_pool(prefix))
                 .max_by_key(|(_, usage)| evictable(usage));
             if let Some(name) = largest.map(|(name, _)| name.clone()) {
                 let to_free = used - budget.total + (budget.total >> FREED_SHIFT);
-                let mut more = Vec::new();
-                self.least_recently_used(&name, to_free, &mut more);
-                evictions.extend(more);
+                self.least_recently_used(&name, to_free, &mut evictions);
                 // The next call checks again, because another namespace may be the largest by then.
                 self.grown.insert(name);
             }
@@ -311,13 +313,10 @@ impl Contents {
             return 0;
         };
         let (mut chosen_bytes, mut from) = (0, 0);
-        while chosen_bytes < bytes {
-            let Some((&lru_position, key)) = usage.lru.range(from..).next() else {
-                break;
-            };
-            let Some(entry) = self.entries.get_mut(key) else {
-                break;
-            };
+        while chosen_bytes < bytes
+            && let Some((&lru_position, key)) = usage.lru.range(from..).next()
+            && let Some(entry) = self.entries.get_mut(key)
+        {
             let last_used = *entry.last_used.get_mut();
             if last_used > lru_position {
                 // The entry was used since it was indexed, so move it to its real position.
@@ -340,10 +339,6 @@ impl Contents {
             .keys()
             .map(|prefix| prefix.trim_end_matches(RESPONSES).to_owned())
             .collect()
-    }
-
-    fn keys_of(&self, prefix: &str) -> Vec<LiveKey> {
-        self.keys_with(prefix).cloned().collect()
     }
 
     /// Keys with this prefix.

@@ -57,14 +57,11 @@ impl<'a> Draft<'a> {
     fn lookup(&self, key: &LiveKey) -> Option<DraftEntry> {
         match self.changed.get(key) {
             Some(changed) => changed.clone(),
-            None => {
-                let entry = self.contents.get(key, self.now)?;
-                Some(DraftEntry {
-                    value: entry.value.clone(),
-                    expires_at: entry.expires_at,
-                    client: entry.client,
-                })
-            }
+            None => self.contents.get(key, self.now).map(|entry| DraftEntry {
+                value: entry.value.clone(),
+                expires_at: entry.expires_at,
+                client: entry.client,
+            }),
         }
     }
 
@@ -145,10 +142,6 @@ impl<'a> Draft<'a> {
             .is_none_or(|budget| self.contents.has_budget_for_clients(prefix, budget))
     }
 
-    pub(super) fn remove_all(&mut self, prefix: String) {
-        self.effects.push(Effect::RemoveAll(prefix));
-    }
-
     pub(super) fn decide(&mut self, request: LeaderRequest) -> ChangeResult {
         match request {
             LeaderRequest::Change(change) => self.change(change),
@@ -158,7 +151,8 @@ impl<'a> Draft<'a> {
 
     pub(super) fn change(&mut self, change: Change) -> ChangeResult {
         match change {
-            Change::Put { key, value, ttl } => {
+            Change::PutIfAbsent { key, .. } if self.lookup(&key).is_some() => ChangeResult::Exists,
+            Change::Put { key, value, ttl } | Change::PutIfAbsent { key, value, ttl } => {
                 self.put(key, value, self.expiry(ttl));
                 ChangeResult::Put
             }
@@ -215,13 +209,6 @@ impl<'a> Draft<'a> {
             }
             Change::Add { key, by } => self.add(key, by, None),
             Change::AddWithTtl { key, by, ttl } => self.add(key, by, Some(ttl)),
-            Change::PutIfAbsent { key, value, ttl } => {
-                if self.lookup(&key).is_some() {
-                    return ChangeResult::Exists;
-                }
-                self.put(key, value, self.expiry(ttl));
-                ChangeResult::Put
-            }
         }
     }
 

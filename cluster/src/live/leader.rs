@@ -238,10 +238,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
     }
 
     fn still_leads(&self) -> Result<(), LeadershipLost> {
-        match self.env.leads(self.by) {
-            true => Ok(()),
-            false => Err(LeadershipLost),
-        }
+        self.env.leads(self.by).then_some(()).ok_or(LeadershipLost)
     }
 
     fn position(&self) -> Position {
@@ -283,14 +280,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
         if deleted.is_empty() {
             return Ok(());
         }
-        let effects = {
-            let replica = self.local.replica.read();
-            let mut draft = Draft::new(&replica.contents, self.env.now());
-            for prefix in deleted {
-                draft.remove_all(prefix);
-            }
-            draft.effects()
-        };
+        let effects = deleted.into_iter().map(Effect::RemoveAll).collect();
         self.send(effects).await
     }
 
@@ -298,9 +288,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
     async fn round(&mut self) -> Result<(), LeadershipLost> {
         let (effects, responses) = {
             let mut replica = self.local.replica.write();
-            let evictions = replica
-                .contents
-                .evictions(self.local.budget(), REMOVALS_MAX);
+            let budget = self.local.budget();
+            let evictions = replica.contents.evictions(budget, REMOVALS_MAX);
             let now = self.env.now();
             let expired = replica.contents.expired(now, REMOVALS_MAX);
             let counted = evictions.iter().filter(|key| !key.is_response());
@@ -309,12 +298,10 @@ impl<S: LeaderEnv> Leader<'_, S> {
             let disconnected_nodes = self.unreachable.iter().filter(|(node, since)| {
                 since.elapsed() >= DISCONNECT_TIMEOUT && !self.env.reaches(**node)
             });
-            let abandoned_keys = disconnected_nodes.flat_map(|(node, _)| {
-                replica
-                    .contents
-                    .owned(&DisconnectedClients::Node(*node), LEAVING_MAX)
-            });
-            let mut draft = Draft::new(&replica.contents, now).limited(self.local.budget());
+            let abandoned_keys = disconnected_nodes
+                .map(|(node, _)| DisconnectedClients::Node(*node))
+                .flat_map(|clients| replica.contents.owned(&clients, LEAVING_MAX));
+            let mut draft = Draft::new(&replica.contents, now).limited(budget);
             for key in abandoned_keys {
                 draft.remove(key, RemovalReason::Disconnect);
             }
@@ -359,10 +346,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
         };
         let command = ReplicaCommand::Apply(frame);
         let followers = self.followers();
-        let transfers = self
-            .transfers
-            .iter()
-            .filter(|(_, transfer)| transfer.started);
+        let transfers = self.transfers.iter().filter(|(_, it)| it.started);
         let transfers: Vec<NodeId> = transfers.map(|(node, _)| *node).collect();
         let recipients = followers.iter().chain(&transfers);
         let responses = join_all(recipients.map(|node| self.send_command(*node, &command))).await;

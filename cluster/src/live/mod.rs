@@ -20,7 +20,7 @@ mod tests;
 mod value;
 mod wire;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -122,7 +122,7 @@ impl LiveState {
     /// member.
     pub(crate) async fn run(self) {
         let mut tasks = JoinSet::new();
-        let mut with_task = BTreeMap::new();
+        let mut with_task = BTreeSet::new();
         loop {
             while let Some(finished) = tasks.try_join_next() {
                 if let Ok(group) = finished {
@@ -132,13 +132,10 @@ impl LiveState {
             for group in self.groups() {
                 let running = self.0.groups.get(group).filter(|g| !g.is_stopped());
                 if let Some(running) = running
-                    && with_task.insert(group, ()).is_none()
+                    && with_task.insert(group)
                 {
-                    tasks.spawn(cluster_env::lead_when_elected(
-                        Arc::clone(&self.0),
-                        group,
-                        running,
-                    ));
+                    let inner = Arc::clone(&self.0);
+                    tasks.spawn(cluster_env::lead_when_elected(inner, group, running));
                 }
             }
             self.update_metrics();
@@ -206,11 +203,8 @@ impl Inner {
             per_namespace: share / 2,
         };
         let mut locals = self.locals.write();
-        Arc::clone(
-            locals
-                .entry(group)
-                .or_insert_with(|| Arc::new(Local::new(budget))),
-        )
+        let new = || Arc::new(Local::new(budget));
+        Arc::clone(locals.entry(group).or_insert_with(new))
     }
 
     /// Whether every node supports live state. Earlier releases would reject all requests.

@@ -41,10 +41,7 @@ impl LiveState {
         distinct.sort_unstable();
         distinct.dedup();
         let calls = distinct.iter().map(|group| {
-            let in_group = keys
-                .iter()
-                .zip(&groups)
-                .filter(|(_, in_group)| *in_group == group);
+            let in_group = keys.iter().zip(&groups).filter(|(_, it)| *it == group);
             let kind = RequestKind::Get(in_group.map(|(key, _)| key.clone()).collect());
             self.0.call_leader(*group, kind, deadline)
         });
@@ -186,11 +183,8 @@ impl LiveState {
                 else {
                     return Err(LiveError::Unavailable);
                 };
-                let Some(last) = names.last().cloned() else {
-                    break;
-                };
-                after = Some(last);
-                if !each(names) {
+                after = names.last().cloned();
+                if after.is_none() || !each(names) {
                     break;
                 }
             }
@@ -225,16 +219,12 @@ impl Inner {
             return replica.rejects_calls().await;
         }
         // This node has no replica of the group, so use the metadata group's quorum state instead.
-        match self
-            .groups
-            .get(GroupId::META)
-            .filter(|meta| meta.is_cut_off())
-        {
-            Some(meta) => {
-                self.data.peers_with_replica(group).len() < 2 && meta.rejects_calls().await
-            }
-            None => false,
-        }
+        let Some(meta) = self.groups.get(GroupId::META) else {
+            return false;
+        };
+        meta.is_cut_off()
+            && self.data.peers_with_replica(group).len() < 2
+            && meta.rejects_calls().await
     }
 
     /// Sends a request to a group's leader, which may be this node. A change is retried only if it was certainly not
@@ -392,10 +382,8 @@ impl Inner {
         if is_in_use && self.local(group).replica.read().position().is_none() {
             return false;
         }
-        let response = self
-            .call_leader(group, RequestKind::Settled, deadline)
-            .await;
-        matches!(response, Ok(Response::Settled(true)))
+        let response = self.call_leader(group, RequestKind::Settled, deadline);
+        matches!(response.await, Ok(Response::Settled(true)))
     }
 }
 
@@ -411,12 +399,9 @@ pub(super) async fn decide(
         done,
         resume: None,
     });
-    if !matches!(
-        tokio::time::timeout_at(deadline.into(), sent).await,
-        Ok(Ok(()))
-    ) {
+    let Ok(Ok(())) = tokio::time::timeout_at(deadline.into(), sent).await else {
         return Response::Busy;
-    }
+    };
     local.wanted.notify_one();
     match tokio::time::timeout_at(deadline.into(), outcome).await {
         Ok(Ok(Ok(changed))) => Response::ChangeResult(changed),

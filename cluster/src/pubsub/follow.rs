@@ -132,15 +132,12 @@ impl Follower {
                     self.network.mesh.join_gossip(topic).await;
                 }
                 let now = Instant::now();
-                let followed = self
-                    .buckets
-                    .entry(bucket)
-                    .or_insert_with(|| FollowedBucket {
-                        since: now,
-                        idle_since: None,
-                        waiting: Vec::new(),
-                        requested: now,
-                    });
+                let followed = self.buckets.entry(bucket).or_insert(FollowedBucket {
+                    since: now,
+                    idle_since: None,
+                    waiting: Vec::new(),
+                    requested: now,
+                });
                 if followed.waiting.is_empty() {
                     followed.requested = now;
                 }
@@ -275,10 +272,8 @@ impl Follower {
                 });
                 return;
             }
-            if stream
-                .gap_since
-                .is_none_or(|since| since.elapsed() < UNREACHABLE_TIMEOUT)
-            {
+            let gap_since = stream.gap_since;
+            if gap_since.is_none_or(|since| since.elapsed() < UNREACHABLE_TIMEOUT) {
                 return self.check_gap_later(node, bucket, FETCH_RETRY_DELAY);
             }
             self.skip_to(node, bucket, missing.end);
@@ -376,11 +371,10 @@ impl Follower {
             let publisher = self.publishers.entry(*node).or_default();
             let has_position =
                 |bucket| !publisher.may_have_restarted && publisher.buckets.contains_key(bucket);
-            let unknown = self
+            let wanted: Vec<(u32, u64)> = self
                 .buckets
                 .iter()
-                .filter(|(bucket, _)| !has_position(bucket));
-            let wanted: Vec<(u32, u64)> = unknown
+                .filter(|(bucket, _)| !has_position(bucket))
                 .map(|(bucket, followed)| (*bucket, followed.since.elapsed().as_millis() as u64))
                 .collect();
             if publisher.request_in_flight || wanted.is_empty() {
@@ -389,10 +383,8 @@ impl Follower {
             publisher.request_in_flight = true;
             let (network, node) = (Arc::clone(&self.network), *node);
             self.calls.spawn(async move {
-                let response = network
-                    .call(node, Request::Positions(wanted), REQUEST_TIMEOUT)
-                    .await;
-                Outcome::Positions(node, response)
+                let response = network.call(node, Request::Positions(wanted), REQUEST_TIMEOUT);
+                Outcome::Positions(node, response.await)
             });
         }
         for (bucket, followed) in &mut self.buckets {
@@ -420,12 +412,10 @@ impl Follower {
             if !followed.waiting.is_empty() || !self.network.subscribers.unfollow_if_empty(*bucket)
             {
                 followed.idle_since = None;
-            } else if followed
-                .idle_since
-                .get_or_insert_with(Instant::now)
-                .elapsed()
-                >= UNFOLLOW_DELAY
-            {
+                continue;
+            }
+            let idle_since = followed.idle_since.get_or_insert_with(Instant::now);
+            if idle_since.elapsed() >= UNFOLLOW_DELAY {
                 idle_buckets.push(*bucket);
             }
         }

@@ -178,31 +178,21 @@ impl Network {
     }
 
     fn handle(&self, from: NodeId, request: Request) -> Result<Response, String> {
+        let (origin, epoch) = (&self.origin, self.origin.epoch());
         match request {
-            Request::Positions(buckets) => Ok(Response::Positions {
-                epoch: self.origin.epoch(),
-                positions: buckets
-                    .into_iter()
-                    .filter_map(|(bucket, ago)| {
-                        self.origin.position(bucket, Duration::from_millis(ago))
-                    })
-                    .collect(),
-            }),
+            Request::Positions(buckets) => {
+                let position = |(bucket, ago)| origin.position(bucket, Duration::from_millis(ago));
+                let positions = buckets.into_iter().filter_map(position).collect();
+                Ok(Response::Positions { epoch, positions })
+            }
             Request::Frames {
                 bucket,
                 from,
                 until,
             } => {
-                let frames = self
-                    .origin
-                    .retained_frames(bucket, from, until, RESPONSE_BYTES);
-                Ok(Response::Frames {
-                    epoch: self.origin.epoch(),
-                    frames: frames
-                        .into_iter()
-                        .map(|f| ByteBuf::from(f.to_vec()))
-                        .collect(),
-                })
+                let frames = origin.retained_frames(bucket, from, until, RESPONSE_BYTES);
+                let frames = frames.iter().map(|f| ByteBuf::from(f.to_vec())).collect();
+                Ok(Response::Frames { epoch, frames })
             }
             Request::Ends { epoch, ends } => {
                 let command = Command::Ends { from, epoch, ends };

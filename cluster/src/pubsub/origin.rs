@@ -163,10 +163,8 @@ impl Origin {
                 // Report the evicted frame's position, so that the receiver requests it and detects the loss.
                 Some((first, at)) if at >= then => first,
                 _ => {
-                    let later = bucket_state
-                        .retained
-                        .iter()
-                        .find(|retained| retained.at >= then);
+                    let mut frames = bucket_state.retained.iter();
+                    let later = frames.find(|retained| retained.at >= then);
                     later.map_or(now, |retained| retained.first)
                 }
             },

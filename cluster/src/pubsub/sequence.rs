@@ -74,10 +74,9 @@ impl Sequence {
 
     fn due(&mut self) -> Vec<Frame> {
         let mut due = Vec::new();
-        while let Some(entry) = self.early.first_entry() {
-            if *entry.key() > self.next {
-                break;
-            }
+        while let Some(entry) = self.early.first_entry()
+            && *entry.key() <= self.next
+        {
             let frame = entry.remove();
             self.early_bytes -= frame.size();
             if frame.first == self.next {

@@ -22,10 +22,7 @@ impl<S: LeaderEnv> Leader<'_, S> {
         loop {
             self.still_leads()?;
             let old_record = self.env.record().await?;
-            if old_record
-                .as_ref()
-                .is_some_and(|record| record.by > self.by)
-            {
+            if matches!(&old_record, Some(record) if record.by > self.by) {
                 return Err(LeadershipLost);
             }
             let listed = old_record.as_ref().map(|record| record.holders.clone());
@@ -117,9 +114,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
         reset.map_err(|_| LeadershipLost)?;
         let mut after = None;
         loop {
-            let response = self
-                .send_command(node, &ReplicaCommand::Chunk(after))
-                .await?;
+            let command = ReplicaCommand::Chunk(after);
+            let response = self.send_command(node, &command).await?;
             let Some(Response::Chunk { chunk, last }) = response else {
                 return Ok(false);
             };
@@ -145,9 +141,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
             let is_in_sync = match &last {
                 _ if *position == at => true,
                 Some(frame) => {
-                    let response = self
-                        .send_command(*node, &ReplicaCommand::Apply(frame.clone()))
-                        .await?;
+                    let command = ReplicaCommand::Apply(frame.clone());
+                    let response = self.send_command(*node, &command).await?;
                     matches!(response, Some(Response::At(Some(reached))) if reached == at)
                 }
                 None => false,
