@@ -44,11 +44,7 @@ impl AckTracker {
         let (Some(matched), Some(committed)) = (matched, committed) else {
             return;
         };
-        let upto = if matched.index < committed.index {
-            matched
-        } else {
-            committed
-        };
+        let upto = std::cmp::min_by_key(committed, matched, |at| at.index);
         let State {
             last_id,
             replicas,

@@ -83,10 +83,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
         self.log.limit_purge(self.snapshots.purge_limit());
         let index = file.header.at.map_or(0, |at| at.index);
         tracing::info!(group = %self.group, index, bytes = file.header.body, "snapshot built");
-        Ok(openraft::Snapshot {
-            meta: file.meta(),
-            snapshot: file,
-        })
+        Ok(file.into_raft())
     }
 }
 

@@ -29,15 +29,11 @@ impl Group {
         last_index: Option<u64>,
         ready_timeout: Duration,
     ) -> Result<(), OpenFault> {
-        let start_error = |what: String| {
-            let group = self.inner.id;
-            OpenFault::Storage(StorageFault::Start { group, what })
-        };
         let raft = &self.inner.raft;
         let voters: BTreeSet<u64> = raft
             .with_raft_state(|state| state.membership_state.effective().voter_ids().collect())
             .await
-            .map_err(|e| start_error(self.stopped(&e.to_string()).to_string()))?;
+            .map_err(|e| self.stopped_at_start(e))?;
         if !voters.contains(&self.inner.shared.node.0) {
             return Ok(());
         }
@@ -55,7 +51,7 @@ impl Group {
         raft.trigger()
             .elect(!is_sole_voter)
             .await
-            .map_err(|e| start_error(e.to_string()))?;
+            .map_err(|e| StorageFault::start(self.inner.id, e))?;
         if is_sole_voter {
             self.wait_until_ready(last_index, ready_timeout).await?;
         }
@@ -79,26 +75,24 @@ impl Group {
             },
             "leads and has applied its log",
         );
-        let stopped = |what: String| {
-            OpenFault::Storage(StorageFault::Start {
-                group: self.inner.id,
-                what,
-            })
-        };
         match wait_until_ready.await {
             Ok(m) => match m.running_state {
                 Ok(()) => {
                     let drained = self.inner.published.queues.drained();
                     let drained = tokio::time::timeout(ready_timeout, drained).await;
                     let drained = drained.map_err(|_| OpenFault::NotReady(ready_timeout))?;
-                    drained.map_err(|e| stopped(self.stopped(&e.to_string()).to_string()))
+                    drained.map_err(|e| self.stopped_at_start(e))
                 }
-                Err(fatal) => Err(stopped(self.stopped(&fatal.to_string()).to_string())),
+                Err(fatal) => Err(self.stopped_at_start(fatal)),
             },
             Err(openraft::metrics::WaitError::Timeout(..)) => {
                 Err(OpenFault::NotReady(ready_timeout))
             }
-            Err(other) => Err(stopped(self.stopped(&other.to_string()).to_string())),
+            Err(other) => Err(self.stopped_at_start(other)),
         }
+    }
+
+    fn stopped_at_start(&self, error: impl ToString) -> OpenFault {
+        StorageFault::start(self.inner.id, self.stopped(&error.to_string())).into()
     }
 }

@@ -19,7 +19,7 @@ const HEADER_VERSION: u8 = 1;
 const HEADER_MAX: usize = 64 << 10;
 const CHECKSUM_BYTES: usize = 16;
 /// The header of a snapshot.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     pub group: u32,
     pub at: Option<Position>,
@@ -77,12 +77,7 @@ pub(super) fn parse(bytes: &[u8]) -> io::Result<(Header, &[u8])> {
     let (length, rest) = rest.split_first_chunk::<4>().ok_or_else(truncated)?;
     let length = u32::from_be_bytes(*length) as usize;
     let (header, body) = rest.split_at_checked(length).ok_or_else(truncated)?;
-    let header: Header =
-        record::decode(HEADER_VERSION, header).map_err(|e| damaged(&e.to_string()))?;
-    if body.len() as u64 != header.body {
-        return Err(damaged("its length does not match its header"));
-    }
-    Ok((header, body))
+    Ok((decode_header(header, body.len() as u64)?, body))
 }
 
 /// Verifies a file without holding it in memory.
@@ -115,12 +110,8 @@ pub(super) fn verify(path: &Path) -> io::Result<Header> {
     let mut remaining = body;
     let mut buffer = vec![0; 64 << 10];
     while remaining > 0 {
-        let chunk_len = buffer
-            .len()
-            .min(usize::try_from(remaining).unwrap_or(usize::MAX));
-        let chunk = buffer
-            .get_mut(..chunk_len)
-            .ok_or_else(|| damaged("it is too long"))?;
+        let chunk_len = remaining.min(buffer.len() as u64) as usize;
+        let chunk = &mut buffer[..chunk_len];
         input.read_exact(chunk)?;
         hash.update(chunk);
         remaining -= chunk_len as u64;
@@ -130,8 +121,12 @@ pub(super) fn verify(path: &Path) -> io::Result<Header> {
     if hash.digest128().to_be_bytes() != checksum {
         return Err(damaged("its checksum does not match"));
     }
+    decode_header(&record_bytes, body)
+}
+
+fn decode_header(bytes: &[u8], body: u64) -> io::Result<Header> {
     let header: Header =
-        record::decode(HEADER_VERSION, &record_bytes).map_err(|e| damaged(&e.to_string()))?;
+        record::decode(HEADER_VERSION, bytes).map_err(|e| damaged(&e.to_string()))?;
     if header.body != body {
         return Err(damaged("its length does not match its header"));
     }
@@ -203,8 +198,5 @@ pub(super) fn write_with_body(
     }
     let checksum = file.hash.digest128().to_be_bytes();
     file.out.write_all(&checksum)?;
-    file.out
-        .into_inner()
-        .map_err(|e| e.into_error())?
-        .sync_all()
+    file.out.into_inner()?.sync_all()
 }

@@ -92,6 +92,16 @@ pub enum StorageFault {
 }
 
 impl StorageFault {
+    pub(super) fn start(group: GroupId, what: impl ToString) -> Self {
+        let what = what.to_string();
+        Self::Start { group, what }
+    }
+
+    pub(super) fn state(group: GroupId, what: impl ToString) -> Self {
+        let what = what.to_string();
+        Self::State { group, what }
+    }
+
     pub fn io(path: impl Into<PathBuf>, source: io::Error) -> Self {
         Self::Io {
             path: path.into(),

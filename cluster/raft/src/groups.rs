@@ -17,7 +17,7 @@ use super::link::Links;
 use super::metrics::Metrics;
 use super::propose::IN_FLIGHT_BYTES_MAX;
 use super::recover::{Paths, Storage, erase_files, recover};
-use super::serve;
+use super::serve::{GroupService, RaftService};
 use super::snapshot::SnapshotStore;
 use orama_mesh::{Handler, Mesh, Service};
 
@@ -57,12 +57,8 @@ pub(super) async fn blocking<T: Send + 'static>(
     group: GroupId,
     work: impl FnOnce() -> Result<T, StorageFault> + Send + 'static,
 ) -> Result<T, StorageFault> {
-    tokio::task::spawn_blocking(work).await.unwrap_or_else(|e| {
-        Err(StorageFault::Start {
-            group,
-            what: e.to_string(),
-        })
-    })
+    let joined = tokio::task::spawn_blocking(work).await;
+    joined.map_err(|e| StorageFault::start(group, e))?
 }
 
 impl Groups {
@@ -120,7 +116,9 @@ impl Groups {
 
     /// The handlers of [`Service::Raft`] and [`Service::Group`]. They do not keep the groups open.
     pub(super) fn handlers(&self) -> (Arc<dyn Handler>, Arc<dyn Handler>) {
-        serve::handlers(&self.inner)
+        let raft = RaftService(Arc::downgrade(&self.inner));
+        let group = GroupService(Arc::downgrade(&self.inner));
+        (Arc::new(raft), Arc::new(group))
     }
 
     /// Whether nothing was ever written for the group here.
@@ -218,9 +216,8 @@ impl Groups {
             tracing::warn!(%error, "the log's final vote, commit and purge records were not written");
         }
         let db = storage.db.clone();
-        let flushed = tokio::task::spawn_blocking(move || db.flush()).await;
         // A failure loses nothing, because the state can be replayed from the log.
-        if let Err(error) = flushed.unwrap_or_else(|e| Err(std::io::Error::other(e))) {
+        if let Err(error) = super::machine::blocking(move || db.flush()).await {
             tracing::warn!(%error, "the state was not flushed");
         }
     }

@@ -56,6 +56,13 @@ pub trait Machine: Send + Sync + 'static {
     fn apply(&self, command: &[u8]) -> Result<Applied, String>;
 }
 
+pub(super) fn load_pairs<B: AsRef<[u8]>>(
+    machine: &dyn Machine,
+    pairs: &[(B, B)],
+) -> Result<(), String> {
+    machine.load(&mut pairs.iter().map(|(k, v)| (k.as_ref(), v.as_ref())))
+}
+
 /// The part of the state that readers may see while entries are applied.
 #[derive(Default)]
 pub struct Published {
@@ -265,12 +272,6 @@ impl GroupMachine {
             report_stop(self.group, &self.halt, message, error);
         }
     }
-
-    fn report_postponed(&self, bytes: u64) {
-        tracing::warn!(group = %self.group, bytes, "not enough disk space for a snapshot; postponing it");
-        let labels = [self.group.to_string(), "put_off".into()];
-        self.metrics.snapshots.with_label_values(&labels).inc();
-    }
 }
 
 fn apply_pairs(
@@ -324,9 +325,7 @@ fn install_pairs(
     }
     let ResumePoint { at, membership } = snapshot.resumed();
     state.replace(&pairs, at, membership)?;
-    machine
-        .load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))
-        .map_err(io::Error::other)?;
+    load_pairs(machine, &pairs).map_err(io::Error::other)?;
     Ok(state)
 }
 
@@ -386,7 +385,9 @@ impl RaftStateMachine<Types> for GroupMachine {
             }
         };
         if let Err(bytes) = space {
-            self.report_postponed(bytes);
+            tracing::warn!(group = %self.group, bytes, "not enough disk space for a snapshot; postponing it");
+            let labels = [self.group.to_string(), "put_off".into()];
+            self.metrics.snapshots.with_label_values(&labels).inc();
             return None;
         }
         Some(self.builder(source))
@@ -455,9 +456,6 @@ impl RaftStateMachine<Types> for GroupMachine {
                     .unwrap_or_else(SnapshotFile::empty)
             }
         };
-        Ok(Some(openraft::Snapshot {
-            meta: file.meta(),
-            snapshot: file,
-        }))
+        Ok(Some(file.into_raft()))
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use openraft::ChangeMembers;
@@ -94,8 +95,7 @@ impl Group {
         if view.voters.contains(&node) || view.learners.contains(&node) {
             return Ok(());
         }
-        let has_grown = &self.inner.has_grown;
-        has_grown.store(true, std::sync::atomic::Ordering::SeqCst);
+        self.inner.has_grown.store(true, Ordering::SeqCst);
         self.change(self.inner.raft.add_learner(node.0, (), false))
             .await
     }
@@ -168,10 +168,9 @@ impl Group {
             }
             Ok(Err(RaftError::Fatal(fatal))) => Err(self.stopped(&fatal.to_string())),
             Ok(Err(RaftError::APIError(error))) => Err(match error {
-                ClientWriteError::ForwardToLeader(_) | ClientWriteError::PreconditionFailed(_) => {
-                    ProposeFault::NoLeader
-                }
-                ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {
+                ClientWriteError::ForwardToLeader(_)
+                | ClientWriteError::PreconditionFailed(_)
+                | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {
                     ProposeFault::NoLeader
                 }
                 other => ProposeFault::Unknown(other.to_string()),
@@ -203,7 +202,7 @@ impl Group {
             }
         }
         let transfer_term = &self.inner.transfer_term;
-        transfer_term.store(self.term(), std::sync::atomic::Ordering::Release);
+        transfer_term.store(self.term(), Ordering::Release);
         self.inner
             .raft
             .trigger()
@@ -214,10 +213,7 @@ impl Group {
         self.inner
             .raft
             .wait(Some(remaining))
-            .metrics(
-                |status| status.current_leader.is_some_and(|l| l == to.0),
-                "it leads",
-            )
+            .metrics(|status| status.current_leader == Some(to.0), "it leads")
             .await
             .map(|_| ())
             .map_err(|_| ProposeFault::Unknown(format!("{to} did not become leader in time")))
@@ -244,12 +240,7 @@ impl Group {
         let Some(to) = others.find(|id| view.caught_up(**id, 0)).copied() else {
             return;
         };
-        if !is_leader
-            || self
-                .inner
-                .stepping_down
-                .swap(true, std::sync::atomic::Ordering::AcqRel)
-        {
+        if !is_leader || self.inner.stepping_down.swap(true, Ordering::AcqRel) {
             return;
         }
         let group = self.clone();
@@ -259,8 +250,7 @@ impl Group {
             if let Err(error) = group.transfer(to, deadline).await {
                 tracing::debug!(group = %group.inner.id, %error, "no other node took over leadership");
             }
-            let stepping_down = &group.inner.stepping_down;
-            stepping_down.store(false, std::sync::atomic::Ordering::Release);
+            group.inner.stepping_down.store(false, Ordering::Release);
         });
     }
 }

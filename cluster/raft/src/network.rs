@@ -128,10 +128,8 @@ impl Peer {
             let acks = &self.network.acks;
             acks.mark_lost_entries(self.network.group, self.target, ack_id, missing);
         }
-        let reason = format!(
-            "node {} lacks entry {missing}, which it had acknowledged",
-            self.target
-        );
+        let target = self.target;
+        let reason = format!("node {target} lacks entry {missing}, which it had acknowledged");
         Err(Unreachable::from_string(reason).into())
     }
 
@@ -237,24 +235,22 @@ impl RaftNetworkV2<Types> for Peer {
             commit: sent.commit,
         });
         let response = self.call(lane, &message, ttl, RPCTypes::AppendEntries);
-        match response.await? {
-            RaftResponse::Append(appended) => {
-                match &appended {
-                    Appended::All => acks.record(self.target, sent.upto, sent.commit),
-                    Appended::Upto(at) => acks.record(self.target, *at, sent.commit),
-                    Appended::Conflict => self.check_for_lost_entries(&sent)?,
-                    Appended::Higher(_) => {}
-                }
-                Ok(match appended {
-                    Appended::All if is_complete => AppendEntriesResponse::Success,
-                    Appended::All => AppendEntriesResponse::PartialSuccess(upto.map(Into::into)),
-                    Appended::Upto(at) => AppendEntriesResponse::PartialSuccess(at.map(Into::into)),
-                    Appended::Conflict => AppendEntriesResponse::Conflict,
-                    Appended::Higher(vote) => AppendEntriesResponse::HigherVote(vote.into()),
-                })
-            }
-            _ => Err(self.unexpected()),
+        let RaftResponse::Append(appended) = response.await? else {
+            return Err(self.unexpected());
+        };
+        match &appended {
+            Appended::All => acks.record(self.target, sent.upto, sent.commit),
+            Appended::Upto(at) => acks.record(self.target, *at, sent.commit),
+            Appended::Conflict => self.check_for_lost_entries(&sent)?,
+            Appended::Higher(_) => {}
         }
+        Ok(match appended {
+            Appended::All if is_complete => AppendEntriesResponse::Success,
+            Appended::All => AppendEntriesResponse::PartialSuccess(upto.map(Into::into)),
+            Appended::Upto(at) => AppendEntriesResponse::PartialSuccess(at.map(Into::into)),
+            Appended::Conflict => AppendEntriesResponse::Conflict,
+            Appended::Higher(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+        })
     }
 
     async fn vote(

@@ -1,10 +1,7 @@
 //! Read-only inspection of the groups in a stopped node's data directory. Nothing is modified, because the
 //! directory may be the last copy.
 
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use openraft::EntryPayload;
 use orama_proto::GroupId;
@@ -12,9 +9,9 @@ use orama_proto::GroupId;
 use super::container::{is_corruption, verify};
 use super::fault::StorageFault;
 use super::log::LogView;
-use super::machine::Machine;
+use super::machine::{Machine, load_pairs};
 use super::recover::{Paths, reject_lost_log};
-use super::snapshot::SnapshotFile;
+use super::snapshot::{SnapshotFile, SnapshotStore};
 use super::types::Position;
 
 /// The end of a replica's log.
@@ -72,9 +69,7 @@ impl OfflineStorage {
             let pairs = snapshot
                 .pairs()
                 .map_err(|e| StorageFault::io(&snapshot.path, e))?;
-            machine
-                .load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))
-                .map_err(fault)?;
+            load_pairs(machine, &pairs).map_err(fault)?;
         }
         let from = at.map_or(0, |at| at.index.saturating_add(1));
         let mut apply_error = None;
@@ -90,25 +85,14 @@ impl OfflineStorage {
 
 /// The newest valid snapshot of a group, and the errors of the corrupt snapshots.
 fn newest(dir: &Path, group: GroupId) -> Result<(Option<SnapshotFile>, Vec<String>), StorageFault> {
-    let fault = |e| StorageFault::io(dir, e);
-    let prefix = format!("{:08x}-", group.0);
     let (mut valid, mut damaged) = (Vec::new(), Vec::new());
-    let entries = match fs::read_dir(dir) {
-        Err(e) if e.kind() == io::ErrorKind::NotFound => return Ok((None, damaged)),
-        entries => entries.map_err(fault)?,
-    };
-    for entry in entries {
-        let path = entry.map_err(fault)?.path();
+    for path in SnapshotStore::files(dir, group).map_err(|e| StorageFault::io(dir, e))? {
         let name = path.file_name().unwrap_or_default().to_string_lossy();
-        if !name.starts_with(&prefix) || !name.ends_with(".snap") {
+        if !name.ends_with(".snap") {
             continue;
         }
         match verify(&path) {
-            Ok(header) => valid.push(SnapshotFile {
-                header: Arc::new(header),
-                unpacked: None,
-                path,
-            }),
+            Ok(header) => valid.push(SnapshotFile::new(path, header)),
             Err(e) if is_corruption(&e) => damaged.push(format!("snapshot {name} is damaged: {e}")),
             Err(e) => return Err(StorageFault::io(&path, e)),
         }

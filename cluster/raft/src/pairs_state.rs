@@ -203,9 +203,7 @@ impl StateDb {
             .map(|id| Ok((GroupId(id), self.group(GroupId(id))?)))
             .collect()
     }
-}
 
-impl StateDb {
     /// Deletes a group's state. Blocks.
     pub fn erase(&self, group: GroupId) -> io::Result<()> {
         let work = || self.db.read().drop_tree(tree_name(group)).map(|_| ());

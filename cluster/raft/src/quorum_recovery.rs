@@ -26,7 +26,6 @@ use super::groups::blocking;
 use super::log;
 use super::machine::{self, GroupMachine, Machine, Published, Store};
 use super::metrics::Metrics;
-use super::pairs_state::PairsState;
 use super::recover::{Paths, Storage, recover};
 use super::types::{MembershipRecord, Position};
 
@@ -74,9 +73,8 @@ impl QuorumRecovery {
             .open_and_replay(group, Backend::Files(disk_machine))
             .await?;
         let Some(driver) = machine.store.driver() else {
-            return Err(fault(group)(io::Error::other(
-                "its state is not stored in files",
-            )));
+            let what = "its state is not stored in files";
+            return Err(StorageFault::state(group, what));
         };
         let shared_driver = Arc::clone(&driver);
         let highest_applied =
@@ -102,13 +100,10 @@ impl QuorumRecovery {
         let machine = self.open_and_replay(group, Backend::Pairs(machine)).await?;
         let at = self.restart_position(&machine, 0).await?;
         let membership = MembershipRecord::sole_voter(self.survivor, at);
-        let GroupMachine {
-            store, snapshots, ..
-        } = machine;
-        let Store::Pairs { state, .. } = store else {
-            return Err(fault(group)(io::Error::other(
-                "its state is not stored as key-value pairs",
-            )));
+        let snapshots = machine.snapshots;
+        let Store::Pairs { mut state, .. } = machine.store else {
+            let what = "its state is not stored as key-value pairs";
+            return Err(StorageFault::state(group, what));
         };
         let reset = move || {
             let pairs = state.pairs()?;
@@ -116,7 +111,8 @@ impl QuorumRecovery {
             let pairs = change(pairs.collect()).map_err(io::Error::other)?;
             // Write the snapshot first, so that a partially replaced state can be rebuilt from it.
             snapshots.write(Some(at), membership.clone(), &pairs)?;
-            replace(state, &pairs, at, membership)
+            state.replace(&pairs, Some(at), membership)?;
+            state.db().flush()
         };
         machine::blocking(reset).await.map_err(fault(group))?;
         self.reset_groups.push((group, at));
@@ -215,10 +211,7 @@ impl QuorumRecovery {
 }
 
 fn fault(group: GroupId) -> impl Fn(io::Error) -> StorageFault {
-    move |error| StorageFault::State {
-        group,
-        what: error.to_string(),
-    }
+    move |error| StorageFault::state(group, error)
 }
 
 fn reset_files(
@@ -242,14 +235,4 @@ fn reset_files(
     driver.build(&ResumePoint { at, membership })?;
     driver.close();
     Ok(())
-}
-
-fn replace(
-    mut state: PairsState,
-    pairs: &Manifest,
-    at: Position,
-    membership: MembershipRecord,
-) -> io::Result<()> {
-    state.replace(pairs, Some(at), membership)?;
-    state.db().flush()
 }

@@ -36,7 +36,7 @@ const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
 
 /// How a read index is confirmed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum ReadConfirmation {
+pub(super) enum ReadConfirmation {
     /// After the request, a quorum confirms that the leader is still current.
     Quorum,
     /// The leader responds without contacting its peers while its lease is valid.
@@ -103,14 +103,11 @@ impl Group {
         queue: Option<QueueKey>,
         deadline: Instant,
     ) -> Result<(), ReadFault> {
-        let result = self
-            .index(ReadConfirmation::Quorum, queue, deadline)
-            .await
-            .map(drop);
+        let result = self.index(ReadConfirmation::Quorum, queue, deadline).await;
         let label = match &result {
-            Ok(()) => {
+            Ok(_) => {
                 self.inner.reads_confirmed.inc();
-                return result;
+                return Ok(());
             }
             Err(ReadFault::NoLeader) => "no_leader",
             Err(ReadFault::Stopped(_)) => "stopped",
@@ -118,7 +115,7 @@ impl Group {
         let labels = [self.inner.id.to_string(), label.to_owned()];
         let reads = &self.inner.shared.metrics.reads;
         reads.with_label_values(&labels).inc();
-        result
+        result.map(drop)
     }
 
     /// Waits until this replica has applied the leader's commit index, and returns that index. Unlike
@@ -362,20 +359,13 @@ impl Group {
         });
         match state.await {
             Ok(Some(index)) => GroupResponse::ReadIndex(index),
-            _ => self.serve_index().await,
+            _ => self.serve_index(ReadConfirmation::Quorum).await,
         }
     }
 
     /// Handles another node's read index request.
-    pub(super) async fn serve_index(&self) -> GroupResponse {
-        self.local_read_index(ReadConfirmation::Quorum)
-            .await
-            .map_or(GroupResponse::NotLeader, GroupResponse::ReadIndex)
-    }
-
-    /// Handles another node's request for a read index confirmed by the lease.
-    pub(super) async fn serve_weak_index(&self) -> GroupResponse {
-        self.local_read_index(ReadConfirmation::Lease)
+    pub(super) async fn serve_index(&self, confirmation: ReadConfirmation) -> GroupResponse {
+        self.local_read_index(confirmation)
             .await
             .map_or(GroupResponse::NotLeader, GroupResponse::ReadIndex)
     }

@@ -120,11 +120,9 @@ impl Incoming {
         if slot.installing {
             return Err(ReceiveError::Installing);
         }
-        let is_complete = |p: &Partial| p.id == id && p.written == id.length;
-        if !slot.partial.as_ref().is_some_and(is_complete) {
-            return Err(ReceiveError::Unknown);
-        }
-        let partial = slot.partial.take().ok_or(ReceiveError::Unknown)?;
+        let is_complete = |p: &mut Partial| p.id == id && p.written == id.length;
+        let partial = slot.partial.take_if(is_complete);
+        let partial = partial.ok_or(ReceiveError::Unknown)?;
         slot.installing = true;
         drop(slot);
         let verify_file = || -> Result<SnapshotFile, ReceiveError> {
@@ -133,11 +131,7 @@ impl Incoming {
             if header.group != self.group.0 || header.at != id.at {
                 return Err(ReceiveError::Damaged("it is a different snapshot".into()));
             }
-            Ok(SnapshotFile {
-                path: self.path.clone(),
-                header: Arc::new(header),
-                unpacked: None,
-            })
+            Ok(SnapshotFile::new(self.path.clone(), header))
         };
         // A panic must not leave the slot occupied.
         let file = catch_unwind(AssertUnwindSafe(verify_file)).unwrap_or_else(|_| {

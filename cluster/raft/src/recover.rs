@@ -16,7 +16,7 @@ use super::disk_machine::{Backend, DiskMachine};
 use super::disk_machine_driver::DiskMachineDriver;
 use super::fault::StorageFault;
 use super::log::{self, GroupLog, PurgeLimit, RaftLog};
-use super::machine::{Machine, Store};
+use super::machine::{Machine, Store, load_pairs};
 use super::metrics::Metrics;
 use super::pairs_state::{PairsState, StateDb, Unusable};
 use super::resume::LocalSnapshots;
@@ -353,12 +353,7 @@ impl Recovery<'_> {
             Err(e) => return Ok(Err(Unusable(format!("it cannot be read: {e}")))),
         };
         // Fail instead of rebuilding: the checksum matches, so undecodable data must come from another release.
-        machine
-            .load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))
-            .map_err(|what| StorageFault::State {
-                group: self.group,
-                what,
-            })?;
+        load_pairs(machine, &pairs).map_err(|what| StorageFault::state(self.group, what))?;
         Ok(Ok(state))
     }
 
@@ -439,9 +434,7 @@ impl Recovery<'_> {
         state
             .replace(&pairs, from, membership)
             .map_err(|e| StorageFault::io(&self.storage.paths.state, e))?;
-        machine
-            .load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))
-            .map_err(fault)?;
+        load_pairs(machine, &pairs).map_err(fault)?;
         Ok(state)
     }
 }

@@ -4,8 +4,8 @@
 //! Any admitted peer may send messages, but only in its own name: a vote or an append is accepted only from the
 //! node that it names.
 
+use std::sync::Weak;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -17,6 +17,7 @@ use orama_proto::GroupId;
 
 use super::group::Group;
 use super::groups::{Inner, running};
+use super::read::ReadConfirmation;
 use super::receive::ReceiveError;
 use super::snapshot::SnapshotFile;
 use super::types::{Position, RaftVote, Types, VoteRecord};
@@ -70,8 +71,8 @@ impl Handler for GroupService {
                         .await
                         .unwrap_or_else(|e| GroupResponse::Unknown(e.to_string()))
                 }
-                GroupRequest::ReadIndex => group.serve_index().await,
-                GroupRequest::WeakIndex => group.serve_weak_index().await,
+                GroupRequest::ReadIndex => group.serve_index(ReadConfirmation::Quorum).await,
+                GroupRequest::WeakIndex => group.serve_index(ReadConfirmation::Lease).await,
                 GroupRequest::VouchedIndex(vote) => {
                     group.serve_vouched_index(incoming.from, vote).await
                 }
@@ -261,22 +262,12 @@ impl Group {
         file: SnapshotFile,
     ) -> Result<RaftResponse, Declined> {
         let index = file.header.at.map_or(0, |at| at.index);
-        let snapshot = openraft::Snapshot {
-            meta: file.meta(),
-            snapshot: file,
-        };
         let raft = &self.inner.raft;
-        let response = raft.install_full_snapshot(vote.into(), snapshot).await;
+        let response = raft
+            .install_full_snapshot(vote.into(), file.into_raft())
+            .await;
         let response = response.map_err(declined)?;
         tracing::info!(group = %self.inner.id, index, "a snapshot was received");
         Ok(RaftResponse::Snapshot(VoteRecord::from(&response.vote)))
     }
-}
-
-/// The handlers of a node's groups.
-pub(super) fn handlers(groups: &Arc<Inner>) -> (Arc<dyn Handler>, Arc<dyn Handler>) {
-    (
-        Arc::new(RaftService(Arc::downgrade(groups))),
-        Arc::new(GroupService(Arc::downgrade(groups))),
-    )
 }

@@ -16,7 +16,7 @@ use super::container::{Header, damaged, is_corruption, parse, take, verify, writ
 use super::disk_machine::{Manifest, ResumePoint};
 use super::fault::StorageFault;
 use super::log::PurgeLimit;
-use super::types::{MembershipRecord, Position, RaftSnapshotMeta};
+use super::types::{MembershipRecord, Position, RaftSnapshot, RaftSnapshotMeta};
 
 /// How many snapshots of a group are kept.
 pub const KEPT: usize = 2;
@@ -31,6 +31,14 @@ pub struct SnapshotFile {
 }
 
 impl SnapshotFile {
+    pub(super) fn new(path: PathBuf, header: impl Into<Arc<Header>>) -> Self {
+        Self {
+            path,
+            header: header.into(),
+            unpacked: None,
+        }
+    }
+
     /// The snapshot's position and membership.
     pub(super) fn resumed(&self) -> ResumePoint {
         ResumePoint {
@@ -51,27 +59,19 @@ impl SnapshotFile {
         Ok(input.take(self.header.body))
     }
 
-    pub fn meta(&self) -> RaftSnapshotMeta {
-        RaftSnapshotMeta {
-            last_log_id: self.header.at.map(Into::into),
-            last_membership: self.header.membership.clone().into(),
+    pub fn into_raft(self) -> RaftSnapshot<Self> {
+        RaftSnapshot {
+            meta: RaftSnapshotMeta {
+                last_log_id: self.header.at.map(Into::into),
+                last_membership: self.header.membership.clone().into(),
+            },
+            snapshot: self,
         }
     }
 
     /// A placeholder without a file or a position.
     pub fn empty() -> Self {
-        Self {
-            path: PathBuf::new(),
-            header: Arc::new(Header {
-                group: 0,
-                at: None,
-                membership: MembershipRecord::default(),
-                hash: [0; 16],
-                pairs: 0,
-                body: 0,
-            }),
-            unpacked: None,
-        }
+        Self::new(PathBuf::new(), Header::default())
     }
 
     /// Reads everything, verifying it once more. Blocks.
@@ -133,11 +133,7 @@ impl SnapshotStore {
             match verify(&path) {
                 // Fail instead of setting the file aside, because this error does not indicate corruption.
                 Err(e) if !is_corruption(&e) => return Err(StorageFault::io(&path, e)),
-                Ok(header) if header.group == group.0 => kept.push(SnapshotFile {
-                    path,
-                    header: Arc::new(header),
-                    unpacked: None,
-                }),
+                Ok(header) if header.group == group.0 => kept.push(SnapshotFile::new(path, header)),
                 other => {
                     let why = match other {
                         Err(e) => e.to_string(),
@@ -193,11 +189,7 @@ impl SnapshotStore {
         };
         let temporary = self.path_of(at).with_extension("tmp");
         let result = write_file(&temporary, &header, refs());
-        let file = SnapshotFile {
-            path: temporary,
-            header: Arc::new(header),
-            unpacked: None,
-        };
+        let file = SnapshotFile::new(temporary, header);
         let result = result.and_then(|()| self.adopt(&file));
         if result.is_err() {
             // Delete the partial file, because the disk may be full.
@@ -217,11 +209,7 @@ impl SnapshotStore {
         let path = self.path_of(file.header.at);
         fs::rename(&file.path, &path)?;
         File::open(&self.dir)?.sync_all()?;
-        let file = SnapshotFile {
-            path,
-            header: Arc::clone(&file.header),
-            unpacked: None,
-        };
+        let file = SnapshotFile::new(path, Arc::clone(&file.header));
         let mut kept = self.kept.lock();
         kept.retain(|other| other.path != file.path);
         kept.push(file.clone());

@@ -90,10 +90,7 @@ fn config(
     }
     .validate()
     .map(Arc::new)
-    .map_err(|e| StorageFault::Start {
-        group: id,
-        what: e.to_string(),
-    })
+    .map_err(|e| StorageFault::start(id, e))
 }
 
 impl Group {
@@ -113,13 +110,11 @@ impl Group {
             let labels = [id.to_string()];
             shared.metrics.rebuilds.with_label_values(&labels).inc();
         }
-        let start_error =
-            |what: String| OpenFault::Storage(StorageFault::Start { group: id, what });
         let pristine = recovered.log.is_pristine();
         if pristine && mode == StartMode::Bootstrap {
             initialize_log(recovered.log.clone(), node)
                 .await
-                .map_err(|e| start_error(e.to_string()))?;
+                .map_err(|e| StorageFault::start(id, e))?;
         }
         let (_, last) = recovered.log.ends();
         let history = History::new(&recovered);
@@ -160,7 +155,7 @@ impl Group {
         let log = recovered.log.clone();
         let raft = Raft::new(node.0, config, network, recovered.log, machine)
             .await
-            .map_err(|e| start_error(e.to_string()))?;
+            .map_err(|e| StorageFault::start(id, e))?;
         let disk = storage.paths.log.parent();
         let (metrics, label) = (&shared.metrics, id.to_string());
         let reads_confirmed = metrics.reads.with_label_values(&[label.as_str(), "ok"]);

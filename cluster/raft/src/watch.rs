@@ -11,7 +11,6 @@ use openraft::{RaftMetrics, ServerState};
 use orama_proto::NodeId;
 
 use super::apply_queues::State;
-use super::disk_machine_driver::DiskMachineDriver;
 use super::group::{Group, Inner};
 use super::log::{GroupLog, PurgeLimit};
 use super::machine::Published;
@@ -71,13 +70,11 @@ async fn is_due(inner: &Inner) -> bool {
     };
     let applied = *inner.published.applied.borrow();
     let bytes = inner.published.unsaved.load(Ordering::Relaxed);
-    let inspect = move |driver: &DiskMachineDriver| {
+    let inspect = move || {
         driver.delete_unused_body();
         driver.is_due(applied, bytes)
     };
-    tokio::task::spawn_blocking(move || inspect(&driver))
-        .await
-        .unwrap_or(false)
+    tokio::task::spawn_blocking(inspect).await.unwrap_or(false)
 }
 
 fn to_gauge(n: u64) -> i64 {
@@ -160,14 +157,8 @@ impl Observer {
         let PurgeLimit::Snapshot(Some(purge_limit)) = self.log.purge_limit() else {
             return;
         };
-        if purge_limit.index > self.purged
-            && inner
-                .raft
-                .trigger()
-                .purge_log(purge_limit.index)
-                .await
-                .is_ok()
-        {
+        let trigger = inner.raft.trigger();
+        if purge_limit.index > self.purged && trigger.purge_log(purge_limit.index).await.is_ok() {
             self.purged = purge_limit.index;
         }
     }
@@ -182,18 +173,14 @@ impl Observer {
         let labels = [self.group.as_str()];
         let applied = *self.published.applied.borrow();
         let queued = self.published.queues.inspect(State::unfinished);
+        let last_index = status.last_log_index.unwrap_or(0);
+        let is_leader = status.state == ServerState::Leader;
         let gauges = [
             (&self.metrics.applied_index, applied),
             (&self.metrics.queued_entries, queued as u64),
-            (
-                &self.metrics.last_log_index,
-                status.last_log_index.unwrap_or(0),
-            ),
+            (&self.metrics.last_log_index, last_index),
             (&self.metrics.term, status.current_term),
-            (
-                &self.metrics.leading,
-                u64::from(status.state == ServerState::Leader),
-            ),
+            (&self.metrics.leading, u64::from(is_leader)),
         ];
         for (gauge, value) in gauges {
             gauge.with_label_values(&labels).set(to_gauge(value));

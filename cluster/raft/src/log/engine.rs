@@ -1,6 +1,5 @@
 //! The read side of the open log: which entries exist, and their bytes.
 
-use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -9,7 +8,7 @@ use parking_lot::Mutex;
 
 use super::appender::Appender;
 use super::files::{Directory, Files, SegmentFile};
-use super::index::{Index, RecordLocation};
+use super::index::Index;
 use super::record;
 use super::segment::Sizes;
 use super::tail::Tail;
@@ -89,11 +88,7 @@ impl Engine {
         sizes: Sizes,
     ) -> Result<(Self, Appender), StorageFault> {
         let (index, appender) = Appender::open(files, sizes)?;
-        let engine = Self {
-            index,
-            path: Arc::new(path.to_owned()),
-        };
-        Ok((engine, appender))
+        Ok((Self::read_only(path, index), appender))
     }
 
     /// Creates a read-only engine.
@@ -158,10 +153,6 @@ impl Engine {
         while from < to
             && let Some(run) = self.run(group, from, to)
         {
-            let read = |bytes: &mut Vec<u8>| {
-                bytes.resize(run.bytes, 0);
-                run.file.read_at(u64::from(run.offset), bytes)
-            };
             let damaged = |index: u64, what: String| StorageFault::LogRecord {
                 group,
                 record: format!("entry {index}"),
@@ -172,7 +163,9 @@ impl Engine {
                     run.offset
                 ),
             };
-            read(&mut bytes).map_err(|e: io::Error| damaged(from, e.to_string()))?;
+            bytes.resize(run.bytes, 0);
+            let read = run.file.read_at(u64::from(run.offset), &mut bytes);
+            read.map_err(|e| damaged(from, e.to_string()))?;
             let mut rest = &bytes[..];
             for &(index, length) in &run.entries {
                 let (raw, after) = rest
@@ -209,22 +202,17 @@ impl Engine {
             bytes: 0,
         };
         for at in from..to {
-            let Some(RecordLocation {
-                segment,
-                offset,
-                length,
-            }) = group_index.entry(at)
-            else {
+            let Some(location) = group_index.entry(at) else {
                 break;
             };
-            let is_adjacent = segment == run.segment
-                && usize::try_from(offset).ok() == (run.offset as usize).checked_add(run.bytes);
-            let fits = run.entries.is_empty() || run.bytes + length as usize <= READ_BYTES;
+            let is_adjacent = location.segment == run.segment
+                && u64::from(location.offset) == u64::from(run.offset) + run.bytes as u64;
+            let fits = run.entries.is_empty() || run.bytes + location.length as usize <= READ_BYTES;
             if !is_adjacent || !fits {
                 break;
             }
-            run.entries.push((at, length));
-            run.bytes += length as usize;
+            run.entries.push((at, location.length));
+            run.bytes += location.length as usize;
         }
         Some(run)
     }

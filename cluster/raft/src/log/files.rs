@@ -72,11 +72,8 @@ impl Directory {
         let remove_unfinished = || -> io::Result<()> {
             for entry in fs::read_dir(path)? {
                 let entry = entry?;
-                if entry
-                    .file_name()
-                    .to_string_lossy()
-                    .ends_with(UNFINISHED_SUFFIX)
-                {
+                let name = entry.file_name();
+                if name.to_string_lossy().ends_with(UNFINISHED_SUFFIX) {
                     fs::remove_file(entry.path())?;
                 }
             }
@@ -171,9 +168,7 @@ impl Files for Directory {
             let zeros = vec![0; ZERO_FILL_BYTES];
             let mut remaining = size.saturating_sub(head.len() as u64);
             while remaining > 0 {
-                let step = usize::try_from(remaining)
-                    .unwrap_or(ZERO_FILL_BYTES)
-                    .min(ZERO_FILL_BYTES);
+                let step = remaining.min(ZERO_FILL_BYTES as u64) as usize;
                 file.write_all(&zeros[..step])?;
                 file.sync_data()?;
                 remaining -= step as u64;

@@ -141,11 +141,9 @@ impl Index {
 
     /// Adds a replayed group and counts its live bytes.
     pub(super) fn adopt(&mut self, group: GroupId, group_index: GroupIndex) {
-        for location in group_index.locations() {
-            adjust_live_bytes(&mut self.segments, self.base, location, true);
-            self.live += u64::from(location.length);
-        }
-        self.groups.insert(group, group_index);
+        let (state, mut counter) = self.edit(group);
+        *state = group_index;
+        state.locations().for_each(|location| counter.add(location));
     }
 
     fn edit(&mut self, group: GroupId) -> (&mut GroupIndex, LiveBytes<'_>) {
@@ -160,9 +158,7 @@ impl Index {
     /// Appends an entry, replacing any entries from its index on.
     pub(super) fn append(&mut self, group: GroupId, index: u64, location: RecordLocation) {
         let (state, mut counter) = self.edit(group);
-        if index < state.end() {
-            truncate_entries(state, &mut counter, index);
-        }
+        truncate_entries(state, &mut counter, index);
         if state.entries.is_empty() {
             state.first = index;
         }
@@ -222,12 +218,11 @@ impl Index {
 
     /// Removes all entries and marks of the group.
     pub(super) fn erase(&mut self, group: GroupId) {
-        if let Some(removed) = self.groups.remove(&group) {
-            for location in removed.locations() {
-                adjust_live_bytes(&mut self.segments, self.base, location, false);
-                self.live -= u64::from(location.length);
-            }
+        let (state, mut counter) = self.edit(group);
+        for location in state.locations() {
+            counter.remove(location);
         }
+        self.groups.remove(&group);
     }
 }
 
@@ -239,22 +234,6 @@ fn truncate_entries(state: &mut GroupIndex, counter: &mut LiveBytes<'_>, from: u
     }
 }
 
-fn adjust_live_bytes(
-    segments: &mut VecDeque<Segment>,
-    base: u32,
-    location: RecordLocation,
-    add: bool,
-) {
-    let nth = location.segment.checked_sub(base).unwrap_or(u32::MAX);
-    if let Some(segment) = segments.get_mut(nth as usize) {
-        let length = u64::from(location.length);
-        segment.live = match add {
-            true => segment.live + length,
-            false => segment.live.saturating_sub(length),
-        };
-    }
-}
-
 /// Updates the counts of live bytes while a group is edited.
 struct LiveBytes<'a> {
     base: u32,
@@ -263,12 +242,20 @@ struct LiveBytes<'a> {
 }
 
 impl LiveBytes<'_> {
+    fn segment(&mut self, location: RecordLocation) -> Option<&mut Segment> {
+        let nth = location.segment.checked_sub(self.base)?;
+        self.segments.get_mut(nth as usize)
+    }
     fn add(&mut self, location: RecordLocation) {
-        adjust_live_bytes(self.segments, self.base, location, true);
+        if let Some(segment) = self.segment(location) {
+            segment.live += u64::from(location.length);
+        }
         *self.live += u64::from(location.length);
     }
     fn remove(&mut self, location: RecordLocation) {
-        adjust_live_bytes(self.segments, self.base, location, false);
+        if let Some(segment) = self.segment(location) {
+            segment.live = segment.live.saturating_sub(u64::from(location.length));
+        }
         *self.live = self.live.saturating_sub(u64::from(location.length));
     }
     fn replace(&mut self, old: Option<RecordLocation>, new: RecordLocation) {

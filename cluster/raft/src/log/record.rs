@@ -213,13 +213,9 @@ pub(super) fn parse(bytes: &[u8]) -> Result<(Record<'_>, usize), RecordFault> {
     if word(0)? != xxh3_64(rest) {
         return Err(RecordFault::Checksum);
     }
-    let (&[tag, version, kind, zero], group) = (
-        bytes
-            .get(12..)
-            .and_then(<[u8]>::first_chunk)
-            .ok_or(RecordFault::Truncated)?,
-        u32_at(bytes, 16).ok_or(RecordFault::Truncated)?,
-    );
+    let flags = bytes.get(12..).and_then(<[u8]>::first_chunk);
+    let &[tag, version, kind, zero] = flags.ok_or(RecordFault::Truncated)?;
+    let group = u32_at(bytes, 16).ok_or(RecordFault::Truncated)?;
     let (Some(tag), VERSION, 0) = (Tag::from_byte(tag), version, zero) else {
         return Err(RecordFault::Unknown);
     };
@@ -249,17 +245,12 @@ impl Record<'_> {
             }
             _ => return Err(RecordFault::Unknown),
         };
-        Ok(EntryRecord {
-            at: self.at,
-            payload,
-        }
-        .into())
+        let at = self.at;
+        Ok(EntryRecord { at, payload }.into())
     }
 
     pub(super) fn vote(&self) -> VoteRecord {
-        let mut vote = RaftVote::new(self.at.term, self.at.leader);
-        vote.committed = self.kind != 0;
-        VoteRecord::from(&vote)
+        VoteRecord::new(self.at.term, self.at.leader, self.kind != 0)
     }
 
     /// Checks that the record can be decoded, without copying a command.

@@ -205,26 +205,23 @@ impl Scan<'_> {
         rest: &[u8],
         log: u64,
     ) -> Result<Option<usize>, StorageFault> {
+        let reject = |what| Err(self.at(number, offset, what));
         let Some(head) = frame::Head::parse(rest, log) else {
-            return Err(self.at(number, offset, "a frame header is corrupt"));
+            return reject("a frame header is corrupt");
         };
         let follows_previous = self
             .previous
             .is_none_or(|(seq, chain)| head.seq == seq + 1 && head.prev == chain);
         if head.segment != number || !follows_previous {
-            return Err(self.at(
-                number,
-                offset,
-                "this frame does not follow the previous frame",
-            ));
+            return reject("this frame does not follow the previous frame");
         }
         let length = frame::padded(head.length);
         let Some(bytes) = rest.get(..length) else {
-            return Err(self.at(number, offset, "a frame is longer than the segment"));
+            return reject("a frame is longer than the segment");
         };
         if !head.verify(bytes) {
             if !head.is_torn(bytes) {
-                return Err(self.at(number, offset, "a frame's checksum does not match"));
+                return reject("a frame's checksum does not match");
             }
             self.torn(number, offset, rest, length, log)?;
             return Ok(None);

@@ -75,13 +75,8 @@ impl Head {
     }
 
     pub(super) fn parse(bytes: &[u8]) -> Result<Self, &'static str> {
-        let split_checksum = || {
-            Some((
-                bytes.get(..CHECKSUM_OFFSET)?,
-                u64_at(bytes, CHECKSUM_OFFSET)?,
-            ))
-        };
-        let (covered, sum) = split_checksum().ok_or("it is shorter than a segment header")?;
+        let sum = u64_at(bytes, CHECKSUM_OFFSET).ok_or("it is shorter than a segment header")?;
+        let covered = &bytes[..CHECKSUM_OFFSET];
         if !covered.starts_with(MAGIC) || xxh3_64(covered) != sum {
             return Err("the segment header is corrupt");
         }

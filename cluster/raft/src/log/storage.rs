@@ -1,5 +1,6 @@
 //! One group's log as openraft sees it.
 
+use std::cmp::min_by_key;
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, RangeBounds};
@@ -404,26 +405,16 @@ impl RaftLogStorage<Types> for GroupLog {
     async fn truncate_after(&mut self, keep: Option<RaftLogId>) -> io::Result<()> {
         self.check_not_erased()?;
         let from = self.tail.lock().truncate(keep.map(Into::into));
-        match from {
-            None => Ok(()),
-            Some(from) => {
-                let group = self.group;
-                self.write(Op::Truncate { group, from }).await
-            }
-        }
+        let Some(from) = from else { return Ok(()) };
+        let group = self.group;
+        self.write(Op::Truncate { group, from }).await
     }
 
     async fn purge(&mut self, upto: RaftLogId) -> io::Result<()> {
         let requested = Position::from(upto);
         let upto = match *self.limit.lock() {
             PurgeLimit::Unlimited => Some(requested),
-            PurgeLimit::Snapshot(snapshot_position) => snapshot_position.map(|at| {
-                if at.index < requested.index {
-                    at
-                } else {
-                    requested
-                }
-            }),
+            PurgeLimit::Snapshot(limit) => limit.map(|at| min_by_key(requested, at, |it| it.index)),
         };
         let Some(upto) = upto else { return Ok(()) };
         self.check_not_erased()?;

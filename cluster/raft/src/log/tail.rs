@@ -5,7 +5,6 @@
 //! file.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
 use crate::types::{Position, RaftEntry, VoteRecord};
 
@@ -79,13 +78,11 @@ impl Tail {
     /// Marks the entries up to `index` as durable, and evicts durable entries while the cache is too large.
     pub(super) fn durable_through(&mut self, index: u64) {
         self.durable = self.durable.max(index + 1);
-        while self.bytes > RECENT_BYTES {
-            match self.recent.first_entry() {
-                Some(first) if *first.key() < self.durable => {
-                    self.bytes -= first.remove().1;
-                }
-                _ => break,
-            }
+        while self.bytes > RECENT_BYTES
+            && let Some(first) = self.recent.first_entry()
+            && *first.key() < self.durable
+        {
+            self.bytes -= first.remove().1;
         }
     }
 
@@ -130,7 +127,7 @@ impl Tail {
         }
         let recent: Vec<_> = self
             .recent
-            .range((Bound::Included(from), Bound::Excluded(to)))
+            .range(from..to)
             .map(|(_, cached)| cached.clone())
             .collect();
         let end = recent.first().map_or(to, |(entry, _)| entry.log_id.index);
