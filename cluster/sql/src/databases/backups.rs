@@ -8,12 +8,10 @@ use std::sync::Arc;
 use orama_proto::sql::DatabaseId;
 
 use super::super::EngineFault;
-use super::files::{self, Copied};
 use super::group_db::{Durable, Saved};
 use super::manifest::{Entry, Manifest, Pair, Pairs};
-use super::metrics::Timer;
 use super::slot::Slot;
-use super::{Backup, Databases, SaveFault, layout, points};
+use super::{Backup, Databases, SaveFault, files, layout, points};
 use crate::disk::{remove_file, sync_dir};
 
 /// Serial numbers of backups. Its lock is held while backups are made and deleted.
@@ -81,11 +79,8 @@ impl Databases {
         });
         if let Err(fault) = result {
             for (slot, saved) in &new_backups {
-                let is_same_backup = |s: &Saved| s.serial == saved.serial;
                 self.table.change(slot, |info| {
-                    if info.saved.as_deref().is_some_and(is_same_backup) {
-                        info.saved = None;
-                    }
+                    info.saved.take_if(|known| known.serial == saved.serial);
                 });
                 // The next `keep` deletes leftovers.
                 let _ = remove_file(&self.backup_path(&slot.id, saved));
@@ -209,8 +204,8 @@ impl Databases {
         Ok(Outcome::Entry(Entry::Fenced { required, why }))
     }
 
-    fn copy(&self, slot: &Slot, to: &Path, durable: bool) -> Result<Copied, SaveFault> {
-        let _timed = Timer::new(&self.metrics.backup_seconds);
+    fn copy(&self, slot: &Slot, to: &Path, durable: bool) -> Result<Backup, SaveFault> {
+        let _timed = self.metrics.backup_seconds.start_timer();
         let copied = self.handles.open_with_retry(|| {
             match files::copy_database(&slot.path, to, durable) {
                 Err(SaveFault::Engine(fault @ EngineFault::Handles)) => Err(fault),
@@ -223,7 +218,7 @@ impl Databases {
     }
 
     pub(super) fn backup_path(&self, id: &DatabaseId, saved: &Saved) -> PathBuf {
-        layout::backup_file(&self.dir, &id.namespace, saved.applied, saved.serial)
+        layout::backup_file(&self.dir, id, saved)
     }
 
     /// Deletes backups that none of these manifests lists. The last backup of a fenced database is kept, because newer
@@ -233,11 +228,7 @@ impl Databases {
         let mut referenced = BTreeSet::new();
         for pairs in manifests {
             for (id, saved) in Manifest::read(pairs)?.saved() {
-                referenced.insert(layout::backup_name(
-                    &id.namespace,
-                    saved.applied,
-                    saved.serial,
-                ));
+                referenced.insert(layout::backup_name(id, saved));
             }
         }
         if backups.unpacked.is_subset(&referenced) {
@@ -246,8 +237,7 @@ impl Databases {
         for slot in self.table.all() {
             let info = slot.info.lock();
             if let (Some(_), Some(s), false) = (&info.fenced, &info.saved, info.retired) {
-                let namespace = &slot.id.namespace;
-                referenced.insert(layout::backup_name(namespace, s.applied, s.serial));
+                referenced.insert(layout::backup_name(&slot.id, s));
             }
         }
         let dir = layout::backups(&self.dir);
@@ -260,16 +250,8 @@ impl Databases {
         }
         for slot in self.table.all() {
             self.table.change(&slot, |info| {
-                let was_deleted = info.saved.as_ref().is_some_and(|s| {
-                    deleted.contains(&layout::backup_name(
-                        &slot.id.namespace,
-                        s.applied,
-                        s.serial,
-                    ))
-                });
-                if was_deleted {
-                    info.saved = None;
-                }
+                info.saved
+                    .take_if(|s| deleted.contains(&layout::backup_name(&slot.id, s)));
             });
         }
         Ok(())
@@ -293,10 +275,10 @@ impl Databases {
             if let Err(why) = ready {
                 return Err(EngineFault::Damaged(why).into());
             }
-            let copied = match self.copy(&slot, to, false) {
+            match self.copy(&slot, to, false) {
                 // The copy may have been read without its write-ahead log.
                 _ if slot.retired() => continue,
-                Ok(copied) => copied,
+                Ok(backup) => return Ok(Some(backup)),
                 Err(fault) => {
                     // Fence a damaged database, as `save` does.
                     if let SaveFault::Engine(EngineFault::Damaged(why)) = &fault {
@@ -307,13 +289,7 @@ impl Databases {
                     }
                     return Err(fault);
                 }
-            };
-            return Ok(Some(Backup {
-                path: to.to_owned(),
-                mark: copied.mark,
-                bytes: copied.bytes,
-                sum: copied.sum,
-            }));
+            }
         }
     }
 

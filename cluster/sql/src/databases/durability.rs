@@ -8,7 +8,6 @@ use orama_proto::Timestamp;
 
 use super::super::EngineFault;
 use super::group_db::Durable;
-use super::metrics::Timer;
 use super::slot::Slot;
 use super::{Databases, Floor, SaveFault, files, layout, points};
 use crate::disk::sync_dir;
@@ -32,7 +31,7 @@ impl Databases {
     pub fn raise_floor(&self, floor: &Floor) -> Result<(), SaveFault> {
         let _floor = self.floor.lock();
         self.check_open()?;
-        let _timed = Timer::new(&self.metrics.harden_seconds);
+        let _timed = self.metrics.harden_seconds.start_timer();
         self.sync_dirty(|state| state.set_floor(Some(floor)))?;
         Ok(())
     }
@@ -99,7 +98,7 @@ impl Databases {
         }
         // Sync the history too, because entries up to the new floor are never replayed.
         self.histories().sync(slot);
-        let _timed = Timer::new(&self.metrics.checkpoint_seconds);
+        let _timed = self.metrics.checkpoint_seconds.start_timer();
         let synced = self.handles.open_with_retry(|| {
             files::checkpoint(&slot.path).and_then(|_| Self::remove_log_if_closed(slot))
         });
@@ -179,7 +178,7 @@ impl Databases {
     /// Truncates a long log. Most pages are copied and synced while writes continue. Writes pause only for the few
     /// pages that were added meanwhile.
     fn truncate_long_log(&self, slot: &Arc<Slot>) -> Result<(), EngineFault> {
-        let _timed = Timer::new(&self.metrics.checkpoint_seconds);
+        let _timed = self.metrics.checkpoint_seconds.start_timer();
         let synced = self
             .handles
             .open_with_retry(|| files::checkpoint(&slot.path));

@@ -16,7 +16,7 @@ use rusqlite::{Connection, OpenFlags, ffi};
 use xxhash_rust::xxh3::Xxh3;
 
 use super::super::{EngineFault, Mark, raw};
-use super::SaveFault;
+use super::{Backup, SaveFault};
 use crate::disk::remove_file;
 
 /// How long to wait for a lock that another connection holds during recovery or while closing.
@@ -184,17 +184,9 @@ fn run_checkpoint(conn: &Connection, sql: &str) -> Result<(i64, i64, i64), Engin
     result.map_err(|e| fault(&e))
 }
 
-/// A copy that was just made.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Copied {
-    pub(super) mark: Mark,
-    pub(super) bytes: u64,
-    pub(super) sum: u128,
-}
-
 /// Writes a consistent copy of a database to a new file while writes continue. With `durable` the file is synced. The
 /// caller syncs the directory.
-pub(super) fn copy_database(from: &Path, to: &Path, durable: bool) -> Result<Copied, SaveFault> {
+pub(super) fn copy_database(from: &Path, to: &Path, durable: bool) -> Result<Backup, SaveFault> {
     remove(to)?;
     let (source, mark) = begin_read(from)?;
     copy_pages(&source, to)?;
@@ -203,7 +195,12 @@ pub(super) fn copy_database(from: &Path, to: &Path, durable: bool) -> Result<Cop
         File::open(to)?.sync_all()?;
     }
     let (bytes, sum) = sum(to)?;
-    Ok(Copied { mark, bytes, sum })
+    Ok(Backup {
+        path: to.to_owned(),
+        mark,
+        bytes,
+        sum,
+    })
 }
 
 /// Opens a read transaction, which sees the database at the returned mark until it is dropped.

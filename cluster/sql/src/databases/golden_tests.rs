@@ -145,7 +145,7 @@ fn golden_directories() {
         fenced: Some("why".into()),
         saved: Some(saved()),
     };
-    let mut state = State::new();
+    let mut state = State::default();
     state.group = Some(GROUP);
     state.clean = true;
     state.generation = 6;

@@ -26,7 +26,7 @@ const VERSION: u8 = 1;
 const LOG_MAX: u64 = 1 << 20;
 
 /// The values that exist once for the group.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct State {
     /// `None` until it is opened for the first time.
     pub(super) group: Option<GroupId>,
@@ -40,15 +40,6 @@ pub(super) struct State {
 }
 
 impl State {
-    pub(super) fn new() -> Self {
-        Self {
-            group: None,
-            clean: false,
-            generation: 0,
-            registers_applied: 0,
-            floor: None,
-        }
-    }
     pub(super) fn floor(&self) -> Option<Floor> {
         let (index, opaque) = self.floor.clone()?;
         Some(Floor { index, opaque })
@@ -78,7 +69,7 @@ impl Saved {
 }
 
 /// The row of a database.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Row {
     pub(super) generation: u64,
     /// Whether the file is known to be durable. If not, a power loss may lose it, and replay recreates it.
@@ -241,14 +232,10 @@ fn apply_change(conn: &Connection, change: &Change<'_>) -> Result<(), EngineFaul
     match change {
         Change::Put(id, row) => {
             let record = encode(row)?;
-            let created_micros = id.created_at.0.cast_signed();
-            let sum = row_sum(id.namespace.as_str(), created_micros, &record);
+            let (name, created_micros) = (id.namespace.as_str(), id.created_at.0.cast_signed());
+            let sum = row_sum(name, created_micros, &record);
             let sql = "INSERT OR REPLACE INTO databases VALUES (?1, ?2, ?3, ?4)";
-            run(
-                conn,
-                sql,
-                params![id.namespace.as_str(), created_micros, record, sum],
-            )
+            run(conn, sql, params![name, created_micros, record, sum])
         }
         Change::Delete(id) => run(
             conn,
@@ -345,20 +332,14 @@ fn read_rows(conn: &Connection) -> Result<Vec<(DatabaseId, Row)>, EngineFault> {
         let created_micros: i64 = row.get(1).map_err(damaged)?;
         let bytes: Vec<u8> = row.get(2).map_err(damaged)?;
         let stored_sum = row.get(3).map_err(damaged)?;
-        verify_checksum(
-            "a database's row",
-            row_sum(&name, created_micros, &bytes),
-            stored_sum,
-        )?;
+        let expected = row_sum(&name, created_micros, &bytes);
+        verify_checksum("a database's row", expected, stored_sum)?;
         let namespace = Namespace::parse(&name).map_err(|e| EngineFault::Damaged(e.to_string()))?;
-        let created_at = Timestamp(created_micros.cast_unsigned());
-        databases.push((
-            DatabaseId {
-                namespace,
-                created_at,
-            },
-            decode("a database's row", &bytes)?,
-        ));
+        let id = DatabaseId {
+            namespace,
+            created_at: Timestamp(created_micros.cast_unsigned()),
+        };
+        databases.push((id, decode("a database's row", &bytes)?));
     }
     Ok(databases)
 }

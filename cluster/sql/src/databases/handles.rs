@@ -234,13 +234,8 @@ impl Drop for Handles {
     fn drop(&mut self) {
         let mut removed = Vec::new();
         self.node.update_writers(&self.metrics, |writers| {
-            writers.slots.retain(|_, (group, slot)| {
-                let is_in_group = *group == self.group;
-                if is_in_group {
-                    removed.push(Arc::clone(slot));
-                }
-                !is_in_group
-            });
+            let slots = &mut writers.slots;
+            removed.extend(slots.extract_if(.., |_, (group, _)| *group == self.group));
         });
         // Dropping the slots closes their writers, which must happen outside the lock that all groups share.
         drop(removed);

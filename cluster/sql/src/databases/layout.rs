@@ -10,6 +10,7 @@ use orama_proto::Namespace;
 use orama_proto::sql::DatabaseId;
 
 use super::files;
+use super::group_db::Saved;
 use crate::disk::{make_dir, remove_file, sync_dir};
 
 /// How many quarantined files are kept. The oldest are deleted first.
@@ -53,9 +54,7 @@ pub(super) fn quarantine(dir: &Path) -> PathBuf {
 }
 /// The name of an erased group's directory while its files are being deleted.
 pub(super) fn erased(dir: &Path) -> PathBuf {
-    let mut name = dir.as_os_str().to_owned();
-    name.push(".erased");
-    PathBuf::from(name)
+    files::sidecar(dir, ".erased")
 }
 
 pub(super) fn live_name(namespace: &Namespace, generation: u64) -> String {
@@ -68,11 +67,11 @@ pub(super) fn live_file(dir: &Path, namespace: &Namespace, generation: u64) -> P
 pub(super) fn template(dir: &Path) -> PathBuf {
     live(dir).join("empty.db")
 }
-pub(super) fn backup_name(namespace: &Namespace, applied: u64, serial: u64) -> String {
-    format!("{namespace}-{applied}.{serial}.db")
+pub(super) fn backup_name(id: &DatabaseId, saved: &Saved) -> String {
+    format!("{}-{}.{}.db", id.namespace, saved.applied, saved.serial)
 }
-pub(super) fn backup_file(dir: &Path, namespace: &Namespace, applied: u64, serial: u64) -> PathBuf {
-    backups(dir).join(backup_name(namespace, applied, serial))
+pub(super) fn backup_file(dir: &Path, id: &DatabaseId, saved: &Saved) -> PathBuf {
+    backups(dir).join(backup_name(id, saved))
 }
 /// The serial number in a backup's name.
 pub(super) fn serial(name: &str) -> Option<u64> {

@@ -114,8 +114,5 @@ impl Manifest {
 }
 
 fn tagged(tag: u8, key: &[u8]) -> Vec<u8> {
-    let mut out = Vec::with_capacity(1 + key.len());
-    out.push(tag);
-    out.extend_from_slice(key);
-    out
+    [&[tag][..], key].concat()
 }

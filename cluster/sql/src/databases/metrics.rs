@@ -1,7 +1,6 @@
 //! Metrics of the databases of a node. Gauges are sums over its groups.
 
 use std::sync::atomic::{AtomicI64, Ordering};
-use std::time::Instant;
 
 use super::super::raw;
 use prometheus::{Histogram, IntCounter, IntGauge, PullingGauge};
@@ -62,21 +61,6 @@ orama_proto::metrics! {
     }
 }
 
-/// Records the elapsed time when dropped.
-pub(super) struct Timer(Histogram, Instant);
-
-impl Timer {
-    pub(super) fn new(histogram: &Histogram) -> Self {
-        Self(histogram.clone(), Instant::now())
-    }
-}
-
-impl Drop for Timer {
-    fn drop(&mut self) {
-        self.0.observe(self.1.elapsed().as_secs_f64());
-    }
-}
-
 /// One group's contribution to a gauge, which is subtracted when the group closes.
 #[derive(Debug)]
 pub(super) struct Share {
@@ -91,8 +75,8 @@ impl Share {
             contribution: AtomicI64::new(0),
         }
     }
-    pub(super) fn set(&self, value: usize) {
-        let value = i64::try_from(value).unwrap_or(i64::MAX);
+    pub(super) fn set(&self, value: impl TryInto<i64>) {
+        let value = value.try_into().unwrap_or(i64::MAX);
         let before = self.contribution.swap(value, Ordering::Relaxed);
         self.gauge.add(value - before);
     }

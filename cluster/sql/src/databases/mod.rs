@@ -163,7 +163,7 @@ impl Databases {
             if !layout::names(&layout::live(dir))?.is_empty() {
                 return Ok(Err(format!("{} is missing", group_db.display())));
             }
-            GroupDb::create(dir, &State::new(), &[])?;
+            GroupDb::create(dir, &State::default(), &[])?;
         }
         remove_file(&layout::group_db_damaged(dir))?;
         remove_dir(&layout::staged(dir))?;
@@ -219,9 +219,9 @@ impl Databases {
             let path = layout::live_file(dir, &id.namespace, row.generation);
             info.may_have_scrubbed_pages = files::sizes(&path).1 > 0;
             // Deleting an old backup does not update its row.
-            info.saved = info.saved.filter(|s| {
-                existing.contains(&layout::backup_name(&id.namespace, s.applied, s.serial))
-            });
+            info.saved = info
+                .saved
+                .filter(|s| existing.contains(&layout::backup_name(&id, s)));
             databases
                 .table
                 .put(&databases.slot(id, row.generation, info));

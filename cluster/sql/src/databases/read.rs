@@ -32,10 +32,8 @@ impl Databases {
             if let Some(slot) = &slot
                 && let Err(why) = self.ready(slot)?
             {
-                return Ok(Err(Fenced {
-                    id: id.clone(),
-                    why,
-                }));
+                let id = id.clone();
+                return Ok(Err(Fenced { id, why }));
             }
             let pooled = self.readers.checkout(slot.as_ref(), deadline, cancelled);
             let fault = match pooled {
@@ -70,10 +68,7 @@ impl Databases {
                 Err(ReaderError::TimedOut) => {
                     let why = "timed out waiting for a read connection";
                     let timeout_error = SqlError::new(SqlCode::DeadlineExceeded, why);
-                    return Ok(Ok(queries
-                        .iter()
-                        .map(|_| Err(timeout_error.clone()))
-                        .collect()));
+                    return Ok(Ok(vec![Err(timeout_error); queries.len()]));
                 }
                 Err(ReaderError::Fault(fault)) => fault,
             };
@@ -88,10 +83,8 @@ impl Databases {
             let mut work = slot.work.lock();
             if !slot.retired() {
                 self.fence_slot(&slot, &mut work, &why)?;
-                return Ok(Err(Fenced {
-                    id: id.clone(),
-                    why,
-                }));
+                let id = id.clone();
+                return Ok(Err(Fenced { id, why }));
             }
         }
         Err(EngineFault::Io("its file keeps being replaced".into()))

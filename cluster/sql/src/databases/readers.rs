@@ -68,11 +68,7 @@ pub(super) enum ReaderError {
 }
 
 fn same(a: Option<&Arc<Slot>>, b: Option<&Arc<Slot>>) -> bool {
-    match (a, b) {
-        (Some(a), Some(b)) => Arc::ptr_eq(a, b),
-        (None, None) => true,
-        _ => false,
-    }
+    a.map(Arc::as_ptr) == b.map(Arc::as_ptr)
 }
 
 impl Pool {

@@ -315,7 +315,7 @@ impl Databases {
         layout::sweep(dir, &std::collections::BTreeSet::new())?;
         // Delete the histories: generations restart, so an old history could be mistaken for a new file's.
         disk::remove_dir(&layout::history(dir))?;
-        let mut state = State::new();
+        let mut state = State::default();
         let rows = install_all(dir, &manifest, || {
             state.generation += 1;
             state.generation
@@ -343,36 +343,29 @@ fn install_all(
         let generation = generation();
         let row = match entry {
             Entry::Saved(saved) => {
-                let from = layout::backup_file(dir, &id.namespace, saved.applied, saved.serial);
+                let from = layout::backup_file(dir, id, saved);
                 let to = layout::live_file(dir, &id.namespace, generation);
                 rows.push((id.clone(), row(generation, saved)));
                 return verify(&from, saved, || files::copy_file(&from, &to));
             }
             Entry::Fenced { required, why } => Row {
                 generation,
-                hardened: false,
-                applied: 0,
-                hash: 0,
                 required: *required,
-                bytes: 0,
                 fenced: Some(format!("the snapshot has no copy of it: {why}")),
-                saved: None,
+                ..Row::default()
             },
         };
         rows.push((id.clone(), row));
         Ok(())
     });
-    let installed = installed.and_then(|()| sync_dir(&layout::live(dir)));
-    match installed {
-        Ok(()) => Ok(rows),
-        Err(error) => {
-            for (id, row) in rows {
-                // The next startup deletes leftovers.
-                let _ = files::remove(&layout::live_file(dir, &id.namespace, row.generation));
-            }
-            Err(error)
+    if let Err(error) = installed.and_then(|()| sync_dir(&layout::live(dir))) {
+        for (id, row) in rows {
+            // The next startup deletes leftovers.
+            let _ = files::remove(&layout::live_file(dir, &id.namespace, row.generation));
         }
+        return Err(error);
     }
+    Ok(rows)
 }
 
 fn row(generation: u64, saved: &Saved) -> Row {

@@ -145,10 +145,11 @@ impl Databases {
         let registers: usize = registers.map(|(k, v)| 8 + k.len() + v.len()).sum();
         let databases = manifest.databases.iter().map(|(id, entry)| {
             let entry_record = entry_record(id, entry).map_or(0, |s| s.len() as u64);
-            4 + entry_record + bytes_of(entry)
+            4 + entry_record
         });
+        let files: u64 = manifest.saved().map(|(_, saved)| saved.bytes).sum();
         let head = MAGIC.len() + 1 + 8 + 4 + 4 + 16;
-        (head + registers) as u64 + databases.sum::<u64>()
+        (head + registers) as u64 + databases.sum::<u64>() + files
     }
 
     /// Unpacks a snapshot stream into backups and returns its manifest. The live files are unchanged.
@@ -171,7 +172,7 @@ impl Databases {
         }
         let names = manifest
             .saved()
-            .map(|(id, saved)| layout::backup_name(&id.namespace, saved.applied, saved.serial));
+            .map(|(id, saved)| layout::backup_name(id, saved));
         backups.unpacked = names.collect();
         manifest.pairs()
     }
@@ -205,18 +206,14 @@ impl Databases {
         }
         for _ in 0..body.number("databases", COUNT_MAX)? {
             let entry_record = body.text("bytes of a database's record", RECORD_MAX)?;
-            let (id, entry): (DatabaseId, Entry) =
+            let (id, mut entry): (DatabaseId, Entry) =
                 record::decode(VERSION, &entry_record).map_err(invalid)?;
             if manifest.databases.contains_key(&id) {
                 return Err(invalid(format_args!("{id} occurs twice")));
             }
-            let entry = match entry {
-                fenced @ Entry::Fenced { .. } => fenced,
-                Entry::Saved(received) => Entry::Saved(Saved {
-                    serial: backups.serial(),
-                    ..received
-                }),
-            };
+            if let Entry::Saved(saved) = &mut entry {
+                saved.serial = backups.serial();
+            }
             // List the file before writing it, so that an error deletes it.
             manifest.databases.insert(id.clone(), entry.clone());
             if let Entry::Saved(saved) = entry {
@@ -255,21 +252,11 @@ impl Databases {
 
 fn entry_record(id: &DatabaseId, entry: &Entry) -> io::Result<Vec<u8>> {
     // Send serial 0: serial numbers are local to a node, and would make the encoded length vary.
-    let entry = match entry {
-        Entry::Saved(saved) => Entry::Saved(Saved {
-            serial: 0,
-            ..saved.clone()
-        }),
-        fenced @ Entry::Fenced { .. } => fenced.clone(),
-    };
-    record::encode(VERSION, &(id, entry)).map_err(invalid)
-}
-
-fn bytes_of(entry: &Entry) -> u64 {
-    match entry {
-        Entry::Saved(saved) => saved.bytes,
-        Entry::Fenced { .. } => 0,
+    let mut entry = entry.clone();
+    if let Entry::Saved(saved) = &mut entry {
+        saved.serial = 0;
     }
+    record::encode(VERSION, &(id, entry)).map_err(invalid)
 }
 
 /// Sends at most the announced number of bytes of a file.

@@ -133,12 +133,8 @@ impl Table {
         sum.unsaved = sum.unsaved + after.unsaved - before.unsaved;
         sum.fenced = sum.fenced + after.fenced - before.fenced;
         self.shares.databases.set(sum.databases);
-        self.shares
-            .bytes
-            .set(usize::try_from(sum.bytes).unwrap_or(usize::MAX));
-        self.shares
-            .log_bytes
-            .set(usize::try_from(sum.log_bytes).unwrap_or(usize::MAX));
+        self.shares.bytes.set(sum.bytes);
+        self.shares.log_bytes.set(sum.log_bytes);
         self.shares.fenced.set(sum.fenced);
     }
 

@@ -276,7 +276,7 @@ impl Histories<'_> {
             }
         }
         let HistoryState { bytes, space, .. } = self.state;
-        bytes.set(usize::try_from(total).unwrap_or(usize::MAX));
+        bytes.set(total);
         let usage = Usage {
             total,
             largest: largest.as_ref().map_or(0, |(size, _)| *size),

@@ -281,7 +281,7 @@ fn two_thousand_databases_are_opened_when_they_are_needed() {
         .into_iter()
         .map(|(id, row)| group_db::Change::Put(id, row))
         .collect();
-    GroupDb::create(&live, &State::new(), &changes).unwrap();
+    GroupDb::create(&live, &State::default(), &changes).unwrap();
 
     let started_at = Instant::now();
     let databases = open_with(&live, 16, 16);
