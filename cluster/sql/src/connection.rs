@@ -72,8 +72,17 @@ pub(super) enum Failure {
     /// The statement fails in the same way on every replica.
     Statement(SqlError),
     /// Only this replica failed.
-    #[from]
     Fault(EngineFault),
+}
+
+impl Failure {
+    /// Converts an internal statement's failure to a replica fault, because internal statements are always valid.
+    pub(super) fn into_fault(self) -> EngineFault {
+        match self {
+            Self::Fault(fault) => fault,
+            Self::Statement(error) => EngineFault::Io(error.message),
+        }
+    }
 }
 
 /// A fully configured connection.
@@ -107,19 +116,6 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    /// Opens or creates a file for writing, with WAL, synchronous=NORMAL, no automatic checkpoints, foreign keys and
-    /// the state table.
-    pub(super) fn writer(path: &Path) -> Result<Self, EngineFault> {
-        setup::writer(path)
-    }
-    /// Opens a file for reading only.
-    pub(super) fn reader(path: &Path) -> Result<Self, EngineFault> {
-        setup::reader(path)
-    }
-    /// A reader of an empty in-memory database.
-    pub(super) fn empty() -> Result<Self, EngineFault> {
-        setup::empty()
-    }
     /// The raw connection, for uncached internal statements. During an entry or a read they have only a tenant's
     /// permissions.
     pub(super) fn sql(&self) -> &rusqlite::Connection {
@@ -150,7 +146,7 @@ impl Connection {
     }
     /// Prepares and caches a tenant's statement. The text must contain exactly one statement.
     pub(super) fn prepare(&self, sql: &str) -> Result<rusqlite::CachedStatement<'_>, Failure> {
-        let word = self.check_text(sql).map_err(Failure::Statement)?;
+        let word = self.check_text(sql)?;
         // Flush the cache after a schema change. A stale statement would recompile while it runs, and use up steps only
         // on the replicas that had cached it.
         if self.shared.schema_changed() {
@@ -158,8 +154,7 @@ impl Connection {
         }
         if word == FirstWord::Alter && self.tenant == Mode::Write {
             let called = expansion::called_functions(sql);
-            authorizer::check_alter_functions(&called)
-                .map_err(|why| Failure::Statement(SqlError::invalid(why)))?;
+            authorizer::check_alter_functions(&called).map_err(SqlError::invalid)?;
             self.forget_views()?;
         }
         let literal_bytes = self.check_expansion(sql)?;
@@ -209,10 +204,8 @@ impl Connection {
     /// Creates the platform's tables if they are missing.
     pub(super) fn create_platform_tables(&self, rules: SqlRules) -> Result<(), Failure> {
         for set in own_tables::sets(rules) {
-            if self
-                .exists(set.first)
-                .map_err(|error| self.failure(error))?
-            {
+            let exists = self.exists(set.first);
+            if exists.map_err(|error| self.failure(error))? {
                 continue;
             }
             for text in set.create_statements() {

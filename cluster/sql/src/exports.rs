@@ -18,9 +18,7 @@ pub fn empty_file() -> Bytes {
     let version = rusqlite::version_number().to_be_bytes();
     let mut page = vec![0; PAGE];
     let mut put = |at: usize, bytes: &[u8]| {
-        for (to, from) in page.iter_mut().skip(at).zip(bytes) {
-            *to = *from;
-        }
+        page[at..at + bytes.len()].copy_from_slice(bytes);
     };
     put(0, b"SQLite format 3\0");
     // The page size, rollback journal mode and the fixed payload fractions.

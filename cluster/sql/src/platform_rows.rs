@@ -132,11 +132,8 @@ impl PlatformRows {
         let dump_error = |error: rusqlite::Error| DumpError::from(error);
         for backup in &BACKUP_TABLES {
             // A database that never had an event has no such tables.
-            if !self
-                .0
-                .table_exists(None, backup.table)
-                .map_err(dump_error)?
-            {
+            let exists = self.0.table_exists(None, backup.table);
+            if !exists.map_err(dump_error)? {
                 continue;
             }
             let mut statement = self.0.prepare(backup.read).map_err(dump_error)?;

@@ -120,13 +120,11 @@ impl Reader {
     fn run_queries(
         &self,
         queries: &[Query],
-        caps: Caps,
+        mut caps: Caps,
         deadline: Instant,
         cancelled: &AtomicBool,
     ) -> Result<Vec<Result<Rows, SqlError>>, EngineFault> {
         let mut results = Vec::with_capacity(queries.len());
-        let rows = caps.rows;
-        let mut bytes_left = caps.bytes;
         let mut last_error_code = SqlCode::PayloadTooLarge;
         for query in queries {
             // Check the deadline between queries, because short queries finish before SQLite checks it.
@@ -142,17 +140,11 @@ impl Reader {
                     "the time for the read is over",
                 )))
             } else {
-                self.run_query(
-                    query,
-                    Caps {
-                        rows,
-                        bytes: bytes_left,
-                    },
-                )
+                self.run_query(query, caps)
             };
             results.push(match result {
                 Ok(rows) => {
-                    bytes_left = bytes_left.saturating_sub(rows::bytes_of(&rows));
+                    caps.bytes = caps.bytes.saturating_sub(rows::bytes_of(&rows));
                     Ok(rows)
                 }
                 Err(Failure::Statement(error)) => {
@@ -210,11 +202,8 @@ impl Reader {
     }
 
     fn internal(&self, sql: &'static str) -> Result<(), EngineFault> {
-        match self.conn.internal(sql, &[]) {
-            Ok(_) => Ok(()),
-            Err(Failure::Fault(fault)) => Err(fault),
-            Err(Failure::Statement(error)) => Err(EngineFault::Io(error.message)),
-        }
+        self.conn.internal(sql, &[]).map_err(Failure::into_fault)?;
+        Ok(())
     }
 }
 

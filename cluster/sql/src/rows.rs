@@ -6,7 +6,7 @@ use std::collections::HashMap;
 
 use orama_proto::limits::SQL_VALUE_MAX_BYTES;
 use orama_proto::sql::{RowFormat, Rows, SqlCode, SqlError, SqlValue};
-use rusqlite::types::ValueRef;
+use rusqlite::types::{ToSqlOutput, ValueRef};
 use rusqlite::{ErrorCode, Statement};
 
 use super::connection::{Connection, Failure};
@@ -52,15 +52,12 @@ pub(super) fn bind(
         if let ValueRef::Text(bytes) | ValueRef::Blob(bytes) = value {
             conn.record_value_size(bytes.len());
         }
-        if let Err(error) = statement.raw_bind_parameter(at + 1, Bound(value)) {
+        if let Err(error) = statement.raw_bind_parameter(at + 1, ToSqlOutput::Borrowed(value)) {
             if error.sqlite_error_code() == Some(ErrorCode::TooBig) {
-                return Err(Failure::Statement(SqlError::new(
-                    SqlCode::PayloadTooLarge,
-                    format!(
-                        "argument {} is over the limit of {SQL_VALUE_MAX_BYTES} bytes",
-                        at + 1
-                    ),
-                )));
+                let number = at + 1;
+                let message =
+                    format!("argument {number} is over the limit of {SQL_VALUE_MAX_BYTES} bytes");
+                return Err(SqlError::new(SqlCode::PayloadTooLarge, message).into());
             }
             return Err(conn.failure(error));
         }
@@ -73,15 +70,6 @@ fn pluralize(n: usize, noun: &str) -> String {
         0 => format!("no {noun}s"),
         1 => format!("1 {noun}"),
         n => format!("{n} {noun}s"),
-    }
-}
-
-/// A borrowed value as rusqlite wants it.
-struct Bound<'a>(ValueRef<'a>);
-
-impl rusqlite::ToSql for Bound<'_> {
-    fn to_sql(&self) -> rusqlite::Result<rusqlite::types::ToSqlOutput<'_>> {
-        Ok(rusqlite::types::ToSqlOutput::Borrowed(self.0))
     }
 }
 
@@ -208,9 +196,7 @@ fn unique_column_names(statement: &Statement<'_>) -> Vec<String> {
         }
     }
     for at in duplicates {
-        let Some(name) = names.get_mut(at) else {
-            continue;
-        };
+        let name = &mut names[at];
         let mut number = last_suffixes.get(name).copied().unwrap_or(0);
         let numbered = loop {
             number += 1;

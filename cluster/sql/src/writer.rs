@@ -14,12 +14,13 @@ mod scrub;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{OpDone, OpKind, SqlOutcome, SqlTransaction, Stamp};
+use orama_proto::sql::{OpDone, OpKind, SqlLimits, SqlOutcome, SqlTransaction, Stamp};
 use rusqlite::backup::StepResult;
 
 use self::entry::EntryResult;
 use super::compaction::{self, COMPACT};
 use super::connection::{Connection, Failure};
+use super::databases::sqlite_fault;
 use super::{EngineFault, effects, restores, scrubs, statements};
 
 /// A database's applied index and hash, as stored in its file.
@@ -128,16 +129,13 @@ impl Writer {
             hash: self.mark.hash,
             took: Duration::ZERO,
         }));
-        let result = self.run(new_items, &mut results);
-        match result {
-            Ok(()) => Ok(results),
-            Err(fault) => {
-                self.needs_recovery = true;
-                // If this fails, the next `apply` retries it.
-                let _ = self.recover();
-                Err(fault)
-            }
+        if let Err(fault) = self.run(new_items, &mut results) {
+            self.needs_recovery = true;
+            // If this fails, the next `apply` retries it.
+            let _ = self.recover();
+            return Err(fault);
         }
+        Ok(results)
     }
 
     /// Rolls back a transaction that a fault left open, and rereads the mark.
@@ -162,17 +160,14 @@ impl Writer {
             compacts(item.transaction) || restores(item.transaction) || scrubs(item.transaction)
         };
         while let Some(at) = items.iter().position(rewrites_file) {
-            let (before, rest) = items.split_at(at);
-            self.run_batches(before, results)?;
-            let Some((item, after)) = rest.split_first() else {
-                return Ok(());
-            };
+            self.run_batches(&items[..at], results)?;
+            let item = &items[at];
             results.push(match restores(item.transaction) {
                 true => self.restore(item)?,
                 false if scrubs(item.transaction) => self.scrub(item)?,
                 false => self.compact(item)?,
             });
-            items = after;
+            items = &items[at + 1..];
         }
         self.run_batches(items, results)
     }
@@ -190,13 +185,9 @@ impl Writer {
                 }
                 Batch::Aborted(at, wasted) => (at, wasted),
             };
-            let (before, rest) = items.split_at(at);
-            let Some((aborted, after)) = rest.split_first() else {
-                return Ok(());
-            };
-            self.run_batches(before, results)?;
-            self.run_alone(aborted, wasted, results)?;
-            items = after;
+            self.run_batches(&items[..at], results)?;
+            self.run_alone(&items[at], wasted, results)?;
+            items = &items[at + 1..];
         }
         Ok(())
     }
@@ -300,7 +291,7 @@ impl Writer {
 
     fn replace_by_compact(&mut self, copy: &Path, mark: Mark) -> Result<(), EngineFault> {
         let _ = std::fs::remove_file(copy);
-        let fault = |conn: &Connection, error| fault(conn.failure(error));
+        let fault = |conn: &Connection, error| conn.failure(error).into_fault();
         // Write the mark into the copy, so that it is installed atomically with the contents.
         let written = compaction::write_compact(&self.path, copy)
             .and_then(|()| compaction::set_mark(copy, mark));
@@ -312,6 +303,36 @@ impl Writer {
             ))),
             Err(error) => Err(fault(&self.conn, error)),
         }
+    }
+
+    /// Replaces the contents with those of the file that a restore or a scrub has built.
+    fn install(
+        &mut self,
+        item: &Item<'_>,
+        file: &Path,
+        mark: Mark,
+        operation: &str,
+    ) -> Result<(), EngineFault> {
+        // Lift the page quota left by the previous entry. A restore has already checked the size, and a scrub can grow
+        // the database by merging an index.
+        let limits = SqlLimits {
+            pages: u32::MAX,
+            ..item.transaction.limits
+        };
+        let lift_result = self.conn.begin_entry(&item.stamp, &limits);
+        self.conn.end_entry();
+        lift_result?;
+        // SQLite increments the schema cookie, so every connection reloads the schema.
+        let copy_result = compaction::set_mark(file, mark)
+            .and_then(|()| compaction::take_contents(file, self.conn.sql_mut()))
+            .map_err(|error| sqlite_fault(&error))?;
+        if copy_result != StepResult::Done {
+            let message = format!("a {operation} did not finish: {copy_result:?}");
+            return Err(EngineFault::Io(message));
+        }
+        self.mark = mark;
+        self.conn.rolled_back();
+        Ok(())
     }
 
     fn commit(&mut self, mark: Mark) -> Result<(), EngineFault> {
@@ -378,7 +399,7 @@ fn read_mark(conn: &Connection) -> Result<Mark, EngineFault> {
         |row| Ok((row.get::<_, i64>(0)?, row.get::<_, Vec<u8>>(1)?)),
     );
     let (applied, hash) = read.map_err(|e| match e {
-        rusqlite::Error::SqliteFailure(..) => fault(conn.failure(e)),
+        rusqlite::Error::SqliteFailure(..) => conn.failure(e).into_fault(),
         other => EngineFault::Damaged(format!("its own mark: {other}")),
     })?;
     let hash = <[u8; 16]>::try_from(hash)
@@ -395,7 +416,7 @@ fn quick_check(conn: &Connection) -> Result<(), EngineFault> {
     let enforce_checks = |on: bool| {
         conn.sql()
             .pragma_update(None, "ignore_check_constraints", !on)
-            .map_err(|e| fault(conn.failure(e)))
+            .map_err(|e| conn.failure(e).into_fault())
     };
     enforce_checks(false)?;
     let check_result = conn
@@ -408,15 +429,7 @@ fn quick_check(conn: &Connection) -> Result<(), EngineFault> {
         Ok(damage) => Err(EngineFault::Damaged(damage)),
         // A generated column failed for some row. SQLite checks pages before rows, so the pages are intact.
         Err(Failure::Statement(_)) => Ok(()),
-        Err(failure) => Err(fault(failure)),
-    }
-}
-
-/// Converts an internal statement's failure to a replica fault, because internal statements are always valid.
-fn fault(failure: Failure) -> EngineFault {
-    match failure {
-        Failure::Fault(fault) => fault,
-        Failure::Statement(error) => EngineFault::Io(error.message),
+        Err(failure) => Err(failure.into_fault()),
     }
 }
 

@@ -39,7 +39,7 @@ pub(super) enum Ended {
 }
 
 /// A connection is used by one thread at a time: the atomics are for moving it between threads.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Shared {
     mode: AtomicU8,
     word: AtomicU8,
@@ -67,19 +67,10 @@ impl Shared {
         Self {
             mode: AtomicU8::new(Mode::Open as u8),
             word: AtomicU8::new(FirstWord::Other as u8),
-            denied: Mutex::new(None),
-            created_table: Mutex::new(None),
             references_left: AtomicU32::new(u32::MAX),
             selects_left: AtomicU32::new(u32::MAX),
-            altered_pages: AtomicU64::new(0),
-            longest_value_bytes: AtomicU64::new(0),
-            schema_changed: AtomicBool::new(false),
-            limits_analyze: AtomicBool::new(false),
-            counting: AtomicBool::new(false),
-            steps: AtomicU64::new(0),
             ended: AtomicU8::new(Ended::No as u8),
-            read: Mutex::new(None),
-            search: SearchUse::default(),
+            ..Self::default()
         }
     }
 

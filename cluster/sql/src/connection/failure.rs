@@ -36,9 +36,7 @@ impl Connection {
                 message.unwrap_or_else(|| error.to_string()),
             ),
             Error::SqlInputError { error, msg, .. } => (error.extended_code, msg),
-            Error::MultipleStatement => {
-                return Failure::Statement(multiple_statements());
-            }
+            Error::MultipleStatement => return multiple_statements().into(),
             other => return Failure::Statement(SqlError::invalid(truncated(other.to_string()))),
         };
         let disk_full = raw::take_disk_full();
@@ -146,13 +144,9 @@ impl Connection {
 
     /// The error for an entry that has exhausted its step budget.
     pub(super) fn out_of_steps(&self) -> SqlError {
-        SqlError::new(
-            SqlCode::DeadlineExceeded,
-            format!(
-                "the transaction takes more than {} steps",
-                self.shared.steps()
-            ),
-        )
+        let steps = self.shared.steps();
+        let message = format!("the transaction takes more than {steps} steps");
+        SqlError::new(SqlCode::DeadlineExceeded, message)
     }
 
     /// Whether a statement that may have used FTS5 was interrupted. FTS5 does not always report the interrupt.

@@ -9,7 +9,7 @@ use orama_proto::sql::{SqlLimits, SqlRules, Stamp};
 use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
 
-use super::{Connection, Failure, Mode, SCRATCH_MAX, SCRATCH_MEMORY_MAX, UNDO_MAX, failure, setup};
+use super::{Connection, Mode, SCRATCH_MAX, SCRATCH_MEMORY_MAX, UNDO_MAX, failure, setup};
 use crate::EngineFault;
 use crate::raw::{self, ScratchLimits};
 
@@ -17,10 +17,7 @@ impl Connection {
     /// Starts a log entry with its clock, random seed and step budget. Resets all connection state through which a
     /// statement could observe earlier entries.
     pub(crate) fn begin_entry(&self, stamp: &Stamp, limits: &SqlLimits) -> Result<(), EngineFault> {
-        let fault = |error| match self.failure(error) {
-            Failure::Fault(fault) => fault,
-            Failure::Statement(error) => EngineFault::Io(error.message),
-        };
+        let fault = |error| self.failure(error).into_fault();
         raw::set_clock(Some(
             i64::try_from(stamp.clock.0 / 1000).unwrap_or(i64::MAX),
         ));

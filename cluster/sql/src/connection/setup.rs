@@ -44,21 +44,21 @@ const TRIGGER_DEPTH_MAX: i64 = 32;
 const ARGUMENTS_MAX: i64 = 200;
 const COMPOUND_MAX: i64 = 200;
 
-pub(super) fn writer(path: &Path) -> Result<Connection, EngineFault> {
-    raw::register()?;
-    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
-        | OpenFlags::SQLITE_OPEN_CREATE
-        | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    open(path, flags, Mode::Write, |sqlite| {
-        sqlite.pragma_update(None, "page_size", PAGE_BYTES as i64)?;
-        sqlite.pragma_update(None, "journal_mode", "WAL")?;
-        // A process crash loses nothing. After a power loss, the Raft log has the missing entries.
-        sqlite.pragma_update(None, "synchronous", "NORMAL")?;
-        sqlite.pragma_update(None, "wal_autocheckpoint", 0)?;
-        // The plan must not depend on whether a statement was compiled before its arguments were known.
-        sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
-        sqlite.execute_batch(
-            "BEGIN IMMEDIATE;
+impl Connection {
+    /// Opens or creates a file for writing, with WAL, synchronous=NORMAL, no automatic checkpoints, foreign keys and
+    /// the state table.
+    pub(crate) fn writer(path: &Path) -> Result<Connection, EngineFault> {
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
+        open(path, flags, Mode::Write, |sqlite| {
+            sqlite.pragma_update(None, "page_size", PAGE_BYTES as i64)?;
+            sqlite.pragma_update(None, "journal_mode", "WAL")?;
+            // A process crash loses nothing. After a power loss, the Raft log has the missing entries.
+            sqlite.pragma_update(None, "synchronous", "NORMAL")?;
+            sqlite.pragma_update(None, "wal_autocheckpoint", 0)?;
+            // The plan must not depend on whether a statement was compiled before its arguments were known.
+            sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
+            sqlite.execute_batch(
+                "BEGIN IMMEDIATE;
              CREATE TABLE IF NOT EXISTS _orama_state (
                  id INTEGER PRIMARY KEY CHECK (id = 1),
                  applied INTEGER NOT NULL,
@@ -66,26 +66,25 @@ pub(super) fn writer(path: &Path) -> Result<Connection, EngineFault> {
                  version INTEGER NOT NULL);
              INSERT OR IGNORE INTO _orama_state VALUES (1, 0, zeroblob(16), 1);
              COMMIT;",
-        )
-    })
-}
+            )
+        })
+    }
 
-pub(super) fn reader(path: &Path) -> Result<Connection, EngineFault> {
-    raw::register()?;
-    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    open(path, flags, Mode::Read, |sqlite| {
-        sqlite.pragma_update(None, "query_only", true)
-    })
-}
+    /// Opens a file for reading only.
+    pub(crate) fn reader(path: &Path) -> Result<Connection, EngineFault> {
+        let flags = OpenFlags::SQLITE_OPEN_READ_ONLY;
+        open(path, flags, Mode::Read, |sqlite| {
+            sqlite.pragma_update(None, "query_only", true)
+        })
+    }
 
-pub(super) fn empty() -> Result<Connection, EngineFault> {
-    raw::register()?;
-    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
-        | OpenFlags::SQLITE_OPEN_CREATE
-        | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    open(Path::new(":memory:"), flags, Mode::Read, |sqlite| {
-        sqlite.pragma_update(None, "query_only", true)
-    })
+    /// A reader of an empty in-memory database.
+    pub(crate) fn empty() -> Result<Connection, EngineFault> {
+        let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
+        open(Path::new(":memory:"), flags, Mode::Read, |sqlite| {
+            sqlite.pragma_update(None, "query_only", true)
+        })
+    }
 }
 
 fn open(
@@ -94,8 +93,10 @@ fn open(
     tenant: Mode,
     prepare: impl FnOnce(&Sqlite) -> rusqlite::Result<()>,
 ) -> Result<Connection, EngineFault> {
+    raw::register()?;
     raw::take_disk_full();
     raw::take_no_handles();
+    let flags = flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let mut sqlite = Sqlite::open_with_flags_and_vfs(path, flags, raw::VFS)
         .map_err(|error| failure::open_fault(&error))?;
     let shared = Arc::new(Shared::new());
@@ -126,14 +127,11 @@ fn open(
         )
     };
     set_up(&mut sqlite).map_err(|error| failure::open_fault(&error))?;
-    if !raw::observe_search(&sqlite, Arc::clone(&shared.search.connected)) {
-        return Err(EngineFault::Io("no memory".into()));
-    }
-    if tenant == Mode::Write && !raw::install_patterns(&sqlite) {
-        return Err(EngineFault::Io("no memory".into()));
-    }
     let observer: Arc<Mutex<dyn raw::RowObserver>> = changes.clone();
-    if tenant == Mode::Write && !raw::observe_rows(&sqlite, observer) {
+    if !raw::observe_search(&sqlite, Arc::clone(&shared.search.connected))
+        || (tenant == Mode::Write && !raw::install_patterns(&sqlite))
+        || (tenant == Mode::Write && !raw::observe_rows(&sqlite, observer))
+    {
         return Err(EngineFault::Io("no memory".into()));
     }
     let dir = path.parent().filter(|dir| dir.is_dir()).map(Arc::from);
@@ -148,15 +146,12 @@ fn open(
         has_vectors: Cell::new(true),
         scratch: RefCell::new(raw::limit_scratch(ScratchLimits::none(dir.clone()))),
         dir,
-        memory: Cell::new(match tenant {
-            Mode::Read => raw::Allowance {
-                bytes: MEMORY_READ_MAX,
-                read: true,
+        memory: Cell::new(raw::Allowance {
+            bytes: match tenant {
+                Mode::Read => MEMORY_READ_MAX,
+                _ => MEMORY_WRITE_MAX,
             },
-            _ => raw::Allowance {
-                bytes: MEMORY_WRITE_MAX,
-                read: false,
-            },
+            read: tenant == Mode::Read,
         }),
         denied: Cell::new(None),
         texts: RefCell::new(HashMap::new()),

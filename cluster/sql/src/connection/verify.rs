@@ -65,10 +65,8 @@ impl Connection {
     pub(crate) fn verify_entry(&self) -> Result<(), Failure> {
         self.verify_statement()?;
         if raw::foreign_keys_violated(&self.conn) {
-            return Err(Failure::Statement(SqlError::new(
-                SqlCode::ConstraintViolation,
-                "FOREIGN KEY constraint failed",
-            )));
+            let message = "FOREIGN KEY constraint failed";
+            return Err(SqlError::new(SqlCode::ConstraintViolation, message).into());
         }
         if self.shared.schema_changed() && !self.schema_is_clean()? {
             return Err(Failure::Statement(SqlError::invalid(

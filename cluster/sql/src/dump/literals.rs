@@ -79,8 +79,9 @@ fn literals(sql: &str) -> Option<Vec<Literal>> {
     loop {
         let at = tokens.at;
         let token = tokens.next();
-        let is_string = matches!(token, Some((Token::Other, text)) if text.starts_with('\''));
-        if let (true, Some((_, text))) = (is_string, token) {
+        if let Some((Token::Other, text)) = token
+            && text.starts_with('\'')
+        {
             match &mut last {
                 // A doubled quote.
                 Some(open) if open.at + open.len == at => open.len += text.len(),

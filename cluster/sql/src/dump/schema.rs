@@ -72,32 +72,21 @@ impl Schema {
             let Some(sql) = text(3)? else { continue };
             one_statement(&name, &sql)?;
             match text(0)?.as_deref() {
-                Some("table") => {}
-                Some("index") => {
-                    indexes.push((table, sql));
-                    continue;
+                Some("table") if is_virtual(&sql) => {
+                    search_tables.push(SearchTable::read(conn, name, &sql)?);
                 }
-                Some("view") => {
-                    views.push(sql);
-                    continue;
-                }
-                _ => {
-                    triggers.push(sql);
-                    continue;
-                }
+                Some("table") => tables.push(Table {
+                    columns: columns(conn, &name)?,
+                    rowid: rowid(conn, &name)?,
+                    autoincrement: super::split::has_word(&sql, "autoincrement"),
+                    counter: None,
+                    name,
+                    sql,
+                }),
+                Some("index") => indexes.push((table, sql)),
+                Some("view") => views.push(sql),
+                _ => triggers.push(sql),
             }
-            if is_virtual(&sql) {
-                search_tables.push(SearchTable::read(conn, name, &sql)?);
-                continue;
-            }
-            tables.push(Table {
-                columns: columns(conn, &name)?,
-                rowid: rowid(conn, &name)?,
-                autoincrement: super::split::has_word(&sql, "autoincrement"),
-                counter: None,
-                name,
-                sql,
-            });
         }
         let is_shadow = |name: &str| search_tables.iter().any(|table| table.owns(name));
         tables.retain(|table| !is_shadow(&table.name));
@@ -173,7 +162,7 @@ pub(super) fn columns(conn: &Connection, table: &str) -> Result<Vec<String>, Dum
 }
 
 /// Sorts referenced tables before the tables that refer to them.
-fn parents_first(conn: &Connection, tables: Vec<Table>) -> Result<Vec<Table>, DumpError> {
+fn parents_first(conn: &Connection, mut tables: Vec<Table>) -> Result<Vec<Table>, DumpError> {
     let mut parents: HashMap<String, Vec<String>> = HashMap::new();
     let mut statement = conn.prepare(
         "SELECT DISTINCT CAST(\"table\" AS BLOB) FROM pragma_foreign_key_list(?1) ORDER BY id",
@@ -210,7 +199,6 @@ fn parents_first(conn: &Connection, tables: Vec<Table>) -> Result<Vec<Table>, Du
             }
         }
     }
-    let mut tables = tables;
     tables.sort_by_key(|table| positions.get(&table.name.to_ascii_lowercase()).copied());
     Ok(tables)
 }

@@ -294,12 +294,8 @@ impl Dump {
             if is_stored {
                 let sql = format!("{select} WHERE rowid = ?1");
                 let mut stored = self.conn.prepare_cached(&sql).map_err(dump_error)?;
-                if let Some(row) = stored
-                    .query([rowid])
-                    .map_err(dump_error)?
-                    .next()
-                    .map_err(dump_error)?
-                {
+                let mut rows = stored.query([rowid]).map_err(dump_error)?;
+                if let Some(row) = rows.next().map_err(dump_error)? {
                     cells = row::cells(row, cells.len())?;
                 }
             }

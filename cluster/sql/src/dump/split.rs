@@ -55,8 +55,7 @@ pub enum KeyPragma {
 impl KeyPragma {
     /// Parses a statement. `None` unless it is exactly such a PRAGMA with a value.
     pub fn parse(sql: &str) -> Option<Self> {
-        let mut tokens = Tokens::new(sql);
-        let mut texts = std::iter::from_fn(|| tokens.next())
+        let mut texts = Tokens::new(sql)
             .filter(|(token, _)| !matches!(token, Token::Space | Token::Semicolon))
             .map(|(_, text)| text.to_ascii_lowercase());
         let mut next = || texts.next().unwrap_or_default();
@@ -84,8 +83,7 @@ impl KeyPragma {
 
 /// The name and value of a PRAGMA, as written. `None` for other statements.
 pub(crate) fn pragma_of(sql: &str) -> Option<(&str, Option<&str>)> {
-    let mut tokens = Tokens::new(sql);
-    let mut texts = std::iter::from_fn(|| tokens.next())
+    let mut texts = Tokens::new(sql)
         .filter(|(token, _)| *token != Token::Space)
         .map(|(_, text)| text);
     let mut next = || texts.next().unwrap_or_default();
@@ -109,12 +107,24 @@ pub fn split_sql(text: &str) -> impl Iterator<Item = SqlSpan<'_>> {
 /// fails: invalid SQL is returned for SQLite to reject.
 pub fn sql_statements(text: &str) -> impl Iterator<Item = SqlSpan<'_>> {
     let text = text.strip_prefix('\u{feff}').unwrap_or(text);
-    Splitter {
-        text,
-        scan: Scan::default(),
-        counted_offset: 0,
-        line: 1,
-    }
+    let mut scan = Scan::default();
+    // The offset up to which lines were counted, and the line at that offset.
+    let (mut counted_offset, mut line) = (0, 1);
+    std::iter::from_fn(move || {
+        let terminated = scan.next(text);
+        let complete = terminated.is_some();
+        let range = match terminated {
+            Some(range) => range,
+            None => scan.start.take()?..text.len(),
+        };
+        line += lines(text.get(counted_offset..range.start)?);
+        counted_offset = range.start;
+        Some(SqlSpan {
+            line,
+            sql: text.get(range)?.trim_end(),
+            complete,
+        })
+    })
 }
 
 /// The first word of a statement. Like SQLite, this skips a byte-order mark and vertical tabs. [`Tokens`] does not, and
@@ -139,23 +149,16 @@ pub fn builds_index(sql: &str) -> bool {
 
 /// The leading words of a statement.
 pub(super) fn words(sql: &str) -> impl Iterator<Item = &str> {
-    let mut tokens = Tokens::new(sql);
-    std::iter::from_fn(move || {
-        loop {
-            match tokens.next()? {
-                (Token::Space, _) => {}
-                (Token::Word, word) => return Some(word),
-                _ => return None,
-            }
-        }
-    })
+    Tokens::new(sql)
+        .filter(|(token, _)| *token != Token::Space)
+        .map_while(|(token, word)| (token == Token::Word).then_some(word))
 }
 
 /// A statement with a `?` for every value that is written into it, and without comments.
 pub(crate) fn without_literals(sql: &str) -> String {
     let mut out = String::with_capacity(sql.len());
-    let (mut tokens, mut last) = (Tokens::new(sql), "");
-    while let Some((token, text)) = tokens.next() {
+    let mut last = "";
+    for (token, text) in Tokens::new(sql) {
         let is_string = text.starts_with('\'');
         let is_number = token == Token::Word && text.starts_with(|c: char| c.is_ascii_digit());
         if token == Token::Space {
@@ -211,15 +214,12 @@ pub(crate) fn without_quoted_strings(sql: &str) -> String {
 
 /// Whether a keyword is in a statement, outside of strings, quoted names and comments.
 pub(super) fn has_word(sql: &str, word: &str) -> bool {
-    let mut tokens = Tokens::new(sql);
-    std::iter::from_fn(|| tokens.next())
-        .any(|(token, text)| token == Token::Word && text.eq_ignore_ascii_case(word))
+    Tokens::new(sql).any(|(token, text)| token == Token::Word && text.eq_ignore_ascii_case(word))
 }
 
 /// The text that closes a trailing comment, so that a semicolon can be appended.
 pub(super) fn end_of_comment(sql: &str) -> &'static str {
-    let mut tokens = Tokens::new(sql);
-    match std::iter::from_fn(|| tokens.next()).last() {
+    match Tokens::new(sql).last() {
         Some((Token::Space, text)) if text.starts_with("--") && !text.ends_with('\n') => "\n",
         Some((Token::Space, text))
             if text.starts_with("/*") && (text.len() < 4 || !text.ends_with("*/")) =>
@@ -227,35 +227,6 @@ pub(super) fn end_of_comment(sql: &str) -> &'static str {
             "*/"
         }
         _ => "",
-    }
-}
-
-struct Splitter<'a> {
-    text: &'a str,
-    scan: Scan,
-    /// The offset up to which lines were counted.
-    counted_offset: usize,
-    /// The line at that offset.
-    line: usize,
-}
-
-impl<'a> Iterator for Splitter<'a> {
-    type Item = SqlSpan<'a>;
-
-    fn next(&mut self) -> Option<SqlSpan<'a>> {
-        let terminated = self.scan.next(self.text);
-        let complete = terminated.is_some();
-        let range = match terminated {
-            Some(range) => range,
-            None => self.scan.start.take()?..self.text.len(),
-        };
-        self.line += lines(self.text.get(self.counted_offset..range.start)?);
-        self.counted_offset = range.start;
-        Some(SqlSpan {
-            line: self.line,
-            sql: self.text.get(range)?.trim_end(),
-            complete,
-        })
     }
 }
 
@@ -397,7 +368,23 @@ impl<'a> Tokens<'a> {
         }
     }
 
-    pub(super) fn next(&mut self) -> Option<(Token, &'a str)> {
+    /// The length through the next `end` at or after `from`. Without an `end`, the token takes the rest and stays open.
+    /// A doubled quote yields two adjacent strings, which splits the same way.
+    fn until(&mut self, text: &str, from: usize, end: &'static str) -> usize {
+        match text.get(from..).and_then(|rest| rest.find(end)) {
+            Some(at) => from + at + end.len(),
+            None => {
+                self.open = Some(end);
+                text.len()
+            }
+        }
+    }
+}
+
+impl<'a> Iterator for Tokens<'a> {
+    type Item = (Token, &'a str);
+
+    fn next(&mut self) -> Option<Self::Item> {
         let rest = self.text.get(self.at..)?;
         let bytes = rest.as_bytes();
         let first = *bytes.first()?;
@@ -419,18 +406,6 @@ impl<'a> Tokens<'a> {
         };
         self.at += len;
         Some((token, rest.get(..len)?))
-    }
-
-    /// The length through the next `end` at or after `from`. Without an `end`, the token takes the rest and stays open.
-    /// A doubled quote yields two adjacent strings, which splits the same way.
-    fn until(&mut self, text: &str, from: usize, end: &'static str) -> usize {
-        match text.get(from..).and_then(|rest| rest.find(end)) {
-            Some(at) => from + at + end.len(),
-            None => {
-                self.open = Some(end);
-                text.len()
-            }
-        }
     }
 }
 

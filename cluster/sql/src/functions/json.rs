@@ -22,22 +22,13 @@ pub(super) fn install(sqlite: &Connection, originals: &Arc<Originals>) -> rusqli
     let builtins = Arc::clone(originals);
     let flags = PURE | FunctionFlags::SQLITE_RESULT_SUBTYPE;
     sqlite.create_scalar_function("json_patch", 2, flags, move |context| {
-        patch(
-            &builtins,
-            context,
-            "json_patch",
-            "SELECT json_patch(?1, ?2)",
-        )
+        let sql = "SELECT json_patch(?1, ?2)";
+        patch(&builtins, context, "json_patch", sql)
     })?;
     let builtins = Arc::clone(originals);
     sqlite.create_scalar_function("jsonb_patch", 2, PURE, move |context| {
-        patch(
-            &builtins,
-            context,
-            "jsonb_patch",
-            "SELECT jsonb_patch(?1, ?2)",
-        )
-        .map(|(result, _)| result)
+        let sql = "SELECT jsonb_patch(?1, ?2)";
+        patch(&builtins, context, "jsonb_patch", sql).map(|(result, _)| result)
     })?;
     for arguments in [1, 2] {
         let builtins = Arc::clone(originals);

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use parking_lot::Mutex;
 use rusqlite::limits::Limit;
 use rusqlite::types::{ToSqlOutput, ValueRef};
-use rusqlite::{Connection, OpenFlags, ToSql};
+use rusqlite::{Connection, OpenFlags};
 
 use super::super::raw;
 use super::{FunctionResult, LENGTH_MAX};
@@ -14,15 +14,6 @@ use super::{FunctionResult, LENGTH_MAX};
 /// Shared by the functions of one connection.
 #[derive(Debug, Default)]
 pub(super) struct Originals(Mutex<Option<Connection>>);
-
-/// A value of SQLite's, bound as it is.
-struct Bound<'a>(ValueRef<'a>);
-
-impl ToSql for Bound<'_> {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(self.0))
-    }
-}
 
 impl Originals {
     /// Runs a SELECT of one value, which must not be a REAL.
@@ -37,7 +28,7 @@ impl Originals {
             none => none.insert(open()?),
         };
         let mut statement = sqlite.prepare_cached(sql)?;
-        let bound = args.iter().map(|arg| Bound(*arg));
+        let bound = args.iter().map(|arg| ToSqlOutput::Borrowed(*arg));
         statement.query_row(rusqlite::params_from_iter(bound), |row| {
             Ok(match row.get_ref(0)? {
                 ValueRef::Null | ValueRef::Real(_) => FunctionResult::Null,

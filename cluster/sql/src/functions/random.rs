@@ -6,8 +6,8 @@ use std::sync::Arc;
 
 use orama_proto::limits::SQL_VALUE_MAX_BYTES;
 use parking_lot::Mutex;
+use rusqlite::Connection;
 use rusqlite::functions::FunctionFlags;
-use rusqlite::{Connection, Error, ffi};
 
 /// xoshiro256** (Blackman, Vigna), seeded with splitmix64. It is implemented here so that no library update can change
 /// the sequence, which must be the same on all replicas.
@@ -102,10 +102,7 @@ pub(super) fn install(
         };
         let bytes = usize::try_from(bytes.max(1)).unwrap_or(usize::MAX);
         if bytes > SQL_VALUE_MAX_BYTES {
-            return Err(Error::SqliteFailure(
-                ffi::Error::new(ffi::SQLITE_TOOBIG),
-                None,
-            ));
+            return Err(super::too_big());
         }
         let mut blob = vec![0; bytes];
         blobs.lock().fill(&mut blob);

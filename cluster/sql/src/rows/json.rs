@@ -137,12 +137,8 @@ fn escaped(out: &mut Vec<u8>, mut rest: &[u8]) {
         .iter()
         .position(|b| *b < 0x20 || *b == b'"' || *b == b'\\')
     {
-        let (plain, special) = rest.split_at(at);
-        out.extend_from_slice(plain);
-        let Some((byte, after)) = special.split_first() else {
-            return;
-        };
-        match byte {
+        out.extend_from_slice(&rest[..at]);
+        match rest[at] {
             b'"' => out.extend_from_slice(b"\\\""),
             b'\\' => out.extend_from_slice(b"\\\\"),
             b'\n' => out.extend_from_slice(b"\\n"),
@@ -150,7 +146,7 @@ fn escaped(out: &mut Vec<u8>, mut rest: &[u8]) {
             b'\t' => out.extend_from_slice(b"\\t"),
             byte => text(out, format_args!("\\u{byte:04x}")),
         }
-        rest = after;
+        rest = &rest[at + 1..];
     }
     out.extend_from_slice(rest);
 }

@@ -8,7 +8,7 @@ use orama_proto::sql::{
 };
 use rusqlite::Statement;
 
-use super::{Item, fault};
+use super::Item;
 use crate::EngineFault;
 use crate::connection::{Connection, Failure};
 use crate::dump::{KeyPragma, inserts_document};
@@ -79,7 +79,8 @@ pub(super) fn internal(
     sql: &'static str,
     params: &[&dyn rusqlite::ToSql],
 ) -> Result<(), EngineFault> {
-    conn.internal(sql, params).map(drop).map_err(fault)
+    conn.internal(sql, params).map_err(Failure::into_fault)?;
+    Ok(())
 }
 
 /// Splits an op into row format, session and statement. A prefix that the rules do not support stays in the statement,
@@ -183,10 +184,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
         };
         match op_result {
             Ok(result) => results.push(result),
-            Err(Failure::Statement(e)) => {
-                error = Some(e);
-                break;
-            }
+            Err(Failure::Statement(e)) => error = Some(e),
             Err(Failure::Fault(fault)) => return Err(fault),
         }
     }
@@ -268,9 +266,7 @@ fn run_op(
         return Err(Failure::Statement(Connection::no_explain()));
     }
     if op.kind == OpKind::Query && !statement.readonly() {
-        return Err(Failure::Statement(SqlError::invalid(
-            "a query changes data: use kind exec",
-        )));
+        return Err(SqlError::invalid("a query changes data: use kind exec").into());
     }
     if statement.column_names().any(is_generated_name) {
         return Err(Failure::Statement(SqlError::invalid(

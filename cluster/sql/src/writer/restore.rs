@@ -4,13 +4,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{OpDone, OpKind, SqlCode, SqlError, SqlLimits, SqlOutcome};
-use rusqlite::backup::StepResult;
+use orama_proto::sql::{OpDone, OpKind, SqlCode, SqlError, SqlOutcome};
 
 use super::{Applied, Item, Writer, advance_mark, entry};
-use crate::databases::{claim_restore_file, scrub_version, sqlite_fault};
+use crate::EngineFault;
+use crate::databases::{claim_restore_file, scrub_version};
 use crate::restore::{Restore, RestoreError, merge};
-use crate::{EngineFault, compaction};
 
 impl Writer {
     pub(super) fn restore(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
@@ -46,15 +45,8 @@ impl Writer {
             return Err(SqlError::invalid(message).into());
         }
         let past = claim_restore_file(&self.path, &transaction.database, restore.file, item.index)?;
-        let quota = transaction.limits.pages;
-        merge(
-            &self.path,
-            &past,
-            &restore.tables,
-            quota,
-            item.stamp.rules,
-            merged,
-        )?;
+        let (quota, rules) = (transaction.limits.pages, item.stamp.rules);
+        merge(&self.path, &past, &restore.tables, quota, rules, merged)?;
         let outcome = SqlOutcome::Committed(vec![OpDone {
             kind: OpKind::Own,
             rows_affected: 0,
@@ -63,25 +55,7 @@ impl Writer {
         }]);
         let mut mark = self.mark;
         let applied = advance_mark(&mut mark, item, restore.file.sum, outcome, Duration::ZERO);
-        // Lift the page quota left by the previous entry. `merge` has already checked the size.
-        let limits = SqlLimits {
-            pages: u32::MAX,
-            ..transaction.limits
-        };
-        let lift_result = self.conn.begin_entry(&item.stamp, &limits);
-        self.conn.end_entry();
-        lift_result?;
-        // SQLite increments the schema cookie, so every connection reloads the schema.
-        let copy_result = compaction::set_mark(merged, mark)
-            .and_then(|()| compaction::take_contents(merged, self.conn.sql_mut()))
-            .map_err(|error| sqlite_fault(&error))?;
-        if copy_result != StepResult::Done {
-            return Err(
-                EngineFault::Io(format!("a restore did not finish: {copy_result:?}")).into(),
-            );
-        }
-        self.mark = mark;
-        self.conn.rolled_back();
+        self.install(item, merged, mark, "restore")?;
         Ok(applied)
     }
 

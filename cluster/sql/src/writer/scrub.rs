@@ -4,13 +4,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{SqlLimits, SqlOutcome};
-use rusqlite::backup::StepResult;
+use orama_proto::sql::SqlOutcome;
 
 use super::{Applied, Item, Writer, advance_mark};
+use crate::EngineFault;
 use crate::databases::sqlite_fault;
 use crate::scrub::write_scrubbed;
-use crate::{EngineFault, compaction};
 
 impl Writer {
     pub(super) fn scrub(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
@@ -49,24 +48,7 @@ impl Writer {
         };
         let mut mark = self.mark;
         let applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
-        // Lift the page quota left by the previous entry, because merging an index can grow the database.
-        let limits = SqlLimits {
-            pages: u32::MAX,
-            ..item.transaction.limits
-        };
-        let lift_result = self.conn.begin_entry(&item.stamp, &limits);
-        self.conn.end_entry();
-        lift_result?;
-        let copy_result = compaction::set_mark(scrubbed, mark)
-            .and_then(|()| compaction::take_contents(scrubbed, self.conn.sql_mut()))
-            .map_err(|error| sqlite_fault(&error))?;
-        if copy_result != StepResult::Done {
-            return Err(EngineFault::Io(format!(
-                "a scrub did not finish: {copy_result:?}"
-            )));
-        }
-        self.mark = mark;
-        self.conn.rolled_back();
+        self.install(item, scrubbed, mark, "scrub")?;
         Ok(applied)
     }
 }
