@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::sync::Once;
 
-use crate::node::target_dir;
+use crate::node::{older_release, target_dir};
 
 const GO_FLAGS: &[&str] = &["build", "-trimpath", "-ldflags=-s -w"];
 const C_FLAGS: &[&str] = &[
@@ -158,6 +158,18 @@ pub fn script(source: &str) -> Vec<u8> {
     script
         .module(None)
         .expect("the JavaScript engine, whose build needs clang and wasi-libc")
+}
+
+/// A JavaScript function that an older release's CLI built, so that its engine imports no newer host function.
+pub fn older_script(release: &str, source: &str) -> Vec<u8> {
+    let dir = tempfile::tempdir().expect("a temporary directory");
+    fs::write(dir.path().join("function.js"), source).expect("writing the script");
+    fs::write(dir.path().join("function.yaml"), "name: older").expect("writing the manifest");
+    run(Command::new(older_release(release))
+        .args(["function", "build"])
+        .env("ORAMA_HOME", dir.path())
+        .current_dir(&dir));
+    fs::read(dir.path().join("function.wasm")).expect("the built module")
 }
 
 /// A module from its text form.

@@ -8,6 +8,7 @@ use serde_json::{Value, json};
 
 /// The releases that `scripts/build-older-release` lists, oldest first.
 const RELEASES: [&str; 6] = ["0.1.0", "0.2.0", "0.2.3", "0.2.5", "0.2.9", "0.2.14"];
+const PREVIOUS: &str = RELEASES[RELEASES.len() - 1];
 const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
@@ -68,7 +69,7 @@ async fn post(tenant: &Tenant, path: &str, body: Value) -> Value {
 #[ignore = "needs the previous release; `./check --full` runs it"]
 async fn each_node_serves_during_a_rolling_upgrade_from_the_previous_release() {
     let options = Options {
-        program: Some(older_release(RELEASES[RELEASES.len() - 1])),
+        program: Some(older_release(PREVIOUS)),
         ..Options::default()
     };
     let mut cluster = Cluster::start(3, options.several_data_groups()).await;
@@ -85,7 +86,11 @@ async fn each_node_serves_during_a_rolling_upgrade_from_the_previous_release() {
                 [writer, (writer + 1) % 3].map(|i| cluster.node(i).client_for(&shop));
             verify_and_insert(&writer, &mut rows).await;
 
-            let script = guests::script(&format!("export default () => {rows}"));
+            let source = format!("export default () => {rows}");
+            let script = match upgraded {
+                2 => guests::script(&source),
+                _ => guests::older_script(PREVIOUS, &source),
+            };
             writer.deploy(Deploy::new("script", &script)).await;
             let output = reader.invoke("script", "").await.output();
             assert_eq!(output, rows.to_string().as_bytes());

@@ -209,7 +209,7 @@ async fn sql_sessions_require_upgraded_members_and_keep_replicas_equal() {
     };
     let mut cluster = Cluster::start(3, options).await;
     let shop = cluster.node(0).tenant("shop").await;
-    let module = guests::script(include_str!("../../guests/scripts/sql-calls.js"));
+    let module = guests::older_script("0.2.14", include_str!("../../guests/scripts/sql-calls.js"));
     shop.deploy(Deploy::new("calls", &module)).await;
     let schema = json!([[
         "CREATE TABLE t(a)",

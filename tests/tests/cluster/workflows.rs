@@ -255,12 +255,19 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
         .env("ORAMA_TOKEN", &shop.credential);
     let deployed = deploy.output().await.unwrap();
     assert!(deployed.status.success(), "{deployed:?}");
-    shop.deploy(Deploy::new("new", &guests::script(FLOW))).await;
+    let orama = orama_tests::Orama::for_tenant(&shop);
+    for command in [&["deploy"][..], &["function", "deploy"]] {
+        let output = orama.run_in(project.path(), command).await;
+        assert!(
+            output.code != 0 && output.stderr.contains("upgrade it"),
+            "{output:?}"
+        );
+    }
 
-    // The run of the new module waits for an upgraded node. One run of the old module is resumed after each upgrade.
+    // One run of the old module is resumed after each upgrade.
     let client = Client((0..3).map(|i| cluster.node(i).client_for(&shop)).collect());
-    for (run, function) in ["old", "old", "old", "new"].into_iter().enumerate() {
-        let path = format!("/v1/functions/{function}/runs?id=run-{run}");
+    for run in 0..3 {
+        let path = format!("/v1/functions/old/runs?id=run-{run}");
         client.submit(0, &path, &[], json!({})).await;
     }
     client.await_count("SELECT count(*) FROM effects", 60).await;
@@ -277,10 +284,16 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
         cluster.start_node(upgraded).await;
         complete(upgraded as u64).await;
     }
+    let upgraded_last = cluster.node(2).client_for(&shop);
+    upgraded_last
+        .deploy(Deploy::new("new", &guests::script(FLOW)))
+        .await;
+    client
+        .submit(0, "/v1/functions/new/runs?id=run-3", &[], json!({}))
+        .await;
     complete(3).await;
-    // Exclude the new module's run, because a restart may interrupt and repeat its steps.
-    let sql = "SELECT count(*) FROM effects WHERE run <> 'run-3'";
-    assert_eq!(client.await_count(sql, 0).await, 3 * 60);
+    let sql = "SELECT count(*) FROM effects";
+    assert_eq!(client.await_count(sql, 0).await, 4 * 60);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -31,21 +31,6 @@ fn script(number: u32) -> Vec<u8> {
     guests::script(&format!("export default () => {number}"))
 }
 
-/// `script(1)` with the engine of release 0.2.9, which imports no newer host function.
-fn older_script() -> Vec<u8> {
-    let dir = tempfile::tempdir().unwrap();
-    fs::write(dir.path().join("function.js"), "export default () => 1").unwrap();
-    fs::write(dir.path().join("function.yaml"), "name: whole").unwrap();
-    let built = std::process::Command::new(older_release("0.2.9"))
-        .args(["function", "build"])
-        .env("ORAMA_HOME", dir.path())
-        .current_dir(&dir)
-        .output()
-        .unwrap();
-    assert!(built.status.success(), "{built:?}");
-    fs::read(dir.path().join("function.wasm")).unwrap()
-}
-
 /// Deletes a stopped node's script snapshots, so that it has to read the blobs again.
 fn remove_snapshots(node: &Node) {
     for dir in entries(&node.data_dir().join("compiled")) {
@@ -120,7 +105,8 @@ async fn the_engine_is_shared_after_the_upgrade_and_fetched_when_it_is_lost() {
     let shop = cluster.node(0).tenant("shop").await;
     let early = shop.try_deploy(Deploy::new("whole", &script(1))).await;
     early.expect_error(ErrorCode::ServiceUnavailable, &["older"]);
-    shop.deploy(Deploy::new("whole", &older_script())).await;
+    let older = guests::older_script("0.2.9", "export default () => 1");
+    shop.deploy(Deploy::new("whole", &older)).await;
     assert!(shared_parts(cluster.node(0)).is_empty());
 
     upgrade(&mut cluster, 1).await;
