@@ -129,6 +129,12 @@ mod tests {
     }
 
     #[test]
+    fn help_shows_the_mesh_address_of_dev() {
+        let help = Setting::find("mesh_listen").unwrap().help();
+        assert!(help.contains("dev: /ip4/127.0.0.1/tcp/4001"), "{help}");
+    }
+
+    #[test]
     fn flags_follow_the_arity_of_their_setting() {
         let flags = parse("run --worker --join a --join b --data-dir d --config c").unwrap();
         assert_eq!(flags.get("worker"), Some("true"));

@@ -2,6 +2,7 @@
 
 mod entry;
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
@@ -12,7 +13,10 @@ use serde_json::json;
 
 use self::entry::Entry;
 use crate::App;
-use crate::error::Result;
+use crate::error::{CliError, Result};
+use crate::function::project::Project;
+use crate::function::wrangler::bindings;
+use crate::function::wrangler::config::items;
 use crate::output::{last_used, printable};
 use crate::storage::TRANSFER_TIMEOUT;
 use crate::table::Table;
@@ -25,7 +29,7 @@ const CONCURRENT_WRITES: usize = 8;
 
 #[derive(Debug, Args)]
 pub struct Key {
-    /// The `id` of a KV namespace or a `bucket_name`, not the name of a binding
+    /// The `id` of a KV namespace, a `bucket_name`, or in a Wrangler project the name of a binding
     store: String,
     /// The key
     key: String,
@@ -36,7 +40,7 @@ pub enum ObjectCommand {
     /// List the keys of a store, or without STORE the stores
     #[command(visible_alias = "ls")]
     List {
-        /// The `id` of a KV namespace or a `bucket_name`, not the name of a binding
+        /// The `id` of a KV namespace, a `bucket_name`, or in a Wrangler project the name of a binding
         store: Option<String>,
         /// List only keys that start with this
         prefix: Option<String>,
@@ -56,7 +60,7 @@ pub enum ObjectCommand {
     Delete(Key),
     /// Set many keys; an interrupted import can be repeated
     Import {
-        /// The `id` of a KV namespace or a `bucket_name`, not the name of a binding
+        /// The `id` of a KV namespace, a `bucket_name`, or in a Wrangler project the name of a binding
         store: String,
         /// A folder with a file for each key, or for KV a JSON file of `wrangler kv bulk`
         path: PathBuf,
@@ -65,7 +69,13 @@ pub enum ObjectCommand {
 
 pub async fn run(app: &mut App, kind: &str, command: ObjectCommand) -> Result<()> {
     let client = app.client()?;
-    let name = |store: String| format!("{kind}{store}");
+    let bound = bound_stores(app, kind)?;
+    let name = |store: String| {
+        // A store's own name takes precedence over a binding's.
+        let is_store = bound.values().any(|it| *it == store);
+        let resolved = bound.get(&store).filter(|_| !is_store);
+        format!("{kind}{}", resolved.unwrap_or(&store))
+    };
     let (store, entries) = match command {
         ObjectCommand::List { store, prefix } => {
             if let Some(store) = store {
@@ -105,6 +115,27 @@ pub async fn run(app: &mut App, kind: &str, command: ObjectCommand) -> Result<()
         .await?;
     let (count, out) = (entries.len(), &mut app.out);
     out.value_or_line(&json!({ "stored": count }), format!("Keys stored: {count}"))
+}
+
+/// The store of each binding, if the working directory is in a Wrangler project.
+fn bound_stores(app: &mut App, kind: &str) -> Result<BTreeMap<String, String>> {
+    let config = match Project::open(Path::new("."), app.target()?.environment.as_deref()) {
+        Ok(project) => project.wrangler,
+        Err(CliError::NotFound(_)) => None,
+        Err(error) => return Err(error),
+    };
+    let Some(config) = config else {
+        return Ok(BTreeMap::new());
+    };
+    let (key, id) = match kind {
+        KV => ("kv_namespaces", "id"),
+        _ => ("r2_buckets", "bucket_name"),
+    };
+    let stores = items(config.value(key)).iter().filter_map(|entry| {
+        let binding = entry["binding"].as_str()?.to_owned();
+        Some((binding, bindings::store(&config, entry, &[id])))
+    });
+    Ok(stores.collect())
 }
 
 async fn list(app: &mut App, store: &str, prefix: &str) -> Result<()> {

@@ -1,6 +1,6 @@
 //! `orama function secrets …`. Values are read, sent and zeroized, and never printed.
 
-mod import;
+pub mod import;
 
 use std::path::PathBuf;
 

@@ -147,12 +147,18 @@ pub(super) async fn prepare(
             "The CLI could not be configured ({error:#}); set the URL and the API key:\n\n  export ORAMA_API_URL={url} ORAMA_TOKEN={key_text}\n"
         )?,
     }
-    writeln!(text, "  {orama} function init hello --language js")?;
-    writeln!(text, "  {orama} function deploy hello")?;
-    writeln!(
-        text,
-        "  {orama} function invoke hello --data '{{\"name\":\"you\"}}'\n"
-    )?;
+    if watched.is_some() {
+        writeln!(text, "  {orama} logs --follow\n")?;
+    } else if std::path::Path::new(orama_proto::manifest::FILE_NAME).exists() {
+        writeln!(text, "  {orama} deploy\n")?;
+    } else {
+        writeln!(text, "  {orama} function init hello --language js")?;
+        writeln!(text, "  {orama} function deploy hello")?;
+        writeln!(
+            text,
+            "  {orama} function invoke hello --data '{{\"name\":\"you\"}}'\n"
+        )?;
+    }
     let watch = watched.map(|(watched, reload)| Watch {
         watched,
         // Selects the node by environment name, so that the settings of that stage apply.

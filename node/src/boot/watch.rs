@@ -120,7 +120,8 @@ impl Watch {
     /// Runs `orama deploy`. Returns its output if it failed.
     async fn deploy(&self) -> std::io::Result<Option<String>> {
         let mut command = Command::new("/proc/self/exe");
-        command.arg0("orama").arg("deploy").args(&self.gateway);
+        command.arg0("orama").args(["deploy", "--dev"]);
+        command.args(&self.gateway);
         if self.watched.skip_unsupported {
             command.arg("--skip-unsupported");
         }

@@ -177,8 +177,7 @@ settings! {
     /// Send Expo notifications to this URL instead of Expo's push API
     push_expo_url: flag("URL");
     /// Listen address for node-to-node traffic; may be repeated; requires ORAMA_CLUSTER_SECRET
-    mesh_listen: flag("MULTIADDR").arity(Repeated).default("/ip4/0.0.0.0/tcp/4001").dev("/ip4/127.0.0.1/tcp/4001")
-        .shown_as("{default}");
+    mesh_listen: flag("MULTIADDR").arity(Repeated).default("/ip4/0.0.0.0/tcp/4001").dev("/ip4/127.0.0.1/tcp/4001");
     /// Address to advertise to other nodes, if it differs from the listen address; may be repeated
     mesh_advertise: flag("MULTIADDR").arity(Repeated);
     /// A cluster member to join: a multiaddress such as /ip4/10.0.0.1/tcp/4001, or dns:NAME:PORT; may be repeated

@@ -33,7 +33,11 @@ impl Dev {
             lines,
         };
         // The banner ends with this suggested command.
-        dev.output = dev.until("function invoke").await;
+        let last = match words.contains(&"--watch") {
+            true => "logs --follow",
+            false => "function invoke",
+        };
+        dev.output = dev.until(last).await;
         dev
     }
     /// Reads the output up to the next line that contains `text`.

@@ -339,6 +339,70 @@ async fn dev_deploys_the_working_directory_when_its_sources_change() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn dev_names_missing_secrets_and_leaves_an_empty_migration_pending() {
+    let orama = Orama::new().env("ORAMA_METRICS_ADDR", "127.0.0.1:0");
+    let dir = &orama.home().join("app");
+    let config = "name = 'app'\nmain = 'a.js'\nd1_databases = [{ binding = 'DB' }]";
+    write(
+        dir,
+        &[
+            ("wrangler.toml", config),
+            ("a.js", HELLO),
+            (".dev.vars", "KEY=hunter2\nBLANK="),
+            ("migrations/1.sql", "-- Nothing"),
+            ("migrations/2.sql", "CREATE TABLE a(id);"),
+            ("migrations/3.sql", "-- Migration number: 0003\n"),
+        ],
+    );
+    let mut command = orama.command(dir, &["dev", "--http-addr", "127.0.0.1:0"]);
+    let mut dev = command.spawn().unwrap();
+    let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
+    let mut expect_deploy = async |present: &[&str], absent: &[&str]| {
+        let mut text = String::new();
+        while !text.contains("Watching") {
+            let line = tokio::time::timeout(PATIENCE, lines.next_line()).await;
+            text += &line.unwrap().unwrap().unwrap();
+        }
+        assert!(present.iter().all(|it| text.contains(it)), "{text}");
+        assert!(!absent.iter().any(|it| text.contains(it)), "{text}");
+    };
+    expect_deploy(
+        &["Applied 1", "Applied 2", "KEY", "secrets import", "Online"],
+        &["Applied 3", "hunter2", "BLANK", "function init"],
+    )
+    .await;
+    let output = orama.ok_in(dir, &["secrets", "import"]).await;
+    assert!(output.contains("Imported 1"), "{output}");
+    write(orama.home(), &[("3.sql", "CREATE TABLE b(id);")]);
+    fs::rename(orama.home().join("3.sql"), dir.join("migrations/3.sql")).unwrap();
+    expect_deploy(&["Applied 3", "Online"], &["secrets import"]).await;
+
+    write(orama.home(), &[("migrations/4.sql", "-- Nothing")]);
+    assert!(orama.ok(&["db", "migrate"]).await.contains("Applied 4"));
+    dev.kill().await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_cli_resolves_a_binding_to_its_store() {
+    let node = Node::start().await;
+    let orama = Orama::for_tenant(&node.tenant("stores").await);
+    let dir = &orama.home().join("app");
+    let config = "name = 'app'\nr2_buckets = [{ binding = 'UPLOADS' }]\n\
+                  kv_namespaces = [{ binding = 'SESSIONS', id = 'a1' }, { binding = 'a1', id = 'b2' }]";
+    write(dir, &[("wrangler.toml", config), ("files/key", "value")]);
+    for (kind, binding, store) in [("kv", "SESSIONS", "a1"), ("r2", "UPLOADS", "app-uploads")] {
+        orama.ok_in(dir, &[kind, "import", binding, "files"]).await;
+        assert_eq!(orama.ok(&[kind, "list"]).await.trim(), store);
+        for name in [binding, store] {
+            let value = orama
+                .ok_in(dir.join("files"), &[kind, "get", name, "key"])
+                .await;
+            assert_eq!(value, "value");
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "waits for the next full minute"]
 async fn a_scheduled_handler_gets_the_original_expression() {
     let node = Node::start().await;

@@ -173,6 +173,9 @@ pub struct DeployAllArgs {
     /// Skip the builds and deploy each existing function.wasm
     #[arg(long)]
     pub no_build: bool,
+    /// Set by `orama dev`, which deploys while files are being edited
+    #[arg(long, hide = true)]
+    pub dev: bool,
 }
 
 /// `orama function invoke`

@@ -349,7 +349,7 @@ impl<'a> Import<'a> {
 
     fn committed_summary(&self) -> String {
         match self.last {
-            None => "; nothing was imported before".into(),
+            None => "; this run committed no earlier statements".into(),
             Some(last) => format!(
                 "; the {} statement(s) before, up to {last}, are committed",
                 self.statements

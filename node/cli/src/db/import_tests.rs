@@ -162,7 +162,7 @@ async fn error_names_the_line_and_the_committed_statements() {
     assert!(
         error.contains(
             "unknown whether line 1 to line 100 were committed: check, then resume with \
-             --from 1 or --from 101; nothing was imported before"
+             --from 1 or --from 101; this run committed no earlier statements"
         ),
         "{error}"
     );

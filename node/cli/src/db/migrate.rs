@@ -86,7 +86,7 @@ pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Re
         d1::check_single(client, &[project]).await?;
     }
     let dir = dir.unwrap_or_else(|| "migrations".into());
-    let MigrationReport { names, before } = migrate(app, client, dir, dry_run).await?;
+    let MigrationReport { names, before } = migrate(app, client, dir, dry_run, false).await?;
     if app.out.json() {
         let key = if dry_run { "pending" } else { "applied" };
         return app.out.value(&json!({ key: names, "before": before }));
@@ -106,6 +106,7 @@ pub(crate) async fn migrate(
     client: &Client,
     dir: PathBuf,
     dry_run: bool,
+    is_dev: bool,
 ) -> Result<MigrationReport> {
     let migrations = blocking(move || find(&dir)).await??;
     let applied = applied_digests(client).await?;
@@ -144,6 +145,13 @@ pub(crate) async fn migrate(
                 )));
             }
         }
+    }
+    // Tools create a migration with only a comment, and it could not be filled in once it is applied.
+    while let Some((Migration { name, .. }, ..)) =
+        pending.pop_if(|(_, batch, _)| is_dev && batch.positions.is_empty())
+    {
+        app.out
+            .progress(format_args!("{name} has no statements yet"));
     }
     let names = pending.iter().map(|(m, ..)| m.name.clone()).collect();
     if !dry_run {

@@ -28,6 +28,7 @@ use crate::client::Client;
 use crate::db::migrate::migrate;
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
+use crate::secrets::import::suggest_import;
 
 const MIGRATIONS: &str = "migrations";
 /// The upload paths and media types of modules and of static assets.
@@ -41,6 +42,12 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
     let projects = projects(&args.dir, target.environment.as_deref())?;
     let token = target.require_credential()?;
     let client = Client::new(target.url, Some(token))?;
+    for project in projects
+        .iter()
+        .filter(|it| args.dev && it.wrangler.is_some())
+    {
+        suggest_import(app, &client, &project.dir.join(".dev.vars")).await?;
+    }
     let request = tokio::select! {
         biased;
         () = interrupt.next() => return Err(interrupted_before_publish()),
@@ -66,7 +73,7 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
                     .post_within(&["deployments"], &check, DEPLOY_TIMEOUT)
                     .await?;
             }
-            migrate(app, &client, dir, false).await?.names
+            migrate(app, &client, dir, false, args.dev).await?.names
         }
     };
     let response = client

@@ -88,9 +88,35 @@ pub fn log_line(line: &LogLine) -> String {
 
 /// Indents the continuation lines of a message.
 fn indented(text: &str) -> String {
-    printable(text.trim_end()).replace('\n', "\n        ")
+    printable(without_colors(text).trim_end()).replace('\n', "\n        ")
+}
+
+/// Removes the SGR sequences with which loggers color their output.
+fn without_colors(text: &str) -> String {
+    let mut parts = text.split("\x1b[");
+    let mut plain = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let command = part.trim_start_matches(|c| matches!(c, '0'..='9' | ';' | ':'));
+        match command.strip_prefix('m') {
+            Some(rest) => plain.push_str(rest),
+            None => plain.extend(["\x1b[", part]),
+        }
+    }
+    plain
 }
 
 pub fn format_timestamp(at: Timestamp) -> String {
     Timestamp(at.0 / 1_000 * 1_000).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn colors_are_dropped_and_other_sequences_escaped() {
+        assert_eq!(indented("a \x1b[1;32m200\x1b[0m\x1b[m 2ms"), "a 200 2ms");
+        assert_eq!(indented("\x1b[2Jm\x1b[3"), r"\u{1b}[2Jm\u{1b}[3");
+        assert_eq!(indented("\x1b\x1b[0m[2J"), r"\u{1b}[2J");
+    }
 }

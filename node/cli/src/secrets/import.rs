@@ -10,6 +10,7 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::App;
+use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::function::project::read_text;
 
@@ -41,6 +42,28 @@ pub async fn run(app: &mut App, file: &Path, overwrite: bool) -> Result<()> {
     let line = format!("Imported {} secret(s).", imported.len());
     app.out
         .value_or_line(&json!({"imported": imported, "skipped": skipped}), line)
+}
+
+/// Warns if the file exists and has secrets that are not set.
+pub async fn suggest_import(app: &mut App, client: &Client, file: &Path) -> Result<()> {
+    let Ok(text) = read_text(file).map(Zeroizing::new) else {
+        return Ok(());
+    };
+    let existing: SecretList = client.get(&["functions", "secrets"], &[]).await?.parse()?;
+    let missing = parse(&text).map(|mut secrets| {
+        secrets.retain(|name, value| {
+            !value.is_empty() && !existing.secrets.iter().any(|it| it == *name)
+        });
+        Vec::from_iter(secrets.into_keys()).join(", ")
+    });
+    let missing = missing.unwrap_or_else(|_| "its secrets".to_owned());
+    if !missing.is_empty() {
+        let (orama, file) = (app.orama(), file.display());
+        app.out.warn(format_args!(
+            "{file} is not loaded automatically: `{orama} secrets import {file}` sets {missing}"
+        ));
+    }
+    Ok(())
 }
 
 /// Parses the dialect of npm's dotenv, which Wrangler uses. Rust's dotenv crates would expand a `$` in a secret. The
