@@ -56,9 +56,15 @@ pub struct Browser {
 impl Browser {
     /// Starts the Chromium on PATH with an empty profile.
     pub async fn start() -> Self {
+        Self::with_flags(&[]).await
+    }
+
+    /// Starts it with additional command line flags.
+    pub async fn with_flags(flags: &[&str]) -> Self {
         let profile = tempfile::tempdir().expect("a temporary directory");
         let process = Command::new(program())
             .args(FLAGS)
+            .args(flags)
             // Chromium's sandbox does not work as root.
             .args(geteuid().is_root().then_some("--no-sandbox"))
             .arg(format!("--user-data-dir={}", profile.path().display()))

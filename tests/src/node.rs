@@ -73,6 +73,7 @@ impl Node {
     pub fn addr(&self) -> SocketAddr {
         self.url()
             .trim_start_matches("http://")
+            .trim_start_matches("https://")
             .parse()
             .expect("the gateway's address")
     }

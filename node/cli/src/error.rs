@@ -254,6 +254,11 @@ impl CliError {
                 "set ORAMA_ADMIN_TOKEN, or store it with `orama auth login --admin-token TOKEN`"
                     .into(),
             ),
+            Self::Unreachable { reason, .. } if reason.contains("peer certificate") => Some(
+                "the certificate must be valid for the host in the URL; for a private CA, set SSL_CERT_FILE to its \
+                 root certificate"
+                    .into(),
+            ),
             Self::Unreachable { .. } => Some(
                 "check that the node is running and has joined its cluster; its log says what it is waiting for. \
                  `orama dev` starts a local node; `orama env current` shows the gateway in use"

@@ -83,7 +83,8 @@ pub(super) async fn prepare(
 ) -> anyhow::Result<Development> {
     let namespace = Namespace::parse(NAMESPACE)?;
     let key = api_key(platform, dir, &namespace).await?;
-    let url = format!("http://{}", reachable(gateway.addr));
+    let scheme = gateway.scheme;
+    let url = format!("{scheme}://{}", reachable(gateway.addr));
     let key_text = key.expose().as_str();
     let admin_token = admin_token.expose().split_whitespace().next();
     let admin_token = admin_token.unwrap_or_default();
@@ -93,7 +94,8 @@ pub(super) async fn prepare(
     writeln!(text, "\nOrama is running.\n")?;
     writeln!(text, "  URL        {url}")?;
     if let Some(console) = gateway.console {
-        sign_in.enable(reachable(console), key_text, admin_token);
+        let origin = format!("{scheme}://{}", reachable(console));
+        sign_in.enable(origin, key_text, admin_token);
         writeln!(text, "  Console    {}", sign_in.new_link()?)?;
         writeln!(
             text,
@@ -103,7 +105,7 @@ pub(super) async fn prepare(
     writeln!(text, "  Namespace  {NAMESPACE}")?;
     writeln!(
         text,
-        "  Site       http://ns-{NAMESPACE}.{base_domain}:{}/",
+        "  Site       {scheme}://ns-{NAMESPACE}.{base_domain}:{}/",
         gateway.addr.port()
     )?;
     writeln!(text, "  API key    {key_text}")?;

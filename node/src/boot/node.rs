@@ -29,7 +29,7 @@ use super::watch::Watched;
 use super::{dev, pod_names, statefulset};
 use crate::config::{ADMIN_TOKEN, Config, MASTER_KEY, Mode};
 use crate::gateway::health::Health;
-use crate::gateway::{self, Gateway, GatewayOptions, NodeFacts, Reload, SignIn};
+use crate::gateway::{self, Gateway, GatewayOptions, NodeFacts, Reload, SignIn, Tls};
 use crate::metrics::{self, MetricsServer};
 
 /// How long each attempt to leave the cluster waits for completion.
@@ -238,6 +238,9 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
     let started_at = Instant::now();
     let health = Health::starting();
     let registry = Registry::new();
+    let settings = &config.settings;
+    let tls_files = settings.tls_cert.clone().zip(settings.tls_key.clone());
+    let tls = Tls::start(tls_files, &registry).map_err(without_source)?;
     if config.settings.statefulset.is_some() {
         DataDir::set_aside_if_left(&config.settings.data_dir).map_err(without_source)?;
     }
@@ -246,7 +249,8 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
         false => DataDir::open(&config.settings.data_dir),
     };
     let dir = dir.map_err(without_source)?;
-    let metrics = metrics::start(config.metrics_addr, health.clone(), &registry, dir.path());
+    let (addr, base_domain) = (config.metrics_addr, settings.base_domain.clone());
+    let metrics = metrics::start(addr, base_domain, health.clone(), &registry, dir.path());
     let metrics = metrics.map_err(without_source)?;
     if config.mode == Mode::Dev {
         dev::fill_secrets(&mut config, &dir)?;
@@ -318,6 +322,7 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
         GatewayOptions {
             addr: config.http_addr,
             console: config.console.clone(),
+            tls,
             sign_in: Arc::clone(&sign_in),
             workers: config.workers,
             max_connections: config.settings.max_connections,
@@ -360,9 +365,10 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
         .map_or("", |prepared| &prepared.greeting);
     let console = gateway
         .console
-        .map(|addr| format!("console on http://{addr}\n"));
+        .map(|addr| format!("console on {}://{addr}\n", gateway.scheme));
     let extra_lines = console.unwrap_or_default() + greeting;
-    let announcement = announcement(gateway.addr, metrics.addr, mesh.as_deref(), &extra_lines);
+    let url = format!("{}://{}", gateway.scheme, gateway.addr);
+    let announcement = announcement(&url, metrics.addr, mesh.as_deref(), &extra_lines);
     tracing::info!(
         version = env!("CARGO_PKG_VERSION"),
         node = %node_id,
@@ -405,7 +411,7 @@ fn announce(text: &str) {
 
 /// One line for each listener. The mesh's line has all its addresses, separated by spaces.
 fn announcement(
-    http: SocketAddr,
+    url: &str,
     metrics: SocketAddr,
     mesh: Option<&[String]>,
     extra_lines: &str,
@@ -413,7 +419,7 @@ fn announcement(
     let mesh = mesh
         .map(|addresses| format!("mesh on {}\n", addresses.join(" ")))
         .unwrap_or_default();
-    format!("listening on http://{http}\nmetrics on http://{metrics}\n{mesh}{extra_lines}")
+    format!("listening on {url}\nmetrics on http://{metrics}\n{mesh}{extra_lines}")
 }
 
 #[cfg(test)]
@@ -422,10 +428,7 @@ mod tests {
 
     #[test]
     fn mesh_addresses_are_announced_only_with_a_mesh() {
-        let (http, metrics) = (
-            "127.0.0.1:1".parse().unwrap(),
-            "127.0.0.1:2".parse().unwrap(),
-        );
+        let (http, metrics) = ("http://127.0.0.1:1", "127.0.0.1:2".parse().unwrap());
         assert_eq!(
             announcement(http, metrics, None, ""),
             "listening on http://127.0.0.1:1\nmetrics on http://127.0.0.1:2\n"

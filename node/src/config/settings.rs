@@ -128,6 +128,12 @@ fn parse_settings(layers: &Layers<'_>) -> Result<Settings, ConfigError> {
     if settings.body_memory_bytes < settings.body_max_bytes {
         return Err(layers.invalid("body_memory_bytes", BODY_MEMORY_RULE));
     }
+    if settings.tls_cert.is_some() != settings.tls_key.is_some() {
+        return Err(ConfigError::Value {
+            origin: "--tls-cert and --tls-key".into(),
+            problem: "must be set together".into(),
+        });
+    }
     // Load balancers need the delay to notice a failing probe, but by default it does not exceed the drain timeout.
     if !layers.is_set("drain_delay") {
         settings.drain_delay = settings.drain_delay.min(settings.drain_timeout);

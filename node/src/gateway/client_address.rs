@@ -6,6 +6,8 @@ use actix_web::HttpRequest;
 use actix_web::http::header::{HeaderValue, X_FORWARDED_FOR, X_FORWARDED_PROTO};
 use ipnet::IpNet;
 
+use super::connection::Encrypted;
+
 /// The maximum number of trusted networks. The list is searched linearly for each hop of each request.
 const NETWORKS_MAX: usize = 256;
 
@@ -50,10 +52,11 @@ impl ClientAddress {
     pub(crate) fn resolve(request: &HttpRequest, proxies: &TrustedProxies) -> Self {
         let ip = request.peer_addr().map(|peer| peer.ip());
         let scheme = request.headers().get(X_FORWARDED_PROTO);
+        let is_tls = request.conn_data::<Encrypted>().is_some();
         let Some(mut client) = ip.filter(|peer| proxies.contains(*peer)) else {
             // Without `--trusted-proxies`, any peer may set the scheme, because setups behind a TLS proxy rely on that.
-            let https =
-                proxies.0.is_empty() && scheme.is_some_and(|it| it == "https" || it == "wss");
+            let https = is_tls
+                || proxies.0.is_empty() && scheme.is_some_and(|it| it == "https" || it == "wss");
             let is_unlisted_proxy = proxies.0.is_empty()
                 && ip.is_some_and(is_private)
                 && request.headers().contains_key(X_FORWARDED_FOR);
@@ -73,7 +76,8 @@ impl ClientAddress {
                 break;
             }
         }
-        let schemes = scheme.map_or(&[][..], HeaderValue::as_bytes);
+        let own_scheme: &[u8] = if is_tls { b"https" } else { b"http" };
+        let schemes = scheme.map_or(own_scheme, HeaderValue::as_bytes);
         let first = schemes.split(|byte| *byte == b',').next();
         let first = first.unwrap_or_default().trim_ascii();
         Self {

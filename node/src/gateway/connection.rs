@@ -12,7 +12,6 @@ use std::time::Duration;
 use actix_web::HttpRequest;
 use actix_web::dev::Extensions;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::traffic::Traffic;
@@ -20,8 +19,15 @@ use super::traffic::Traffic;
 /// A client that stops reading its response is disconnected after one to two times this duration.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// A TCP stream, with or without TLS.
+pub(super) trait Socket: AsyncRead + AsyncWrite + Unpin {}
+impl<S: AsyncRead + AsyncWrite + Unpin> Socket for S {}
+
+/// Marks a TLS connection.
+pub(super) struct Encrypted;
+
 /// A socket and the state of its requests.
-pub(super) struct Connection<S = TcpStream> {
+pub(super) struct Connection<S = Box<dyn Socket>> {
     socket: S,
     requests: Rc<Requests>,
     /// How many bytes the client has read.
@@ -68,8 +74,20 @@ impl<S> Connection<S> {
     }
 
     /// Stores the request counter in the connection's data, where each request can update it.
-    pub(super) fn attach(&self, data: &mut Extensions) {
+    pub(super) fn attach(&self, data: &mut Extensions, is_tls: bool) {
         data.insert(Rc::clone(&self.requests));
+        if is_tls {
+            data.insert(Encrypted);
+        }
+    }
+
+    /// Waits for the client to read, until the write timeout.
+    fn blocked<T>(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<T>> {
+        if !self.write_stall.is_stalled(cx, self.bytes_written) {
+            return Poll::Pending;
+        }
+        let text = "the client is not reading the response";
+        Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, text)))
     }
 }
 
@@ -155,11 +173,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
     ) -> Poll<io::Result<usize>> {
         let this = &mut *self;
         match Pin::new(&mut this.socket).poll_write(cx, bytes) {
-            Poll::Pending if this.write_stall.is_stalled(cx, this.bytes_written) => {
-                let text = "the client is not reading the response";
-                Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, text)))
-            }
-            Poll::Pending => Poll::Pending,
+            Poll::Pending => this.blocked(cx),
             written => {
                 let written = ready!(written)?;
                 this.bytes_written += written as u64;
@@ -176,7 +190,11 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_flush(cx)
+        // TLS buffers the end of a response.
+        match Pin::new(&mut self.socket).poll_flush(cx) {
+            Poll::Pending => self.blocked(cx),
+            flushed => flushed,
+        }
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
@@ -262,6 +280,17 @@ mod tests {
             }
             assert_eq!(connection.read(buffer).await.unwrap(), 0);
         }
+    }
+
+    #[tokio::test]
+    async fn unread_buffered_response_times_out_the_connection() {
+        let (_client, socket) = duplex(64);
+        let mut connection = Connection::with_timeout(tokio::io::BufWriter::new(socket), TIMEOUT);
+        connection.write_all(&[7; 128]).await.unwrap();
+        assert_eq!(
+            connection.flush().await.unwrap_err().kind(),
+            io::ErrorKind::TimedOut
+        );
     }
 
     #[tokio::test]

@@ -64,9 +64,13 @@ impl Health {
     pub fn watch_quorum(&self, meta: MetaStore) {
         self.0.meta.get_or_init(|| meta);
     }
+    /// `None` until the node has joined its cluster.
+    pub fn meta(&self) -> Option<&MetaStore> {
+        self.0.meta.get()
+    }
     /// Whether the node has been without a quorum for longer than an election takes.
     pub fn is_cut_off(&self) -> bool {
-        self.0.meta.get().is_some_and(MetaStore::is_cut_off)
+        self.meta().is_some_and(MetaStore::is_cut_off)
     }
     /// Whether the node is about to stop.
     pub fn is_draining(&self) -> bool {

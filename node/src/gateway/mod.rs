@@ -32,6 +32,7 @@ mod socket_tests;
 mod sockets;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod traffic;
 
 use std::net::SocketAddr;
@@ -49,19 +50,23 @@ use pipeline::{Pipeline, PipelineOptions};
 
 pub use client_address::TrustedProxies;
 pub use console::{ConsoleOptions, SignIn};
+pub(crate) use credential::host_namespace;
 pub use orama_proto::api::node::NodeFacts;
 pub use reload::Reload;
 pub use sockets::Sockets;
+pub use tls::Tls;
 
 /// The memory for all modules that are being deployed.
 const UPLOADS_MAX_BYTES: usize = 256 * MIB;
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub struct GatewayOptions {
     /// The address to listen on.
     pub addr: SocketAddr,
     /// The second port, if the web console is on.
     pub console: Option<ConsoleOptions>,
+    /// Applies to both ports.
+    pub tls: Option<Arc<Tls>>,
     pub sign_in: Arc<SignIn>,
     pub workers: usize,
     /// The maximum number of connections per thread.
@@ -87,6 +92,8 @@ pub struct GatewayOptions {
 
 /// A running gateway.
 pub struct Gateway {
+    /// `http` or `https`.
+    pub scheme: &'static str,
     /// The address with the port that was picked.
     pub addr: SocketAddr,
     /// The bound address of the web console.

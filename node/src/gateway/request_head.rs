@@ -63,6 +63,7 @@ impl Headers<'_> {
             |value: &HeaderValue| (self.is_shown)(&String::from_utf8_lossy(value.as_bytes()));
         (name == AUTHORIZATION || name == X_API_KEY) && !self.all.get_all(name).all(is_shown)
             || self.client_ip.is_some() && name == CLIENT_IP
+            || self.scheme.is_some() && name == X_FORWARDED_PROTO
     }
 }
 
@@ -76,10 +77,10 @@ impl Serialize for Headers<'_> {
         for name in self.all.keys().filter(|name| !self.is_withheld(name)) {
             canonical_name.clear();
             canonical_name.extend(canonical(name.as_str()));
-            match self.scheme.filter(|_| *name == X_FORWARDED_PROTO) {
-                Some(scheme) => map.serialize_entry(&canonical_name, &[scheme])?,
-                None => map.serialize_entry(&canonical_name, &Values(self.all, name))?,
-            }
+            map.serialize_entry(&canonical_name, &Values(self.all, name))?;
+        }
+        if let Some(scheme) = self.scheme {
+            map.serialize_entry("X-Forwarded-Proto", &[scheme])?;
         }
         if let Some(ip) = self.client_ip.and_then(|client| client.ip) {
             map.serialize_entry(CLIENT_IP, &[ip.to_canonical()])?;

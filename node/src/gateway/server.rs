@@ -7,6 +7,7 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
+use actix_http::error::DispatchError;
 use actix_http::{HttpService, KeepAlive};
 use actix_service::{
     IntoServiceFactory, Service, ServiceFactoryExt, apply_fn_factory, fn_service, map_config,
@@ -18,7 +19,7 @@ use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
 use super::background;
-use super::connection::{ActiveRequest, Connection};
+use super::connection::{ActiveRequest, Connection, Socket};
 use super::console::Console;
 use super::pipeline::{Backend, Pipeline};
 use super::sockets::Sockets;
@@ -58,8 +59,9 @@ pub(super) fn listen<B: Backend + Send + Sync>(
         .shutdown_timeout(options.drain_timeout.as_secs().max(1))
         .disable_signals();
     let (stopping, keep_alive) = (server.graceful_shutdown_signal(), options.keep_alive);
+    let (tls, is_tls) = (options.tls.clone(), options.tls.is_some());
     let service = move |reload: Option<Arc<Reload>>, console: Option<Arc<Console>>| {
-        let (pipeline, stopping) = (pipeline.clone(), stopping.clone());
+        let (pipeline, stopping, tls) = (pipeline.clone(), stopping.clone(), tls.clone());
         let (has_live_reload, is_console) = (reload.is_some(), console.is_some());
         let app = App::new().wrap_fn(move |mut request, service| {
             if has_live_reload {
@@ -97,9 +99,9 @@ pub(super) fn listen<B: Backend + Send + Sync>(
                 let stopping = stopping.clone();
                 async move { stopping.notified().await }
             })
-            .on_connect_ext(Connection::attach)
+            .on_connect_ext(move |connection: &Connection, data| connection.attach(data, is_tls))
             .h1(map_config(app, |()| AppConfig::default()));
-        let connections = fn_service(|socket: TcpStream| async move {
+        let connections = fn_service(move |socket: TcpStream| {
             // A listener on `[::]` reports IPv4 clients as `::ffff:10.0.0.5`.
             let peer = socket.peer_addr().ok();
             let peer = peer.map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port()));
@@ -112,7 +114,15 @@ pub(super) fn listen<B: Backend + Send + Sync>(
             if let Err(error) = options.and_then(|()| socket.set_nodelay(true)) {
                 tracing::debug!(%error, "cannot set the TCP options of a connection");
             }
-            Ok((Connection::new(socket), peer))
+            let tls = tls.clone();
+            async move {
+                let socket: Box<dyn Socket> = match tls {
+                    // The handshake is boxed, so that plain connections do not pay for its size.
+                    Some(tls) => Box::new(Box::pin(tls.accept(socket)).await?),
+                    None => Box::new(socket),
+                };
+                Ok::<_, DispatchError>((Connection::new(socket), peer))
+            }
         })
         .and_then(http);
         apply_fn_factory(connections, |socket: TcpStream, connections| {
@@ -136,6 +146,7 @@ pub(super) fn listen<B: Backend + Send + Sync>(
     }
     let server = server.map_err(listen_error)?.run();
     Ok(Gateway {
+        scheme: if is_tls { "https" } else { "http" },
         addr,
         console: console_addr,
         handle: server.handle(),

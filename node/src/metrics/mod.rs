@@ -1,8 +1,9 @@
-//! Serves `/metrics`, `/livez`, `/readyz` and `/quorumz` on an address of their own, so that probes do not wait behind
-//! requests of tenants, and tenants cannot read them.
+//! Serves `/metrics`, `/livez`, `/readyz`, `/quorumz` and `/tls/ask` on an address of their own, so that probes do not
+//! wait behind requests of tenants, and tenants cannot read them.
 
 mod process;
 
+use std::collections::HashMap;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,11 +13,13 @@ use actix_web::http::{KeepAlive, Method, StatusCode};
 use actix_web::{App, HttpRequest, HttpResponse, HttpServer, web};
 use orama_actors::outbound::FUNCTION_HEADER;
 use orama_proto::error::ErrorEnvelope;
+use orama_proto::node_settings::domain_name;
 use orama_proto::{ApiError, ErrorCode, RequestId};
 use prometheus::{Registry, TextEncoder};
 use tokio::sync::Notify;
 
 use crate::gateway::health::Health;
+use crate::gateway::host_namespace;
 use process::ProcessMetrics;
 
 /// Enough for probes and a few scrapers.
@@ -48,6 +51,7 @@ pub enum MetricsError {
 }
 
 struct State {
+    base_domain: Option<String>,
     health: Health,
     registry: Registry,
     process: ProcessMetrics,
@@ -58,12 +62,14 @@ struct State {
 /// Starts the server. It needs a running actix system.
 pub fn start(
     addr: SocketAddr,
+    base_domain: Option<String>,
     health: Health,
     registry: &Registry,
     data_dir: &Path,
 ) -> Result<MetricsServer, MetricsError> {
     let probed = Arc::<Notify>::default();
     let state = Arc::new(State {
+        base_domain,
         probed: Arc::clone(&probed),
         health,
         registry: registry.clone(),
@@ -110,6 +116,7 @@ impl State {
         }
         match request.path() {
             "/metrics" => self.scrape(),
+            "/tls/ask" => self.approve_host(request.query_string()),
             "/livez" => {
                 self.probed.notify_one();
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
@@ -125,6 +132,22 @@ impl State {
                 error_response(ErrorCode::ServiceUnavailable, self.health.description())
             }
             _ => error_response(ErrorCode::NotFound, "no such endpoint"),
+        }
+    }
+
+    /// Tells Caddy's on-demand TLS whether a host name belongs to a namespace.
+    fn approve_host(&self, query: &str) -> HttpResponse {
+        let query = web::Query::<HashMap<String, String>>::from_query(query).ok();
+        let Some(host) = query.and_then(|query| domain_name(query.get("domain")?)) else {
+            return error_response(ErrorCode::ValidationFailed, "domain must be a host name");
+        };
+        let Some(meta) = self.health.meta() else {
+            return error_response(ErrorCode::ServiceUnavailable, self.health.description());
+        };
+        let namespace = host_namespace(&host, self.base_domain.as_deref());
+        match namespace.map(|found| found.or_else(|| meta.domain(&host))) {
+            Ok(Some(name)) if meta.namespace(&name).is_some() => HttpResponse::Ok().finish(),
+            _ => error_response(ErrorCode::NotFound, "no namespace has this host name"),
         }
     }
 
@@ -159,6 +182,7 @@ mod tests {
     fn state() -> State {
         let registry = Registry::new();
         State {
+            base_domain: None,
             health: Health::starting(),
             probed: Arc::default(),
             process: ProcessMetrics::register(&registry).unwrap(),
@@ -177,6 +201,7 @@ mod tests {
         let state = state();
         assert_eq!((get(&state, "/livez"), get(&state, "/readyz")), (200, 503));
         assert_eq!(get(&state, "/quorumz"), 503);
+        assert_eq!(get(&state, "/tls/ask?domain=shop.example"), 503);
         state.health.set_ready();
         assert_eq!(
             (get(&state, "/readyz"), get(&state, "/quorumz")),
@@ -202,7 +227,14 @@ mod tests {
     #[actix_web::test]
     async fn connection_closes_after_one_response() {
         let local = ([127, 0, 0, 1], 0).into();
-        let server = start(local, Health::starting(), &Registry::new(), Path::new("/")).unwrap();
+        let server = start(
+            local,
+            None,
+            Health::starting(),
+            &Registry::new(),
+            Path::new("/"),
+        )
+        .unwrap();
         let mut stream = tokio::net::TcpStream::connect(server.addr).await.unwrap();
         // The server must not wait for the incomplete second request.
         let request = b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\nGET /livez";

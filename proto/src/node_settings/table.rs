@@ -65,6 +65,10 @@ settings! {
     /// Listen address of the web console, or `off`; port 0 picks a free port
     console_addr: flag("ADDR").default("off").dev("127.0.0.1:6100")
         .shown_as("{default}, dev: {dev}, or a free port if that is taken");
+    /// PEM certificate chain for serving the gateway and the console over HTTPS; reloaded when it changes
+    tls_cert: flag("FILE") => Option<PathBuf>, optional(non_empty);
+    /// PEM private key of --tls-cert
+    tls_key: flag("FILE") => Option<PathBuf>, optional(non_empty);
     /// Route the host `ns-NAME.DOMAIN` to the namespace NAME
     base_domain: flag("DOMAIN") => Option<String>, optional(domain);
     /// Remove the Domain attribute from cookies that a site sets, unless it names one of the site's custom domains

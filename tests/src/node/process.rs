@@ -106,10 +106,10 @@ impl Node {
                 });
             }
             if let (Some(gateway), Some(metrics)) = (
-                self.announced("listening on http://"),
+                self.announced("listening on "),
                 self.announced("metrics on http://"),
             ) {
-                *self.base.lock() = format!("http://{gateway}");
+                *self.base.lock() = gateway;
                 self.metrics = format!("http://{metrics}");
                 if self.is_ready().await {
                     return Ok(self.began.elapsed());

@@ -1,1 +1,3 @@
 //! Black-box tests of releasing safely: error rates, canaries and HTTPS.
+
+mod tls;

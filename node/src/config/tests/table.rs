@@ -34,6 +34,8 @@ const SET_BY_CHART: &[&str] = &[
     "node_name",
     "replace_after",
     "statefulset",
+    "tls_cert",
+    "tls_key",
     "trusted_proxies",
     "worker",
     "zone",

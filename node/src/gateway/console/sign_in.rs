@@ -2,7 +2,6 @@
 //! the admin token. So the browser's history keeps no usable credential.
 
 use std::fmt;
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use actix_web::dev::Payload;
@@ -26,7 +25,7 @@ const CODE_TTL: Duration = Duration::from_secs(3600);
 pub struct SignIn(Mutex<Option<Enabled>>);
 
 struct Enabled {
-    console: SocketAddr,
+    origin: String,
     api_key: Zeroizing<String>,
     admin_token: Zeroizing<String>,
     /// The newest link's code and its expiry; `None` once the code is used.
@@ -40,9 +39,9 @@ impl fmt::Debug for SignIn {
 }
 
 impl SignIn {
-    pub fn enable(&self, console: SocketAddr, api_key: &str, admin_token: &str) {
+    pub fn enable(&self, origin: String, api_key: &str, admin_token: &str) {
         *self.0.lock() = Some(Enabled {
-            console,
+            origin,
             api_key: api_key.to_owned().into(),
             admin_token: admin_token.to_owned().into(),
             code: None,
@@ -63,7 +62,7 @@ impl SignIn {
             ApiError::new(ErrorCode::Internal, "the random number generator failed")
         })?;
         let code = format!("{:032x}", u128::from_le_bytes(bytes));
-        let link = format!("http://{}/console/#code={code}", enabled.console);
+        let link = format!("{}/console/#code={code}", enabled.origin);
         enabled.code = Some((code.into(), Instant::now() + CODE_TTL));
         Ok(link)
     }
@@ -109,7 +108,7 @@ mod tests {
     fn a_code_expires_and_a_new_one_replaces_it() {
         let sign_in = SignIn::default();
         assert!(sign_in.new_link().is_err());
-        sign_in.enable(([127, 0, 0, 1], 1).into(), "key", "token");
+        sign_in.enable("http://127.0.0.1:1".into(), "key", "token");
         assert_eq!(sign_in.redeem("", Instant::now()), None);
         let new_code = || {
             sign_in

@@ -1,0 +1,5 @@
+name: site
+public: true
+site: true
+stream: true
+timeout: 300
