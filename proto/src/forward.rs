@@ -8,7 +8,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::http::HttpHead;
+use crate::http::{HttpHead, HttpSummary};
 use crate::invocation::{Fence, Lineage, Principal, Trigger};
 use crate::load::CpuLoad;
 use crate::record::{self, RecordError};
@@ -31,6 +31,8 @@ const FORWARD_VERSION_FENCE: u8 = 5;
 /// The version of an extra head that holds only a `traceparent`. The invocation follows it, in any other version. Since
 /// release 0.2.9; older nodes decline it.
 const FORWARD_VERSION_TRACE: u8 = 128;
+/// Like [`FORWARD_VERSION_TRACE`], with an optional `traceparent` and an [`HttpSummary`]. Since release 0.2.18.
+const FORWARD_VERSION_SUMMARY: u8 = 129;
 /// The version of a [`ForwardResponse`] that is followed by the node's [`CpuLoad`]. Since release 0.2.10; older nodes
 /// cannot read it.
 const RESPONSE_VERSION_LOAD: u8 = 2;
@@ -68,16 +70,20 @@ pub struct ForwardedInvoke {
     /// The HTTP request that started it, if the function may read that (see [`crate::http::RequestHead`]).
     #[serde(skip)]
     pub http_request: Option<Arc<str>>,
+    /// The method and path for the invocation's records.
+    #[serde(skip)]
+    pub http_summary: Option<HttpSummary>,
 }
 
 impl ForwardedInvoke {
     /// Encodes the body of the request.
     pub fn encode(&self, input: &[u8]) -> Result<Vec<u8>, RecordError> {
-        let Some(parent) = self.request_id.parent() else {
-            return self.encode_invocation(input);
+        let head = || self.encode_invocation(&[]);
+        let heads = match (self.request_id.parent(), &self.http_summary) {
+            (None, None) => return self.encode_invocation(input),
+            (Some(parent), None) => encode(FORWARD_VERSION_TRACE, &parent, &head()?)?,
+            both => encode(FORWARD_VERSION_SUMMARY, &both, &head()?)?,
         };
-        let head = self.encode_invocation(&[])?;
-        let heads = encode(FORWARD_VERSION_TRACE, &parent, &head)?;
         Ok([&heads, input].concat())
     }
 
@@ -99,12 +105,17 @@ impl ForwardedInvoke {
 
     /// Decodes the body of a request. Returns also where the input begins.
     pub fn decode(body: &[u8]) -> Result<(Self, usize), RecordError> {
-        if body.get(LENGTH_PREFIX_BYTES) != Some(&FORWARD_VERSION_TRACE) {
-            return Self::decode_invocation(body);
-        }
-        let (parent, skipped) = decode::<TraceParent>(FORWARD_VERSION_TRACE, body)?;
+        let ((parent, summary), skipped) = match body.get(LENGTH_PREFIX_BYTES) {
+            Some(&FORWARD_VERSION_TRACE) => {
+                let (parent, at) = decode::<TraceParent>(FORWARD_VERSION_TRACE, body)?;
+                ((Some(parent), None), at)
+            }
+            Some(&FORWARD_VERSION_SUMMARY) => decode(FORWARD_VERSION_SUMMARY, body)?,
+            _ => return Self::decode_invocation(body),
+        };
         let (mut head, at) = Self::decode_invocation(body.get(skipped..).unwrap_or_default())?;
-        head.request_id = head.request_id.with_parent(Some(parent));
+        head.request_id = head.request_id.with_parent(parent);
+        head.http_summary = summary;
         Ok((head, skipped + at))
     }
 
@@ -280,6 +291,7 @@ mod tests {
             hops: 1,
             lineage: Lineage::default(),
             http_request: None,
+            http_summary: None,
         }
     }
 
@@ -287,6 +299,7 @@ mod tests {
     fn http_request_is_forwarded() {
         let sent = ForwardedInvoke {
             http_request: Some(r#"{"method":"GET"}"#.into()),
+            http_summary: Some(HttpSummary::new("GET", "/cart")),
             ..invoke()
         };
         let body = sent.encode(b"input").unwrap();

@@ -32,7 +32,7 @@ pub struct GatherRequest {
 /// The records of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GatherResponse {
-    /// The records, newest first. Each is encoded as it is stored (`invocation::RECORD_VERSION`), so that the
+    /// The records, newest first. Each is encoded as it is stored (`InvocationRecord::encode`), so that the
     /// receiver can skip individual records whose version it cannot read.
     pub records: Vec<ByteBuf>,
     /// Whether older records within the limit were left out because of [`GATHER_MAX_BYTES`].

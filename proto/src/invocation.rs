@@ -5,10 +5,14 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::http::HttpSummary;
+use crate::record::{self, RecordError};
 use crate::{ClientId, FunctionName, KeyLimits, Namespace, RequestId, Scope, Timestamp};
 
-/// The version of [`InvocationRecord`] in the journal.
-pub const RECORD_VERSION: u8 = 1;
+/// The version of an [`InvocationRecord`] without `http` in the journal.
+const RECORD_VERSION: u8 = 1;
+/// The version of a record with `http`. Since release 0.2.18; older nodes skip it.
+const RECORD_VERSION_HTTP: u8 = 2;
 
 /// The smallest record id for a time in Unix milliseconds (see [`InvocationRecord::id`]).
 pub fn first_id_at(millis: u64) -> String {
@@ -171,6 +175,34 @@ pub struct InvocationRecord {
     pub wasm_logs: Vec<LogLine>,
     /// The number of log lines that were dropped because there were too many.
     pub dropped_log_lines: u64,
+    /// The request and response, for a synchronous HTTP invocation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub http: Option<HttpSummary>,
+}
+
+impl InvocationRecord {
+    /// Encodes the record in the oldest version that can hold it.
+    pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
+        let version = match self.http {
+            Some(_) => RECORD_VERSION_HTTP,
+            None => RECORD_VERSION,
+        };
+        // Most records fit, which saves several reallocations for each invocation.
+        let mut bytes = Vec::with_capacity(256);
+        record::encode_into(version, self, &mut bytes).map(|()| bytes)
+    }
+
+    pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
+        match bytes.first() {
+            // This version ends before `http`, and bincode reads a zero byte as `None`.
+            Some(&RECORD_VERSION) => record::decode(RECORD_VERSION, &[bytes, &[0]].concat()),
+            _ => record::decode(RECORD_VERSION_HTTP, bytes),
+        }
+    }
+
+    pub fn response_status(&self) -> Option<u16> {
+        self.http.as_ref()?.status
+    }
 }
 
 /// The caller of a request after its credential was checked. The gateway creates it once per request, and

@@ -4,6 +4,8 @@
 //!
 //! [`Release::LOGS`]: crate::topology::Release::LOGS
 
+use std::ops::RangeInclusive;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -34,6 +36,24 @@ pub struct JournalQuery {
     pub version: Option<u64>,
     /// Only records with this text in a log line or in the error.
     pub text: Option<String>,
+    /// Sent beside the query, in [`JournalRequest::SearchHttp`].
+    #[serde(skip)]
+    pub http: HttpFilter,
+}
+
+/// Selects records by their HTTP request and response.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HttpFilter {
+    pub method: Option<String>,
+    pub path_prefix: Option<String>,
+    /// Alternatives to [`JournalQuery::statuses`]: a record must match an entry of either list.
+    pub statuses: Vec<RangeInclusive<u16>>,
+}
+
+impl HttpFilter {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 impl JournalQuery {
@@ -50,6 +70,7 @@ impl JournalQuery {
             statuses: Vec::new(),
             version: None,
             text: None,
+            http: HttpFilter::default(),
         }
     }
 
@@ -92,7 +113,7 @@ pub enum JournalRequest {
     Search(JournalQuery),
     /// Returns the number of records that were deleted.
     Delete(JournalRange),
-    /// Returns the names of a namespace's functions, each with its [`FunctionCalls`].
+    /// Returns the names of a namespace's functions, each with the first four fields of its [`FunctionCalls`].
     Calls(Namespace),
     /// Returns the name of each namespace with the bytes of its records. Since release 0.2.7.
     Sizes,
@@ -103,6 +124,10 @@ pub enum JournalRequest {
     Uses(Namespace),
     /// Reports the resources that functions on a worker node last used. The response is empty. Since release 0.2.8.
     NoteUses(Vec<(Namespace, UsedResource, Timestamp)>),
+    /// Like `Search`, with the query's HTTP filter. Since release 0.2.18.
+    SearchHttp(JournalQuery, HttpFilter),
+    /// Like `Calls`, with all fields. Since release 0.2.18.
+    CallsWithErrors(Namespace),
 }
 
 /// A resource of a namespace whose last use is tracked.
@@ -127,13 +152,32 @@ pub struct FunctionCalls {
     pub total_ms: u64,
     /// The duration of the slowest attempt in milliseconds.
     pub slowest_ms: u64,
+    /// The number of attempts that failed, timed out or returned a 5xx status.
+    #[serde(default)]
+    pub errors: u64,
 }
 
 impl FunctionCalls {
+    /// The fields in a response to [`JournalRequest::Calls`].
+    pub fn to_older(self) -> [u64; 4] {
+        [self.count, self.failed, self.total_ms, self.slowest_ms]
+    }
+
+    pub fn from_older([count, failed, total_ms, slowest_ms]: [u64; 4]) -> Self {
+        Self {
+            count,
+            failed,
+            total_ms,
+            slowest_ms,
+            errors: failed,
+        }
+    }
+
     /// Adds the statistics of another node or period.
     pub fn add(&mut self, other: Self) {
         self.count = self.count.saturating_add(other.count);
         self.failed = self.failed.saturating_add(other.failed);
+        self.errors = self.errors.saturating_add(other.errors);
         self.total_ms = self.total_ms.saturating_add(other.total_ms);
         self.slowest_ms = self.slowest_ms.max(other.slowest_ms);
     }
@@ -154,7 +198,7 @@ pub struct JournalRange {
 /// The records of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalPage {
-    /// The records, newest first. Each is encoded as it is stored (`invocation::RECORD_VERSION`), so that the
+    /// The records, newest first. Each is encoded as it is stored (`InvocationRecord::encode`), so that the
     /// receiver can skip individual records whose version it cannot read.
     pub records: Vec<ByteBuf>,
     /// The cursor of the next page: all records from this id on were searched. `None` if there are no older records.

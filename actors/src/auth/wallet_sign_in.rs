@@ -311,6 +311,7 @@ impl Auth {
             trigger: Trigger::Http,
             lineage: Lineage::default(),
             http_request: None,
+            http_summary: None,
             input: input.into(),
             repeatable: true,
         }));

@@ -8,7 +8,7 @@ pub(crate) mod worker;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use orama_proto::http::HttpHead;
+use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{FunctionName, Namespace, RequestId};
 
@@ -29,6 +29,8 @@ pub struct Invoke {
     pub lineage: Lineage,
     /// The HTTP request that started it, if the function reads the request or streams its response.
     pub http_request: Option<Arc<crate::runtime::HttpExchange>>,
+    /// The method and path of a synchronous HTTP request, for the log.
+    pub http_summary: Option<HttpSummary>,
     /// The input, which the function reads from stdin.
     pub input: Bytes,
     /// Whether the caller gave an `Idempotency-Key`, so that it may safely run twice.

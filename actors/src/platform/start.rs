@@ -204,6 +204,7 @@ impl Platform {
         )?;
         let journal_options = JournalOptions {
             retention: options.log_retention,
+            meta: Some(cluster.meta().clone()),
             ..JournalOptions::default()
         };
         let (store, thread) = (journal_store.clone(), thread()?);

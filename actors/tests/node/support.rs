@@ -219,6 +219,7 @@ impl Node {
             trigger: Trigger::Http,
             lineage: Lineage::default(),
             http_request: None,
+            http_summary: None,
             input: Bytes::copy_from_slice(input),
             repeatable: false,
         }

@@ -1,7 +1,6 @@
 //! Appends records: sorts them, splits them into chunks and writes them in one transaction.
 
-use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
-use orama_proto::record;
+use orama_proto::invocation::InvocationRecord;
 use redb::{Database, ReadableTable};
 
 use super::JournalError;
@@ -47,7 +46,8 @@ fn part(records: &[&InvocationRecord]) -> Result<Part, JournalError> {
     });
     let mut encoded = Vec::with_capacity(records.len());
     for record in &records {
-        let bytes = record::encode(RECORD_VERSION, *record)
+        let bytes = record
+            .encode()
             .map_err(|e| JournalError::Storage(format!("record {}: {e}", record.id)))?;
         encoded.push(bytes);
     }

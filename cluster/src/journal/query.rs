@@ -4,9 +4,9 @@ use std::collections::BinaryHeap;
 use std::ops::Bound;
 use std::time::Instant;
 
-use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
-use orama_proto::journal::JournalQuery;
-use orama_proto::{RequestId, Timestamp, record};
+use orama_proto::invocation::InvocationRecord;
+use orama_proto::journal::{HttpFilter, JournalQuery};
+use orama_proto::{RequestId, Timestamp};
 use redb::{Database, ReadableDatabase, ReadableTable};
 
 use super::chunk::{self, Entry};
@@ -56,7 +56,7 @@ pub(super) fn search(
         while buffered.peek().is_some_and(is_ready)
             && let Some(found) = buffered.pop()
         {
-            match record::decode(RECORD_VERSION, &found.record) {
+            match InvocationRecord::decode(&found.record) {
                 // The first record is returned regardless of its size.
                 Ok(_) if bytes + found.record.len() > QUERY_MAX_BYTES && bytes > 0 => {
                     result.next = result.records.last().map(|r| r.id.clone());
@@ -190,15 +190,16 @@ fn matches_request(query: &JournalQuery, entry: &Entry<'_>) -> bool {
         && (query.trace.is_none() || query.trace == trace())
 }
 
-/// Whether a record matches the query's statuses, version and text.
+/// Whether a record matches the query's statuses, version, text and HTTP filter.
 fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
     let JournalQuery {
         statuses,
         version,
         text,
+        http,
         ..
     } = query;
-    if statuses.is_empty() && version.is_none() && text.is_none() {
+    if statuses.is_empty() && version.is_none() && text.is_none() && http.is_empty() {
         return true;
     }
     // An unreadable record does not match. It is counted only when a search tries to return it.
@@ -209,12 +210,25 @@ fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
                 .chain([&record.error_message])
                 .any(|t| t.contains(text))
         };
-        (statuses.is_empty() || statuses.contains(&record.status))
+        let is_selected = |status| http.statuses.iter().any(|range| range.contains(&status));
+        let has_status =
+            statuses.contains(&record.status) || record.response_status().is_some_and(is_selected);
+        (has_status || statuses.is_empty() && http.statuses.is_empty())
+            && matches_method_and_path(http, &record)
             && version.is_none_or(|version| record.version == version)
             && text.as_ref().is_none_or(contains_text)
     })
 }
 
+fn matches_method_and_path(filter: &HttpFilter, record: &InvocationRecord) -> bool {
+    let http = record.http.as_ref();
+    let path = http.and_then(|http| http.path.as_deref());
+    let has_method = |method: &str| http.is_some_and(|it| it.method.eq_ignore_ascii_case(method));
+    let has_prefix = |prefix: &str| path.is_some_and(|path| path.starts_with(prefix));
+    filter.method.as_deref().is_none_or(has_method)
+        && filter.path_prefix.as_deref().is_none_or(has_prefix)
+}
+
 fn decode(record: &[u8]) -> Option<InvocationRecord> {
-    record::decode(RECORD_VERSION, record).ok()
+    InvocationRecord::decode(record).ok()
 }

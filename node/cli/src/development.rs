@@ -47,10 +47,17 @@ fn normalize(path: &Path) -> Option<PathBuf> {
     }
 }
 
-/// Prints invocations that fail from now on, with their logs. Returns only with an error.
+/// Prints invocations that fail or return 5xx from now on, with their logs. Returns only with an error.
 pub async fn print_failures(url: &str, api_key: Token) -> anyhow::Result<()> {
     let now = Timestamp::now().to_string();
-    let logs = ["logs", "--follow", "--status", "failed", "--since", &now];
+    let logs = [
+        "logs",
+        "--follow",
+        "--status",
+        "failed,5xx",
+        "--since",
+        &now,
+    ];
     let cli = Cli::try_parse_from([&["orama", "--api-url", url], &logs[..]].concat())?;
     let mut app = App {
         home: Home::from_env()?,

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
 
+/// The number of distinct clients at which [`VersionTraffic`] stops counting.
+pub const CLIENTS_MAX: usize = 4096;
+
 /// The response to `GET /v1/stats`: the traffic of all nodes in the requested period.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Stats {
@@ -40,6 +43,9 @@ pub struct Traffic {
     pub invocations: u64,
     /// Invocations that ended with an error or a timeout.
     pub failed: u64,
+    /// Invocations that failed or returned a 5xx status.
+    #[serde(default)]
+    pub errors: u64,
     /// The CPU time of functions in milliseconds.
     pub cpu_ms: f64,
     /// The time in SQLite in milliseconds. For a function, the time that it waited for SQL calls.
@@ -101,4 +107,30 @@ pub struct NodePoint {
     pub memory_bytes: u64,
     /// The highest number of running invocations.
     pub running: u32,
+}
+
+/// The HTTP traffic of both versions on all nodes since a canary began.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct CanaryTraffic {
+    /// The stable version's traffic.
+    pub stable: VersionTraffic,
+    /// The canary's traffic.
+    pub canary: VersionTraffic,
+    /// The nodes that did not respond, by name. Their traffic is missing.
+    pub silent: Vec<String>,
+}
+
+/// The HTTP traffic of one version. A node's counts start again when it restarts.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct VersionTraffic {
+    /// Requests that got a response.
+    pub requests: u64,
+    /// Responses with a 5xx status, including exceptions and timeouts.
+    pub errors: u64,
+    /// Distinct clients, up to 4,096.
+    pub clients: u64,
+    /// How many of those clients got a 5xx status.
+    pub failed_clients: u64,
+    /// The 95th percentile of the response times, estimated from a coarse histogram; null without requests.
+    pub p95_ms: Option<f64>,
 }

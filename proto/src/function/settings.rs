@@ -238,6 +238,8 @@ settings! {
     client_ip_header: bool, since BINDINGS;
     /// Whether a public site also gets `/health`, `/.well-known/jwks.json` and uncommon HTTP methods on its host.
     own_paths: bool, since BINDINGS;
+    /// If `false`, the function's logs omit the paths of HTTP requests.
+    log_paths: Option<bool>, since RESPONSE_STATUS;
 }
 
 /// The rules that a JavaScript function follows for I/O and for the end of an invocation.

@@ -1,13 +1,12 @@
 //! Forwarded invocations, and records of the journal.
 
-use super::{check_record, client, cpu_load, function, namespace};
+use super::{client, cpu_load, function, namespace};
 use crate::error::ErrorCode;
 use crate::forward::{ForwardResponse, ForwardedInvoke, NotStarted, WireError};
 use crate::golden::{Golden, has_every_variant};
-use crate::http::HttpHead;
+use crate::http::{HttpHead, HttpSummary};
 use crate::invocation::{
-    InvocationRecord, InvocationStatus, Lineage, LogLevel, LogLine, Principal, RECORD_VERSION,
-    Trigger,
+    InvocationRecord, InvocationStatus, Lineage, LogLevel, LogLine, Principal, Trigger,
 };
 use crate::traceparent::TraceParent;
 use crate::{ContentId, RequestId, Timestamp};
@@ -76,11 +75,17 @@ fn golden_forwarded_invocations() {
         Trigger::Http,
         by_request.3,
     );
+    let summarized = (
+        "with-summary",
+        Principal::Anonymous,
+        Trigger::Http,
+        by_request.3,
+    );
     let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
     let invokes = invokes.map(|(sample, by, trigger)| (sample, by, trigger, Lineage::default()));
     for (sample, principal, trigger, lineage) in invokes
         .into_iter()
-        .chain([by_event, by_client, by_request, traced, fenced])
+        .chain([by_event, by_client, by_request, traced, fenced, summarized])
     {
         let invoke = ForwardedInvoke {
             request_id: RequestId::from("r-1").with_parent(parent.filter(|_| sample == "by-trace")),
@@ -94,6 +99,7 @@ fn golden_forwarded_invocations() {
             hops: 1,
             lineage,
             http_request: (sample == "by-request").then(|| r#"{"method":"GET"}"#.into()),
+            http_summary: (sample == "with-summary").then(|| HttpSummary::new("GET", "/cart")),
         };
         golden.holds(sample, &invoke.encode(b"input").unwrap(), |bytes| {
             let (head, at) = ForwardedInvoke::decode(bytes).unwrap();
@@ -194,7 +200,10 @@ fn golden_records_of_the_journal() {
     let levels = [LogLevel::Info, LogLevel::Warn, LogLevel::Error];
     has_every_variant(statuses.iter().map(|(_, it)| it));
     has_every_variant(&levels);
-    for (sample, status) in statuses {
+    for (sample, status) in statuses
+        .into_iter()
+        .chain([("http", InvocationStatus::Success)])
+    {
         let value = InvocationRecord {
             id: "i-1".into(),
             request_id: RequestId::from("r-1"),
@@ -214,7 +223,13 @@ fn golden_records_of_the_journal() {
             memory_used_mb: 15,
             wasm_logs: levels.map(line).into(),
             dropped_log_lines: 16,
+            http: (sample == "http").then(|| HttpSummary {
+                status: Some(503),
+                ..HttpSummary::new("GET", "/cart")
+            }),
         };
-        check_record(&mut golden, sample, RECORD_VERSION, &value);
+        golden.holds(sample, &value.encode().unwrap(), |bytes| {
+            InvocationRecord::decode(bytes).unwrap().encode().unwrap()
+        });
     }
 }

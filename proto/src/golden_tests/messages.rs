@@ -13,8 +13,8 @@ use crate::gather::{
 use crate::golden::{Golden, has_every_variant};
 use crate::invocation::InvocationStatus;
 use crate::journal::{
-    FunctionCalls, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange, JournalRequest,
-    UsedResource,
+    FunctionCalls, HttpFilter, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange,
+    JournalRequest, UsedResource,
 };
 use crate::load::{LOAD_VERSION, LoadReport};
 use crate::rate_limit::{Charge, Charged, RATE_LIMIT_VERSION, RateLimitRule};
@@ -181,6 +181,12 @@ fn journal(golden: &mut Golden) {
         statuses: vec![InvocationStatus::Error, InvocationStatus::Timeout],
         version: Some(7),
         text: Some("4711".into()),
+        http: HttpFilter::default(),
+    };
+    let http = HttpFilter {
+        method: Some("GET".into()),
+        path_prefix: Some("/cart".into()),
+        statuses: vec![404..=404, 500..=599],
     };
     let range = JournalRange {
         namespace: namespace(),
@@ -189,6 +195,14 @@ fn journal(golden: &mut Golden) {
         before: Some("b".into()),
     };
     let requests = [
+        (
+            "journal-search-http",
+            JournalRequest::SearchHttp(query.clone(), http),
+        ),
+        (
+            "journal-errors",
+            JournalRequest::CallsWithErrors(namespace()),
+        ),
         ("journal-search", JournalRequest::Search(query)),
         ("journal-delete", JournalRequest::Delete(range)),
         ("journal-calls", JournalRequest::Calls(namespace())),
@@ -222,8 +236,15 @@ fn journal(golden: &mut Golden) {
         failed: 2,
         total_ms: 3,
         slowest_ms: 4,
+        errors: 5,
     };
-    let calls = vec![(function(), calls)];
+    check_record(
+        golden,
+        "journal-errors-reply",
+        JOURNAL_VERSION,
+        &vec![(function(), calls)],
+    );
+    let calls = vec![(function(), calls.to_older())];
     check_record(golden, "journal-calls-reply", JOURNAL_VERSION, &calls);
 }
 

@@ -50,6 +50,7 @@ fn nested(context: &CallerContext, name: FunctionName, input: Bytes) -> Invoke {
         trigger: Trigger::Function,
         lineage: callee_lineage(context),
         http_request: None,
+        http_summary: None,
         input,
         repeatable: false,
     }

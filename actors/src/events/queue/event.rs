@@ -143,6 +143,7 @@ impl Event {
                 }),
             },
             http_request: None,
+            http_summary: None,
             input: self.function_input(namespace),
             // Delivery is at-least-once, so the router may retry. Ordered events are the exception, because each of
             // their attempts needs a new fencing token.

@@ -10,6 +10,7 @@ use orama_cluster::JournalError;
 use orama_proto::Timestamp;
 use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::UsedResource;
+use orama_proto::topology::Release;
 use tokio::sync::{Mutex, oneshot};
 
 use super::gather::blocking;
@@ -56,7 +57,12 @@ impl PendingBatch {
             .queue
             .wait_for_batch(tokio::time::Instant::now() + wait)
             .await;
-        let (batch, waiters) = shared.queue.take(std::mem::take(&mut self.spare));
+        let (mut batch, waiters) = shared.queue.take(std::mem::take(&mut self.spare));
+        let topology = shared.options.meta.as_ref().map(|meta| meta.topology());
+        if topology.is_some_and(|it| !it.all_nodes_support(Release::RESPONSE_STATUS)) {
+            // An older node would skip the whole record.
+            batch.iter_mut().for_each(|record| record.http = None);
+        }
         self.is_busy = batch.len() > 1;
         (self.batch, self.waiters) = (Arc::new(batch), waiters);
         true

@@ -13,7 +13,7 @@ use orama_cluster::{
     Service, rpc,
 };
 use orama_proto::gather::{GATHER_VERSION, GatherRequest};
-use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
+use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::{
     FunctionCalls, JOURNAL_VERSION, JournalQuery, JournalRange, JournalRequest, UsedResource,
 };
@@ -104,9 +104,13 @@ impl Gather {
         let legacy_query = query.for_older();
         let legacy_query =
             legacy_query.filter(|_| !cluster.topology().members_support(Release::LOGS));
+        let search = match query.http.is_empty() {
+            true => JournalRequest::Search(query.clone()),
+            false => JournalRequest::SearchHttp(query.clone(), query.http.clone()),
+        };
         let request = match legacy_query {
             Some(legacy_query) => record::encode(GATHER_VERSION, &legacy_query),
-            None => record::encode(JOURNAL_VERSION, &JournalRequest::Search(query.clone())),
+            None => record::encode(JOURNAL_VERSION, &search),
         };
         let remote = call_others(
             cluster,
@@ -139,8 +143,17 @@ impl Gather {
         cluster: &Cluster,
         namespace: &Namespace,
     ) -> Result<(HashMap<FunctionName, FunctionCalls>, Vec<String>), JournalError> {
-        let request = encode(&JournalRequest::Calls(namespace.clone()))?;
-        let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
+        let has_errors = cluster.topology().members_support(Release::RESPONSE_STATUS);
+        let request = encode(&match has_errors {
+            true => JournalRequest::CallsWithErrors(namespace.clone()),
+            false => JournalRequest::Calls(namespace.clone()),
+        })?;
+        let convert =
+            |(name, older): (FunctionName, [u64; 4])| (name, FunctionCalls::from_older(older));
+        let remote = call_others(cluster, request, CALLS_TIMEOUT, |reply| match has_errors {
+            true => decode(reply),
+            false => Ok(decode::<Vec<_>>(reply)?.into_iter().map(convert).collect()),
+        });
         let (mut responses, silent): (Vec<Vec<_>>, _) = remote.await;
         responses.push(self.journal.calls(namespace));
         let mut merged: HashMap<FunctionName, FunctionCalls> = HashMap::new();
@@ -229,7 +242,7 @@ impl Gather {
     /// Writes records of a worker. Returns how many, when they are on disk.
     async fn store_records(&self, records: &[ByteBuf]) -> Result<u64, String> {
         for bytes in records {
-            let record = record::decode::<InvocationRecord>(RECORD_VERSION, bytes);
+            let record = InvocationRecord::decode(bytes);
             self.journal.record(record.map_err(|e| e.to_string())?);
         }
         match self.journal.flush(PEER_FLUSH_TIMEOUT).await {
@@ -264,6 +277,10 @@ impl Gather {
                     false => write(&page),
                 }
             }
+            JournalRequest::SearchHttp(query, http) => {
+                let page = self.search_local(JournalQuery { http, ..query }, PEER_FLUSH_TIMEOUT);
+                write(&trim(page.await.map_err(log_and_decline)?))
+            }
             JournalRequest::Delete(range) => {
                 let deleted = self.delete_local(range).await.map_err(log_and_decline)?;
                 record::encode(JOURNAL_VERSION, &deleted)
@@ -285,6 +302,11 @@ impl Gather {
                 record::encode(JOURNAL_VERSION, &())
             }
             JournalRequest::Calls(namespace) => {
+                let calls = self.journal.calls(&namespace).into_iter();
+                let older = calls.map(|(name, calls)| (name, calls.to_older()));
+                record::encode(JOURNAL_VERSION, &Vec::from_iter(older))
+            }
+            JournalRequest::CallsWithErrors(namespace) => {
                 record::encode(JOURNAL_VERSION, &self.journal.calls(&namespace))
             }
         };

@@ -2,7 +2,7 @@
 
 use orama_proto::Timestamp;
 use orama_proto::gather::GATHER_MAX_BYTES;
-use orama_proto::invocation::{InvocationRecord, LogLevel, LogLine, RECORD_VERSION};
+use orama_proto::invocation::{InvocationRecord, LogLevel, LogLine};
 use orama_proto::journal::JournalPage;
 use orama_proto::limits::KIB;
 
@@ -130,13 +130,13 @@ fn cursor_is_inferred_for_the_older_response_format() {
 
 #[test]
 fn records_of_an_unknown_version_are_skipped() {
-    let records = ["2", "1"].map(|id| record::encode(RECORD_VERSION, &record(id)).unwrap());
+    let records = ["2", "1"].map(|id| record(id).encode().unwrap());
     let mut page = JournalPage {
         records: records.map(Into::into).into(),
         next: None,
         since: None,
     };
-    page.records[0][0] = RECORD_VERSION + 1;
+    page.records[0][0] = u8::MAX;
     let bytes = record::encode(JOURNAL_VERSION, &page).unwrap();
     let response = read(Ok(bytes.into()), 9).unwrap();
     assert_eq!(ids(&response.records), ["1"]);

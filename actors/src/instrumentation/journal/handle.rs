@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use actix::Arbiter;
-use orama_cluster::{Cluster, JournalError, JournalStore};
+use orama_cluster::{Cluster, JournalError, JournalStore, MetaStore};
 use orama_proto::api::ActorInfo;
 use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::{FunctionCalls, UsedResource};
@@ -21,7 +21,7 @@ use super::sender::Sender;
 use super::stats::InvocationStats;
 use crate::last_uses::LastUses;
 
-#[derive(Debug, Clone)]
+#[derive(Clone)]
 pub(crate) struct JournalOptions {
     /// The maximum number of queued records.
     pub(crate) queue: usize,
@@ -39,6 +39,8 @@ pub(crate) struct JournalOptions {
     pub(crate) prune_interval: Duration,
     /// The age at which a record is deleted.
     pub(crate) retention: Duration,
+    /// Tells which record versions the other nodes read. Without it, all versions are written.
+    pub(crate) meta: Option<MetaStore>,
 }
 
 impl Default for JournalOptions {
@@ -52,6 +54,7 @@ impl Default for JournalOptions {
             retry_after: Duration::from_millis(100),
             prune_interval: Duration::from_secs(10 * 60),
             retention: Duration::from_secs(u64::from(LOGS_KEPT_DAYS) * 24 * 60 * 60),
+            meta: None,
         }
     }
 }

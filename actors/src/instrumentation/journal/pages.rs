@@ -4,7 +4,7 @@ use bytes::Bytes;
 use orama_cluster::{CallError, SearchPage};
 use orama_proto::NodeId;
 use orama_proto::gather::{GATHER_MAX_BYTES, GATHER_VERSION, GatherResponse};
-use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
+use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::{JOURNAL_VERSION, JournalPage};
 use orama_proto::limits::{LOGS_MAX, MIB};
 use orama_proto::record::{self, RecordError};
@@ -60,7 +60,7 @@ pub(super) fn write_older(page: &SearchPage, limit: usize) -> Result<Vec<u8>, Re
 }
 
 fn encoded(records: &[InvocationRecord]) -> Result<Vec<ByteBuf>, RecordError> {
-    let encode = |r: &InvocationRecord| record::encode(RECORD_VERSION, r).map(Into::into);
+    let encode = |r: &InvocationRecord| r.encode().map(Into::into);
     records.iter().map(encode).collect()
 }
 
@@ -78,7 +78,7 @@ pub(super) fn read(reply: Result<Bytes, CallError>, limit: usize) -> Result<Sear
     let mut unreadable = 0_usize;
     let mut records = Vec::with_capacity(encoded.len().min(LOGS_MAX));
     for bytes in encoded.iter().take(LOGS_MAX) {
-        match record::decode::<InvocationRecord>(RECORD_VERSION, bytes) {
+        match InvocationRecord::decode(bytes) {
             Ok(record) => records.push(record),
             Err(_) => unreadable += 1,
         }

@@ -69,6 +69,9 @@ impl LogReader {
         if query.for_older().is_none() {
             self.meta.require(Release::LOGS)?;
         }
+        if !query.http.is_empty() {
+            self.meta.require(Release::RESPONSE_STATUS)?;
+        }
         // A new namespace must not show records of an earlier one with the same name, which a node that was
         // offline may still have on disk.
         let created_at = self.meta.namespace(&query.namespace).map(|e| e.created_at);

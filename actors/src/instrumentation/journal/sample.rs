@@ -23,5 +23,6 @@ pub(super) fn record(id: &str) -> InvocationRecord {
         memory_used_mb: 0,
         wasm_logs: Vec::new(),
         dropped_log_lines: 0,
+        http: None,
     }
 }

@@ -3,10 +3,10 @@
 use std::time::{Duration, Instant};
 
 use orama_cluster::{Cluster, JournalError, Lane, Service};
-use orama_proto::invocation::{InvocationRecord, RECORD_VERSION};
+use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::{JournalRequest, UsedResource};
 use orama_proto::limits::MIB;
-use orama_proto::{Namespace, NodeId, Timestamp, record};
+use orama_proto::{Namespace, NodeId, Timestamp};
 use serde_bytes::ByteBuf;
 
 use super::gather::encode;
@@ -54,7 +54,7 @@ impl Sink for Sender {
         let mut request = Vec::new();
         let mut bytes = 0;
         for record in records {
-            let encoded = record::encode(RECORD_VERSION, record);
+            let encoded = record.encode();
             let encoded = encoded.map_err(|error| JournalError::Storage(error.to_string()))?;
             if bytes + encoded.len() > REQUEST_BYTES && !request.is_empty() {
                 let full_request = JournalRequest::Keep(std::mem::take(&mut request));

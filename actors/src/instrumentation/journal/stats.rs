@@ -81,6 +81,7 @@ impl Function {
             hour.calls.add(FunctionCalls {
                 count: 1,
                 failed: has_failed.into(),
+                errors: (has_failed || record.response_status() >= Some(500)).into(),
                 total_ms: micros / 1_000,
                 slowest_ms: micros / 1_000,
             });
@@ -125,6 +126,7 @@ mod tests {
         let expected = FunctionCalls {
             count: 3,
             failed: 1,
+            errors: 1,
             total_ms: 6_000,
             slowest_ms: 3_000,
         };

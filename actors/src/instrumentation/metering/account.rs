@@ -78,6 +78,12 @@ impl FunctionAccount {
         self.observe(true, micros(duration));
     }
 
+    /// Counts the HTTP response of an attempt that has ended.
+    pub(crate) fn responded(&self, status: u16, has_failed: bool) {
+        self.namespace.count_response(status, has_failed);
+        self.function.count_response(status, has_failed);
+    }
+
     fn observe(&self, has_failed: bool, micros: u64) {
         self.namespace.observe(has_failed, micros);
         self.function.observe(has_failed, micros);

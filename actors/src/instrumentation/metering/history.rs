@@ -7,7 +7,7 @@ use orama_proto::api::stats::Traffic;
 use orama_proto::{FunctionName, Namespace, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::tally::{BUCKETS, Sample};
+use super::tally::{BUCKETS, Sample, bucket_of};
 use super::{FunctionKey, Quantity};
 
 /// The minutes that are kept, including the current one.
@@ -31,6 +31,8 @@ pub(crate) fn start_of(minute: u64) -> Timestamp {
 pub(crate) struct Counts {
     requests: u64,
     failed: u64,
+    #[serde(default)]
+    returned_5xx: u64,
     cpu_micros: u64,
     sql_micros: u64,
     duration_micros: u64,
@@ -43,6 +45,7 @@ impl From<&Sample> for Counts {
         Self {
             requests: sample.totals[Quantity::Requests],
             failed: failed.buckets.iter().sum(),
+            returned_5xx: sample.returned_5xx,
             cpu_micros: sample.totals[Quantity::CpuMicros],
             sql_micros: sample.totals[Quantity::SqlMicros],
             duration_micros: succeeded.micros + failed.micros,
@@ -55,6 +58,7 @@ impl AddAssign for Counts {
     fn add_assign(&mut self, other: Self) {
         self.requests += other.requests;
         self.failed += other.failed;
+        self.returned_5xx += other.returned_5xx;
         self.cpu_micros += other.cpu_micros;
         self.sql_micros += other.sql_micros;
         self.duration_micros += other.duration_micros;
@@ -73,6 +77,7 @@ impl From<Counts> for Traffic {
             requests: counts.requests,
             invocations,
             failed: counts.failed,
+            errors: counts.failed + counts.returned_5xx,
             cpu_ms: ms(counts.cpu_micros as f64),
             sql_ms: ms(counts.sql_micros as f64),
             mean_ms: mean.map(ms),
@@ -82,6 +87,12 @@ impl From<Counts> for Traffic {
 }
 
 impl Counts {
+    pub(super) fn observe(&mut self, has_failed: bool, micros: u64) {
+        self.failed += u64::from(has_failed);
+        self.duration_micros += micros;
+        self.buckets[bucket_of(micros)] += 1;
+    }
+
     /// Interpolates within a bucket, as Prometheus does. In microseconds.
     fn quantile(&self, share: f64) -> Option<f64> {
         let mut rank = share * self.buckets.iter().sum::<u64>() as f64;

@@ -9,7 +9,7 @@ use prometheus::proto::{
     Bucket, Counter, Gauge, Histogram, LabelPair, Metric, MetricFamily, MetricType,
 };
 
-use super::tally::{BUCKETS, Durations, Sample};
+use super::tally::{BUCKETS, Durations, STATUS_CLASSES, Sample};
 use super::{Inner, Metering, Quantity};
 
 /// The label for all namespaces without their own series. The underscore keeps it from colliding with a real namespace.
@@ -23,9 +23,11 @@ enum Value {
     /// A quantity, divided by this.
     Total(Quantity, f64),
     Durations,
+    Responses,
+    Errors,
 }
 
-const NAMESPACES: [(&str, &str, Value); 8] = [
+const NAMESPACES: [(&str, &str, Value); 10] = [
     (
         "orama_namespace_requests_total",
         "HTTP requests that arrived at this node, including rejected ones, for the 100 busiest namespaces.",
@@ -35,6 +37,16 @@ const NAMESPACES: [(&str, &str, Value); 8] = [
         "orama_namespace_invocation_seconds",
         "Duration of attempts, for the 100 busiest namespaces.",
         Value::Durations,
+    ),
+    (
+        "orama_namespace_responses_total",
+        "Responses of HTTP invocations by status class, for the 100 busiest namespaces.",
+        Value::Responses,
+    ),
+    (
+        "orama_namespace_errors_total",
+        "Attempts that failed or returned a 5xx status, for the 100 busiest namespaces.",
+        Value::Errors,
     ),
     (
         "orama_namespace_cpu_seconds_total",
@@ -68,11 +80,21 @@ const NAMESPACES: [(&str, &str, Value); 8] = [
     ),
 ];
 
-const FUNCTIONS: [(&str, &str, Value); 3] = [
+const FUNCTIONS: [(&str, &str, Value); 5] = [
     (
         "orama_function_seconds",
         "Duration of attempts, for the 100 busiest functions.",
         Value::Durations,
+    ),
+    (
+        "orama_function_responses_total",
+        "Responses of HTTP invocations by status class, for the 100 busiest functions.",
+        Value::Responses,
+    ),
+    (
+        "orama_function_errors_total",
+        "Attempts that failed or returned a 5xx status, for the 100 busiest functions.",
+        Value::Errors,
     ),
     (
         "orama_function_cpu_seconds_total",
@@ -88,7 +110,7 @@ const FUNCTIONS: [(&str, &str, Value); 3] = [
 
 const ENTRIES: (&str, &str) = (
     "orama_metering_entries",
-    "Namespaces and functions for which this node holds counters, and their samples of the last hour.",
+    "Namespaces, functions and canaries for which this node holds counters, and their samples of the last hour.",
 );
 
 struct Metrics {
@@ -141,6 +163,7 @@ impl Collector for Metrics {
             gauge(label("of", "namespaces"), metering.namespaces.len()),
             gauge(label("of", "functions"), metering.functions.len()),
             gauge(label("of", "history"), history),
+            gauge(label("of", "canaries"), metering.canaries.len()),
         ];
         let mut families = vec![family(ENTRIES, MetricType::GAUGE, entries)];
         families.extend(NAMESPACES.map(|definition| family_of(definition, &namespaces)));
@@ -156,8 +179,22 @@ fn family_of(
     let series = series.iter();
     match value {
         Value::Total(quantity, divisor) => {
-            let counters =
-                series.map(|(key, sample)| counter(key, sample.totals[quantity] as f64 / divisor));
+            let counters = series
+                .map(|(key, sample)| counter(&[key], sample.totals[quantity] as f64 / divisor));
+            family((name, help), MetricType::COUNTER, counters.collect())
+        }
+        Value::Responses => {
+            let counters = series.flat_map(|(key, sample)| {
+                let classes = STATUS_CLASSES.into_iter().zip(sample.responses);
+                classes.map(move |(class, n)| counter(&[key, &label("class", class)], n as f64))
+            });
+            family((name, help), MetricType::COUNTER, counters.collect())
+        }
+        Value::Errors => {
+            let counters = series.map(|(key, sample)| {
+                let failed: u64 = sample.durations[1].buckets.iter().sum();
+                counter(&[key], (failed + sample.returned_5xx) as f64)
+            });
             family((name, help), MetricType::COUNTER, counters.collect())
         }
         Value::Durations => {
@@ -197,10 +234,10 @@ fn gauge(key: LabelPair, value: usize) -> Metric {
     metric
 }
 
-fn counter(key: &LabelPair, value: f64) -> Metric {
+fn counter(labels: &[&LabelPair], value: f64) -> Metric {
     let mut counter = Counter::default();
     counter.set_value(value);
-    let mut metric = Metric::from_label(vec![key.clone()]);
+    let mut metric = Metric::from_label(labels.iter().copied().cloned().collect());
     metric.set_counter(counter);
     metric
 }

@@ -3,6 +3,7 @@
 
 mod account;
 mod busiest;
+pub(crate) mod canaries;
 pub(crate) mod history;
 mod metrics;
 mod quantity;
@@ -25,6 +26,7 @@ pub(crate) use account::FunctionAccount;
 pub use quantity::{Quantity, Totals};
 
 use busiest::Busiest;
+use canaries::Canaries;
 use history::{Excerpt, History, Selection};
 use tally::Table;
 
@@ -45,6 +47,7 @@ struct Inner {
     exists: Exists,
     namespaces: Table<Namespace>,
     functions: Table<FunctionKey>,
+    canaries: Canaries,
     /// Locked while the tables are drained. Recording usage never takes this lock.
     readers: Mutex<Readers>,
 }
@@ -88,6 +91,7 @@ impl Metering {
             exists,
             namespaces: Table::new(),
             functions: Table::new(),
+            canaries: Canaries::default(),
             readers: Mutex::new(Readers {
                 cursors: Vec::new(),
                 namespaces: Busiest::new(),
@@ -144,6 +148,10 @@ impl Metering {
     /// This node's traffic of the last hour, up to now.
     pub(crate) fn history(&self, selection: &Selection) -> Excerpt {
         self.0.drain_all().history.select(selection)
+    }
+
+    pub(crate) fn canaries(&self) -> &Canaries {
+        &self.0.canaries
     }
 
     /// A cursor that starts now.

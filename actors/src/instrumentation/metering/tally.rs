@@ -17,6 +17,13 @@ pub(super) const BUCKETS: [u64; 8] = [
     1_000, 10_000, 30_000, 100_000, 300_000, 1_000_000, 3_000_000, 10_000_000,
 ];
 
+/// The classes of the statuses that a function can return.
+pub(super) const STATUS_CLASSES: [&str; 4] = ["2xx", "3xx", "4xx", "5xx"];
+
+pub(super) fn bucket_of(micros: u64) -> usize {
+    BUCKETS.iter().take_while(|bound| micros > **bound).count()
+}
+
 /// Times are counted in thousandths of their unit, so that short invocations are not rounded to 0.
 fn parts_per_unit(quantity: Quantity) -> u64 {
     match quantity {
@@ -38,11 +45,18 @@ pub(super) struct Sample {
     pub(super) totals: Totals,
     /// The durations of successful attempts, then of failed attempts.
     pub(super) durations: [Durations; 2],
+    pub(super) responses: [u64; STATUS_CLASSES.len()],
+    /// Successful attempts that returned a 5xx status.
+    pub(super) returned_5xx: u64,
 }
 
 impl AddAssign<&Self> for Sample {
     fn add_assign(&mut self, other: &Self) {
         self.totals += other.totals;
+        self.returned_5xx += other.returned_5xx;
+        for (sum, other) in self.responses.iter_mut().zip(other.responses) {
+            *sum += other;
+        }
         for (sum, other) in self.durations.iter_mut().zip(&other.durations) {
             sum.micros += other.micros;
             for (sum, other) in sum.buckets.iter_mut().zip(other.buckets) {
@@ -57,6 +71,8 @@ impl AddAssign<&Self> for Sample {
 pub(super) struct Tally {
     parts: [AtomicU64; Quantity::ALL.len()],
     durations: [Durations<AtomicU64>; 2],
+    responses: [AtomicU64; STATUS_CLASSES.len()],
+    returned_5xx: AtomicU64,
     pub(super) is_deleted: AtomicBool,
 }
 
@@ -72,9 +88,15 @@ impl Tally {
 
     pub(super) fn observe(&self, has_failed: bool, micros: u64) {
         let durations = &self.durations[usize::from(has_failed)];
-        let bucket = BUCKETS.iter().take_while(|bound| micros > **bound).count();
-        durations.buckets[bucket].fetch_add(1, Relaxed);
+        durations.buckets[bucket_of(micros)].fetch_add(1, Relaxed);
         durations.micros.fetch_add(micros, Relaxed);
+    }
+
+    pub(super) fn count_response(&self, status: u16, has_failed: bool) {
+        self.responses[usize::from(status / 100).clamp(2, 5) - 2].fetch_add(1, Relaxed);
+        if status >= 500 && !has_failed {
+            self.returned_5xx.fetch_add(1, Relaxed);
+        }
     }
 
     /// Reads every counter in whole units. `read` gets the counter and its parts per unit.
@@ -87,7 +109,13 @@ impl Tally {
             buckets: durations.buckets.each_ref().map(|count| read(count, 1)),
             micros: read(&durations.micros, 1),
         });
-        Some(Sample { totals, durations }).filter(|sample| *sample != Sample::default())
+        let sample = Sample {
+            totals,
+            durations,
+            responses: self.responses.each_ref().map(|count| read(count, 1)),
+            returned_5xx: read(&self.returned_5xx, 1),
+        };
+        Some(sample).filter(|sample| *sample != Sample::default())
     }
 
     fn is_empty(&self) -> bool {

@@ -194,6 +194,7 @@ impl Shared {
                 Some(_) => Some(HttpExchange::streaming(head.http_request)),
                 None => head.http_request.map(HttpExchange::new),
             },
+            http_summary: head.http_summary,
             input_size: input.len() as u64,
             in_callers_slot: false,
             memory,

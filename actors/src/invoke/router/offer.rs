@@ -249,12 +249,13 @@ fn encode(
 ) -> Result<Bytes, ApiError> {
     let request = offer.request;
     let (id, function, http_request) = (&request.id, &request.function, &request.http_request);
-    // Omit `traceparent` until all members support it, because an older member would decline the invocation.
-    let mut peers = shared.peers.iter();
+    // Omit newer fields until all nodes support them, because an older node would decline the invocation.
+    let all_know = |release| shared.peers.iter().all(|peers| peers.all_know(release));
+    let summary = request.http_summary.clone();
     let parent = span
         .context()
         .or_else(|| id.parent())
-        .filter(|_| peers.all(|peers| peers.all_know(Release::TRACES)));
+        .filter(|_| all_know(Release::TRACES));
     let head = ForwardedInvoke {
         request_id: id.clone().with_parent(parent),
         namespace: function.namespace.clone(),
@@ -267,6 +268,7 @@ fn encode(
         hops: NEXT_HOP,
         lineage: request.lineage,
         http_request: http_request.as_ref().and_then(|http| http.request.clone()),
+        http_summary: summary.filter(|_| all_know(Release::RESPONSE_STATUS)),
     };
     let encoded = match token {
         Some(token) => head

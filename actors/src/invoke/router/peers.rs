@@ -31,7 +31,7 @@ pub(super) trait Peers: Send + Sync + 'static {
     fn active(&self) -> bool;
     /// Whether this node is a worker, which holds no data.
     fn is_worker(&self) -> bool;
-    /// Whether every member has this release.
+    /// Whether every member and worker has this release.
     fn all_know(&self, release: Release) -> bool;
     /// See [`Mesh::call`].
     fn call(
@@ -88,7 +88,7 @@ impl Peers for Members {
     }
 
     fn all_know(&self, release: Release) -> bool {
-        self.cluster.topology().members_support(release)
+        self.cluster.topology().all_nodes_support(release)
     }
 
     fn call(

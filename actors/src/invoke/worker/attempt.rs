@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
-use orama_proto::http::HttpHead;
+use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{
     InvocationRecord, InvocationStatus, Lineage, LogLine, Principal, Trigger,
 };
@@ -18,6 +18,7 @@ use super::metrics::Metrics;
 use super::rejection::Rejection;
 use super::retry;
 use crate::budget::Reservation;
+use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
 use crate::instrumentation::telemetry::Span;
 use crate::runtime::{GuestError, HttpExchange, Outcome, PartialOutcome};
@@ -35,6 +36,7 @@ pub(crate) struct Request {
     pub(crate) trigger: Trigger,
     pub(crate) lineage: Lineage,
     pub(crate) http_request: Option<Arc<HttpExchange>>,
+    pub(crate) http_summary: Option<HttpSummary>,
     pub(crate) input_size: u64,
     /// Whether another guest calls the function, which then runs in that guest's slot.
     pub(crate) in_callers_slot: bool,
@@ -65,17 +67,36 @@ impl Request {
             .is_some_and(|http| http.has_begun())
     }
 
+    /// The status that an HTTP client gets if this outcome is the last.
+    fn response_status(&self, outcome: &Outcome) -> u16 {
+        match &outcome.result {
+            Err(error) if !self.response_started() => {
+                let error = errors::guest(error, &self.id, &self.function.name);
+                error.code.status()
+            }
+            _ => outcome.http.as_ref().map_or(200, |head| head.status),
+        }
+    }
+
     /// The record of a forwarded attempt whose peer never responded. It has no logs or output, which only the peer had.
     pub(super) fn lost(
         &self,
         started_at: Timestamp,
         took: Duration,
-        error: String,
+        error: &ApiError,
+        is_response: bool,
     ) -> InvocationRecord {
-        self.record(1, AttemptEnd::without_guest(started_at, took, error))
+        let end = AttemptEnd::without_guest(started_at, took, error.message.clone());
+        self.record(1, end, is_response.then(|| error.code.status()))
     }
 
-    fn record(&self, attempt: u32, end: AttemptEnd) -> InvocationRecord {
+    fn record(
+        &self,
+        attempt: u32,
+        end: AttemptEnd,
+        response_status: Option<u16>,
+    ) -> InvocationRecord {
+        let logs_paths = self.function.spec.options.log_paths != Some(false);
         let micros = u64::try_from(end.took.as_micros()).unwrap_or(u64::MAX);
         InvocationRecord {
             // The journal assigns the ID when it writes the record.
@@ -97,6 +118,11 @@ impl Request {
             memory_used_mb: u32::try_from(end.memory_peak.div_ceil(MIB)).unwrap_or(u32::MAX),
             wasm_logs: end.logs,
             dropped_log_lines: end.dropped_log_lines,
+            http: self.http_summary.clone().map(|http| HttpSummary {
+                method: http.method,
+                path: http.path.filter(|_| logs_paths),
+                status: response_status,
+            }),
         }
     }
 }
@@ -175,27 +201,27 @@ impl Attempts<'_> {
                     memory.map_err(Failure::Rejected)?
                 }
             };
-            let open = OpenAttempt::new(self, number);
+            let mut open = OpenAttempt::new(self, number);
             let result = attempt(open.span.id_within(&self.request.id), memory).await;
             drop(slot);
-            let error = match result {
+            let mut outcome = match result {
                 Err(unavailable) => {
                     open.unavailable(&unavailable);
                     // If an earlier attempt ran, report its error instead of `NotStarted`.
                     return Err(last_error.map_or(Failure::NotStarted(unavailable), Failure::Guest));
                 }
-                Ok(mut outcome) => {
-                    let (http, took) = (outcome.http.take(), outcome.duration);
-                    match open.ended(outcome) {
-                        Ok(output) => return Ok(AttemptOutput { output, http, took }),
-                        Err(error) => error,
-                    }
-                }
+                Ok(outcome) => outcome,
             };
-            let is_too_late = self.request.response_started() || self.request.client_has_left();
-            if number == last || !retry::is_retryable(&error) || is_too_late {
-                return Err(Failure::Guest(error));
-            }
+            let is_too_late = || self.request.response_started() || self.request.client_has_left();
+            let is_retryable = outcome.result.as_ref().is_err_and(retry::is_retryable);
+            let is_last = number == last || !is_retryable || is_too_late();
+            open.response_status = is_last.then(|| self.request.response_status(&outcome));
+            let (http, took) = (outcome.http.take(), outcome.duration);
+            let error = match open.ended(outcome) {
+                Ok(output) => return Ok(AttemptOutput { output, http, took }),
+                Err(error) if is_last => return Err(Failure::Guest(error)),
+                Err(error) => error,
+            };
             let pause = retry::pause(&function.spec, number - first, retry::random());
             if !self.admission.pause(pause).await {
                 return Err(Failure::Guest(error));
@@ -222,6 +248,8 @@ struct OpenAttempt<'a, 'b> {
     started_at: Timestamp,
     clock: Instant,
     span: Span,
+    /// Set if this attempt decides the response.
+    response_status: Option<u16>,
     done: bool,
 }
 
@@ -261,6 +289,7 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
             started_at: Timestamp::now(),
             clock: Instant::now(),
             span: Span::attempt(&request.id, &request.function, request.trigger),
+            response_status: None,
             done: false,
         }
     }
@@ -274,6 +303,7 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
                     && !self.attempts.request.response_started() =>
             {
                 self.attempts.metrics.cancelled.inc();
+                self.response_status = None;
                 (InvocationStatus::Error, DISCONNECTED.to_owned())
             }
             Ok(_) => (InvocationStatus::Success, String::new()),
@@ -312,6 +342,7 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
     }
 
     fn unavailable(mut self, error: &ApiError) {
+        self.response_status = Some(error.code.status());
         self.record_error(error.message.clone());
     }
 
@@ -325,7 +356,11 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
         self.done = true;
         let (request, metrics) = (self.attempts.request, self.attempts.metrics);
         metrics.ended(end.status, request.trigger, end.took);
-        let mut entry = request.record(self.number, end);
+        let mut entry = request.record(self.number, end, self.response_status);
+        if let Some(status) = entry.response_status() {
+            let has_failed = entry.status != InvocationStatus::Success;
+            self.attempts.account.responded(status, has_failed);
+        }
         std::mem::take(&mut self.span).end_attempt(&mut entry);
         (self.attempts.record)(entry);
     }
@@ -348,6 +383,10 @@ impl Drop for OpenAttempt<'_, '_> {
             let partial = self.attempts.partial.lock().take();
             match partial {
                 Some(partial) => {
+                    let request = self.attempts.request;
+                    if request.response_started() {
+                        self.response_status = Some(request.response_status(&partial));
+                    }
                     // Partial output is discarded.
                     let _ =
                         self.record_outcome(InvocationStatus::Error, reason.to_owned(), partial);

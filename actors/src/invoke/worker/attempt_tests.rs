@@ -56,6 +56,7 @@ impl Fixture {
                 trigger: Trigger::Http,
                 lineage: Lineage::default(),
                 http_request: None,
+                http_summary: None,
                 input_size: 7,
                 in_callers_slot: false,
                 memory: 1 << 20,
@@ -157,9 +158,12 @@ async fn preacquired_slot_is_used_and_released() {
 #[test]
 fn attempt_lost_on_a_peer_is_recorded() {
     let fixture = Fixture::new(0);
-    let record = fixture
-        .request
-        .lost(Timestamp(5), Duration::from_millis(7), "gone".into());
+    let record = fixture.request.lost(
+        Timestamp(5),
+        Duration::from_millis(7),
+        &ApiError::validation("gone"),
+        true,
+    );
     assert_eq!(record.request_id, fixture.request.id);
     assert_eq!(
         (record.attempt, record.duration_ms, record.input_size),

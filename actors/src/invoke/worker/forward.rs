@@ -86,7 +86,7 @@ impl Invoker {
             };
             self.metrics.unavailable.inc();
             let error = errors::module_at_invoke(&error, &request.id, &request.function);
-            let record = request.lost(started_at, clock.elapsed(), error.message.clone());
+            let record = request.lost(started_at, clock.elapsed(), &error, true);
             self.journal.record(record);
             return OfferResult::Failed(error);
         }
@@ -114,7 +114,8 @@ impl Invoker {
             reason,
         };
         let on_lost = |started_at, took, error: &orama_proto::ApiError| {
-            let record = request.lost(started_at, took, error.message.clone());
+            let is_response = !repeatable && !request.response_started();
+            let record = request.lost(started_at, took, error, is_response);
             self.journal.record(record);
         };
         self.router.offer(&offer, &on_lost).await

@@ -152,6 +152,7 @@ impl Invoker {
             trigger: invoke.trigger,
             lineage: invoke.lineage,
             http_request: invoke.http_request,
+            http_summary: invoke.http_summary,
             input_size: invoke.input.len() as u64,
             in_callers_slot: false,
         };
@@ -215,6 +216,7 @@ impl Invoker {
             trigger: invoke.trigger,
             lineage: invoke.lineage,
             http_request: None,
+            http_summary: None,
             input_size: invoke.input.len() as u64,
             in_callers_slot: slot.is_none(),
         };

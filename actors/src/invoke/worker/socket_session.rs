@@ -146,6 +146,7 @@ fn request(
             ..Lineage::default()
         },
         http_request: None,
+        http_summary: None,
         input_size: input_size as u64,
         in_callers_slot: without_slot,
         memory: 0,

@@ -9,14 +9,17 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_cluster::{Callers, Cluster, Declined, Incoming, Lane, Service, rpc};
 use orama_proto::api::stats::{
-    ClusterStats, FunctionTraffic, NamespaceTraffic, NodeStats, Stats, TrafficPoint,
+    CanaryTraffic, ClusterStats, FunctionTraffic, NamespaceTraffic, NodeStats, Stats, TrafficPoint,
 };
 use orama_proto::{ApiError, FunctionName, Namespace, NodeId, Timestamp};
 use parking_lot::Mutex;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use tokio::task::AbortHandle;
 
 use crate::instrumentation::metering::Metering;
+pub use crate::instrumentation::metering::canaries::CanaryId;
+use crate::instrumentation::metering::canaries::VersionCounts;
 use crate::instrumentation::metering::history::{
     Counts, Excerpt, HISTORY_MINUTES, Selection, minute_of, start_of,
 };
@@ -103,15 +106,52 @@ impl Statistics {
         }
     }
 
-    async fn report_of(&self, node: NodeId, selection: &Selection) -> Option<Report> {
+    /// Sends a request to a peer, or calls `local` if the node is this one.
+    async fn report_of<T: DeserializeOwned>(
+        &self,
+        node: NodeId,
+        request: &impl Serialize,
+        local: impl FnOnce() -> T,
+    ) -> Option<T> {
         let is_peer = node != self.cluster.node_id();
         let Some(mesh) = self.cluster.mesh().filter(|_| is_peer) else {
-            return Some(self.report(selection));
+            return Some(local());
         };
-        let body = serde_json::to_vec(selection).ok()?.into();
+        let body = serde_json::to_vec(request).ok()?.into();
         let deadline = Instant::now() + REPORT_TIMEOUT;
         let call = mesh.call(node, Lane::Calls, Service::Stats, body, deadline);
         serde_json::from_slice(&call.await.ok()?).ok()
+    }
+
+    /// Counts a response of either version during a canary. `client` is a hash that is the same on every node.
+    pub fn count_canary_request(
+        &self,
+        id: CanaryId,
+        is_canary: bool,
+        client: u64,
+        status: u16,
+        duration: Duration,
+    ) {
+        let micros = u64::try_from(duration.as_micros()).unwrap_or(0);
+        self.metering.canaries().update(id, |versions| {
+            versions[usize::from(is_canary)].observe(client, status >= 500, micros);
+        });
+    }
+
+    /// Sums the counts of all nodes for a canary.
+    pub async fn canary_traffic(&self, id: &CanaryId) -> CanaryTraffic {
+        let report = |node| self.report_of(node, id, move || self.metering.canaries().get(id));
+        let (reports, silent) = rpc::gather(&self.cluster.topology(), report).await;
+        let [mut stable, mut canary] = <[VersionCounts; 2]>::default();
+        for [node_stable, node_canary] in reports {
+            stable.merge(node_stable);
+            canary.merge(node_canary);
+        }
+        CanaryTraffic {
+            stable: stable.into(),
+            canary: canary.into(),
+            silent,
+        }
     }
 
     /// Merges the samples of all nodes.
@@ -134,7 +174,7 @@ impl Statistics {
             function: query.function,
             first_minute: first.max(created),
         };
-        let report = |node| self.report_of(node, selection);
+        let report = |node| self.report_of(node, selection, move || self.report(selection));
         let (reports, silent) = rpc::gather(&self.cluster.topology(), report).await;
         let (mut merged, mut nodes) = (Excerpt::default(), Vec::new());
         for report in reports {
@@ -178,6 +218,10 @@ impl Statistics {
 
 async fn respond(statistics: Arc<Statistics>, call: Incoming) -> Result<Bytes, Declined> {
     let declined = |error: serde_json::Error| Declined(error.to_string());
+    if let Ok(id) = serde_json::from_slice::<CanaryId>(&call.body) {
+        let counts = statistics.metering.canaries().get(&id);
+        return Ok(serde_json::to_vec(&counts).map_err(declined)?.into());
+    }
     let report = statistics.report(&serde_json::from_slice(&call.body).map_err(declined)?);
     Ok(serde_json::to_vec(&report).map_err(declined)?.into())
 }

@@ -38,7 +38,7 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<()> {
         "TIMEOUT",
         "PUBLIC",
         "CALLS",
-        "FAILED",
+        "ERRORS",
         "MEAN",
         "SLOWEST",
         "LAST USED",
@@ -57,7 +57,8 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<()> {
             format!("{}s", info.timeout_seconds),
             if info.is_public { "yes" } else { "no" }.to_owned(),
             calls.count.to_string(),
-            calls.failed.to_string(),
+            // An older node reports only `failed`.
+            calls.errors.max(calls.failed).to_string(),
             time(calls.total_ms / calls.count.max(1)),
             time(calls.slowest_ms),
             last_used(info.last_used),

@@ -81,9 +81,16 @@ pub struct SearchArgs {
     /// Only invocations with this text in a log line or in the error
     #[arg(long, value_name = "TEXT", allow_hyphen_values = true)]
     text: Option<String>,
-    /// Only invocations with this status; `failed` matches both `error` and `timeout`
-    #[arg(long, value_parser = ["success", "error", "timeout", "failed"])]
+    /// Only invocations with one of these comma-separated statuses: success, error, timeout, failed (error or
+    /// timeout), or an HTTP status such as 404 or 5xx
+    #[arg(long)]
     status: Option<String>,
+    /// Only HTTP requests with this method
+    #[arg(long)]
+    method: Option<String>,
+    /// Only HTTP requests whose path starts with this prefix
+    #[arg(long, value_name = "PREFIX")]
+    path: Option<String>,
     /// Only this version of a function
     #[arg(long, value_name = "N")]
     version: Option<u64>,
@@ -111,6 +118,8 @@ impl SearchArgs {
         all.extend(query_parameters(&[
             ("text", &self.text),
             ("status", &self.status),
+            ("method", &self.method),
+            ("path", &self.path),
             ("request_id", &self.request_id),
         ]));
         all.extend(self.version.map(|version| ("version", version.to_string())));

@@ -27,7 +27,7 @@ pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Re
         false => String::new(),
     };
     out.line(format!(
-        "[{}] {:<7}  {name}request={} duration={}ms version={}{attempt} trigger={} input={}B output={}B memory={}MB",
+        "[{}] {:<7}  {name}request={} duration={}ms version={}{attempt} trigger={} input={}B output={}B memory={}MB{}",
         format_timestamp(record.started_at),
         record.status.as_str(),
         printable(record.request_id.as_str()),
@@ -37,11 +37,23 @@ pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Re
         record.input_size,
         record.output_size,
         record.memory_used_mb,
+http_fields(record),
     ))?;
     for line in lines(record) {
         out.line(format!("    {line}"))?;
     }
     Ok(())
+}
+
+/// The response status, method and path of an HTTP invocation, each after a space.
+fn http_fields(record: &InvocationRecord) -> String {
+    let Some(http) = &record.http else {
+        return String::new();
+    };
+    let status = http.status.map(|status| format!(" status={status}"));
+    let path = http.path.as_ref().map(|path| format!(" path={path}"));
+    let [status, path] = [status, path].map(Option::unwrap_or_default);
+    printable(&format!("{status} method={}{path}", http.method))
 }
 
 /// The error and the log lines of an invocation.

@@ -228,6 +228,7 @@ mod tests {
             memory_used_mb: 0,
             wasm_logs: vec![],
             dropped_log_lines: 0,
+            http: None,
         }
     }
 

@@ -20,7 +20,7 @@ async fn list_prints_a_table_or_raw_json() {
     outcome.result.unwrap();
     assert_eq!(
         outcome.out,
-        "NAME  VERSION  STATUS  MEMORY  TIMEOUT  PUBLIC  CALLS  FAILED  MEAN   SLOWEST  LAST USED\n\
+        "NAME  VERSION  STATUS  MEMORY  TIMEOUT  PUBLIC  CALLS  ERRORS  MEAN   SLOWEST  LAST USED\n\
          f     3        active  64MB    30s      yes     4      1       1.5 s  3.0 s    2026-12-24T20:00:00Z\n\n\
          Total: 1 function(s); calls are those of the last 24 hours\n"
     );

@@ -49,9 +49,9 @@ export default function functions(view) {
       { title: "Name", cell: (info) => h("div.row", nameOf(info), badges(info)), sort: ({ name }) => name },
       measure("Invocations", ({ count }) => count, format.number),
       measure(
-        "Failed",
-        ({ failed }) => failed,
-        (failed) => h("span", { class: failed ? "toned bad" : "muted" }, format.number(failed)),
+        "Errors",
+        ({ errors }) => errors,
+        (errors) => h("span", { class: errors ? "toned bad" : "muted" }, format.number(errors)),
       ),
       measure("Mean duration", ({ total_ms, count }) => total_ms / count, format.duration, "optional"),
       measure("Slowest", ({ slowest_ms }) => slowest_ms, format.duration, "optional"),

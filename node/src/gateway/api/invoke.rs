@@ -18,7 +18,7 @@ use orama_actors::runtime::HttpExchange;
 use orama_proto::api::InvokeText;
 use orama_proto::api::events::InvokeOptions;
 use orama_proto::function::{Compatibility, FunctionVersion};
-use orama_proto::http::HttpHead;
+use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
@@ -193,6 +193,7 @@ impl Api {
             trigger: Trigger::Http,
             lineage: Lineage::default(),
             http_request: None,
+            http_summary: None,
             input,
             repeatable,
         };
@@ -201,6 +202,8 @@ impl Api {
             let accepted = Box::pin(events.invocations().invoke(invoker, invoke, &options)).await?;
             return respond::json(StatusCode::ACCEPTED, &accepted);
         }
+        let path = request_head::own_path(call.request.uri().path(), call.route.kind);
+        invoke.http_summary = Some(HttpSummary::new(call.request.method().as_str(), path));
         let is_head = call.request.method() == Method::HEAD;
         let compatibility = resolved.map(|resolved| resolved.spec.options.compatibility);
         if is_streaming || compatibility == Some(Compatibility::Workers) {

@@ -1,9 +1,12 @@
 //! Searches and deletes invocation logs.
 
+use std::ops::RangeInclusive;
+
 use orama_proto::api::{LogsDeleted, LogsPage, LogsResponse};
+use orama_proto::http::logged_prefix;
 use orama_proto::id::trace_named;
 use orama_proto::invocation::{InvocationStatus, first_id_at};
-use orama_proto::journal::{JournalQuery, JournalRange};
+use orama_proto::journal::{HttpFilter, JournalQuery, JournalRange};
 use orama_proto::limits::{LOGS_DEFAULT, LOGS_MAX, LOGS_TEXT_MAX_BYTES};
 use orama_proto::quantities::parse_duration;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
@@ -28,6 +31,8 @@ const SEARCH_PARAMETERS: &[&str] = &[
     "status",
     "version",
     "text",
+    "method",
+    "path",
 ];
 /// The parameters of a deletion.
 const DELETION_PARAMETERS: &[&str] = &["function", "since", "before", "all"];
@@ -132,18 +137,22 @@ fn function(query: &str) -> Result<Option<FunctionName>, ApiError> {
 fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
     let limit = number(query, "limit")?.map_or(Ok(LOGS_DEFAULT), usize::try_from);
     let limit = limit.unwrap_or(LOGS_MAX).clamp(1, LOGS_MAX);
-    let statuses = match path::query(query, "status")?.as_deref() {
-        None => Vec::new(),
-        Some("success") => vec![InvocationStatus::Success],
-        Some("error") => vec![InvocationStatus::Error],
-        Some("timeout") => vec![InvocationStatus::Timeout],
-        Some("failed") => vec![InvocationStatus::Error, InvocationStatus::Timeout],
-        Some(_) => {
-            return Err(ApiError::validation(
-                "status must be success, error, timeout or failed",
-            ));
-        }
+    let mut statuses = Vec::new();
+    let mut http = HttpFilter {
+        method: path::query(query, "method")?.map(String::from),
+        path_prefix: path::query(query, "path")?.map(|path| logged_prefix(&path).to_owned()),
+        statuses: Vec::new(),
     };
+    let names = path::query(query, "status")?;
+    for name in names.iter().flat_map(|names| names.split(',')) {
+        match name {
+            "success" => statuses.push(InvocationStatus::Success),
+            "error" => statuses.push(InvocationStatus::Error),
+            "timeout" => statuses.push(InvocationStatus::Timeout),
+            "failed" => statuses.extend([InvocationStatus::Error, InvocationStatus::Timeout]),
+            _ => http.statuses.push(http_statuses(name)?),
+        }
+    }
     let text = path::query(query, "text")?.map(std::borrow::Cow::into_owned);
     if let Some(text) = &text
         && !(1..=LOGS_TEXT_MAX_BYTES).contains(&text.len())
@@ -168,8 +177,19 @@ fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
         statuses,
         version: number(query, "version")?,
         text,
+        http,
         ..JournalQuery::new(namespace)
     })
+}
+
+/// Parses a status such as `404`, or a class such as `5xx`.
+fn http_statuses(name: &str) -> Result<RangeInclusive<u16>, ApiError> {
+    match ["00", "99"].map(|digits| name.replace("xx", digits).parse::<u16>()) {
+        [Ok(first @ 200..600), Ok(last @ 200..600)] => Ok(first..=last),
+        _ => Err(ApiError::validation(
+            "status must be success, error, timeout, failed, or an HTTP status such as 404 or 5xx",
+        )),
+    }
 }
 
 pub(super) fn number(query: &str, name: &str) -> Result<Option<u64>, ApiError> {

@@ -34,6 +34,7 @@ impl Api {
             trigger: Trigger::Workflow,
             lineage: Lineage::default(),
             http_request: None,
+            http_summary: None,
             input,
             repeatable: false,
         };

@@ -183,7 +183,7 @@ async fn odd_text_many_functions_and_many_lines_stay_readable() {
     page.sees("1–50 of 1,000").await;
     page.press("Next").await;
     page.sees("51–100 of 1,000").await;
-    page.press("Failed").await;
+    page.press("Errors").await;
     page.until(
         "document.querySelector('td strong').innerText",
         json!("noisy"),
@@ -194,7 +194,7 @@ async fn odd_text_many_functions_and_many_lines_stay_readable() {
         .await;
     assert_eq!(
         page.value("location.search").await,
-        "?sort=-Failed&q=JOB-777"
+        "?sort=-Errors&q=JOB-777"
     );
     page.check().await;
 

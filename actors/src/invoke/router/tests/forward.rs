@@ -30,6 +30,7 @@ fn head(function: &FunctionVersion) -> ForwardedInvoke {
         trigger: Trigger::Http,
         lineage: Lineage::default(),
         http_request: None,
+        http_summary: None,
         hops: 1,
     }
 }

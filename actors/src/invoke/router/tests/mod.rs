@@ -87,6 +87,7 @@ fn invoke(function: &FunctionVersion) -> Invoke {
         trigger: Trigger::Http,
         lineage: Lineage::default(),
         http_request: None,
+        http_summary: None,
         input: Bytes::from_static(b"input"),
         repeatable: false,
     }

@@ -273,6 +273,7 @@ impl Session {
                     ..Lineage::default()
                 },
                 http_request: None,
+                http_summary: None,
                 input: frame.data,
                 repeatable: false,
             };

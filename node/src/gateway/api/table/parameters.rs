@@ -60,8 +60,10 @@ const TRACE: Parameter = query(
 );
 const STATUS: Parameter = query(
     "status",
-    "`success`, `error`, `timeout`, or `failed` (errors and timeouts).",
+    "`success`, `error`, `timeout`, `failed` (errors and timeouts), or an HTTP status such as `404` or `5xx`. Commas separate alternatives.",
 );
+const METHOD: Parameter = query("method", "Only HTTP requests with this method.");
+const PATH: Parameter = query("path", "Only HTTP requests whose path has this prefix.");
 const VERSION: Parameter = query("version", "Only this version of a function.");
 const TEXT: Parameter = query(
     "text",
@@ -77,6 +79,8 @@ pub(super) const LOG_PARAMS: &[Parameter] = &[
     STATUS,
     VERSION,
     TEXT,
+    METHOD,
+    PATH,
     query(
         "wasm_only",
         "`1` returns only the log lines, without the invocation records.",
@@ -84,7 +88,7 @@ pub(super) const LOG_PARAMS: &[Parameter] = &[
 ];
 const FUNCTION: Parameter = query("function", "Only this function.");
 pub(super) const LOG_SEARCH_PARAMS: &[Parameter] = &[
-    FUNCTION, LIMIT, LOGS_AFTER, SINCE, BEFORE, REQUEST, TRACE, STATUS, VERSION, TEXT,
+    FUNCTION, LIMIT, LOGS_AFTER, SINCE, BEFORE, REQUEST, TRACE, STATUS, VERSION, TEXT, METHOD, PATH,
 ];
 pub(super) const CALLS: Parameter = query(
     "calls",

@@ -1,0 +1,135 @@
+//! Counts the requests that this node's gateway has sent to each version during a canary.
+
+use std::collections::BTreeMap;
+
+use hashlink::LinkedHashMap;
+use orama_proto::api::stats::{CLIENTS_MAX, Traffic, VersionTraffic};
+use orama_proto::{FunctionName, Namespace, Timestamp};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::history::Counts;
+
+/// Beyond this number, the canary that has gone longest without a request loses its counts.
+const CANARIES_MAX: usize = 256;
+
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct CanaryId {
+    pub namespace: Namespace,
+    pub function: FunctionName,
+    pub started_at: Timestamp,
+}
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+pub(crate) struct VersionCounts {
+    counts: Counts,
+    /// Whether each client got an error. The lowest hashes are kept, so that all nodes sample the same clients.
+    clients: BTreeMap<u64, bool>,
+}
+
+impl VersionCounts {
+    pub(crate) fn observe(&mut self, client: u64, has_failed: bool, micros: u64) {
+        self.counts.observe(has_failed, micros);
+        self.add_client(client, has_failed);
+    }
+
+    pub(crate) fn merge(&mut self, other: Self) {
+        self.counts += other.counts;
+        for (client, has_failed) in other.clients {
+            self.add_client(client, has_failed);
+        }
+    }
+
+    fn add_client(&mut self, client: u64, has_failed: bool) {
+        *self.clients.entry(client).or_default() |= has_failed;
+        if self.clients.len() > CLIENTS_MAX {
+            self.clients.pop_last();
+        }
+    }
+}
+
+impl From<VersionCounts> for VersionTraffic {
+    fn from(VersionCounts { counts, clients }: VersionCounts) -> Self {
+        let traffic = Traffic::from(counts);
+        Self {
+            requests: traffic.invocations,
+            errors: traffic.errors,
+            clients: clients.len() as u64,
+            failed_clients: clients.into_values().map(u64::from).sum(),
+            p95_ms: traffic.p95_ms,
+        }
+    }
+}
+
+/// For each canary, the counts of the stable version and then its own.
+#[derive(Default)]
+pub(crate) struct Canaries(Mutex<LinkedHashMap<CanaryId, [VersionCounts; 2]>>);
+
+impl Canaries {
+    pub(crate) fn update(&self, id: CanaryId, change: impl FnOnce(&mut [VersionCounts; 2])) {
+        let mut canaries = self.0.lock();
+        // This also moves an existing entry to the back.
+        change(canaries.entry(id).or_insert_with(Default::default));
+        if canaries.len() > CANARIES_MAX {
+            canaries.pop_front();
+        }
+    }
+
+    pub(crate) fn get(&self, id: &CanaryId) -> [VersionCounts; 2] {
+        self.0.lock().get(id).cloned().unwrap_or_default()
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.0.lock().len()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+
+    use super::*;
+
+    #[test]
+    fn idle_canaries_are_evicted_first() {
+        let id = |number| CanaryId {
+            namespace: Namespace::parse("shop").unwrap(),
+            function: FunctionName::parse("f").unwrap(),
+            started_at: Timestamp(number),
+        };
+        let canaries = Canaries::default();
+        for number in (1..=1_000).flat_map(|number| [0, number]) {
+            canaries.update(id(number), |[_, canary]| canary.observe(7, false, 1));
+        }
+        let requests = |number| {
+            canaries
+                .get(&id(number))
+                .map(|it| VersionTraffic::from(it).requests)
+        };
+        assert_eq!(canaries.len(), CANARIES_MAX);
+        assert_eq!([0, 1, 1_000].map(requests), [[0, 1_000], [0, 0], [0, 1]]);
+    }
+
+    proptest::proptest! {
+        #![proptest_config(proptest::test_runner::Config::with_cases(8))]
+        #[test]
+        fn merged_counts_do_not_depend_on_which_node_got_a_request(
+            requests in vec((0..2_usize, 0..10_000_u64, proptest::bool::ANY), 0..20_000),
+        ) {
+            let mut nodes = <[VersionCounts; 2]>::default();
+            let (mut errors, mut clients) = (0, BTreeMap::<u64, bool>::new());
+            for &(node, client, has_failed) in &requests {
+                nodes[node].observe(client, has_failed, 1);
+                errors += u64::from(has_failed);
+                *clients.entry(client).or_default() |= has_failed;
+            }
+            let [mut merged, other] = nodes;
+            merged.merge(other);
+            let traffic = VersionTraffic::from(merged);
+            assert_eq!((traffic.requests, traffic.errors), (requests.len() as u64, errors));
+            assert_eq!(traffic.clients, clients.len().min(CLIENTS_MAX) as u64);
+            let failed: u64 = clients.into_values().take(CLIENTS_MAX).map(u64::from).sum();
+            assert_eq!(traffic.failed_clients, failed);
+        }
+    }
+}
