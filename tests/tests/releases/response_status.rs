@@ -1,10 +1,11 @@
-//! The method, path and status of HTTP invocations in logs, statistics and metrics.
+//! The method, path and status of HTTP invocations in logs, statistics, metrics and the console.
 
 use std::time::{Duration, Instant};
 
 use orama_proto::api::LogsPage;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::collector::Collector;
+use orama_tests::console::{self, Console};
 use orama_tests::{
     Deploy, Node, Orama, PATIENCE, Reply, Tenant, await_record, gate, guests, older_release,
     orama_binary,
@@ -265,4 +266,29 @@ async fn older_nodes_see_every_record_during_an_upgrade() {
     }
     clients[0].invoke("echo", "3").await.expect(200);
     until(async || search(&clients[2], "").await == ["-", "-", "POST / 200"]).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_console_leads_from_the_error_rate_to_the_5xx_responses() {
+    let node = console::node().start().await;
+    let shop = node.tenant("shop").await;
+    shop.deploy(site("site")).await;
+    shop.deploy(site("site")).await;
+    let long_path = format!("/503/{}", "x".repeat(200));
+    for path in ["/200/home", "/500/cart", &long_path] {
+        visit(&shop, Method::GET, "site", path).await;
+    }
+    let mut page = Console::start(&node).await;
+    page.sign_in(&shop.credential).await;
+    page.sees("66.7%").await;
+    page.click("a[href*='name=site&status=failed']").await;
+    page.sees("GET /503/x").await;
+    page.lacks("/200/home").await;
+    page.check().await;
+    page.enter("path", "/500").await;
+    page.lacks("GET /503/x").await;
+    page.click("a.summary").await;
+    page.sees("Roll back to v1").await;
+    page.sees("GET /500/cart").await;
+    page.check().await;
 }

@@ -2,8 +2,20 @@
 import { code, empty, filters, h, header, input, link, select } from "../../ui.js";
 import { stream } from "./stream.js";
 
-const FILTERS = ["text", "function", "status", "since", "version", "request_id", "trace"];
-export const STATUSES = { "": "Any status", failed: "Failed", error: "Error", timeout: "Timeout", success: "Success" };
+const FILTERS = ["text", "function", "status", "since", "version", "request_id", "trace", "method", "path"];
+const STATUSES = {
+  "": "Any status",
+  "failed,5xx": "Failed or 5xx",
+  failed: "Failed",
+  error: "Error",
+  timeout: "Timeout",
+  success: "Success",
+  "5xx": "HTTP 5xx",
+  "4xx": "HTTP 4xx",
+  "3xx": "HTTP 3xx",
+  "2xx": "HTTP 2xx",
+};
+const METHODS = ["", "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"].map((it) => [it, it || "Any method"]);
 const PERIODS = {
   "": "Any time",
   "15m": "Last 15 minutes",
@@ -16,6 +28,8 @@ const PERIODS = {
 export const commonFilters = () => [
   input("text", { type: "search", placeholder: "Search logs and errors", "aria-label": "Search logs and errors" }),
   select("status", STATUSES, "", { "aria-label": "Status" }),
+  select("method", Object.fromEntries(METHODS), "", { "aria-label": "HTTP method" }),
+  input("path", { placeholder: "Path prefix", "aria-label": "Path prefix" }),
   select("since", PERIODS, "", { "aria-label": "Period" }),
 ];
 

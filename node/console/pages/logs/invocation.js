@@ -17,7 +17,7 @@ import {
   toast,
 } from "../../ui.js";
 import { existingVersions, rollBack } from "../functions/versions.js";
-import { logLine, statusBadge } from "./lines.js";
+import { logLine, requestLine, returned5xx, statusBadge } from "./lines.js";
 import { millis, waterfall } from "./waterfall.js";
 
 /** @typedef {import("./lines.js").Invocation} Invocation */
@@ -74,7 +74,7 @@ async function remedies(view, record, last) {
     "See its input",
   );
   const advice = [
-    last.status === "success" && "A later attempt succeeded. ",
+    last.status === "success" && !returned5xx(last) && "A later attempt succeeded. ",
     current && !isCurrent && `Version ${record.version} has been replaced by version ${current.version}. `,
     deadLetter && [
       `After ${format.plural(deadLetter.attempts, "attempt")}, the event is kept as a dead letter. `,
@@ -103,11 +103,12 @@ export default async function invocation(view) {
     ];
   }
   const last = attempts.find((attempt) => attempt.function === record.function) ?? record;
-  const remedy = record.status === "success" ? undefined : await remedies(view, record, last);
+  const remedy = record.status === "success" && !returned5xx(record) ? undefined : await remedies(view, record, last);
   const spans = trace?.count ? trace.invocations : attempts;
   const chart = waterfall(spans, record);
   const details = facts({
     Function: h("a", { href: link("function", { name: record.function }) }, `${record.function} v${record.version}`),
+    Request: requestLine(record),
     Trigger: `${record.trigger_type}, attempt ${record.attempt}`,
     Duration: format.duration(millis(record.completed_at) - millis(record.started_at)),
     Memory: `${record.memory_used_mb} MiB`,

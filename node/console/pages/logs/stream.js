@@ -15,7 +15,7 @@ import {
   silentNodes,
   text,
 } from "../../ui.js";
-import { line, logLine, statusBadge } from "./lines.js";
+import { line, logLine, requestLine, statusBadge } from "./lines.js";
 
 /** @typedef {import("./lines.js").Invocation} Invocation */
 
@@ -37,6 +37,7 @@ function row(record, searchText) {
     h("time.mono.muted", isToday ? format.clock(record.started_at) : format.dateTime(record.started_at)),
     h("strong", record.function),
     statusBadge(record),
+    requestLine(record),
     h(
       "small.muted.optional",
       `v${record.version} · ${record.trigger_type}`,

@@ -1,6 +1,6 @@
 // A trace as a waterfall. It builds the same tree as `orama trace`.
 import { format, h, link } from "../../ui.js";
-import { TONES } from "./lines.js";
+import { returned5xx, TONES } from "./lines.js";
 
 /** @typedef {import("./lines.js").Invocation} Invocation */
 
@@ -53,7 +53,7 @@ export function waterfall(invocations, current) {
       {
         href,
         style,
-        class: TONES[record.status],
+        class: returned5xx(record) ? "bad" : TONES[record.status],
         "aria-current": record.id === current.id && "true",
         title: `Started after ${format.duration(start - first)}`,
       },

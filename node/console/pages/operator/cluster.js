@@ -18,7 +18,7 @@ async function lastHour(view) {
   const sum = (value) => nodes.reduce((all, node) => all + (value(node) ?? 0), 0);
   const [used, cores] = [sum((node) => node.points.at(-1)?.cpu_cores), sum((node) => node.cores)];
   const memory = sum((node) => node.points.at(-1)?.memory_bytes);
-  const errorRate = format.percent(total.failed / (total.invocations || 1));
+  const errorRate = format.percent(total.errors / (total.invocations || 1));
   const namespaces = busiest("Namespace", stats.namespaces, (row) => namespaceLink(row.namespace), total);
   const functions = busiest("Function", stats.functions, (row) => `${row.namespace} / ${row.function}`, total);
   return [
@@ -28,7 +28,7 @@ async function lastHour(view) {
       stat("Memory now", format.bytes(memory), `on ${format.plural(nodes.length, "node")}`),
       stat("HTTP requests", format.number(total.requests), "in the last hour"),
       stat("Invocations", format.number(total.invocations), "in the last hour"),
-      stat("Error rate", errorRate, `${format.number(total.failed)} failed`, total.failed ? "bad" : undefined),
+      stat("Error rate", errorRate, `${format.number(total.errors)} failed or 5xx`, total.errors ? "bad" : undefined),
     ),
     nodeCharts(stats),
     h("div.columns", card("Namespaces by CPU time", namespaces), card("Functions by CPU time", functions)),

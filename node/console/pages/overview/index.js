@@ -29,7 +29,7 @@ const functionLink = (name, query) => h("a", { href: link("function", { name, ..
 /** @param {View} view */
 async function traffic(view) {
   const stats = await view.api.get("/v1/stats", { minutes: view.query.get("minutes") });
-  const { invocations, failed, mean_ms, p95_ms, cpu_ms, sql_ms, requests } = stats.total;
+  const { invocations, errors, mean_ms, p95_ms, cpu_ms, sql_ms, requests } = stats.total;
   const duration = (/** @type {number | null | undefined} */ millis) =>
     millis == null ? "–" : format.duration(millis);
   const totals = [
@@ -37,9 +37,9 @@ async function traffic(view) {
     stat("Invocations", format.number(invocations), "From all triggers"),
     stat(
       "Error rate",
-      format.percent(failed / (invocations || 1)),
-      `${format.number(failed)} failed`,
-      failed ? "bad" : undefined,
+      format.percent(errors / (invocations || 1)),
+      `${format.number(errors)} failed or 5xx`,
+      errors ? "bad" : undefined,
     ),
     stat("Mean duration", duration(mean_ms), `Estimated 95th percentile: ${duration(p95_ms)}`),
     stat("CPU time", duration(cpu_ms), `SQL time ${duration(sql_ms)}`),
@@ -65,20 +65,20 @@ async function traffic(view) {
 /** The functions with the highest error rates. @param {View} view */
 async function failures(view) {
   const { functions } = await view.api.get("/v1/functions", { calls: 1 });
-  const failing = functions.flatMap(({ name, calls }) => (calls?.failed ? [{ name, ...calls }] : []));
+  const failing = functions.flatMap(({ name, calls }) => (calls?.errors ? [{ name, ...calls }] : []));
   if (!failing.length) return empty("No failures", "The counts cover 24 hours, or the time since the nodes restarted.");
   return grid(
     "Failing functions",
     [
-      { title: "Function", cell: ({ name }) => functionLink(name, { status: "failed" }) },
-      { title: "Failed", class: "number", cell: ({ failed }) => format.number(failed) },
+      { title: "Function", cell: ({ name }) => functionLink(name, { status: "failed,5xx" }) },
+      { title: "Errors", class: "number", cell: ({ errors }) => format.number(errors) },
       {
         title: "Error rate",
         class: "number",
-        cell: ({ failed, count }) => h("span.toned.bad", format.percent(failed / count)),
+        cell: ({ errors, count }) => h("span.toned.bad", format.percent(errors / count)),
       },
     ],
-    failing.sort((a, b) => b.failed / b.count - a.failed / a.count).slice(0, ROWS),
+    failing.sort((a, b) => b.errors / b.count - a.errors / a.count).slice(0, ROWS),
   );
 }
 
@@ -107,7 +107,7 @@ export default function overview(view) {
       "div.flush",
       region(view, () => failures(view), 3 * REFRESH_MILLIS),
     ),
-    h("a", { href: link("logs", { status: "failed" }) }, "All failures"),
+    h("a", { href: link("logs", { status: "failed,5xx" }) }, "All failures"),
   );
   const busiest = h("div.flush");
   const top = region(

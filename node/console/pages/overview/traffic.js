@@ -10,7 +10,7 @@ export function trafficCharts({ points, silent }) {
   const series = (name, field, tone) => ({ name, tone, values: points.map((point) => point[field]) });
   const durations = [series("95th percentile (estimate)", "p95_ms", "neutral"), series("Mean", "mean_ms", "info")];
   const charts = [
-    chart("Invocations per minute", times, [series("All", "invocations", "info"), series("Failed", "failed", "bad")], {
+    chart("Invocations per minute", times, [series("All", "invocations", "info"), series("Errors", "errors", "bad")], {
       bars: true,
     }),
     chart("Duration", times, durations, { unit: format.duration }),
