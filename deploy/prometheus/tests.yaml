@@ -190,6 +190,51 @@ tests:
               description: >-
                 `orama function logs NAME` shows the errors. If they began with a deploy, roll the function back.
 
+  # Neither 4xx responses nor a low share or number of 5xx responses alert.
+  - interval: 1m
+    input_series:
+      - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
+        values: 1x60
+      - series: orama_function_responses_total{instance="1",function="shop/cart",class="5xx"}
+        values: 0+60x60
+      - series: orama_function_responses_total{instance="1",function="shop/cart",class="2xx"}
+        values: 0+180x60
+      - series: orama_function_responses_total{instance="1",function="shop/list",class="5xx"}
+        values: 0+60x60
+      - series: orama_function_responses_total{instance="1",function="shop/list",class="4xx"}
+        values: 0+6000x60
+      - series: orama_function_responses_total{instance="1",function="shop/report",class="5xx"}
+        values: 0+0.2x60
+    alert_rule_test:
+      - alertname: OramaFunction5xx
+        eval_time: 5m
+      - alertname: OramaFunction5xx
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a, function: shop/cart}
+            exp_annotations:
+              summary: "25% of the responses of shop/cart are 5xx"
+              description: >-
+                `orama logs --status 5xx` shows the requests. If they began with a deploy, roll the function back.
+
+  - interval: 1m
+    input_series:
+      - series: orama_tls_certificate_expiry_timestamp_seconds{instance="plain"}
+        values: 0x30
+      - series: orama_tls_certificate_expiry_timestamp_seconds{instance="renewed"}
+        values: 864000x5 7776000x24
+      - series: orama_tls_certificate_expiry_timestamp_seconds{instance="stale"}
+        values: 864000x30
+    alert_rule_test:
+      - alertname: OramaCertificateExpiring
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: stale}
+            exp_annotations:
+              summary: "The TLS certificate of stale expires within 14 days, or has expired"
+              description: >-
+                Renew the files of --tls-cert and --tls-key. If they are new, the node's log says why it rejects them.
+
   # Every node reports the usage of the whole cluster, so it is not summed, and a worker raises no second alert. Storage
   # comes from one node, and is compared only with the limit of its kind.
   - interval: 1m

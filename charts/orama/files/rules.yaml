@@ -300,6 +300,18 @@ groups:
           summary: "{{ $value | humanizePercentage }} of the invocations of {{ $labels.function }} fail"
           description: >-
             `orama function logs NAME` shows the errors. If they began with a deploy, roll the function back.
+      - alert: OramaFunction5xx
+        expr: >-
+          (sum by (cluster_id, function) (rate(orama_function_responses_total{class="5xx"}[5m])
+          * on (instance) group_left (cluster_id) orama:node) > 0.02)
+          / sum by (cluster_id, function) (rate(orama_function_responses_total[5m])
+          * on (instance) group_left (cluster_id) orama:node) > 0.05
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the responses of {{ $labels.function }} are 5xx"
+          description: >-
+            `orama logs --status 5xx` shows the requests. If they began with a deploy, roll the function back.
 
   # Only members are queried, because all nodes report the same limits and usage.
   - name: orama-tenants
@@ -437,6 +449,18 @@ groups:
           description: >-
             Clients are told to retry. Add nodes or raise --max-connections. For persistent WebSocket
             functions, which have one instance per client, raise --max-running.
+
+  - name: orama-tls
+    rules:
+      # A node without TLS reports 0.
+      - alert: OramaCertificateExpiring
+        expr: (orama_tls_certificate_expiry_timestamp_seconds > 0) - time() < 14 * 86400
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The TLS certificate of {{ $labels.instance }} expires within 14 days, or has expired"
+          description: >-
+            Renew the files of --tls-cert and --tls-key. If they are new, the node's log says why it rejects them.
 
   - name: orama-backups
     rules:

@@ -1,4 +1,4 @@
 //! Black-box tests of releasing safely: error rates, canaries and HTTPS.
 
-mod tls;
 mod response_status;
+mod tls;

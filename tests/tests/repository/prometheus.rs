@@ -11,8 +11,9 @@ use serde_json::Value;
 
 /// Dashboards in which every panel must show data under this test's load. Other dashboards need only valid queries.
 const DASHBOARDS_WITH_DATA: [&str; 2] = ["tenants.json", "functions.json"];
-const ALERTS: [&str; 3] = [
+const ALERTS: [&str; 4] = [
     "OramaFunctionErrors",
+    "OramaFunction5xx",
     "OramaTenantNearLimit",
     "OramaTenantStorageNearLimit",
 ];
