@@ -457,6 +457,30 @@ def ingress_and_route() -> None:
     refused("httpRoute.enabled=true", saying="parentRefs")
 
 
+def tls() -> None:
+    name, secret = "test-orama", "tls.existingSecret=cert"
+    check("ORAMA_TLS_CERT" not in env(render(), name), "TLS is on by default")
+    backup = ("backup.enabled=true", "backup.bucket=s3://b/p", "backup.existingSecret=keys")
+    objects = render(secret, "workers.enabled=true", *backup)
+
+    def mounted(pod: dict, variable: str) -> dict:
+        """The Secret at the path in a variable."""
+        main = pod["containers"][0]
+        path = next(v["value"] for v in main["env"] if v["name"] == variable)
+        volume = next(m["name"] for m in main["volumeMounts"] if path.startswith(m["mountPath"]))
+        return next(v["secret"] for v in pod["volumes"] if v["name"] == volume)
+
+    for nodes in [f"StatefulSet/{name}", f"Deployment/{name}-workers"]:
+        check(mounted(objects[nodes]["spec"]["template"]["spec"], "ORAMA_TLS_KEY")["secretName"] == "cert", nodes)
+    job = objects[f"CronJob/{name}-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+    for pod in [job["spec"], objects[f"Pod/{name}-test"]["spec"]]:
+        check([item["key"] for item in mounted(pod, "SSL_CERT_DIR")["items"]] == ["ca.crt"], "a command gets the key")
+        check("http://" not in json.dumps(pod), "a command uses plain HTTP")
+    test = render(secret, "tls.apiUrl=https://api.example")[f"Pod/{name}-test"]["spec"]["containers"][0]
+    check((test["args"], test["env"][0]["value"]) == (["cluster", "check"], "https://api.example"), f"{test}")
+    refused(secret, "gke.enabled=true", saying="cannot be combined")
+
+
 def commands() -> None:
     """The pods that run the CLI: the Helm test, backups and the restore."""
     name = "test-orama"
@@ -721,6 +745,7 @@ open_telemetry()
 extras()
 ingress_and_route()
 commands()
+tls()
 refusals()
 keys_are_kept()
 upgrades()

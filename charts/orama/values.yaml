@@ -106,6 +106,13 @@ baseDomain: ""
 # the client's address and scheme from their X-Forwarded-For and X-Forwarded-Proto. Rate limits by address need this.
 trustedProxies: []
 
+# Makes the nodes serve HTTPS instead of HTTP. See docs/operations/kubernetes.md.
+tls:
+  # A Secret with tls.crt and tls.key, and ca.crt if the CA is private. A renewal restarts no pod.
+  existingSecret: ""
+  # The URL for `helm test`, backups and the restore, if the certificate does not cover the names of the Services.
+  apiUrl: ""
+
 # Serves the web console on 127.0.0.1:6100 inside each member's pod, for `kubectl port-forward`. No Service exposes it.
 # See docs/operations/console.md.
 console:

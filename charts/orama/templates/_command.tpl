@@ -40,8 +40,20 @@ initContainers:
   {{- end }}
 containers:
   {{- include "orama.commandContainer" (merge (dict "step" (last .steps)) .) | nindent 2 }}
-{{- if .withBackup }}
+{{- if or .withBackup (.Values.tls).existingSecret }}
 volumes:
+{{- end }}
+{{- with (.Values.tls).existingSecret }}
+  # Only the CA, which a publicly trusted certificate does not need.
+  - name: gateway-ca
+    secret:
+      secretName: {{ . | quote }}
+      optional: true
+      items:
+        - key: ca.crt
+          path: ca.crt
+{{- end }}
+{{- if .withBackup }}
   # A restore decrypts one database at a time into this volume.
   - name: temporary
     emptyDir: {}
@@ -71,7 +83,13 @@ tolerations:
   args: {{ rest .step | toJson }}
   env:
     - name: ORAMA_API_URL
-      value: http://{{ include "orama.fullname" . }}:{{ .Values.service.port }}
+      {{- $service := printf "%s://%s:%d" (include "orama.scheme" .) (include "orama.fullname" .) (int .Values.service.port) }}
+      value: {{ (.Values.tls).apiUrl | default $service | quote }}
+    {{- if (.Values.tls).existingSecret }}
+    # Buckets still need the public CAs.
+    - name: SSL_CERT_DIR
+      value: /etc/orama/ca:/etc/ssl/certs
+    {{- end }}
     - name: ORAMA_ADMIN_TOKEN
       valueFrom:
         secretKeyRef:
@@ -88,7 +106,16 @@ tolerations:
   resources:
     {{- toYaml . | nindent 4 }}
   {{- end }}
+  {{- end }}
+  {{- if or .withBackup (.Values.tls).existingSecret }}
   volumeMounts:
+  {{- end }}
+  {{- if (.Values.tls).existingSecret }}
+    - name: gateway-ca
+      mountPath: /etc/orama/ca
+      readOnly: true
+  {{- end }}
+  {{- if .withBackup }}
     - name: temporary
       mountPath: /tmp
     {{- if .Values.backup.existingClaim }}

@@ -72,3 +72,7 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- .name | default (empty .create | ternary "" (printf "%s-backup" (include "orama.fullname" $))) -}}
 {{- end -}}
 {{- end -}}
+
+{{- define "orama.scheme" -}}
+http{{ if (.Values.tls).existingSecret }}s{{ end }}
+{{- end -}}

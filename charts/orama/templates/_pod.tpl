@@ -109,6 +109,12 @@ spec:
         {{- end }}
         {{- end }}
         {{- end }}
+        {{- if (.Values.tls).existingSecret }}
+        - name: ORAMA_TLS_CERT
+          value: /etc/orama/tls/tls.crt
+        - name: ORAMA_TLS_KEY
+          value: /etc/orama/tls/tls.key
+        {{- end }}
         {{- with .Values.trustedProxies }}
         - name: ORAMA_TRUSTED_PROXIES
           value: {{ join "," . | quote }}
@@ -200,6 +206,11 @@ spec:
         - name: keys
           mountPath: /etc/orama/keys
           readOnly: true
+        {{- if (.Values.tls).existingSecret }}
+        - name: gateway-tls
+          mountPath: /etc/orama/tls
+          readOnly: true
+        {{- end }}
         {{- with .Values.extraVolumeMounts }}
         {{- toYaml . | nindent 8 }}
         {{- end }}
@@ -214,6 +225,12 @@ spec:
     # A worker stores only modules and its view of the cluster.
     - name: data
       emptyDir: {}
+    {{- end }}
+    {{- with (.Values.tls).existingSecret }}
+    - name: gateway-tls
+      secret:
+        secretName: {{ . | quote }}
+        defaultMode: 0440
     {{- end }}
     - name: keys
       secret:

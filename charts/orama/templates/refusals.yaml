@@ -21,3 +21,6 @@ no object. */}}
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if and (.Values.tls).existingSecret (.Values.gke).enabled }}
+{{- fail "tls.existingSecret cannot be combined with gke.enabled, which configures Google's load balancer for plain HTTP" }}
+{{- end }}

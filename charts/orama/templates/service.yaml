@@ -25,7 +25,9 @@ spec:
       port: {{ .Values.service.port }}
       targetPort: http
       protocol: TCP
-      {{- if and .Values.httpRoute.enabled (not (.Values.gke).enabled) }}
+      {{- if (.Values.tls).existingSecret }}
+      appProtocol: {{ .Values.httpRoute.enabled | ternary "kubernetes.io/wss" "https" }}
+      {{- else if and .Values.httpRoute.enabled (not (.Values.gke).enabled) }}
       # HTTP/1.1 with WebSocket upgrades, which some gateways block without this hint.
       appProtocol: kubernetes.io/ws
       {{- end }}
@@ -51,6 +53,9 @@ spec:
       port: 6001
       targetPort: http
       protocol: TCP
+      {{- if (.Values.tls).existingSecret }}
+      appProtocol: https
+      {{- end }}
     - name: metrics
       port: 9090
       targetPort: metrics

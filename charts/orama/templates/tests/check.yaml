@@ -1,7 +1,10 @@
 {{- $name := include "orama.fullname" . }}
 {{- $status := list "status" "cluster" "status" "--wait" }}
-{{- $each := printf "http://{name}.%s-headless.%s.svc.%s:6001" $name .Release.Namespace .Values.cluster.domain }}
+{{- $each := printf "%s://{name}.%s-headless.%s.svc.%s:6001" (include "orama.scheme" .) $name .Release.Namespace .Values.cluster.domain }}
 {{- $check := list "check" "cluster" "check" "--through" $each }}
+{{- if (.Values.tls).apiUrl }}
+{{- $check = list "check" "cluster" "check" }}
+{{- end }}
 # `helm test` checks that every group has a leader, and that an invocation, a database write, a message and a
 # WebSocket work through each member.
 apiVersion: v1
