@@ -19,10 +19,11 @@ async fn the_guides_caddyfile_serves_the_api_sites_and_custom_domains() {
     let [hosts, custom_domain, local_ca] = blocks("caddyfile")[..] else {
         panic!("the guide should have three parts of a Caddyfile");
     };
+    let hosts = hosts.replacen("{\n", &format!("{{{local_ca}"), 1);
     let script = format!(
         "PATH=\"$PATH:{}\"\n\
          cat >orama.env <<'END'{}END\n\
-         cat >Caddyfile <<'END'{local_ca}{hosts}END\n\
+         cat >Caddyfile <<'END'{hosts}END\n\
          cat >custom-domain <<'END'{custom_domain}END\n\
          {SCRIPT}",
         root.join(".build/caddy/usr/bin").display(),

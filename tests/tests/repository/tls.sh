@@ -11,6 +11,7 @@ echo 127.0.0.1 localhost api.example.com ns-{shop,other}.apps.example.com {,www.
 mount --bind hosts /etc/hosts
 
 set -a
+ORAMA_API_URL=http://127.0.0.1:6001
 . ./orama.env
 ORAMA_MASTER_KEY="$(openssl rand -base64 32)" ORAMA_ADMIN_TOKEN="$(openssl rand -hex 32)"
 set +a
@@ -21,9 +22,9 @@ root="$HOME/.local/share/caddy/pki/authorities/local/root.crt"
 until curl -so /dev/null --cacert "$root" https://api.example.com; do sleep 0.1; done
 expect "$(curl -s https://api.example.com || echo "$?")" 60 # The machine does not trust the CA.
 
-export SSL_CERT_FILE="$root" CURL_CA_BUNDLE="$root" ORAMA_API_URL=https://api.example.com
+export SSL_CERT_FILE="$root" CURL_CA_BUNDLE="$root"
 orama cluster status --wait
-orama cluster check
+orama cluster check --through https://api.example.com
 expect "$(ss -Hltn '( sport = 6001 or sport = 9090 )' | awk '{print $4}' | sort | xargs)" "127.0.0.1:6001 127.0.0.1:9090"
 
 ORAMA_TOKEN="$(orama namespace create shop --json | sed 's/.*"api_key":"\([^"]*\)".*/\1/')"
@@ -46,15 +47,19 @@ export default {
   },
 };
 END
-orama function deploy site
-wait_for_certificate ns-shop.apps.example.com
+ORAMA_API_URL=https://api.example.com orama function deploy site
 expect "$(get https://ns-shop.apps.example.com/)" welcome
 expect "$(curl -s https://ns-other.apps.example.com/ || echo "$?")" 35 # The handshake fails.
 
+expect "$(curl -s https://shop.example/ || echo "$?")" 35
 orama domain add shop.example --namespace shop
+expect "$(get -L http://shop.example/)" welcome # Without a reload.
+for host in api.example.com shop.example; do
+  expect "$(curl -sw '%{http_code}' -H "Authorization: Bearer $ORAMA_ADMIN_TOKEN" "https://$host/v1/admin/namespaces")" 403
+done
+
 cat custom-domain >>Caddyfile
 caddy reload --config Caddyfile
-wait_for_certificate shop.example
 wait_for_certificate www.shop.example
 expect "$(get -Lo /dev/null -w '%{url_effective} %{http_version}' http://www.shop.example/)" "https://shop.example/ 2"
 head -c 2000000 /dev/zero >body
