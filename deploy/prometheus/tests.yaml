@@ -209,7 +209,7 @@ tests:
       - alertname: OramaFunction5xx
         eval_time: 5m
       - alertname: OramaFunction5xx
-        eval_time: 15m
+        eval_time: 20m
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a, function: shop/cart}
             exp_annotations:

@@ -306,7 +306,7 @@ groups:
           * on (instance) group_left (cluster_id) orama:node) > 0.02)
           / sum by (cluster_id, function) (rate(orama_function_responses_total[5m])
           * on (instance) group_left (cluster_id) orama:node) > 0.05
-        for: 10m
+        for: 15m
         labels: {severity: ticket}
         annotations:
           summary: "{{ $value | humanizePercentage }} of the responses of {{ $labels.function }} are 5xx"
