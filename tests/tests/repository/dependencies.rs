@@ -121,7 +121,7 @@ const ACTORS: &str = "
     storage: database errors hostfn last_uses media_type metadata runtime
     invoke: admission budget errors hostfn instrumentation keyed_semaphore outbound runtime secrets
     push: database errors hostfn metadata outbound runtime secrets
-    sockets: admission cache database errors hostfn instrumentation runtime
+    sockets: budget admission cache database errors hostfn instrumentation runtime
     auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets
     events: admission database errors hostfn instrumentation invoke metadata runtime
     reports: database instrumentation invoke metadata storage
