@@ -4,6 +4,7 @@
 mod access;
 pub mod auth;
 pub mod cache;
+pub mod canary;
 mod cluster;
 pub mod database;
 pub mod events;
@@ -151,6 +152,9 @@ pub struct Publication {
     /// condition fails, no function is published.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub if_version: Option<u64>,
+    /// Publishes the version as a canary for this percentage of clients, 0 to 100.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canary: Option<u8>,
 }
 
 /// The response to `POST /v1/deployments`.

@@ -223,6 +223,19 @@ pub enum MetaCommand {
     /// Raises the total number of data groups, and the number that accept new namespaces. Neither ever decreases. Fails
     /// with `Conflict` if a group to open is not formed, or a node is too old.
     GrowDataGroups { total: u32, open: u32 },
+    /// Changes the percentage of a running canary, or ends it. Returns `Unchanged` if it has already ended that way.
+    UpdateCanary(CanaryUpdate),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct CanaryUpdate {
+    pub namespace: Namespace,
+    pub name: FunctionName,
+    pub version: u64,
+    /// The version's options with the new state. The proposer writes the text, so all releases store the same bytes.
+    pub options: String,
+    /// As in `DeployFunctionWith`.
+    pub triggers: Option<Vec<NewTrigger>>,
 }
 
 impl MetaCommand {
@@ -237,6 +250,7 @@ impl MetaCommand {
     pub fn needs_upgraded_workers(&self) -> bool {
         match self {
             _ if self.sets_limits() || self.pins_version() => true,
+            Self::UpdateCanary(_) => true,
             Self::Audited { .. } | Self::DrainAuditOutbox { .. } | Self::GrowDataGroups { .. } => {
                 true
             }
@@ -245,7 +259,9 @@ impl MetaCommand {
             }
             Self::DeployFunctionWith { options, .. } | Self::RestoreVersion { options, .. } => {
                 let options = FunctionOptions::read(options.clone());
-                !options.invocable_by.is_empty() || options.rate_limit.is_set()
+                !options.invocable_by.is_empty()
+                    || options.rate_limit.is_set()
+                    || options.canary().is_some()
             }
             _ => false,
         }
@@ -312,6 +328,7 @@ impl MetaCommand {
                 Release::EVENTS
             }
             Self::GrowDataGroups { .. } => Release::ADDED_GROUPS,
+            Self::UpdateCanary(_) => Release::CANARIES,
             Self::PauseFunction { .. } => Release::EVENT_COUNTS,
             Self::Audited { command, .. } => command.since().max(Release::PLATFORM_DATABASE),
             Self::DrainAuditOutbox { .. } => Release::PLATFORM_DATABASE,
@@ -394,6 +411,9 @@ pub enum MetaRejection {
         what: String,
         limit: u64,
     },
+    /// The command breaks a rule of canary releases.
+    #[error("{0}")]
+    Canary(String),
 }
 
 #[cfg(test)]

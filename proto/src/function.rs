@@ -12,6 +12,7 @@ use crate::asset_archive::AssetArchive;
 use crate::error::ApiError;
 use crate::journal::FunctionCalls;
 use crate::limits::{self, MIB};
+use crate::topology::Release;
 use crate::trigger::TriggerSource;
 use crate::{ContentId, FunctionName, Namespace, Timestamp};
 pub use queue_consumer::QueueConsumer;
@@ -65,6 +66,9 @@ pub struct Origin {
     /// For a JavaScript function, the release whose engine it contains.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub engine: Option<String>,
+    /// Present if the version was deployed as a canary. Stored here, it is part of every snapshot and backup.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub canary: Option<Canary>,
 }
 
 impl Origin {
@@ -77,7 +81,37 @@ impl Origin {
     }
 }
 
+/// The canary release of a version.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Canary {
+    /// `running`, `promoted` or `aborted`.
+    pub state: CanaryState,
+    /// The percentage of clients that get this version while the canary is running.
+    pub percent: u8,
+    /// When it was promoted or aborted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended_at: Option<Timestamp>,
+}
+
+/// The stage of a canary release.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum CanaryState {
+    /// The version serves a share of the HTTP clients.
+    Running,
+    /// The version replaced the stable version.
+    Promoted,
+    /// The version can no longer be invoked.
+    Aborted,
+}
+
 impl FunctionOptions {
+    pub fn canary(&self) -> Option<Canary> {
+        self.origin.as_ref()?.canary
+    }
+    pub fn canary_state(&self) -> Option<CanaryState> {
+        Some(self.canary()?.state)
+    }
     /// Parses a stored text.
     pub fn read(text: String) -> Self {
         let known = serde_json::from_str(&text).unwrap_or_default();
@@ -95,6 +129,11 @@ impl FunctionOptions {
         let mut known = KnownOptions::clone(&self.known);
         known.pages = Some(pages);
         known.into()
+    }
+    /// The release that can store a version with these options.
+    pub fn since(&self) -> Release {
+        let canary = self.canary().map_or(Release::FIRST, |_| Release::CANARIES);
+        self.known.since().max(canary)
     }
     /// The text that is stored. It is empty when all options have their defaults.
     pub fn text(&self) -> &str {
@@ -232,6 +271,24 @@ pub struct FunctionVersion {
 }
 
 impl FunctionVersion {
+    pub fn canary(&self) -> Option<Canary> {
+        self.spec.options.canary()
+    }
+
+    /// Whether the version is a canary that is still running.
+    pub fn is_canary(&self) -> bool {
+        self.spec.options.canary_state() == Some(CanaryState::Running)
+    }
+
+    pub fn is_aborted(&self) -> bool {
+        self.spec.options.canary_state() == Some(CanaryState::Aborted)
+    }
+
+    /// Whether the version is, or once was, the stable version.
+    pub fn is_released(&self) -> bool {
+        !self.is_canary() && !self.is_aborted()
+    }
+
     /// The version's blobs with their sizes: its module, and its static assets if it has any.
     pub fn blobs(&self) -> impl Iterator<Item = (ContentId, u64)> + use<> {
         self.blobs_with(&self.spec.options)
@@ -309,6 +366,12 @@ pub struct FunctionInfo {
     /// For a rollback: the earlier version that was copied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back_from: Option<u64>,
+    /// Present if this version was deployed as a canary.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canary: Option<Canary>,
+    /// The version of the function's running canary. Absent in lists of versions.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canary_version: Option<u64>,
     /// How invocations start on the responding node. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start: Option<StartInfo>,
@@ -401,6 +464,8 @@ impl From<&FunctionVersion> for FunctionInfo {
             deployed_by: origin.map(|origin| origin.by.clone()),
             engine: origin.and_then(|origin| origin.engine.clone()),
             rolled_back_from: v.rolled_back_from,
+            canary: v.canary(),
+            canary_version: None,
             start: None,
             calls: None,
             last_used: None,

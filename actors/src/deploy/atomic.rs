@@ -163,6 +163,7 @@ impl Deployer {
             wanted.iter().map(String::as_str).collect::<BTreeSet<_>>() == existing
         };
         let equivalent = newest.wasm_cid == module
+            && self.meta.canary(namespace, &function.name).is_none()
             && newest.spec.has_same_settings(&function.spec)
             && triggers_match(&function.triggers.topics, true)
             && triggers_match(&function.triggers.schedules, false);

@@ -17,7 +17,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_cluster::{BlobNet, Cluster};
-use orama_proto::function::FunctionSpec;
+use orama_proto::function::{Canary, FunctionSpec};
 use orama_proto::invocation::Principal;
 use orama_proto::metrics::Counters;
 use orama_proto::{ContentId, FunctionName, Namespace};
@@ -134,6 +134,8 @@ pub struct FunctionSettings {
     pub triggers: Triggers,
     /// The expected newest version, or 0 if the function must not exist. `None` skips the check.
     pub replaces: Option<u64>,
+    /// Present if the version starts as a canary.
+    pub canary: Option<Canary>,
 }
 
 /// A version to publish, whose module was stored before.

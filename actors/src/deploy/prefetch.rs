@@ -176,11 +176,12 @@ fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
     jobs
 }
 
-/// The distinct modules of each function's latest active version, newest first.
+/// The distinct modules of each function's latest active version and canary, newest first.
 fn modules_to_warm(versions: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
-    let mut latest: HashMap<(Namespace, FunctionName), Arc<FunctionVersion>> = HashMap::new();
+    let mut latest: HashMap<(Namespace, FunctionName, bool), Arc<FunctionVersion>> = HashMap::new();
     for function in versions {
-        let key = (function.namespace.clone(), function.name.clone());
+        let is_canary = function.is_canary();
+        let key = (function.namespace.clone(), function.name.clone(), is_canary);
         let is_newer = latest
             .get(&key)
             .is_none_or(|current| current.version < function.version);

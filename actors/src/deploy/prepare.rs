@@ -159,7 +159,8 @@ impl Deployer {
     /// The version that was current before this one was created.
     fn version_before(&self, created: &FunctionVersion) -> Option<u64> {
         let versions = self.meta.versions(&created.namespace, &created.name)?;
-        let older = versions.iter().map(|stored| stored.version);
+        let released = versions.iter().filter(|stored| stored.is_released());
+        let older = released.map(|stored| stored.version);
         older.filter(|version| *version < created.version).max()
     }
 

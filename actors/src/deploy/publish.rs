@@ -164,6 +164,7 @@ impl Deployer {
             name,
             mut spec,
             triggers,
+            canary,
             ..
         } = function;
         self.check_top_level(namespace, &spec, &wasm_cid)?;
@@ -173,11 +174,19 @@ impl Deployer {
         let module = self.runtime.loaded(&wasm_cid);
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));
         let triggers = self.wanted_triggers(namespace, &name, triggers)?;
+        if canary.is_some() {
+            self.meta.require_everywhere(Release::CANARIES)?;
+        }
+        origin.canary = canary;
+        // A canary's triggers wait in its origin until it is promoted.
+        let triggers = triggers.filter(|_| canary.is_none());
         self.activate_queue_for(namespace, triggers.as_deref())
             .await?;
         if self.meta.topology().members_support(Release::EVENTS) {
             spec.options = spec.options.with_origin(&origin);
         }
+        let allowed = self.meta.check_deploy(namespace, &name, &spec);
+        allowed.map_err(|rejection| errors::propose(rejection.into()))?;
         let options = spec.options.text().to_owned();
         let command = MetaCommand::DeployFunction {
             namespace: namespace.clone(),

@@ -132,7 +132,7 @@ pub(super) async fn run(deployer: Weak<Deployer>, mut requests: mpsc::Receiver<S
         };
         let (namespace, name) = (&request.function.namespace, &request.function.name);
         let newest = deployer.meta.function(namespace, name, None);
-        if newest.is_some_and(|newest| newest.version != request.function.version) {
+        if newest.is_some_and(|newest| newest.version > request.function.version) {
             // Old versions are rarely invoked. If this one stays in use, its snapshot is requested again.
             deployer.runtime.postpone_snapshot(&request);
             continue;

@@ -85,6 +85,7 @@ impl Deployer {
             topics: triggers.topics.clone().or(previous.topics),
             schedules: triggers.schedules.clone().or(previous.schedules),
             engine: None,
+            canary: None,
         }
     }
 

@@ -1,7 +1,7 @@
-//! Changes to deployed functions: roll back, enable, disable, delete.
+//! Changes to deployed functions: roll back, promote, abort, enable, disable, delete.
 
-use orama_proto::command::MetaCommand;
-use orama_proto::function::Origin;
+use orama_proto::command::{CanaryUpdate, MetaCommand};
+use orama_proto::function::{Canary, CanaryState, FunctionVersion, Origin};
 use orama_proto::invocation::Principal;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId};
@@ -62,6 +62,7 @@ impl Deployer {
         let origin = match &options.origin {
             Some(target_origin) => Origin {
                 by: self.label(namespace, principal),
+                canary: None,
                 ..target_origin.clone()
             },
             // The triggers do not change, and are recorded as the copy's triggers.
@@ -76,6 +77,42 @@ impl Deployer {
             .publish_prepared(request_id, &[Preparation::for_version(&target)], command)
             .await?;
         Ok((published.into_single()?, changes))
+    }
+
+    /// Gives a running canary a new state.
+    pub async fn update_canary(
+        &self,
+        request_id: &RequestId,
+        version: &FunctionVersion,
+        canary: Canary,
+    ) -> Result<(), ApiError> {
+        let (namespace, name, options) = (&version.namespace, &version.name, &version.spec.options);
+        let mut origin = options.origin.clone().unwrap_or_default();
+        let mut triggers = None;
+        if canary.state == CanaryState::Promoted && version.is_canary() {
+            let queue = self.events.queue();
+            queue.check_consumers(namespace, name, &options.queue_consumers)?;
+            let stable = self.meta.function(namespace, name, None);
+            let old = stable.and_then(|stable| stable.spec.options.origin.clone());
+            let (old, new) = (old.unwrap_or_default(), origin.clone());
+            // An origin inherits the lists that its deploy did not mention, so only a changed list is applied.
+            let changed = Triggers {
+                topics: new.topics.filter(|_| origin.topics != old.topics),
+                schedules: new.schedules.filter(|_| origin.schedules != old.schedules),
+            };
+            triggers = self.wanted_triggers(namespace, name, changed)?;
+            self.activate_queue_for(namespace, triggers.as_deref())
+                .await?;
+        }
+        origin.canary = Some(canary);
+        let command = MetaCommand::UpdateCanary(CanaryUpdate {
+            namespace: namespace.clone(),
+            name: name.clone(),
+            version: version.version,
+            options: options.with_origin(&origin).text().to_owned(),
+            triggers,
+        });
+        self.meta.change(request_id, command).await
     }
 
     /// Lets a disabled function run again. Returns how many events wait for it, if they can be counted.
@@ -161,7 +198,8 @@ impl Deployer {
         version: Option<u64>,
     ) -> Option<Preparation> {
         // Versions are sorted newest first.
-        let versions = self.meta.versions(namespace, name)?;
+        let mut versions = self.meta.versions(namespace, name)?;
+        versions.retain(|version| version.is_released());
         match versions.as_slice() {
             [latest, next, ..] if Some(latest.version) == version => {
                 Some(Preparation::for_version(next))

@@ -130,9 +130,9 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
 fn rejected(rejection: &MetaRejection) -> ApiError {
     match rejection {
         MetaRejection::Missing { what, name } => not_found(what, name),
-        MetaRejection::Exists { .. } | MetaRejection::Conflict { .. } => {
-            ApiError::new(ErrorCode::Conflict, rejection.to_string())
-        }
+        MetaRejection::Exists { .. }
+        | MetaRejection::Conflict { .. }
+        | MetaRejection::Canary(_) => ApiError::new(ErrorCode::Conflict, rejection.to_string()),
         // A conflict rather than a rate limit, because retries keep failing until something is deleted.
         MetaRejection::LimitReached { .. } => {
             ApiError::new(ErrorCode::Conflict, format!("limit reached: {rejection}"))

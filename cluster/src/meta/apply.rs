@@ -222,6 +222,7 @@ impl Applier<'_> {
                 expected,
                 versions,
             } => self.publish_together(&namespace, &expected, versions),
+            MetaCommand::UpdateCanary(update) => self.update_canary(update),
             MetaCommand::AddTrigger { trigger } => {
                 let contents = self.catalog.namespaces.get_mut(&trigger.namespace);
                 let contents = contents.ok_or_else(|| missing("namespace", &trigger.namespace))?;

@@ -3,6 +3,7 @@
 use orama_proto::audit::{AuditRecord, KEY_ISSUE, NODE_REGISTER, NODE_REMOVE, SYSTEM};
 use orama_proto::command::MetaCommand;
 use orama_proto::domain::Domain;
+use orama_proto::function::FunctionOptions;
 use orama_proto::topology::{Release, Topology};
 use orama_proto::{Namespace, SecretName};
 
@@ -35,9 +36,30 @@ pub(super) fn request_record(
             }
             (namespace, key_id.clone())
         }
-        C::DeployFunctionWith { deploy, .. } => return request_record(catalog, deploy, record),
+        C::DeployFunctionWith {
+            deploy, options, ..
+        } => {
+            add_canary(&mut record, options);
+            return request_record(catalog, deploy, record);
+        }
+        C::UpdateCanary(update) => {
+            record.detail("version", update.version);
+            add_canary(&mut record, &update.options);
+            (&update.namespace, update.name.to_string())
+        }
         // The resource is filled in later, from the function names in the response.
-        C::PublishTogether { namespace, .. } => (namespace, String::new()),
+        C::PublishTogether {
+            namespace,
+            versions,
+            ..
+        } => {
+            for version in versions {
+                if let C::DeployFunctionWith { options, .. } = version {
+                    add_canary(&mut record, options);
+                }
+            }
+            (namespace, String::new())
+        }
         C::RestoreVersion { version, .. } => (&version.namespace, version.name.to_string()),
         C::DeployFunction {
             namespace, name, ..
@@ -128,6 +150,12 @@ pub(super) fn request_record(
     record.namespace = Some(namespace.clone());
     record.resource = resource;
     Some(record)
+}
+
+fn add_canary(record: &mut AuditRecord, options: &str) {
+    if let Some(canary) = FunctionOptions::read(options.to_owned()).canary() {
+        record.detail("canary", canary.percent);
+    }
 }
 
 /// The resource name to audit for a changed setting, or `None` if it is not audited. The setting's own name is not

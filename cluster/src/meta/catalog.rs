@@ -23,15 +23,16 @@ pub(super) struct Function {
 }
 
 impl Function {
-    /// The highest active version.
+    /// The highest active version that is not a running canary.
     pub(super) fn latest_active(&self) -> Option<&Arc<FunctionVersion>> {
         self.versions
             .values()
             .rev()
-            .find(|v| v.status == FunctionStatus::Active)
+            .find(|v| v.status == FunctionStatus::Active && !v.is_canary())
     }
+    /// The stable version, whether it is active or not.
     pub(super) fn latest(&self) -> Option<&Arc<FunctionVersion>> {
-        self.versions.values().next_back()
+        self.versions.values().rfind(|v| v.is_released())
     }
     /// Whether the function is paused: it is disabled, and its events stay queued.
     pub(super) fn is_paused(&self) -> bool {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use orama_proto::command::{MetaCommand, MetaResponse};
+use orama_proto::command::{MetaCommand, MetaRejection, MetaResponse};
 use orama_proto::function::{FunctionOptions, FunctionStatus, FunctionVersion};
 use orama_proto::trigger::NewTrigger;
 use orama_proto::{FunctionName, Namespace, limits};
@@ -12,7 +12,7 @@ use orama_raft::Change;
 use super::apply::{Applier, ApplyError, Outcome, check_limit, conflict, missing, put, remove};
 use super::catalog::{Function, NamespaceContents};
 use super::keys::{self, NameRecord};
-use super::{pins, triggers};
+use super::{canary, pins, triggers};
 
 /// The maximum number of function names that a namespace may ever use. Deleted functions count, because they keep their
 /// counters so that no version number is reused.
@@ -150,6 +150,11 @@ impl Applier<'_> {
                 let function = deployed_function(self.namespace_mut(&namespace)?, &name)?;
                 let source = function.versions.get(&to);
                 let source = source.ok_or_else(|| missing("version", format!("{name}@{to}")))?;
+                if source.is_aborted() {
+                    let message =
+                        format!("{name}@{to} is an aborted canary: deploy it again instead");
+                    return Err(MetaRejection::Canary(message).into());
+                }
                 let (number, record) = take_version_number(&function.record);
                 let mut version = FunctionVersion {
                     version: number,
@@ -171,7 +176,15 @@ impl Applier<'_> {
                 version,
             } => {
                 let function = deployed_function(self.namespace_mut(&namespace)?, &name)?;
-                let removed: Vec<u64> = match version {
+                if version == function.latest().map(|stable| stable.version) {
+                    function.check_no_canary()?;
+                }
+                // Aborted versions are deleted with the last version that can run.
+                let is_last = |number: &u64| {
+                    let usable = function.versions.values().filter(|v| !v.is_aborted());
+                    usable.map(|v| v.version).eq([*number])
+                };
+                let removed: Vec<u64> = match version.filter(|number| !is_last(number)) {
                     None => function.versions.keys().copied().collect(),
                     Some(v) if function.versions.contains_key(&v) => vec![v],
                     Some(v) => return Err(missing("version", format!("{name}@{v}"))),
@@ -202,10 +215,11 @@ impl Applier<'_> {
             .namespaces
             .get_mut(&version.namespace)
             .ok_or_else(|| missing("namespace", &version.namespace))?;
+        canary::check_deploy(contents.functions.get(&version.name), &version.spec)?;
         add_version(contents, version, record, self.changes)
     }
 
-    /// Gives every version of a function this status.
+    /// Gives every version of a function this status, except aborted canaries.
     pub(super) fn set_status(
         &mut self,
         namespace: &Namespace,
@@ -216,7 +230,7 @@ impl Applier<'_> {
         let mut changed = Vec::new();
         let function = deployed_function(self.namespace_mut(namespace)?, name)?;
         for version in function.versions.values_mut() {
-            if version.status != wanted {
+            if version.status != wanted && !version.is_aborted() {
                 let next = FunctionVersion {
                     status: wanted,
                     updated_at: at,
@@ -236,7 +250,7 @@ impl Applier<'_> {
     }
 }
 
-fn deployed_function<'a>(
+pub(super) fn deployed_function<'a>(
     contents: &'a mut NamespaceContents,
     name: &FunctionName,
 ) -> Result<&'a mut Function, ApplyError> {
@@ -248,12 +262,16 @@ fn deployed_function<'a>(
 }
 
 /// Removes the oldest versions beyond the limit, except the running version. Pinned versions stay, and do not count.
+/// Aborted canaries go first, so that they do not displace the targets of a rollback.
 fn prune(function: &mut Function, pinned: &[u64], changes: &mut Vec<Change>) {
     let is_unpinned = |version: &&u64| !pinned.contains(version);
     while function.versions.keys().filter(is_unpinned).count() > limits::VERSIONS_KEPT {
         let running = function.latest_active().map(|v| v.version);
         let mut unpinned = function.versions.keys().filter(is_unpinned);
-        let oldest = unpinned.find(|v| Some(**v) != running);
+        let aborted = unpinned
+            .clone()
+            .find(|v| function.versions[*v].is_aborted());
+        let oldest = aborted.or_else(|| unpinned.find(|v| Some(**v) != running));
         let Some(removed) = oldest.copied().and_then(|v| function.versions.remove(&v)) else {
             return;
         };
@@ -269,7 +287,7 @@ pub(super) fn remove_version(removed: &FunctionVersion, changes: &mut Vec<Change
     }
 }
 
-/// Adds a version whose number was taken from the function's counter.
+/// Adds or replaces a version whose number was taken from the function's counter.
 pub(super) fn add_version(
     contents: &mut NamespaceContents,
     version: FunctionVersion,

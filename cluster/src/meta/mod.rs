@@ -8,6 +8,7 @@ mod apply;
 mod audit_outbox;
 mod audit_scope;
 mod audit_subject;
+mod canary;
 mod catalog;
 mod data_groups;
 mod domains;
@@ -128,6 +129,7 @@ fn command_name(command: &MetaCommand) -> &'static str {
         MetaCommand::RemoveWorker { .. } => "RemoveWorker",
         MetaCommand::SetDefaultLimits { .. } => "SetDefaultLimits",
         MetaCommand::GrowDataGroups { .. } => "GrowDataGroups",
+        MetaCommand::UpdateCanary(_) => "UpdateCanary",
         MetaCommand::Audited { command, .. } => command_name(command),
         MetaCommand::DrainAuditOutbox { .. } => "DrainAuditOutbox",
     }

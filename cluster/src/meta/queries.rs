@@ -23,7 +23,7 @@ impl MetaStore {
         self.read(|c| c.namespaces.get(namespace).map(read).unwrap_or_default())
     }
 
-    fn read_function<T>(
+    pub(super) fn read_function<T>(
         &self,
         namespace: &Namespace,
         name: &FunctionName,
@@ -32,7 +32,7 @@ impl MetaStore {
         self.read_namespace(namespace, |contents| read(contents.functions.get(name)?))
     }
 
-    /// The version to run: the given version, or by default the highest active version. Returns `None` if the given
+    /// The version to run: the given version, or by default the active stable version. Returns `None` if the given
     /// version is not active.
     pub fn resolve(
         &self,
@@ -50,7 +50,7 @@ impl MetaStore {
         })
     }
 
-    /// The given version, or by default the highest version, whether it is active or not.
+    /// The given version, or by default the stable version, whether it is active or not.
     pub fn function(
         &self,
         namespace: &Namespace,
@@ -75,7 +75,7 @@ impl MetaStore {
         })
     }
 
-    /// The highest version of each function, by name.
+    /// The stable version of each function, by name.
     pub fn functions(&self, namespace: &Namespace) -> Vec<Arc<FunctionVersion>> {
         self.read_namespace(namespace, |contents| {
             let functions = contents.functions.values();

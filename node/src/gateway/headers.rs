@@ -40,6 +40,8 @@ headers! {
     ORAMA_AT = "orama-at",
     ORAMA_INVOCATION_ID = "orama-invocation-id",
     ORAMA_KEY = "orama-key",
+    /// Lets a tester pick the canary or the stable version.
+    ORAMA_CANARY = "orama-canary",
     /// In a response, the platform's request id. In a request, the client's own id, which is only logged.
     X_REQUEST_ID = "x-request-id",
     /// The trace that the request belongs to (W3C Trace Context).

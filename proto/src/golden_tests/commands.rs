@@ -247,6 +247,16 @@ fn commands() -> Vec<(&'static str, MetaCommand)> {
             },
         ),
         (
+            "update-canary",
+            MetaCommand::UpdateCanary(crate::command::CanaryUpdate {
+                namespace: super::namespace(),
+                name: super::function(),
+                version: 2,
+                options: "{}".into(),
+                triggers: None,
+            }),
+        ),
+        (
             "grow-data-groups",
             MetaCommand::GrowDataGroups { total: 9, open: 6 },
         ),

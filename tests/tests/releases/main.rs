@@ -1,4 +1,5 @@
 //! Black-box tests of releasing safely: error rates, canaries and HTTPS.
 
+mod canary_api;
 mod response_status;
 mod tls;

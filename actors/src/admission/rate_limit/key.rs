@@ -2,10 +2,12 @@
 
 use std::net::IpAddr;
 
+use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{KEY_CLAIM, Principal};
 use orama_proto::rate_limit::RateLimitRule;
 use orama_proto::{FunctionName, Namespace};
 use ring::digest::{Context, SHA256};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
 
 /// The property by which a rule groups requests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,6 +71,16 @@ impl ClientRequest<'_> {
         let digest = hash.finish();
         let first = digest.as_ref().first_chunk();
         first.map_or(0, |bytes| u128::from_le_bytes(*bytes))
+    }
+}
+
+/// Identifies a client on every node: by end user, otherwise by address. The version is the seed, so that each canary
+/// gets different clients.
+pub fn client_hash(canary: &FunctionVersion, caller: &Principal, ip: Option<IpAddr>) -> u64 {
+    let is_own = caller.namespace() == Some(&canary.namespace);
+    match caller.end_user().filter(|_| is_own) {
+        Some(user) => xxh3_64_with_seed(user.as_bytes(), canary.version),
+        None => xxh3_64_with_seed(&ip.map_or(0, network).to_le_bytes(), canary.version),
     }
 }
 

@@ -21,8 +21,8 @@ use orama_proto::{ApiError, ErrorCode};
 use parking_lot::Mutex;
 use prometheus::Registry;
 
-pub use key::ClientRequest;
 use key::KeyKind;
+pub use key::{ClientRequest, client_hash};
 use metrics::Metrics;
 use table::Table;
 

@@ -86,15 +86,16 @@ impl Invoker {
         version: Option<u64>,
     ) -> Result<Arc<FunctionVersion>, ApiError> {
         let function = self.find_version(namespace, name, version).await?;
-        resolve::check_invocable_by(&function, principal, None)?;
-        // Check the latest version too, so that a client cannot bypass `invocable_by` by requesting an older version.
-        if version.is_some()
-            && let Some(latest) = self.catalog.resolve(namespace, name, None)
-        {
-            resolve::check_invocable_by(&latest, principal, None)?;
+        let stable = version.and_then(|_| self.catalog.resolve(namespace, name, None));
+        // A canary has the access rules of the stable version until it is promoted.
+        let rules = stable.as_ref().filter(|_| function.is_canary());
+        let rules = rules.unwrap_or(&function);
+        resolve::check_invocable_by(rules, principal, None)?;
+        // Check the stable version too, so that a client cannot bypass `invocable_by` by requesting an older version.
+        if let Some(stable) = &stable {
+            resolve::check_invocable_by(stable, principal, None)?;
         }
-        let (namespace, name) = (&function.namespace, &function.name);
-        resolve::authorize(principal, namespace, name, &function.spec)?;
+        resolve::authorize(principal, namespace, name, &rules.spec)?;
         Ok(function)
     }
 

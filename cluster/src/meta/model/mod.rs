@@ -58,7 +58,7 @@ impl From<&MetaResponse> for Kind {
             MetaResponse::Versions(v) => Kind::Versions(v.len()),
             MetaResponse::Rejected(R::Missing { .. }) => Kind::Missing,
             MetaResponse::Rejected(R::Exists { .. }) => Kind::Exists,
-            MetaResponse::Rejected(R::Conflict { .. }) => Kind::Conflict,
+            MetaResponse::Rejected(R::Conflict { .. } | R::Canary(_)) => Kind::Conflict,
             MetaResponse::Rejected(R::LimitReached { .. }) => Kind::Limit,
         }
     }
@@ -407,6 +407,7 @@ impl Model {
             | MetaCommand::RemoveWorker { .. }
             | MetaCommand::GrowDataGroups { .. }
             | MetaCommand::PlaceGroup { .. } => unreachable!(),
+            MetaCommand::UpdateCanary { .. } => unreachable!("tests/canary.rs has its own model"),
         }
     }
 }

@@ -18,7 +18,7 @@ use super::{Node, create, func, ns, put, secret};
 use orama_raft::Machine;
 use orama_raft::testing::state_hash;
 
-fn apply(
+pub(super) fn apply(
     machine: &MetaMachine,
     stored: &mut BTreeMap<Vec<u8>, Vec<u8>>,
     at: u64,
@@ -35,7 +35,7 @@ fn apply(
     decode_response(&applied.reply).unwrap()
 }
 
-fn pairs(stored: &BTreeMap<Vec<u8>, Vec<u8>>) -> impl Iterator<Item = (&[u8], &[u8])> {
+pub(super) fn pairs(stored: &BTreeMap<Vec<u8>, Vec<u8>>) -> impl Iterator<Item = (&[u8], &[u8])> {
     stored.iter().map(|(k, v)| (&k[..], &v[..]))
 }
 

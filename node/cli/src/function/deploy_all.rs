@@ -170,6 +170,7 @@ async fn build_and_upload(
             });
         }
         functions.push(Publication {
+            canary: None,
             metadata: project.manifest.metadata(),
             wasm_cid,
             proof,

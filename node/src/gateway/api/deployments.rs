@@ -7,7 +7,7 @@ use orama_proto::function::FunctionInfo;
 use orama_proto::limits::{ASSETS_MAX_BYTES, FUNCTIONS_PER_DEPLOYMENT, WASM_MAX_BYTES};
 use orama_proto::{ApiError, ContentId};
 
-use super::{Api, HttpResult};
+use super::{Api, HttpResult, canary};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{deploy, respond};
 
@@ -52,6 +52,7 @@ impl Api {
             Ok(Publication {
                 function: FunctionSettings {
                     replaces: request.if_version,
+                    canary: request.canary.map(canary::running).transpose()?,
                     ..deploy::settings(request.metadata, &namespace)?
                 },
                 module: stored("wasm_cid", &request.wasm_cid, request.proof)?,

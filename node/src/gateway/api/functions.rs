@@ -65,6 +65,7 @@ impl Api {
             false => Default::default(),
         };
         let info = |function: &Arc<FunctionVersion>| FunctionInfo {
+            canary_version: meta.canary(&namespace, &function.name).map(|it| it.version),
             calls: calls.get(&function.name).copied(),
             last_used: uses
                 .get(&UsedResource::Function(function.name.clone()))
@@ -101,14 +102,19 @@ impl Api {
     pub(super) async fn get_function(&self, call: &Call) -> HttpResult {
         let found = self.named_version(call).await?;
         let settings = path::flag(call.request.query_string(), "settings")?;
+        let canary = self.platform.meta().canary(&found.namespace, &found.name);
         respond::ok(&FunctionInfo {
+            canary_version: canary.map(|canary| canary.version),
             start: Some(self.platform.deployer().start_info(&found)),
             ..info(&found, settings)
         })
     }
 
     /// The version that the path names.
-    async fn named_version(&self, call: &Call) -> Result<Arc<FunctionVersion>, ApiError> {
+    pub(super) async fn named_version(
+        &self,
+        call: &Call,
+    ) -> Result<Arc<FunctionVersion>, ApiError> {
         let requested = FunctionRef::parse(call.capture(0))?;
         self.await_consistency(call).await?;
         let meta = self.platform.meta();

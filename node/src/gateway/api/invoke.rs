@@ -23,7 +23,7 @@ use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
-use super::{Api, HttpResult, static_assets};
+use super::{Api, HttpResult, canary, static_assets};
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::credential::forbidden;
 use crate::gateway::headers::{
@@ -94,30 +94,49 @@ impl Api {
             }
         };
         let (name, version) = (&function.name, function.version);
-        let mut resolved = self.platform.meta().resolve(&namespace, name, version);
+        let meta = self.platform.meta();
+        match meta.resolve_with_canary(&namespace, name, version) {
+            // Asynchronous invocations are events, which stay with the stable version.
+            (stable, Some(canary)) if matches!(async_options(&call), Ok(None)) => {
+                Box::pin(self.serve_split(&mut call, function, stable, canary)).await
+            }
+            (resolved, _) => self.serve(&mut call, namespace, function, resolved).await,
+        }
+    }
+
+    /// Responds with a static asset of the `resolved` version, or runs that version.
+    pub(super) async fn serve(
+        &self,
+        call: &mut Call,
+        namespace: Namespace,
+        function: FunctionRef,
+        mut resolved: Option<Arc<FunctionVersion>>,
+    ) -> HttpResult {
+        let (name, version) = (&function.name, function.version);
         let mut site = None;
-        if static_assets::come_first(&call, resolved.as_deref()) {
+        if static_assets::come_first(call, resolved.as_deref()) {
             let invoker = self.platform.invoker();
             // Static assets have the same access rules as their function.
             let found = invoker.target(&call.principal, &namespace, name, version);
             let found = Box::pin(found).await?;
+            let found = resolved.filter(|it| it.is_canary()).unwrap_or(found);
             // This may be a newer version, whose function guards the path.
-            if static_assets::come_first(&call, Some(&found)) {
+            if static_assets::come_first(call, Some(&found)) {
                 site = Box::pin(self.load_site(&found)).await?;
             }
             resolved = Some(found);
         }
         if let Some(site) = &site
-            && let Some(asset) = Box::pin(site.serve(&call)).await
+            && let Some(asset) = Box::pin(site.serve(call)).await
         {
             body::drain(&mut call.body).await;
             return Ok(asset);
         }
         let mut response = self
-            .run(&mut call, namespace, function, resolved.as_deref())
+            .run(call, namespace, function, resolved.as_deref())
             .await?;
         if let Some(resolved) = &resolved
-            && static_assets::is_worker_site(&call, resolved)
+            && static_assets::is_worker_site(call, resolved)
         {
             response.extensions_mut().insert(respond::WorkerSite);
         }
@@ -125,7 +144,7 @@ impl Api {
             response.extensions_mut().insert(respond::OwnCors);
         }
         Ok(match site {
-            Some(site) => Box::pin(site.or_fallback(&call, response)).await,
+            Some(site) => Box::pin(site.or_fallback(call, response)).await,
             None => response,
         })
     }
@@ -139,7 +158,10 @@ impl Api {
         resolved: Option<&FunctionVersion>,
     ) -> HttpResult {
         let mut admitted = None;
+        // A canary is admitted by the rules of the stable version.
+        let canary = resolved.filter(|resolved| resolved.is_canary());
         let may_be_limited = function.version.is_some()
+            || canary.is_some()
             || resolved.is_none_or(|resolved| resolved.spec.options.rate_limit.is_set());
         if may_be_limited
             || body::expected(call.request.headers(), self.body_max_bytes) > UNCOUNTED_BYTES
@@ -177,6 +199,9 @@ impl Api {
         // Yields so that actix can buffer the body. A small body can then be read without starting a timer.
         yield_to_ready_tasks().await;
         let (input, share) = call.read_counted(self.body_max_bytes, bodies).await?;
+        // The canary may have been aborted during the upload.
+        let canary_version = canary.and_then(|it| canary::still_running(&self.platform, it));
+        let resolved = canary_version.and(canary).or(resolved);
         let is_streaming = resolved.is_some_and(|resolved| resolved.spec.options.stream);
         let request = match is_streaming
             || resolved.is_none_or(|resolved| self.platform.invoker().reads_request(resolved))
@@ -188,7 +213,7 @@ impl Api {
             request_id: call.request_id.clone(),
             namespace,
             name: function.name,
-            version: function.version,
+            version: function.version.or(canary_version),
             principal: Arc::clone(&call.principal),
             trigger: Trigger::Http,
             lineage: Lineage::default(),
@@ -395,89 +420,5 @@ fn output_response(output: Bytes, duration_ms: u64, request_id: &RequestId) -> H
 }
 
 #[cfg(test)]
-mod tests {
-    use actix_web::body::{MessageBody, to_bytes};
-
-    use super::*;
-
-    async fn response_body(output: &'static [u8]) -> Bytes {
-        let response =
-            output_response(Bytes::from_static(output), 3, &RequestId::from("r")).unwrap();
-        assert_eq!(
-            response.headers().get("content-type").unwrap(),
-            "application/json"
-        );
-        to_bytes(response.into_body()).await.unwrap()
-    }
-
-    #[actix_web::test]
-    async fn json_passes_unchanged() {
-        for output in ["{ \"a\" : 1 }", "42", "null", "\"é\"", " [1]\n", "1e9"] {
-            assert_eq!(response_body(output.as_bytes()).await, output);
-        }
-        let output = Bytes::from_static(b"{}");
-        let address = output.as_ptr();
-        let response = output_response(output, 0, &RequestId::from("r")).unwrap();
-        let body = response.into_body().try_into_bytes().unwrap();
-        assert_eq!(body.as_ptr(), address);
-    }
-
-    #[actix_web::test]
-    async fn non_json_output_is_wrapped_in_an_envelope() {
-        for output in ["", "hello", "{broken", "{} {}", "01", "\u{feff}{}", "NaN"] {
-            let body: InvokeText =
-                serde_json::from_slice(&response_body(output.as_bytes()).await).unwrap();
-            assert_eq!((body.output.as_str(), body.duration_ms), (output, 3));
-            assert_eq!(body.output_base64, None);
-            assert_eq!(body.status, "success");
-        }
-        for output in [&b"\xff\x00"[..], b"\"\xff\""] {
-            let body: InvokeText = serde_json::from_slice(&response_body(output).await).unwrap();
-            assert!(body.output.contains('\u{fffd}'));
-            assert_eq!(body.output_base64, Some(STANDARD.encode(output)));
-        }
-    }
-
-    #[actix_web::test]
-    async fn function_sets_status_and_headers_except_platform_headers() {
-        let header = |name: &str, value: &str| (name.to_owned(), value.to_owned());
-        let head = HttpHead {
-            status: 302,
-            headers: vec![
-                header("Location", "/there"),
-                header("Set-Cookie", "a=1"),
-                header("Set-Cookie", "b=2"),
-                header("Content-Length", "99"),
-                header("Transfer-Encoding", "chunked"),
-                header("X-Request-ID", "mine"),
-            ],
-        };
-        let response = custom_response(head, Bytes::from_static(b"moved"), false);
-        let headers = response.headers();
-        assert_eq!(
-            (response.status().as_u16(), headers.len()),
-            (302, 3),
-            "{headers:?}"
-        );
-        assert_eq!(headers.get("location").unwrap(), "/there");
-        assert_eq!(to_bytes(response.into_body()).await.unwrap(), "moved");
-    }
-
-    #[test]
-    fn an_idempotency_key_makes_a_request_repeatable() {
-        let mut headers = HeaderMap::new();
-        assert!(!is_repeatable(&headers));
-        headers.insert(IDEMPOTENCY_KEY, HeaderValue::from_static(""));
-        assert!(!is_repeatable(&headers));
-        headers.insert(IDEMPOTENCY_KEY, HeaderValue::from_static("order-17"));
-        assert!(is_repeatable(&headers));
-    }
-
-    #[actix_web::test]
-    async fn deep_json_does_not_overflow_the_stack() {
-        let deep = format!("{}{}", "[".repeat(1_000_000), "]".repeat(1_000_000));
-        let response =
-            output_response(Bytes::from(deep.clone()), 0, &RequestId::from("r")).unwrap();
-        assert_eq!(to_bytes(response.into_body()).await.unwrap(), deep);
-    }
-}
+#[path = "invoke_tests.rs"]
+mod tests;

@@ -5,6 +5,7 @@ mod audit;
 mod audited;
 mod backup;
 mod cache;
+mod canary;
 mod cluster;
 mod database;
 mod deployments;

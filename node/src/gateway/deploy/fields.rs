@@ -137,6 +137,7 @@ impl Fields {
             spec,
             triggers,
             replaces: None,
+            canary: None,
         })
     }
 }

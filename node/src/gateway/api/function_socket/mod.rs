@@ -23,7 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::invoke::target;
-use super::{Api, HttpResult};
+use super::{Api, HttpResult, canary};
 use crate::gateway::client_address::ClientAddress;
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
@@ -88,6 +88,10 @@ impl Api {
         let (namespace, requested) = target(&call)?;
         let platform = self.platform.clone();
         let function = self.admit(&call, &namespace, &requested).await?;
+        let is_chosen =
+            |it: &Arc<FunctionVersion>| requested.version.is_none() && canary::choose(&call, it).0;
+        let canary = platform.meta().canary(&namespace, &requested.name);
+        let function = canary.filter(is_chosen).unwrap_or(function);
         let options = function.spec.options.clone();
         let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
         let is_stamped = delivery.as_deref() == Some("stamped");
@@ -214,6 +218,12 @@ async fn enqueue(queue: &mpsc::Sender<ClientFrame>, frame: ClientFrame) -> Resul
 }
 
 impl Session {
+    /// The version that the client requested, or its canary until that ends.
+    fn version(&self) -> Option<u64> {
+        let canary = canary::still_running(&self.platform, &self.function);
+        self.requested.version.or(canary)
+    }
+
     /// Passes frames to the function, one after the other, until there are no more.
     async fn handle_frames(
         self,
@@ -265,7 +275,7 @@ impl Session {
                 request_id: request_id.clone(),
                 namespace: self.namespace.clone(),
                 name: self.requested.name.clone(),
-                version: self.requested.version,
+                version: self.version(),
                 principal: self.credential.principal(),
                 trigger: Trigger::Websocket,
                 lineage: Lineage {
@@ -354,13 +364,16 @@ impl Session {
     }
 
     /// Waits until the function has a new version, and then for a random delay. A client that requested a specific
-    /// version keeps it.
+    /// version keeps it. An aborted canary is replaced without the delay.
     async fn replaced(&self) {
-        let (meta, FunctionRef { name, version }) = (self.platform.meta(), &self.requested);
+        let (meta, name) = (self.platform.meta(), &self.requested.name);
         let mut changes = meta.changes();
         loop {
-            let current =
-                meta.resolve(&self.namespace, name, version.filter(|number| *number != 0));
+            let current = meta.resolve(&self.namespace, name, self.version());
+            let own = meta.function(&self.namespace, name, Some(self.function.version));
+            if own.is_some_and(|own| own.is_aborted()) {
+                return;
+            }
             if current.is_some_and(|current| current.version != self.function.version) {
                 let fraction =
                     f64::from(getrandom::u32().unwrap_or_default()) / f64::from(u32::MAX);

@@ -1,7 +1,9 @@
-//! Routes for invoking functions and serving sites.
+//! Routes for invoking functions, serving sites, and splitting their traffic with a canary.
 
 use actix_web::http::Method;
+use orama_proto::api::canary::{CanaryRequest, CanaryStatus};
 use orama_proto::api::events::InvocationAccepted;
+use orama_proto::function::{CanaryState, FunctionInfo};
 
 use super::*;
 use crate::gateway::routes::RouteBuilder;
@@ -82,4 +84,17 @@ pub(super) const ROUTES: &[Route] = &[
     site(DELETE, "/{path}")
         .takes(input)
         .returns("Invokes the function with `site: true`, on the same hosts and paths as `GET /{path}`.", &[(200, output)]),
+    on(GET, "/v1/functions/{function}/canary", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
+        .calls("GetCanary", handler!(|api, call| api.canary_status(&call).await))
+        .returns("Compares the running canary with the stable version, across all nodes.", &[(200, json::<CanaryStatus>)]),
+    on(PUT, "/v1/functions/{function}/canary", DEPLOY, Audit::Change("function.canary"), LimitClass::Management)
+        .calls("SetCanary", handler!(|api, call| api.update_canary(call, CanaryState::Running).await))
+        .takes(json::<CanaryRequest>)
+        .returns("Changes the percentage of clients that get the canary.", &[(200, json::<FunctionInfo>)]),
+    on(POST, "/v1/functions/{function}/promote", DEPLOY, Audit::Change("function.promote"), LimitClass::Management)
+        .calls("Promote", handler!(|api, call| api.update_canary(call, CanaryState::Promoted).await))
+        .returns("Makes the canary the stable version. With `NAME@VERSION`, it affects only that canary and is idempotent.", &[(200, json::<FunctionInfo>)]),
+    on(POST, "/v1/functions/{function}/abort", DEPLOY, Audit::Change("function.abort"), LimitClass::Management)
+        .calls("Abort", handler!(|api, call| api.update_canary(call, CanaryState::Aborted).await))
+        .returns("Ends the canary and disables its version permanently. With `NAME@VERSION`, it affects only that canary and is idempotent.", &[(200, json::<FunctionInfo>)]),
 ];

@@ -13,9 +13,14 @@ pub(super) const INVOKE_PARAMS: &[Parameter] = &[
     INVOCATION_ID,
     KEY,
     REPEATABLE,
+    CANARY,
 ];
 pub(super) const INVOKE_IN_PARAMS: &[Parameter] =
-    &[ASYNC, DELAY, AT, INVOCATION_ID, KEY, REPEATABLE];
+    &[ASYNC, DELAY, AT, INVOCATION_ID, KEY, REPEATABLE, CANARY];
+const CANARY: Parameter = header(
+    "Orama-Canary",
+    "During a canary release, `1` selects the canary and `0` the stable version.",
+);
 const ASYNC: Parameter = query(
     "async",
     "`1` invokes asynchronously and returns 202. The result is kept for a day at `/v1/invocations/{id}`.",
