@@ -108,8 +108,8 @@ fn acknowledged_changes_are_visible_on_every_node() {
         // Each node ran one invocation, and returns the records of all three.
         for node in &nodes {
             let logs = node.all_logs("shop", "echo").await;
-            assert_eq!((logs.records.len(), logs.silent.len()), (3, 0));
-            assert!(logs.records.is_sorted_by(|a, b| a.id > b.id));
+            assert_eq!((logs.invocations.len(), logs.silent.len()), (3, 0));
+            assert!(logs.invocations.is_sorted_by(|a, b| a.id > b.id));
         }
         // A key made on one node is revoked on another.
         let (record, extra) = three
@@ -192,7 +192,7 @@ fn offline_node_is_reported_and_catches_up_after_restart() {
         .await;
         let logs = one.all_logs("shop", "echo").await;
         assert_eq!(logs.silent, ["three"]);
-        assert!(logs.records.is_empty());
+        assert!(logs.invocations.is_empty());
         // Two of three nodes are a quorum.
         let version = two.deploy("shop", "late", EXIT, spec()).await;
         let cid = version.wasm_cid.to_string();
@@ -219,7 +219,7 @@ fn offline_node_is_reported_and_catches_up_after_restart() {
         .await;
         for node in [&one, &three] {
             let logs = node.all_logs("shop", "echo").await;
-            assert_eq!((logs.records.len(), logs.silent.len()), (1, 0));
+            assert_eq!((logs.invocations.len(), logs.silent.len()), (1, 0));
         }
         for node in [one, two, three] {
             node.stop().await;

@@ -157,7 +157,7 @@ fn interleaved_calls_of_two_namespaces_never_mix() {
         assert_eq!(seen, CALLS);
         for name in ["aa", "bb"] {
             let query = JournalQuery::for_function(ns(name), function("read"), 500);
-            let records = node.platform.logs().query(query).await.unwrap().records;
+            let records = node.platform.logs().query(query).await.unwrap().invocations;
             assert_eq!(records.len(), 500);
             for record in records {
                 let i = record

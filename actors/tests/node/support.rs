@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_actors::deploy::{Deploy, FunctionSettings, Triggers};
-use orama_actors::instrumentation::journal::Logs;
 use orama_actors::invoke::{Invoke, InvokeOutput};
 use orama_actors::outbound::AllowRule;
 use orama_actors::platform::StartError;
@@ -17,6 +16,7 @@ use orama_actors::secrets::MasterKeys;
 use orama_actors::{Platform, PlatformOptions};
 use orama_cluster::mesh::ClusterSecrets;
 use orama_cluster::{BlobStore, Cluster, ClusterOptions, DataDir, JournalStore, LinkOptions, Seed};
+use orama_proto::api::LogsPage;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::{InvocationRecord, Lineage, Principal, Trigger};
 use orama_proto::journal::JournalQuery;
@@ -231,10 +231,10 @@ impl Node {
     }
 
     pub async fn logs(&self, namespace: &str, name: &str) -> Vec<InvocationRecord> {
-        self.all_logs(namespace, name).await.records
+        self.all_logs(namespace, name).await.invocations
     }
 
-    pub async fn all_logs(&self, namespace: &str, name: &str) -> Logs {
+    pub async fn all_logs(&self, namespace: &str, name: &str) -> LogsPage {
         let query = JournalQuery::for_function(ns(namespace), function(name), 50);
         self.platform.logs().query(query).await.unwrap()
     }

@@ -192,24 +192,16 @@ fn matches_request(query: &JournalQuery, entry: &Entry<'_>) -> bool {
 
 /// Whether a record matches the query's statuses, version, text and HTTP filter.
 fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
-    let JournalQuery {
-        statuses,
-        version,
-        text,
-        http,
-        ..
-    } = query;
+    let (statuses, http) = (&query.statuses, &query.http);
+    let (version, text) = (query.version, &query.text);
     if statuses.is_empty() && version.is_none() && text.is_none() && http.is_empty() {
         return true;
     }
     // An unreadable record does not match. It is counted only when a search tries to return it.
     decode(record).is_some_and(|record| {
-        let lines = || record.wasm_logs.iter().map(|line| &line.message);
-        let contains_text = |text: &String| {
-            lines()
-                .chain([&record.error_message])
-                .any(|t| t.contains(text))
-        };
+        let lines = record.wasm_logs.iter().map(|line| &line.message);
+        let mut texts = lines.chain([&record.error_message]);
+        let contains_text = |text: &String| texts.any(|it| it.contains(text));
         let is_selected = |status| http.statuses.iter().any(|range| range.contains(&status));
         let has_status =
             statuses.contains(&record.status) || record.response_status().is_some_and(is_selected);

@@ -132,16 +132,12 @@ async fn a_5xx_response_is_logged_and_counted_as_an_error_without_a_retry() {
     ] {
         assert_eq!(json!([counts["failed"], counts["errors"]]), json!([2, 4]));
     }
-    for (kind, name) in [("function", "shop/site"), ("namespace", "shop")] {
-        assert_eq!(
-            node.metric(&format!("orama_{kind}_errors_total")).await,
-            4.0
-        );
-        for (class, count) in [("2xx", 1.0), ("3xx", 0.0), ("4xx", 1.0), ("5xx", 3.0)] {
-            let series =
-                format!(r#"orama_{kind}_responses_total{{{kind}="{name}",class="{class}"}}"#);
-            assert_eq!(node.metric(&series).await, count, "{series}");
-        }
+    assert_eq!(node.metric("orama_function_errors_total").await, 4.0);
+    assert_eq!(node.metric("orama_namespace_errors_total").await, 4.0);
+    for (class, count) in [("2xx", 1.0), ("3xx", 0.0), ("4xx", 1.0), ("5xx", 3.0)] {
+        let series =
+            format!(r#"orama_function_responses_total{{function="shop/site",class="{class}"}}"#);
+        assert_eq!(node.metric(&series).await, count, "{series}");
     }
 
     shop.deploy(Deploy::new("slow", &guests::sleeper(60_000)).timeout(1))

@@ -6,8 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use futures::StreamExt;
-use futures::stream::FuturesUnordered;
 use orama_cluster::{
     CallError, Callers, Cluster, Declined, Incoming, JournalError, JournalStore, Lane, SearchPage,
     Service, rpc,
@@ -89,7 +87,7 @@ impl Gather {
             // A worker sends its records to a member, which is queried below.
             self.journal.flush(FLUSH_TIMEOUT).await;
         }
-        let limit = query.limit;
+        let (limit, http) = (query.limit, query.http.clone());
         if cluster.mesh().is_none() || cluster.others().is_empty() {
             return Ok((self.search_local(query, FLUSH_TIMEOUT).await?, Vec::new()));
         }
@@ -104,20 +102,12 @@ impl Gather {
         let legacy_query = query.for_older();
         let legacy_query =
             legacy_query.filter(|_| !cluster.topology().members_support(Release::LOGS));
-        let search = match query.http.is_empty() {
-            true => JournalRequest::Search(query.clone()),
-            false => JournalRequest::SearchHttp(query.clone(), query.http.clone()),
-        };
         let request = match legacy_query {
-            Some(legacy_query) => record::encode(GATHER_VERSION, &legacy_query),
-            None => record::encode(JOURNAL_VERSION, &search),
-        };
-        let remote = call_others(
-            cluster,
-            request.map_err(encode_error)?,
-            RESPONSE_TIMEOUT,
-            |reply| read(reply, limit),
-        );
+            Some(older) => record::encode(GATHER_VERSION, &older).map_err(encode_error),
+            None if http.is_empty() => encode(&JournalRequest::Search(query.clone())),
+            None => encode(&JournalRequest::SearchHttp(query.clone(), http)),
+        }?;
+        let remote = call_others(cluster, request, RESPONSE_TIMEOUT, |it| read(it, limit));
         let (local, (mut responses, silent)) =
             futures::join!(self.search_local(query, FLUSH_TIMEOUT), remote);
         responses.push(trim(local?));
@@ -366,15 +356,10 @@ where
     F: Fn(NodeId) -> Fut,
     Fut: Future<Output = Result<T, CallError>>,
 {
-    let mut pending: FuturesUnordered<_> = members
-        .into_iter()
-        .map(|(node, name)| {
-            let pending = call(node);
-            async move { (name, pending.await) }
-        })
-        .collect();
+    let calls: Vec<Fut> = members.keys().copied().map(call).collect();
+    let results = futures::future::join_all(calls).await;
     let (mut responses, mut silent) = (Vec::new(), Vec::new());
-    while let Some((name, response)) = pending.next().await {
+    for (name, response) in members.into_values().zip(results) {
         match response {
             Ok(response) => responses.push(response),
             Err(error) => {

@@ -15,4 +15,4 @@ mod stats;
 
 pub(crate) use gather::{FLUSH_TIMEOUT, Gather};
 pub(crate) use handle::{Journal, JournalOptions};
-pub use reader::{LogReader, Logs};
+pub use reader::LogReader;

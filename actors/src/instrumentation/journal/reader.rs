@@ -4,7 +4,8 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use orama_cluster::Cluster;
-use orama_proto::invocation::{InvocationRecord, first_id_at};
+use orama_proto::api::LogsPage;
+use orama_proto::invocation::first_id_at;
 use orama_proto::journal::{FunctionCalls, JournalQuery, JournalRange, UsedResource};
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::topology::Release;
@@ -13,18 +14,6 @@ use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
 use super::Gather;
 use crate::errors;
 use crate::metadata::Metadata;
-
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Logs {
-    /// Newest first.
-    pub records: Vec<InvocationRecord>,
-    /// The cursor for the next page: the oldest record id that was searched. `None` if there is nothing older.
-    pub next: Option<String>,
-    /// The time of the oldest retained record of the namespace or function.
-    pub since: Option<Timestamp>,
-    /// The names of members whose records are missing because they did not respond.
-    pub silent: Vec<String>,
-}
 
 pub struct LogReader {
     pub(crate) cluster: Cluster,
@@ -64,7 +53,7 @@ impl LogReader {
 
     /// The invocation records of all members that respond. They include every invocation that completed before this
     /// call.
-    pub async fn query(&self, mut query: JournalQuery) -> Result<Logs, ApiError> {
+    pub async fn query(&self, mut query: JournalQuery) -> Result<LogsPage, ApiError> {
         query.limit = query.limit.min(LOGS_MAX);
         if query.for_older().is_none() {
             self.meta.require(Release::LOGS)?;
@@ -79,8 +68,9 @@ impl LogReader {
         query.after = query.after.max(first_id);
         let gathered = self.gather.logs(&self.cluster, query).await;
         let (page, silent) = gathered.map_err(|error| errors::journal(&error))?;
-        Ok(Logs {
-            records: page.records,
+        Ok(LogsPage {
+            count: page.records.len(),
+            invocations: page.records,
             next: page.next,
             since: page.since.max(created_at.filter(|_| page.since.is_some())),
             silent,

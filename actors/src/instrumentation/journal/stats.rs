@@ -40,10 +40,8 @@ impl InvocationStats {
         for record in records {
             let epoch_hour = hour_of(record.completed_at);
             let key = (record.namespace.clone(), record.function.clone());
-            if !functions.contains_key(&key) {
-                if functions.len() >= FUNCTIONS_MAX {
-                    functions.retain(|_, function| function.last_day(epoch_hour).count > 0);
-                }
+            if functions.len() >= FUNCTIONS_MAX && !functions.contains_key(&key) {
+                functions.retain(|_, function| function.last_day(epoch_hour).count > 0);
                 if functions.len() >= FUNCTIONS_MAX {
                     continue;
                 }

@@ -27,7 +27,7 @@ enum Value {
     Errors,
 }
 
-const NAMESPACES: [(&str, &str, Value); 10] = [
+const NAMESPACES: [(&str, &str, Value); 9] = [
     (
         "orama_namespace_requests_total",
         "HTTP requests that arrived at this node, including rejected ones, for the 100 busiest namespaces.",
@@ -37,11 +37,6 @@ const NAMESPACES: [(&str, &str, Value); 10] = [
         "orama_namespace_invocation_seconds",
         "Duration of attempts, for the 100 busiest namespaces.",
         Value::Durations,
-    ),
-    (
-        "orama_namespace_responses_total",
-        "Responses of HTTP invocations by status class, for the 100 busiest namespaces.",
-        Value::Responses,
     ),
     (
         "orama_namespace_errors_total",
@@ -176,37 +171,24 @@ fn family_of(
     (name, help, value): (&str, &str, Value),
     series: &[(LabelPair, Sample)],
 ) -> MetricFamily {
-    let series = series.iter();
+    let metrics = series.iter().flat_map(|(key, sample)| {
+        let [succeeded, failed] = &sample.durations;
+        let errors = failed.buckets.iter().sum::<u64>() + sample.returned_5xx;
+        match value {
+            Value::Total(of, divisor) => vec![counter(&[key], sample.totals[of] as f64 / divisor)],
+            Value::Errors => vec![counter(&[key], errors as f64)],
+            Value::Responses => std::iter::zip(STATUS_CLASSES, sample.responses)
+                .map(|(class, count)| counter(&[key, &label("class", class)], count as f64))
+                .collect(),
+            Value::Durations => vec![
+                histogram(key, "success", succeeded),
+                histogram(key, "failed", failed),
+            ],
+        }
+    });
     match value {
-        Value::Total(quantity, divisor) => {
-            let counters = series
-                .map(|(key, sample)| counter(&[key], sample.totals[quantity] as f64 / divisor));
-            family((name, help), MetricType::COUNTER, counters.collect())
-        }
-        Value::Responses => {
-            let counters = series.flat_map(|(key, sample)| {
-                let classes = STATUS_CLASSES.into_iter().zip(sample.responses);
-                classes.map(move |(class, n)| counter(&[key, &label("class", class)], n as f64))
-            });
-            family((name, help), MetricType::COUNTER, counters.collect())
-        }
-        Value::Errors => {
-            let counters = series.map(|(key, sample)| {
-                let failed: u64 = sample.durations[1].buckets.iter().sum();
-                counter(&[key], (failed + sample.returned_5xx) as f64)
-            });
-            family((name, help), MetricType::COUNTER, counters.collect())
-        }
-        Value::Durations => {
-            let histograms = series.flat_map(|(key, sample)| {
-                let [succeeded, failed] = &sample.durations;
-                [
-                    histogram(key, "success", succeeded),
-                    histogram(key, "failed", failed),
-                ]
-            });
-            family((name, help), MetricType::HISTOGRAM, histograms.collect())
-        }
+        Value::Durations => family((name, help), MetricType::HISTOGRAM, metrics.collect()),
+        _ => family((name, help), MetricType::COUNTER, metrics.collect()),
     }
 }
 

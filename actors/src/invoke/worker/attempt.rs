@@ -7,9 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
 use orama_proto::http::{HttpHead, HttpSummary};
-use orama_proto::invocation::{
-    InvocationRecord, InvocationStatus, Lineage, LogLine, Principal, Trigger,
-};
+use orama_proto::invocation::{InvocationRecord, InvocationStatus, Lineage, Principal, Trigger};
 use orama_proto::limits::MIB;
 use orama_proto::{ApiError, RequestId, Timestamp};
 
@@ -78,26 +76,16 @@ impl Request {
         }
     }
 
-    /// The record of a forwarded attempt whose peer never responded. It has no logs or output, which only the peer had.
-    pub(super) fn lost(
+    /// The record of a first attempt that failed without logs or output. All other records start from this one.
+    pub(super) fn record(
         &self,
         started_at: Timestamp,
         took: Duration,
-        error: &ApiError,
-        is_response: bool,
-    ) -> InvocationRecord {
-        let end = AttemptEnd::without_guest(started_at, took, error.message.clone());
-        self.record(1, end, is_response.then(|| error.code.status()))
-    }
-
-    fn record(
-        &self,
-        attempt: u32,
-        end: AttemptEnd,
+        error: String,
         response_status: Option<u16>,
     ) -> InvocationRecord {
         let logs_paths = self.function.spec.options.log_paths != Some(false);
-        let micros = u64::try_from(end.took.as_micros()).unwrap_or(u64::MAX);
+        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
         InvocationRecord {
             // The journal assigns the ID when it writes the record.
             id: String::new(),
@@ -105,19 +93,19 @@ impl Request {
             namespace: self.function.namespace.clone(),
             function: self.function.name.clone(),
             version: self.function.version,
-            attempt,
+            attempt: 1,
             trigger_type: self.trigger,
             caller_wallet: self.principal.wallet().to_owned(),
             input_size: self.input_size,
-            output_size: end.output_size,
-            started_at: end.started_at,
-            completed_at: Timestamp(end.started_at.0.saturating_add(micros)),
+            output_size: 0,
+            started_at,
+            completed_at: Timestamp(started_at.0.saturating_add(micros)),
             duration_ms: micros / 1_000,
-            status: end.status,
-            error_message: truncate_error(end.error),
-            memory_used_mb: u32::try_from(end.memory_peak.div_ceil(MIB)).unwrap_or(u32::MAX),
-            wasm_logs: end.logs,
-            dropped_log_lines: end.dropped_log_lines,
+            status: InvocationStatus::Error,
+            error_message: truncate_error(error),
+            memory_used_mb: 0,
+            wasm_logs: Vec::new(),
+            dropped_log_lines: 0,
             http: self.http_summary.clone().map(|http| HttpSummary {
                 method: http.method,
                 path: http.path.filter(|_| logs_paths),
@@ -206,7 +194,7 @@ impl Attempts<'_> {
             drop(slot);
             let mut outcome = match result {
                 Err(unavailable) => {
-                    open.unavailable(&unavailable);
+                    open.record_error(unavailable.message.clone(), Some(unavailable.code.status()));
                     // If an earlier attempt ran, report its error instead of `NotStarted`.
                     return Err(last_error.map_or(Failure::NotStarted(unavailable), Failure::Guest));
                 }
@@ -251,33 +239,6 @@ struct OpenAttempt<'a, 'b> {
     /// Set if this attempt decides the response.
     response_status: Option<u16>,
     done: bool,
-}
-
-/// The end of an attempt for its record.
-struct AttemptEnd {
-    status: InvocationStatus,
-    error: String,
-    started_at: Timestamp,
-    took: Duration,
-    output_size: u64,
-    memory_peak: usize,
-    logs: Vec<LogLine>,
-    dropped_log_lines: u64,
-}
-
-impl AttemptEnd {
-    fn without_guest(started_at: Timestamp, took: Duration, error: String) -> Self {
-        Self {
-            status: InvocationStatus::Error,
-            error,
-            started_at,
-            took,
-            output_size: 0,
-            memory_peak: 0,
-            logs: Vec::new(),
-            dropped_log_lines: 0,
-        }
-    }
 }
 
 impl<'a, 'b> OpenAttempt<'a, 'b> {
@@ -328,35 +289,26 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
             outcome.memory_peak,
             outcome.sql_wait,
         );
-        self.write(AttemptEnd {
-            status,
-            error,
-            started_at: outcome.started_at,
-            took: outcome.duration,
-            output_size: outcome.output_size,
-            memory_peak: outcome.memory_peak,
-            logs: outcome.logs,
-            dropped_log_lines: outcome.dropped_log_lines,
-        });
+        let (request, took) = (self.attempts.request, outcome.duration);
+        let mut entry = request.record(outcome.started_at, took, error, self.response_status);
+        (entry.status, entry.output_size) = (status, outcome.output_size);
+        (entry.wasm_logs, entry.dropped_log_lines) = (outcome.logs, outcome.dropped_log_lines);
+        entry.memory_used_mb = u32::try_from(outcome.memory_peak.div_ceil(MIB)).unwrap_or(u32::MAX);
+        self.write(entry, took);
         outcome.result
     }
 
-    fn unavailable(mut self, error: &ApiError) {
-        self.response_status = Some(error.code.status());
-        self.record_error(error.message.clone());
-    }
-
-    fn record_error(&mut self, error: String) {
-        let took = self.clock.elapsed();
+    fn record_error(&mut self, error: String, status: Option<u16>) {
+        let (request, took) = (self.attempts.request, self.clock.elapsed());
         self.attempts.account.failed_without_guest(took);
-        self.write(AttemptEnd::without_guest(self.started_at, took, error));
+        self.write(request.record(self.started_at, took, error, status), took);
     }
 
-    fn write(&mut self, end: AttemptEnd) {
+    fn write(&mut self, mut entry: InvocationRecord, took: Duration) {
         self.done = true;
         let (request, metrics) = (self.attempts.request, self.attempts.metrics);
-        metrics.ended(end.status, request.trigger, end.took);
-        let mut entry = request.record(self.number, end, self.response_status);
+        metrics.ended(entry.status, request.trigger, took);
+        entry.attempt = self.number;
         if let Some(status) = entry.response_status() {
             let has_failed = entry.status != InvocationStatus::Success;
             self.attempts.account.responded(status, has_failed);
@@ -391,7 +343,7 @@ impl Drop for OpenAttempt<'_, '_> {
                     let _ =
                         self.record_outcome(InvocationStatus::Error, reason.to_owned(), partial);
                 }
-                None => self.record_error(reason.to_owned()),
+                None => self.record_error(reason.to_owned(), None),
             }
         }
     }

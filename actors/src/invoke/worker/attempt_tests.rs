@@ -158,12 +158,10 @@ async fn preacquired_slot_is_used_and_released() {
 #[test]
 fn attempt_lost_on_a_peer_is_recorded() {
     let fixture = Fixture::new(0);
-    let record = fixture.request.lost(
-        Timestamp(5),
-        Duration::from_millis(7),
-        &ApiError::validation("gone"),
-        true,
-    );
+    let record =
+        fixture
+            .request
+            .record(Timestamp(5), Duration::from_millis(7), "gone".into(), None);
     assert_eq!(record.request_id, fixture.request.id);
     assert_eq!(
         (record.attempt, record.duration_ms, record.input_size),

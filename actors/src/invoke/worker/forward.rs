@@ -49,16 +49,6 @@ impl Invoker {
         }
     }
 
-    /// Offers an invocation to a few peers, because this node has no free slot.
-    pub(super) async fn offer_for_slot(
-        &self,
-        request: &Request,
-        input: &Bytes,
-        repeatable: bool,
-    ) -> OfferResult {
-        self.offer(request, input, repeatable, Reason::Slots).await
-    }
-
     /// Loads an invocation's module, which takes seconds if it must be compiled. Meanwhile it offers the invocation to
     /// all peers, since a peer that has the module can run it at once.
     pub(super) async fn offer_while_loading(
@@ -86,13 +76,14 @@ impl Invoker {
             };
             self.metrics.unavailable.inc();
             let error = errors::module_at_invoke(&error, &request.id, &request.function);
-            let record = request.lost(started_at, clock.elapsed(), &error, true);
+            let status = Some(error.code.status());
+            let record = request.record(started_at, clock.elapsed(), error.message.clone(), status);
             self.journal.record(record);
             return OfferResult::Failed(error);
         }
     }
 
-    async fn offer(
+    pub(super) async fn offer(
         &self,
         request: &Request,
         input: &Bytes,
@@ -115,7 +106,8 @@ impl Invoker {
         };
         let on_lost = |started_at, took, error: &orama_proto::ApiError| {
             let is_response = !repeatable && !request.response_started();
-            let record = request.lost(started_at, took, error, is_response);
+            let status = is_response.then(|| error.code.status());
+            let record = request.record(started_at, took, error.message.clone(), status);
             self.journal.record(record);
         };
         self.router.offer(&offer, &on_lost).await

@@ -28,7 +28,7 @@ use crate::budget::MemoryBudget;
 use crate::errors;
 use crate::instrumentation::journal::Journal;
 use crate::instrumentation::telemetry::Telemetry;
-use crate::invoke::router::{OfferResult, Router};
+use crate::invoke::router::{OfferResult, Reason, Router};
 use crate::invoke::{Invoke, InvokeOutput};
 use crate::runtime::{Call, PartialOutcome, Runtime};
 
@@ -105,25 +105,14 @@ impl Invoker {
         name: &FunctionName,
         version: Option<u64>,
     ) -> Result<Arc<FunctionVersion>, ApiError> {
-        match resolve::resolve(&*self.catalog, namespace, name, version) {
-            Ok(function) => Ok(function),
-            // Boxed, so that the future of every other invocation stays small.
-            Err(not_found) => {
-                Box::pin(self.confirm_and_resolve(not_found, namespace, name, version)).await
-            }
-        }
-    }
-
-    async fn confirm_and_resolve(
-        &self,
-        not_found: ApiError,
-        namespace: &Namespace,
-        name: &FunctionName,
-        version: Option<u64>,
-    ) -> Result<Arc<FunctionVersion>, ApiError> {
+        let not_found = match resolve::resolve(&*self.catalog, namespace, name, version) {
+            Ok(function) => return Ok(function),
+            Err(error) => error,
+        };
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
         let confirm = || self.catalog.confirm(deadline);
-        if !self.confirmations.after_now(deadline, confirm).await {
+        // Boxed, so that the future of every other invocation stays small.
+        if !Box::pin(self.confirmations.after_now(deadline, confirm)).await {
             return Err(errors::unconfirmed(&not_found));
         }
         resolve::resolve(&*self.catalog, namespace, name, version)
@@ -174,7 +163,7 @@ impl Invoker {
         let offer_result = match slot {
             _ if request.streams() => OfferResult::Here,
             _ if !self.router.has_peers() || self.admission.is_closed() => OfferResult::Here,
-            None => Box::pin(self.offer_for_slot(&request, input, repeatable)).await,
+            None => Box::pin(self.offer(&request, input, repeatable, Reason::Slots)).await,
             Some(_) if self.has_module(&request) => OfferResult::Here,
             // The invocation keeps its slot, which limits how many wait for modules.
             Some(_) => Box::pin(self.offer_while_loading(&request, input, repeatable)).await,

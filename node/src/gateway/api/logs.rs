@@ -2,7 +2,7 @@
 
 use std::ops::RangeInclusive;
 
-use orama_proto::api::{LogsDeleted, LogsPage, LogsResponse};
+use orama_proto::api::{LogsDeleted, LogsResponse};
 use orama_proto::http::logged_prefix;
 use orama_proto::id::trace_named;
 use orama_proto::invocation::{InvocationStatus, first_id_at};
@@ -43,14 +43,7 @@ impl Api {
         reject_unknown_parameters(query_string, SEARCH_PARAMETERS)?;
         let mut query = search(query_string, call.namespace()?)?;
         query.function = function(query_string)?;
-        let page = self.platform.logs().query(query).await?;
-        respond::ok(&LogsPage {
-            count: page.records.len(),
-            invocations: page.records,
-            next: page.next,
-            since: page.since,
-            silent: page.silent,
-        })
+        respond::ok(&self.platform.logs().query(query).await?)
     }
 
     pub(super) async fn delete_logs(&self, call: &Call) -> HttpResult {
@@ -82,7 +75,7 @@ impl Api {
         query.function = Some(name.clone());
         let wasm_only = path::flag(query_string, "wasm_only")?;
         let page = self.platform.logs().query(query).await?;
-        let invocations = page.records;
+        let invocations = page.invocations;
         // Returns 404 only if there are no records, so that the logs of a deleted function stay readable.
         let is_unknown = || self.platform.meta().versions(&namespace, &name).is_none();
         if invocations.is_empty() && is_unknown() {
