@@ -7,6 +7,7 @@ use clap::{ArgGroup, Args, Subcommand};
 use orama_proto::Timestamp;
 use orama_proto::quantities::parse_duration;
 
+use super::operator::duration_up_to_a_day;
 use crate::function::{Language, Purpose};
 
 /// `orama function …`
@@ -88,6 +89,24 @@ pub enum FunctionCommand {
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         version: Option<u64>,
     },
+    /// Compare a running canary with the stable version, or change its share of clients
+    Canary {
+        /// NAME, or NAME@VERSION of the canary
+        name: String,
+        /// Change the percentage of clients that get the canary
+        #[arg(long, value_parser = clap::value_parser!(u8).range(..=100))]
+        percent: Option<u8>,
+    },
+    /// Make the canary the stable version
+    Promote {
+        /// NAME, or NAME@VERSION of the canary
+        name: String,
+    },
+    /// End the canary and return all clients to the stable version; migrations are not undone
+    Abort {
+        /// NAME, or NAME@VERSION of the canary
+        name: String,
+    },
     /// Enable a disabled function
     Enable {
         /// The function's name
@@ -159,6 +178,22 @@ pub struct DeployArgs {
     /// Deploy only if this is still the latest version, to avoid overwriting a concurrent deploy
     #[arg(long, value_name = "N")]
     pub if_version: Option<u64>,
+    /// See [`DeployAllArgs::dev`].
+    #[arg(skip)]
+    pub dev: bool,
+    #[command(flatten)]
+    pub release: ReleaseArgs,
+}
+
+/// The canary flags of both deploy commands.
+#[derive(Debug, Clone, Copy, Args)]
+pub struct ReleaseArgs {
+    /// Deploy as a canary that serves the HTTP requests of this percentage of clients
+    #[arg(long, value_name = "PERCENT", value_parser = clap::value_parser!(u8).range(..=100))]
+    pub canary: Option<u8>,
+    /// Promote the canary after this time, such as 5m; abort it if it fails more often or gets too little traffic
+    #[arg(long, value_name = "DURATION", requires = "canary", value_parser = duration_up_to_a_day)]
+    pub watch: Option<Duration>,
 }
 
 /// `orama deploy`
@@ -176,6 +211,8 @@ pub struct DeployAllArgs {
     /// Set by `orama dev`, which deploys while files are being edited
     #[arg(long, hide = true)]
     pub dev: bool,
+    #[command(flatten)]
+    pub release: ReleaseArgs,
 }
 
 /// `orama function invoke`

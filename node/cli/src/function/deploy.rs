@@ -40,6 +40,10 @@ const CHUNK_BYTES: usize = 64 * 1024;
 pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
     let project = Project::open(&args.dir, target.environment.as_deref())?;
+    if args.release.canary.is_some() {
+        // On the route used below, an older node would ignore the canary and release the version to everyone.
+        return super::deploy_all::publish(app, &[project], args, false, interrupt).await;
+    }
     let token = target.require_credential()?;
     let client = Client::new(target.url, Some(token))?;
     let wasm = tokio::select! {

@@ -16,6 +16,7 @@ use reqwest::header::CONTENT_TYPE;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 
+use super::canary;
 use super::deploy::{
     DEPLOY_TIMEOUT, interrupted_before_publish, prepare_module, retry_delay, warn_of_late_nodes,
 };
@@ -24,7 +25,7 @@ use super::static_assets;
 use super::wrangler::{self, d1};
 use crate::App;
 use crate::args::{DeployAllArgs, DeployArgs};
-use crate::client::Client;
+use crate::client::{Client, Response};
 use crate::db::migrate::migrate;
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
@@ -40,6 +41,31 @@ const DEPTH_MAX: usize = 5;
 pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
     let projects = projects(&args.dir, target.environment.as_deref())?;
+    let args = DeployArgs {
+        dir: args.dir.clone(),
+        no_build: args.no_build,
+        skip_unsupported: args.skip_unsupported,
+        rebuild: false,
+        if_version: None,
+        dev: args.dev,
+        release: args.release,
+    };
+    publish(app, &projects, &args, true, interrupt).await
+}
+
+/// Builds the projects and publishes those that changed.
+pub(super) async fn publish(
+    app: &mut App,
+    projects: &[Project],
+    args: &DeployArgs,
+    with_migrations: bool,
+    interrupt: &mut Interrupt,
+) -> Result<()> {
+    if args.release.watch.is_some() && matches!(args.release.canary, Some(0 | 100)) {
+        let problem = "--watch needs traffic on both versions: set --canary between 1 and 99";
+        return Err(CliError::Usage(problem.into()));
+    }
+    let target = app.target()?;
     let token = target.require_credential()?;
     let client = Client::new(target.url, Some(token))?;
     for project in projects
@@ -48,38 +74,38 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
     {
         suggest_import(app, &client, &project.dir.join(".dev.vars")).await?;
     }
-    let request = tokio::select! {
+    let (request, involves_canary) = tokio::select! {
         biased;
         () = interrupt.next() => return Err(interrupted_before_publish()),
-        request = build_and_upload(app, &client, &projects, args) => request?,
+        request = build_and_upload(app, &client, projects, args) => request?,
     };
     // Migrations run after all builds, so that a compile error leaves the database unchanged.
-    d1::check_single(&client, &projects).await?;
-    let dir = match (&projects[..], wrangler::is_project(&args.dir)) {
+    d1::check_single(&client, projects).await?;
+    let dir = match (projects, wrangler::is_project(&args.dir)) {
+        _ if !with_migrations => None,
         ([project], true) if project.wrangler.is_some() => d1::migrations_dir(project)?,
         _ => Some(args.dir.join(MIGRATIONS))
-            .inspect(|dir| warn_of_other_migrations(app, &projects, dir)),
+            .inspect(|dir| warn_of_other_migrations(app, projects, dir)),
     };
     let migrated = match dir.filter(|dir| dir.is_dir()) {
         None => Vec::new(),
         Some(dir) => {
-            // Only the node knows whether a Worker becomes the site, and so conflicts with another application.
-            if projects.iter().any(|it| it.manifest.spec.options.wrangler) {
+            // Only the node knows whether the deploy conflicts with a canary, or a Worker with another site.
+            if involves_canary || projects.iter().any(|it| it.manifest.spec.options.wrangler) {
                 let check = PublishTogetherRequest {
                     dry_run: true,
                     ..request.clone()
                 };
-                client
-                    .post_within(&["deployments"], &check, DEPLOY_TIMEOUT)
-                    .await?;
+                send(&client, &check).await?;
             }
             migrate(app, &client, dir, false, args.dev).await?.names
         }
     };
-    let response = client
-        .post_within(&["deployments"], &request, DEPLOY_TIMEOUT)
-        .await?;
-    let deployment: PublishTogetherResponse = response.parse()?;
+    let mut deployment: PublishTogetherResponse = send(&client, &request).await?.parse()?;
+    let published = &mut deployment.published;
+    if let Some(duration) = args.release.watch.filter(|_| !published.is_empty()) {
+        canary::watch::run(app, &client, published, duration, interrupt).await?;
+    }
     if app.out.json() {
         return app.out.value(&json!({
             "migrations": migrated,
@@ -92,11 +118,12 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
     }
     for NewVersion { function, replaces } in &deployment.published {
         let FunctionInfo { name, version, .. } = function;
-        app.out.line(match replaces {
-            Some(previous) => {
+        app.out.line(match (canary::summary(function), replaces) {
+            (Some(summary), _) => summary,
+            (None, Some(previous)) => {
                 format!("Deployed {name} version {version} in place of version {previous}")
             }
-            None => format!("Deployed {name} version {version}"),
+            (None, None) => format!("Deployed {name} version {version}"),
         })?;
         wrangler::summary(function).map_or(Ok(()), |summary| app.out.line(summary))?;
     }
@@ -109,6 +136,16 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
         app.out.warn(text);
     }
     Ok(())
+}
+
+async fn send(client: &Client, request: &PublishTogetherRequest) -> Result<Response> {
+    let sending = client.post_within(&["deployments"], request, DEPLOY_TIMEOUT);
+    let mut result = sending.await;
+    if let Err(CliError::Api(failure)) = &mut result {
+        // CI must be able to tell a rejected canary from an aborted one, which exits with 1.
+        failure.of_deploy = request.functions.iter().any(|it| it.canary.is_some());
+    }
+    result
 }
 
 /// Warns that per-project migrations are ignored. A namespace has one database, so its migrations must be in one
@@ -127,29 +164,25 @@ fn warn_of_other_migrations(app: &mut App, projects: &[Project], applied_dir: &P
     }
 }
 
-/// Builds all functions, and uploads the modules and static assets that the gateway does not have.
+/// Builds all functions, and uploads the modules and static assets that the gateway does not have. Also returns whether
+/// one of the functions has or gets a canary.
 async fn build_and_upload(
     app: &mut App,
     client: &Client,
     projects: &[Project],
-    args: &DeployAllArgs,
-) -> Result<PublishTogetherRequest> {
+    args: &DeployArgs,
+) -> Result<(PublishTogetherRequest, bool)> {
     client.check_credential().await?;
     // Listed before building, so that a concurrent deploy is detected instead of overwritten.
     let list: FunctionList = client.get(&["functions"], &[]).await?.parse()?;
+    let mut involves_canary = args.release.canary.is_some();
     let mut functions = Vec::with_capacity(projects.len());
     for project in projects {
         let name = project.manifest.name.as_str();
-        let args = DeployArgs {
-            dir: project.dir.clone(),
-            no_build: args.no_build,
-            skip_unsupported: args.skip_unsupported,
-            rebuild: false,
-            if_version: None,
-        };
-        let wasm = prepare_module(app, client, project, &args).await?;
+        let wasm = prepare_module(app, client, project, args).await?;
         let wasm_cid = ContentId::of(&wasm).to_string();
         let newest = list.functions.iter().rfind(|info| info.name == name);
+        involves_canary |= newest.is_some_and(|newest| newest.canary_version.is_some());
         let proof = match newest.is_some_and(|newest| newest.wasm_cid == wasm_cid) {
             true => None,
             false => {
@@ -169,19 +202,21 @@ async fn build_and_upload(
                 }
             });
         }
+        let version = newest.map_or(0, |newest| newest.version);
         functions.push(Publication {
-            canary: None,
             metadata: project.manifest.metadata(),
             wasm_cid,
             proof,
             pages,
-            if_version: Some(newest.map_or(0, |newest| newest.version)),
+            if_version: args.if_version.or(Some(version)),
+            canary: args.release.canary,
         });
     }
-    Ok(PublishTogetherRequest {
+    let request = PublishTogetherRequest {
         functions,
         dry_run: false,
-    })
+    };
+    Ok((request, involves_canary))
 }
 
 async fn store<T: DeserializeOwned>(

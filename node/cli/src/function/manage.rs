@@ -19,6 +19,7 @@ use super::super::logs::{delete_logs, warn_of_silent_nodes};
 use super::super::output::{Output, last_used, printable, seconds};
 use super::super::prompt::confirm;
 use super::super::table::Table;
+use super::canary::is_released;
 use super::deploy::report_rollout;
 use super::{parse_name, parse_versioned_name};
 
@@ -51,7 +52,10 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<()> {
         };
         table.row([
             info.name.clone(),
-            info.version.to_string(),
+            match info.canary_version {
+                Some(canary) => format!("{} (canary {canary})", info.version),
+                None => info.version.to_string(),
+            },
             status(info.status).to_owned(),
             format!("{}MB", info.memory_limit_mb),
             format!("{}s", info.timeout_seconds),
@@ -183,13 +187,13 @@ async fn effect_of_deleting(
     }))
 }
 
-/// The versions that are not deleted, the newest last.
+/// The released versions that are not deleted, the newest last.
 async fn existing(client: &Client, function: &str) -> Result<Vec<FunctionInfo>> {
     let response = client
         .get(&["functions", function, "versions"], &[])
         .await?;
     let mut versions = response.parse::<VersionList>()?.versions;
-    versions.retain(|info| info.status != FunctionStatus::Deleted);
+    versions.retain(|info| info.status != FunctionStatus::Deleted && is_released(info));
     versions.sort_by_key(|info| info.version);
     Ok(versions)
 }

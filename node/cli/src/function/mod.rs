@@ -1,6 +1,7 @@
 //! `orama function …`: dispatches the subcommands and parses function names.
 
 mod build;
+mod canary;
 mod connect;
 mod dead_letters;
 mod deploy;
@@ -47,6 +48,9 @@ pub async fn run(app: &mut App, command: FunctionCommand) -> Result<()> {
         FunctionCommand::Logs(args) => logs::run(app, args).await,
         FunctionCommand::Versions { name, values } => versions::run(app, &name, values).await,
         FunctionCommand::Rollback { name, version } => manage::rollback(app, &name, version).await,
+        FunctionCommand::Canary { name, percent } => canary::run(app, &name, percent).await,
+        FunctionCommand::Promote { name } => canary::end(app, &name, "promote").await,
+        FunctionCommand::Abort { name } => canary::end(app, &name, "abort").await,
         FunctionCommand::Enable { name } => manage::enable(app, &name).await,
         FunctionCommand::Disable { name, discard } => manage::disable(app, &name, discard).await,
         FunctionCommand::Secrets(command) => secrets::run(app, command).await,

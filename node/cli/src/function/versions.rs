@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use orama_proto::api::VersionList;
-use orama_proto::function::{FunctionInfo, FunctionStatus, KnownOptions};
+use orama_proto::function::{CanaryState, FunctionInfo, FunctionStatus, KnownOptions};
 use serde_json::{Value, json};
 
+use super::canary::is_released;
 use super::manage::status;
 use super::parse_name;
 use crate::App;
@@ -23,19 +24,22 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<()> {
     let response = app.client()?.get(&path, query).await?;
     app.out.response(&response, |out, list: VersionList| {
         let mut table = Table::new(&["VERSION", "WASM CID", "STATUS", "CREATED", "BY", "NOTE"]);
-        let before = list.versions.iter().skip(1).map(Some).chain([None]);
-        let existing = list
-            .versions
-            .iter()
+        let released = || list.versions.iter().filter(|info| is_released(info));
+        let existing = released()
             .filter(|info| info.status != FunctionStatus::Deleted);
         let current = existing.map(|info| info.version).max();
-        for (info, before) in list.versions.iter().zip(before) {
+        for info in &list.versions {
             let mut note = Vec::new();
             note.extend((Some(info.version) == current).then(|| "current".to_owned()));
+            note.extend(info.canary.map(|canary| match canary.state {
+                CanaryState::Running => format!("canary at {}%", canary.percent),
+                CanaryState::Promoted => "promoted".to_owned(),
+                CanaryState::Aborted => "aborted".to_owned(),
+            }));
             if let Some(from) = info.rolled_back_from {
                 note.push(format!("copy of version {from}"));
             }
-            if let Some(before) = before {
+            if let Some(before) = released().find(|before| before.version < info.version) {
                 note.extend(changes(before, info, values));
             }
             table.row([
