@@ -3,6 +3,7 @@ import { ago, button, can, confirm, fill, filters, h, header, input, link, regio
 import { commonFilters, filterOf, neverInvoked, noMatch } from "../logs/index.js";
 import { stream } from "../logs/stream.js";
 import { RESTART_NOTE, trafficCharts } from "../overview/traffic.js";
+import { canaryCard } from "./canary.js";
 import { badges, noFunctions } from "./index.js";
 import { invokeTab } from "./invoke.js";
 import { settingsTab } from "./settings.js";
@@ -85,14 +86,18 @@ export default async function detail(view) {
       actions: actions(view, version),
     });
   };
-  const [top, body] = [h("div", heading()), h("div.stack", tab())];
+  const newCanary = () => (version.canary_version ? canaryCard(view, name, version.canary_version) : undefined);
+  let canary = newCanary();
+  const [top, body] = [h("div.stack", heading(), canary), h("div.stack", tab())];
 
   // Polls the function, so that the page updates after a deploy or a status change.
   view.every(3000, async () => {
     const before = version;
     version = await load().catch(() => before);
-    if (version.version === before.version && version.status === before.status) return;
-    fill(top, heading());
+    const isSame = version.version === before.version && version.canary_version === before.canary_version;
+    if (isSame && version.status === before.status) return document.querySelector("dialog") || canary?.reload();
+    canary = newCanary();
+    fill(top, heading(), canary);
     if (current === "versions" || current === "settings") fill(body, tab());
   });
   return [top, element, body];

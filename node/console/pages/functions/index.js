@@ -13,6 +13,7 @@ export const noFunctions = () =>
 /** @param {Version} info */
 export const badges = (info) => [
   badge(`v${info.version}`),
+  !!info.canary_version && badge(`canary v${info.canary_version}`, "warn"),
   info.status === "inactive" && badge("disabled", "warn"),
   info.is_public && badge("public", "info"),
   info.is_internal && badge("internal"),

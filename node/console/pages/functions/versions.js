@@ -5,10 +5,16 @@ import { settingsOf } from "./settings.js";
 /** @typedef {Schemas["FunctionInfo"]} Version */
 
 /** Newest first. @param {View} view @param {string} name */
-export async function existingVersions(view, name) {
+async function allVersions(view, name) {
   const { versions } = await view.api.get("/v1/functions/{function}/versions", { function: name, settings: 1 });
   return versions.filter(({ status }) => status !== "deleted");
 }
+
+/** False for a running or aborted canary. @param {Version} version */
+const isReleased = ({ canary }) => !canary || canary.state === "promoted";
+
+/** The current version, then the targets of a rollback. @param {View} view @param {string} name */
+export const existingVersions = async (view, name) => (await allVersions(view, name)).filter(isReleased);
 
 /**
  * The differences between two versions. Like `orama function versions`, it hides the values of environment variables.
@@ -48,8 +54,10 @@ export async function rollBack(view, current, target) {
 /** @param {View} view @param {string} name */
 export function versionsTab(view, name) {
   async function load() {
-    const all = await existingVersions(view, name);
-    return all.map((item, at) => ({ item, before: all[at + 1], current: all[0] }));
+    const all = await allVersions(view, name);
+    const [current] = all.filter(isReleased);
+    const hasCanary = all.some(({ canary }) => canary?.state === "running");
+    return all.map((item, at) => ({ item, before: all.slice(at + 1).find(isReleased), current, hasCanary }));
   }
   return table(view, {
     label: "Versions",
@@ -58,7 +66,11 @@ export function versionsTab(view, name) {
     columns: [
       {
         title: "Version",
-        cell: ({ item, current }) => [h("strong", `v${item.version} `), item === current && badge("current", "info")],
+        cell: ({ item, current }) => [
+          h("strong", `v${item.version} `),
+          item === current && badge("current", "info"),
+          !isReleased(item) && badge(`${item.canary?.state} canary`, "warn"),
+        ],
       },
       {
         title: "Changes",
@@ -75,10 +87,12 @@ export function versionsTab(view, name) {
       {
         title: "Actions",
         class: "actions",
-        cell: ({ item, current }) => [
+        cell: ({ item, current, hasCanary }) => [
           can("read") && h("a.button.small", { href: link("function", { name, version: item.version }) }, "Logs"),
           can("deploy") &&
             item !== current &&
+            isReleased(item) &&
+            !hasCanary &&
             button("Roll back", () => rollBack(view, current, item), {
               kind: "small",
               label: `Roll back to v${item.version}`,
