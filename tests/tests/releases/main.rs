@@ -3,3 +3,4 @@
 mod canary_api;
 mod response_status;
 mod tls;
+mod watch;

@@ -25,8 +25,7 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<()> {
     app.out.response(&response, |out, list: VersionList| {
         let mut table = Table::new(&["VERSION", "WASM CID", "STATUS", "CREATED", "BY", "NOTE"]);
         let released = || list.versions.iter().filter(|info| is_released(info));
-        let existing = released()
-            .filter(|info| info.status != FunctionStatus::Deleted);
+        let existing = released().filter(|info| info.status != FunctionStatus::Deleted);
         let current = existing.map(|info| info.version).max();
         for info in &list.versions {
             let mut note = Vec::new();

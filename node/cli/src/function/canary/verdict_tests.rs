@@ -9,7 +9,10 @@ struct Random(u64);
 
 impl Random {
     fn draw(&mut self) -> f64 {
-        self.0 = self.0.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+        self.0 = self
+            .0
+            .wrapping_mul(6_364_136_223_846_793_005)
+            .wrapping_add(1);
         (self.0 >> 11) as f64 / (1u64 << 53) as f64
     }
 }
@@ -48,9 +51,11 @@ fn an_equal_canary_is_rarely_aborted_despite_400_checks() {
             let uneven = |random: &mut Random, _| ((1.0 / (random.draw() + 0.01)) as u64 + 1, rate);
             fractions.push(aborted(2000, share, uneven));
             // Some clients retry a request that fails on both versions.
-            fractions.push(aborted(2000, share, |random, _| match random.draw() < rate {
-                true => (1000, 1.0),
-                false => (2, 0.0),
+            fractions.push(aborted(2000, share, |random, _| {
+                match random.draw() < rate {
+                    true => (1000, 1.0),
+                    false => (2, 0.0),
+                }
             }));
         }
     }

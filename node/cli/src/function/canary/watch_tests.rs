@@ -40,7 +40,11 @@ async fn a_promotion_needs_enough_requests_and_clients() {
 
 #[tokio::test]
 async fn a_promotion_needs_the_counters_of_all_nodes() {
-    let recovers = vec![(503, String::new()), status(5, 5, &["b"]), status(100, 20, &[])];
+    let recovers = vec![
+        (503, String::new()),
+        status(5, 5, &["b"]),
+        status(100, 20, &[]),
+    ];
     final_check(recovers).await.unwrap();
     let result = final_check(vec![status(100, 20, &["b"]); ATTEMPTS as usize]).await;
     assert!(result.unwrap_err().contains("no response from b"));
