@@ -36,6 +36,12 @@ pub const ASSET_RULES_MAX_BYTES: usize = 256 * KIB;
 pub const ASSET_PATTERNS_MAX: usize = 100;
 /// Longest of these patterns.
 pub const ASSET_PATTERN_MAX_BYTES: usize = 256;
+/// `keep_hashed_assets_sec` of Wrangler projects and canaries that do not set it.
+pub const ASSET_KEEP_DEFAULT_SECS: u32 = 3_600;
+/// Largest `keep_hashed_assets_sec`.
+pub const ASSET_KEEP_MAX_SECS: u32 = 7 * 86_400;
+/// Archives of other versions that a request for a hashed file may load.
+pub const ASSET_ARCHIVES_SEARCHED: usize = 3;
 /// Largest text field of a deploy form; the metadata part may be this long.
 pub const DEPLOY_FIELD_MAX_BYTES: usize = 256 * KIB;
 /// Largest JSON body of an administrative or secrets call.

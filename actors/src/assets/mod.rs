@@ -3,6 +3,7 @@
 //! An archive is loaded from its blob on the first request for one of its files. Files are slices of it, shared by all
 //! responses. Archives count against the memory budget, and the least recently used are evicted.
 
+pub mod hashed;
 pub(crate) mod host;
 pub mod routing;
 
@@ -14,7 +15,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use orama_cluster::BlobNet;
+use orama_cluster::{BlobNet, MetaStore};
 use orama_proto::asset_archive::{self, AssetArchive};
 use orama_proto::asset_rules::AssetRules;
 use orama_proto::function::FunctionSpec;
@@ -96,6 +97,7 @@ struct CachedArchive {
 /// The archives that this node has in memory.
 pub struct AssetCache {
     blobs: BlobNet,
+    meta: MetaStore,
     memory: Arc<Holder>,
     archives: Mutex<HashMap<ContentId, CachedArchive>>,
     loading: KeyedSemaphore<ContentId>,
@@ -105,6 +107,7 @@ pub struct AssetCache {
 impl AssetCache {
     pub(crate) fn new(
         blobs: BlobNet,
+        meta: &MetaStore,
         budget: &MemoryBudget,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
@@ -112,6 +115,7 @@ impl AssetCache {
         let cached_bytes = IntGauge::register(registry, "orama_pages_bytes", help, ())?;
         Ok(Self {
             blobs,
+            meta: meta.clone(),
             memory: Arc::clone(&budget.bodies),
             archives: Mutex::default(),
             loading: KeyedSemaphore::new(1),
@@ -119,7 +123,7 @@ impl AssetCache {
         })
     }
 
-    pub async fn get(&self, archive: AssetArchive) -> Result<Arc<Assets>, ApiError> {
+    async fn get(&self, archive: AssetArchive) -> Result<Arc<Assets>, ApiError> {
         if let Some(assets) = self.cached(archive.cid) {
             return Ok(assets);
         }

@@ -170,7 +170,7 @@ impl Platform {
         let memory = usize::try_from(options.memory).unwrap_or(usize::MAX);
         let budget = MemoryBudget::register(memory, registry)?;
         let blobs = BlobNet::start(blobs, cluster.clone(), registry)?;
-        let assets = Arc::new(AssetCache::new(blobs.clone(), &budget, registry)?);
+        let assets = Arc::new(AssetCache::new(blobs.clone(), &meta, &budget, registry)?);
         let services = HostServices {
             assets: Arc::clone(&assets),
             clients: Arc::new(clients.clone()),

@@ -240,6 +240,9 @@ settings! {
     own_paths: bool, since BINDINGS;
     /// If `false`, the function's logs omit the paths of HTTP requests.
     log_paths: Option<bool>, since RESPONSE_STATUS;
+    /// How many seconds the replaced version still provides its static assets with a content hash. If absent: an hour
+    /// for Wrangler projects and after a canary, otherwise 0.
+    keep_hashed_assets_sec: Option<u32>, range Range(0, limits::ASSET_KEEP_MAX_SECS, " seconds"), since CANARIES;
 }
 
 /// The rules that a JavaScript function follows for I/O and for the end of an invocation.

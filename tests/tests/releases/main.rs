@@ -1,6 +1,7 @@
 //! Black-box tests of releasing safely: error rates, canaries and HTTPS.
 
 mod canary_api;
+mod hashed_assets;
 mod response_status;
 mod tls;
 mod watch;

@@ -122,7 +122,7 @@ impl Api {
             let found = resolved.filter(|it| it.is_canary()).unwrap_or(found);
             // This may be a newer version, whose function guards the path.
             if static_assets::come_first(call, Some(&found)) {
-                site = Box::pin(self.load_site(&found)).await?;
+                site = Some(Box::pin(self.load_site(call, &found)).await?);
             }
             resolved = Some(found);
         }

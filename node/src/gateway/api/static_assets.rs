@@ -14,6 +14,7 @@ use actix_web::http::header::{
 use actix_web::http::{Method, StatusCode};
 use bytes::Bytes;
 use futures::{Stream, stream};
+use orama_actors::assets::hashed::HashedFile;
 use orama_actors::assets::routing::{AssetRequest, AssetResponse, runs_worker_first};
 use orama_actors::assets::{Asset, Assets, cache_control};
 use orama_actors::media_type;
@@ -39,6 +40,7 @@ const CHUNK_BYTES: usize = 64 * KIB;
 /// The static assets of the version that a request is for.
 pub(super) struct Site {
     assets: Arc<Assets>,
+    hashed: Option<HashedFile>,
     function: Arc<FunctionVersion>,
 }
 
@@ -67,18 +69,19 @@ fn own_path(call: &Call) -> &str {
 }
 
 impl Api {
-    /// The static assets of a version that the caller may invoke, if it has any.
+    /// The static assets of a version that the caller may invoke.
     pub(super) async fn load_site(
         &self,
+        call: &Call,
         function: &Arc<FunctionVersion>,
-    ) -> Result<Option<Site>, ApiError> {
-        let Some(archive) = function.spec.options.pages else {
-            return Ok(None);
-        };
-        Ok(Some(Site {
-            assets: self.platform.assets().get(archive).await?,
+    ) -> Result<Site, ApiError> {
+        let path = path::decode(own_path(call), false).unwrap_or_default();
+        let (assets, hashed) = self.platform.assets().for_path(function, &path).await?;
+        Ok(Site {
+            assets,
+            hashed,
             function: Arc::clone(function),
-        }))
+        })
     }
 }
 
@@ -125,6 +128,7 @@ impl Site {
     async fn serve_routed(&self, call: &Call, routing: &AssetRouting) -> Option<HttpResponse> {
         let request = AssetRequest {
             assets: &self.assets,
+            hashed: self.hashed.as_ref(),
             routing,
             method: call.request.method().as_str(),
             path: own_path(call),
@@ -162,7 +166,8 @@ impl Site {
             true => files.get(&format!("{name}{INDEX}")),
             false => files
                 .get(name)
-                .or_else(|| files.get(&format!("{name}.html"))),
+                .or_else(|| files.get(&format!("{name}.html")))
+                .or_else(|| Some(self.hashed.as_ref()?.named(name)?.1)),
         }
     }
 
