@@ -422,6 +422,10 @@ fn golden_replies_of_the_metadata() {
     let what = || "function".to_owned();
     let name = || "hello".to_owned();
     let replies = [
+        (
+            "canary",
+            MetaResponse::Rejected(MetaRejection::Canary(what())),
+        ),
         ("done", MetaResponse::Done),
         ("unchanged", MetaResponse::Unchanged),
         ("version", version(FunctionStatus::Inactive)),
