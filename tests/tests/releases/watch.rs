@@ -164,7 +164,7 @@ async fn the_cli_manages_a_canary_and_a_watch_leaves_none_running() {
     .await;
     expect(orama, "function list", 0, "1 (canary 5)").await;
     expect(orama, "function get shop", 0, r#""canary_version": 5"#).await;
-    expect(orama, "function versions shop", 0, "at 30%; env RELEASE").await;
+    expect(orama, "function versions shop", 0, "at 30%; code").await;
     expect(orama, "function promote shop", 0, "Promoted shop version 5").await;
     expect(orama, "function rollback shop", 0, "a copy of version 1").await;
 
@@ -212,6 +212,7 @@ async fn the_console_shows_aborts_and_promotes_a_canary() {
         assert_eq!(visit(&[node.url()], 2).await[survivor], 2);
     }
     page.sees("aborted canary").await;
+    page.lacks("canary: none").await;
     let targets =
         "[...document.querySelectorAll('[aria-label^=Roll]')].map(it => it.ariaLabel).join()";
     assert_eq!(page.value(targets).await, "Roll back to v1");

@@ -219,7 +219,8 @@ pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<()> 
         Some(version) => version,
         None => previous(&existing(&client, name.as_str()).await?).ok_or_else(|| {
             CliError::NotFound(format!(
-                "{name} is at its oldest version; to choose another, give its number from `orama function versions {name}`"
+                "{name} is at its oldest version; to choose another, give its number from `orama function versions {name}`, \
+                 or end a canary with `orama function abort {name}`"
             ))
         })?,
     };

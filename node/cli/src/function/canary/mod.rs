@@ -4,6 +4,7 @@ mod verdict;
 pub mod watch;
 
 use orama_proto::api::canary::{CanaryRequest, CanaryStatus};
+use orama_proto::api::stats::CLIENTS_MAX;
 use orama_proto::function::{CanaryState, FunctionInfo};
 use reqwest::Method;
 use serde_json::json;
@@ -66,12 +67,20 @@ fn comparison(name: &str, status: &CanaryStatus) -> String {
     ] {
         let error_percent = 100.0 * verdict::error_rate(traffic);
         let p95 = traffic.p95_ms.map(|ms| format!("{ms:.1} ms"));
+        let more = if traffic.clients < CLIENTS_MAX as u64 {
+            ""
+        } else {
+            "+"
+        };
         table.row([
             format!("{version} ({role})"),
             format!("{share}%"),
             traffic.requests.to_string(),
             format!("{} ({error_percent:.1}%)", traffic.errors),
-            format!("{} ({} with 5xx)", traffic.clients, traffic.failed_clients),
+            format!(
+                "{}{more} ({} with 5xx)",
+                traffic.clients, traffic.failed_clients
+            ),
             p95.unwrap_or_else(|| "-".into()),
         ]);
     }
