@@ -8,7 +8,6 @@ use orama_proto::topology::Release;
 use serde_json::json;
 use wasmtime::Caller;
 
-use super::hashed::HashedFile;
 use super::routing::{AssetRequest, AssetResponse, decode};
 use super::{AssetCache, Assets, cache_control};
 use crate::hostfn::bytes::{name, or_warn, return_bytes};
@@ -21,7 +20,6 @@ use crate::runtime::slices;
 const CHUNK_BYTES: usize = 256 * KIB;
 
 type Cache = Arc<AssetCache>;
-type Loaded = (Arc<Assets>, Option<HashedFile>);
 
 pub(crate) const FAMILY: &[Import<Cache>] = &[
     // Looks up a path and query in the version's [static assets](../guides/web-apps.md). Returns JSON with `status`,
@@ -32,7 +30,7 @@ pub(crate) const FAMILY: &[Import<Cache>] = &[
     import!(bytes assets_read(file: Slice, from: i64) = read(cache)).since(Release::BINDINGS),
 ];
 
-async fn load(caller: &mut Caller<'_, Guest>, cache: &AssetCache, path: &str) -> Option<Loaded> {
+async fn load(caller: &mut Caller<'_, Guest>, cache: &AssetCache, path: &str) -> Option<Assets> {
     let function = Arc::clone(&caller.data().function);
     let loaded = slices::wait(caller, Box::pin(cache.for_path(&function, path))).await;
     or_warn(caller, "assets", loaded.map_err(|error| error.to_string()))
@@ -49,13 +47,12 @@ async fn fetch(
         return Ok(0);
     };
     let (path, query) = target.split_once('?').unwrap_or((&target, ""));
-    let Some((assets, hashed)) = load(&mut caller, &cache, &decode(path)).await else {
+    let Some(assets) = load(&mut caller, &cache, &decode(path)).await else {
         return Ok(0);
     };
     let spec = &caller.data().function.spec;
     let request = AssetRequest {
         assets: &assets,
-        hashed: hashed.as_ref(),
         routing: &spec.options.asset_routing.clone().unwrap_or_default(),
         method: &method,
         path,
@@ -92,12 +89,11 @@ async fn fetch(
 
 async fn read(mut caller: Caller<'_, Guest>, cache: Cache, file: Slice, from: i64) -> HostResult {
     let file = name(&mut caller, "assets_read", file).unwrap_or_default();
-    let Some((assets, hashed)) = load(&mut caller, &cache, &format!("/{file}")).await else {
+    let Some(assets) = load(&mut caller, &cache, &format!("/{file}")).await else {
         return Ok(0);
     };
-    let asset = assets.files.get(&file);
-    let asset = asset.or_else(|| Some(hashed.as_ref()?.named(&file)?.1));
-    let rest = asset.and_then(|asset| asset.content.get(usize::try_from(from).ok()?..));
+    let asset = assets.file(&file);
+    let rest = asset.and_then(|(_, asset)| asset.content.get(usize::try_from(from).ok()?..));
     let chunk = rest.and_then(|rest| rest.chunks(CHUNK_BYTES).next());
     return_bytes(&mut caller, chunk.unwrap_or_default()).await
 }

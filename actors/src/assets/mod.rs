@@ -3,7 +3,7 @@
 //! An archive is loaded from its blob on the first request for one of its files. Files are slices of it, shared by all
 //! responses. Archives count against the memory budget, and the least recently used are evicted.
 
-pub mod hashed;
+mod hashed;
 pub(crate) mod host;
 pub mod routing;
 
@@ -71,12 +71,22 @@ impl Asset {
 }
 
 /// The contents of an archive.
-#[derive(Default)]
+#[derive(Default, Clone)]
 pub struct Assets {
     /// The files, by paths such as `css/site.css`.
-    pub files: HashMap<String, Asset>,
+    files: Arc<HashMap<String, Asset>>,
     /// Its `_headers` and `_redirects`, which apply only to versions with `asset_rules` or `asset_routing`.
-    pub rules: AssetRules,
+    pub rules: Arc<AssetRules>,
+    /// The name of one more file, and the files of the other version that has it.
+    hashed: Option<(String, Arc<HashMap<String, Asset>>)>,
+}
+
+impl Assets {
+    pub fn file(&self, name: &str) -> Option<(&String, &Asset)> {
+        let other = self.hashed.as_ref().filter(|(hashed, _)| hashed == name);
+        let files = other.map_or(&self.files, |(_, files)| files);
+        files.get_key_value(name)
+    }
 }
 
 /// Clients cache assets and revalidate them each time, so a deploy shows at once.
@@ -89,7 +99,7 @@ pub fn cache_control(spec: &FunctionSpec) -> &'static str {
 }
 
 struct CachedArchive {
-    assets: Arc<Assets>,
+    assets: Assets,
     bytes: usize,
     last_used: Instant,
 }
@@ -123,7 +133,7 @@ impl AssetCache {
         })
     }
 
-    async fn get(&self, archive: AssetArchive) -> Result<Arc<Assets>, ApiError> {
+    async fn get(&self, archive: AssetArchive) -> Result<Assets, ApiError> {
         if let Some(assets) = self.cached(archive.cid) {
             return Ok(assets);
         }
@@ -135,10 +145,10 @@ impl AssetCache {
         }
         let bytes = usize::try_from(archive.bytes).unwrap_or(usize::MAX);
         self.make_room(&mut self.archives.lock(), bytes);
-        let assets = Arc::new(self.load(archive.cid, bytes).await?);
+        let assets = self.load(archive.cid, bytes).await?;
         let bytes = bytes.saturating_add(assets.rules.memory());
         let entry = CachedArchive {
-            assets: Arc::clone(&assets),
+            assets: assets.clone(),
             bytes,
             last_used: Instant::now(),
         };
@@ -150,11 +160,11 @@ impl AssetCache {
         Ok(assets)
     }
 
-    fn cached(&self, cid: ContentId) -> Option<Arc<Assets>> {
+    fn cached(&self, cid: ContentId) -> Option<Assets> {
         let mut archives = self.archives.lock();
         let entry = archives.get_mut(&cid)?;
         entry.last_used = Instant::now();
-        Some(Arc::clone(&entry.assets))
+        Some(entry.assets.clone())
     }
 
     fn make_room(&self, archives: &mut HashMap<ContentId, CachedArchive>, bytes: usize) {
@@ -196,8 +206,11 @@ impl AssetCache {
                 };
                 (path, asset)
             });
-            let files = files.collect();
-            Ok(Assets { files, rules })
+            Ok(Assets {
+                files: Arc::new(files.collect()),
+                rules: Arc::new(rules),
+                hashed: None,
+            })
         });
         read.await
             .map_err(|_| errors::unexpected("reading static assets was interrupted"))?

@@ -5,7 +5,6 @@ use orama_proto::asset_rules::{self, Action};
 use orama_proto::limits::ASSET_PATH_MAX_BYTES;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 
-use super::hashed::HashedFile;
 use super::{Asset, Assets};
 
 /// The characters that `encodeURIComponent` escapes, without the slash.
@@ -30,7 +29,6 @@ pub enum AssetResponse<'a> {
 /// A request for a version's static assets.
 pub struct AssetRequest<'a> {
     pub assets: &'a Assets,
-    pub hashed: Option<&'a HashedFile>,
     pub routing: &'a AssetRouting,
     pub method: &'a str,
     /// Still percent-encoded.
@@ -135,9 +133,7 @@ impl<'a> AssetRequest<'a> {
         let name = path.strip_prefix('/')?;
         let is_hidden =
             asset_rules::FILES.contains(&name) || name.split('/').next() == Some(WORKER);
-        let own = self.assets.files.get_key_value(name);
-        own.or_else(|| self.hashed?.named(name))
-            .filter(|_| !is_hidden)
+        self.assets.file(name).filter(|_| !is_hidden)
     }
 
     /// The file that `html_handling` serves at a path.

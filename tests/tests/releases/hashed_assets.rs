@@ -226,12 +226,13 @@ async fn a_wrangler_project_keeps_files_by_default() {
         let config = json!({"name": "app", "main": "index.js", "assets": assets});
         site.write("wrangler.json", &config.to_string());
         site.add("removed.js");
-        site.add("moved.3f2a9c1b.js");
+        site.add("removed.3f2a9c1b.js");
         site.deploy("wrangler: true\n", &[]).await;
-        site.write("public/_redirects", "/moved.3f2a9c1b.js /removed.js 200\n");
+        // A rewrite must not reach the other files of the archive that has the hashed file.
+        site.write("public/_redirects", "/*.3f2a9c1b.js /:splat.js 200\n");
         site.deploy("wrangler: true\n", &[]).await;
         assert_eq!(site.scripts(0).await, builds);
-        for file in ["removed.js", "moved.3f2a9c1b.js"] {
+        for file in ["removed.js", "removed.3f2a9c1b.js"] {
             assert_eq!(
                 site.get(file, 0).await.text(),
                 format!("page {}", builds[1])

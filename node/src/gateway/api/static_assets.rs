@@ -14,7 +14,6 @@ use actix_web::http::header::{
 use actix_web::http::{Method, StatusCode};
 use bytes::Bytes;
 use futures::{Stream, stream};
-use orama_actors::assets::hashed::HashedFile;
 use orama_actors::assets::routing::{AssetRequest, AssetResponse, runs_worker_first};
 use orama_actors::assets::{Asset, Assets, cache_control};
 use orama_actors::media_type;
@@ -39,8 +38,7 @@ const CHUNK_BYTES: usize = 64 * KIB;
 
 /// The static assets of the version that a request is for.
 pub(super) struct Site {
-    assets: Arc<Assets>,
-    hashed: Option<HashedFile>,
+    assets: Assets,
     function: Arc<FunctionVersion>,
 }
 
@@ -76,12 +74,9 @@ impl Api {
         function: &Arc<FunctionVersion>,
     ) -> Result<Site, ApiError> {
         let path = path::decode(own_path(call), false).unwrap_or_default();
-        let (assets, hashed) = self.platform.assets().for_path(function, &path).await?;
-        Ok(Site {
-            assets,
-            hashed,
-            function: Arc::clone(function),
-        })
+        let assets = self.platform.assets().for_path(function, &path).await?;
+        let function = Arc::clone(function);
+        Ok(Site { assets, function })
     }
 }
 
@@ -128,7 +123,6 @@ impl Site {
     async fn serve_routed(&self, call: &Call, routing: &AssetRouting) -> Option<HttpResponse> {
         let request = AssetRequest {
             assets: &self.assets,
-            hashed: self.hashed.as_ref(),
             routing,
             method: call.request.method().as_str(),
             path: own_path(call),
@@ -153,21 +147,19 @@ impl Site {
 
     fn rules(&self) -> Option<&AssetRules> {
         let has_rules = self.function.spec.options.asset_rules || self.routing().is_some();
-        has_rules.then_some(&self.assets.rules)
+        has_rules.then_some(&*self.assets.rules)
     }
 
     /// The file at a decoded path.
     fn file(&self, path: &str) -> Option<&Asset> {
-        let (files, name) = (&self.assets.files, path.strip_prefix('/')?);
+        let name = path.strip_prefix('/')?;
         if self.rules().is_some() && asset_rules::FILES.contains(&name) {
             return None;
         }
+        let file = |name: &str| self.assets.file(name).map(|(_, asset)| asset);
         match path.ends_with('/') {
-            true => files.get(&format!("{name}{INDEX}")),
-            false => files
-                .get(name)
-                .or_else(|| files.get(&format!("{name}.html")))
-                .or_else(|| Some(self.hashed.as_ref()?.named(name)?.1)),
+            true => file(&format!("{name}{INDEX}")),
+            false => file(name).or_else(|| file(&format!("{name}.html"))),
         }
     }
 
@@ -210,9 +202,9 @@ impl Site {
         if !needs_fallback || self.routing().is_some() {
             return response;
         }
-        let mut response = match (self.file("/"), self.assets.files.get(NOT_FOUND)) {
+        let mut response = match (self.file("/"), self.assets.file(NOT_FOUND)) {
             (Some(app), _) if self.function.spec.options.spa => self.asset(call, app).await,
-            (_, Some(asset)) => self.not_found(call, asset),
+            (_, Some((_, asset))) => self.not_found(call, asset),
             _ => return response,
         };
         let headers = response.headers_mut();
