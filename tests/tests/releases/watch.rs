@@ -176,7 +176,7 @@ async fn the_cli_manages_a_canary_and_a_watch_leaves_none_running() {
     std::fs::write(migration, "CREATE TABLE orders(id);").unwrap();
     expect(orama, "deploy shop", 1, "canary").await;
     expect(orama, "function promote shop@7", 0, "Promoted").await;
-    watch.expect(0, "Promoted shop version 7").await;
+    watch.expect(1, "someone else").await;
     let deployed = orama.json(&["deploy", "shop"]).await;
     assert!(deployed["migrations"][0].is_string(), "{deployed}");
 }

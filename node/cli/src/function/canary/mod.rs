@@ -67,20 +67,14 @@ fn comparison(name: &str, status: &CanaryStatus) -> String {
     ] {
         let error_percent = 100.0 * verdict::error_rate(traffic);
         let p95 = traffic.p95_ms.map(|ms| format!("{ms:.1} ms"));
-        let more = if traffic.clients < CLIENTS_MAX as u64 {
-            ""
-        } else {
-            "+"
-        };
+        let is_capped = traffic.clients >= CLIENTS_MAX as u64;
+        let clients = traffic.clients.to_string() + if is_capped { "+" } else { "" };
         table.row([
             format!("{version} ({role})"),
             format!("{share}%"),
             traffic.requests.to_string(),
             format!("{} ({error_percent:.1}%)", traffic.errors),
-            format!(
-                "{}{more} ({} with 5xx)",
-                traffic.clients, traffic.failed_clients
-            ),
+            format!("{clients} ({} with 5xx)", traffic.failed_clients),
             p95.unwrap_or_else(|| "-".into()),
         ]);
     }

@@ -22,12 +22,9 @@ pub fn is_worse(stable: &VersionTraffic, canary: &VersionTraffic, is_final: bool
         let (failed, clients) = by_clients(it);
         (failed.min(error_rate(it) * clients), clients)
     };
-    let threshold = match is_final {
-        true => FINAL_THRESHOLD,
-        false => EARLY_THRESHOLD,
-    };
-    evidence(by_clients(stable), by_clients(canary)) > threshold
-        || evidence(by_rate(stable), by_rate(canary)) > threshold
+    let of_clients = evidence(by_clients(stable), by_clients(canary));
+    let strongest = evidence(by_rate(stable), by_rate(canary)).max(of_clients);
+    strongest > EARLY_THRESHOLD || (is_final && strongest > FINAL_THRESHOLD)
 }
 
 /// The log-likelihood ratio of a higher failure rate in `canary` against equal rates (a one-sided G-test). Each

@@ -10,7 +10,7 @@ use orama_proto::function::FunctionInfo;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::{comparison, is_released, verdict};
+use super::{comparison, verdict};
 use crate::App;
 use crate::client::Client;
 use crate::error::{CliError, Exit, Result};
@@ -47,7 +47,7 @@ pub async fn run(
         if let Err(error) = result {
             let note = match interrupt.run_until_signal(end(client, name, "abort")).await {
                 Ok(_) => format!("{name} was aborted"),
-                Err(cause) => format!("{name} could not be aborted and may still run: {cause}"),
+                Err(cause) => format!("{name} could not be aborted: {cause}"),
             };
             result = Err(error.and(note));
         }
@@ -66,14 +66,15 @@ async fn observe(app: &mut App, client: &Client, names: &[String], time: Duratio
         final_polls += u32::from(is_final);
         let mut missing = None;
         for name in names {
-            let status = match fetch_status(client, name).await {
-                Ok(Some(status)) => status,
-                Ok(None) => continue,
+            let status: CanaryStatus = match client.get(&["functions", name, "canary"], &[]).await {
                 Err(error) if error.exit() == Some(Exit::Unavailable) => {
                     missing = Some(error.to_string());
                     continue;
                 }
-                Err(error) => return Err(error),
+                Err(error) if error.exit() == Some(Exit::NotFound) => {
+                    return Err(CliError::Failed("someone else ended the canary".into()));
+                }
+                response => response?.parse()?,
             };
             if !status.silent.is_empty() {
                 missing = Some(format!("no response from {}", status.silent.join(", ")));
@@ -91,19 +92,6 @@ async fn observe(app: &mut App, client: &Client, names: &[String], time: Duratio
             None if is_final => return Ok(()),
             None => {}
         }
-    }
-}
-
-/// `None` if someone else has promoted the canary.
-async fn fetch_status(client: &Client, name: &str) -> Result<Option<CanaryStatus>> {
-    match client.get(&["functions", name, "canary"], &[]).await {
-        Err(CliError::Api(failure)) if matches!(failure.status, 404 | 409) => {
-            match is_released(&client.get(&["functions", name], &[]).await?.parse()?) {
-                true => Ok(None),
-                false => Err(CliError::Failed("someone else ended the canary".into())),
-            }
-        }
-        response => response?.parse().map(Some),
     }
 }
 
@@ -125,15 +113,14 @@ fn check(name: &str, status: &CanaryStatus, is_final: bool) -> Result<()> {
 
 /// Promotes or aborts, with retries: both are idempotent.
 async fn end(client: &Client, name: &str, action: &str) -> Result<FunctionInfo> {
-    let mut attempts = 1;
-    loop {
-        match client.post(&["functions", name, action], &json!({})).await {
-            Err(error) if error.exit() == Some(Exit::Unavailable) && attempts < ATTEMPTS => {}
+    let send = async || client.post(&["functions", name, action], &json!({})).await;
+    for _ in 1..ATTEMPTS {
+        match send().await {
+            Err(error) if error.exit() == Some(Exit::Unavailable) => sleep(POLL_INTERVAL).await,
             response => return response?.parse(),
         }
-        attempts += 1;
-        sleep(POLL_INTERVAL).await;
     }
+    send().await?.parse()
 }
 
 #[cfg(test)]
