@@ -307,6 +307,7 @@ impl Auth {
             namespace: namespace.clone(),
             name,
             version: None,
+            canary: None,
             principal: Arc::new(Principal::System),
             trigger: Trigger::Http,
             lineage: Lineage::default(),

@@ -8,6 +8,7 @@ pub(crate) mod worker;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use orama_proto::function::FunctionVersion;
 use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{FunctionName, Namespace, RequestId};
@@ -21,6 +22,8 @@ pub struct Invoke {
     pub name: FunctionName,
     /// The version; `None` for the latest active one.
     pub version: Option<u64>,
+    /// The canary that the gateway chose. It runs in place of `version`, even if it has just been aborted.
+    pub canary: Option<Arc<FunctionVersion>>,
     /// The caller.
     pub principal: Arc<Principal>,
     /// The source of the invocation.

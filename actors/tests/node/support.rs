@@ -215,6 +215,7 @@ impl Node {
             namespace: ns(namespace),
             name: function(name),
             version: None,
+            canary: None,
             principal: Arc::new(principal),
             trigger: Trigger::Http,
             lineage: Lineage::default(),

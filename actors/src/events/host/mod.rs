@@ -46,6 +46,7 @@ fn nested(context: &CallerContext, name: FunctionName, input: Bytes) -> Invoke {
         namespace: context.namespace().clone(),
         name,
         version: None,
+        canary: None,
         principal: context.principal.clone(),
         trigger: Trigger::Function,
         lineage: callee_lineage(context),

@@ -129,6 +129,7 @@ impl Event {
             namespace: namespace.clone(),
             name: self.function.clone(),
             version: (self.version > 0).then_some(self.version),
+            canary: None,
             principal: Arc::new(principal),
             trigger: self.kind,
             lineage: Lineage {

@@ -129,6 +129,7 @@ impl Invoker {
             // Permission was checked before it was queued.
             _ => self.find_version(namespace, name, version).await?,
         };
+        let function = invoke.canary.unwrap_or(function);
         // This node counts the invocation against the concurrency quota, even if a peer runs it.
         let _running = match **principal {
             Principal::Admin => None,

@@ -39,10 +39,14 @@ pub(super) fn choose(call: &Call, canary: &FunctionVersion) -> (bool, Option<u64
     (client % 100 < u64::from(percent), Some(client))
 }
 
-/// The number of the chosen version, if it is a canary that has not ended since it was chosen.
-pub(super) fn still_running(platform: &Platform, chosen: &FunctionVersion) -> Option<u64> {
+/// The chosen version, if it is a canary that has not ended since it was chosen.
+pub(super) fn still_running(
+    platform: &Platform,
+    chosen: &FunctionVersion,
+) -> Option<Arc<FunctionVersion>> {
     let current = || platform.meta().canary(&chosen.namespace, &chosen.name);
-    (chosen.is_canary() && current()?.version == chosen.version).then_some(chosen.version)
+    let current = chosen.is_canary().then(current)?;
+    current.filter(|it| it.version == chosen.version)
 }
 
 fn id(canary: &FunctionVersion) -> CanaryId {

@@ -200,8 +200,8 @@ impl Api {
         yield_to_ready_tasks().await;
         let (input, share) = call.read_counted(self.body_max_bytes, bodies).await?;
         // The canary may have been aborted during the upload.
-        let canary_version = canary.and_then(|it| canary::still_running(&self.platform, it));
-        let resolved = canary_version.and(canary).or(resolved);
+        let running = canary.and_then(|it| canary::still_running(&self.platform, it));
+        let resolved = canary.filter(|_| running.is_some()).or(resolved);
         let is_streaming = resolved.is_some_and(|resolved| resolved.spec.options.stream);
         let request = match is_streaming
             || resolved.is_none_or(|resolved| self.platform.invoker().reads_request(resolved))
@@ -213,7 +213,8 @@ impl Api {
             request_id: call.request_id.clone(),
             namespace,
             name: function.name,
-            version: function.version.or(canary_version),
+            version: function.version,
+            canary: running,
             principal: Arc::clone(&call.principal),
             trigger: Trigger::Http,
             lineage: Lineage::default(),

@@ -30,6 +30,7 @@ impl Api {
             namespace,
             name: function.name,
             version: function.version,
+            canary: None,
             principal: Arc::clone(&call.principal),
             trigger: Trigger::Workflow,
             lineage: Lineage::default(),

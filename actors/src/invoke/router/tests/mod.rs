@@ -79,6 +79,7 @@ fn invoke(function: &FunctionVersion) -> Invoke {
         namespace: function.namespace.clone(),
         name: function.name.clone(),
         version: Some(function.version),
+        canary: None,
         principal: Arc::new(Principal::Jwt {
             namespace: function.namespace.clone(),
             subject: "0xabc".into(),

@@ -221,7 +221,7 @@ impl Session {
     /// The version that the client requested, or its canary until that ends.
     fn version(&self) -> Option<u64> {
         let canary = canary::still_running(&self.platform, &self.function);
-        self.requested.version.or(canary)
+        self.requested.version.or(canary.map(|it| it.version))
     }
 
     /// Passes frames to the function, one after the other, until there are no more.
@@ -275,7 +275,8 @@ impl Session {
                 request_id: request_id.clone(),
                 namespace: self.namespace.clone(),
                 name: self.requested.name.clone(),
-                version: self.version(),
+                version: self.requested.version,
+                canary: canary::still_running(&self.platform, &self.function),
                 principal: self.credential.principal(),
                 trigger: Trigger::Websocket,
                 lineage: Lineage {
