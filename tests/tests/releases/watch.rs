@@ -17,10 +17,12 @@ const SHOP: &str = "export default { fetch: (request, { RELEASE }) =>
 /// Writes a Wrangler project that responds with `release`. The release `bad` fails half of its requests.
 fn write_shop(orama: &Orama, release: &str) {
     let dir = orama.home().join("shop");
-    std::fs::create_dir_all(&dir).unwrap();
+    std::fs::create_dir_all(dir.join("public")).unwrap();
+    std::fs::write(dir.join("public/logo.txt"), "logo").unwrap();
     std::fs::write(dir.join("index.js"), SHOP).unwrap();
     let config = format!(
         "name = 'shop'\nmain = 'index.js'\nvars = {{ RELEASE = '{release}' }}\n\
+         assets = {{ directory = 'public' }}\n\
          d1_databases = [{{ binding = 'DB', database_name = 'shop' }}]"
     );
     std::fs::write(dir.join("wrangler.toml"), config).unwrap();
@@ -197,6 +199,9 @@ async fn the_console_shows_aborts_and_promotes_a_canary() {
     for (release, button, survivor) in [("bad", "Abort", "stable"), ("good", "Promote", "good")] {
         write_shop(&orama, release);
         orama.ok(&["deploy", "shop", "--canary", "100"]).await;
+        // Static assets are not counted.
+        let asset = tenant.get("/v1/invoke/acme/shop/logo.txt").await;
+        assert_eq!(asset.text(), "logo");
         visit(&[node.url()], 14).await;
         page.sees("running canary").await;
         page.sees(if release == "bad" {

@@ -11,7 +11,7 @@ use orama_proto::function::{Canary, CanaryState, FunctionInfo, FunctionVersion};
 use orama_proto::{ApiError, FunctionName, Timestamp};
 
 use super::{Api, HttpResult};
-use crate::gateway::headers::ORAMA_CANARY;
+use crate::gateway::headers::{ORAMA_CANARY, X_ORAMA_NODE};
 use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -75,6 +75,8 @@ impl Api {
         let chosen = if is_canary { Some(canary) } else { stable };
         let result = self.serve(call, namespace, function, chosen).await;
         let status = match &result {
+            // No function ran for a static asset. Counting it would hide a broken function.
+            Ok(response) if !response.headers().contains_key(X_ORAMA_NODE) => None,
             Ok(response) => Some(response.status().as_u16()),
             // A request that the platform rejected says nothing about the version.
             Err(error) => Some(error.code.status()).filter(|status| *status >= 500),
