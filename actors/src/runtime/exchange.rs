@@ -59,7 +59,8 @@ struct State {
     unread: Vec<u8>,
     /// `None` while the response is open, then whether it completed or was aborted.
     end: Option<bool>,
-    has_begun: bool,
+    /// Set once the response has begun.
+    status: Option<u16>,
     client_has_left: bool,
     /// Whether the running guest continues after its client disconnects.
     survives: bool,
@@ -116,12 +117,16 @@ impl HttpExchange {
 
     /// Whether a part was sent. Then no other response can be given.
     pub fn has_begun(&self) -> bool {
-        self.state.lock().has_begun
+        self.sent_status().is_some()
+    }
+
+    pub(crate) fn sent_status(&self) -> Option<u16> {
+        self.state.lock().status
     }
 
     /// Resolves when the first part is sent.
     pub async fn begun(&self) {
-        let check = |state: &mut State| state.has_begun.then_some(());
+        let check = |state: &mut State| state.status.map(drop);
         self.wait_until(&self.readable, check).await;
     }
 
@@ -140,8 +145,12 @@ impl HttpExchange {
             ResponsePart::End { is_complete } => state.end = Some(is_complete),
             first => {
                 state.end = matches!(first, ResponsePart::Whole { .. }).then_some(true);
+                state.status = Some(match &first {
+                    ResponsePart::Head(head) => head.status,
+                    ResponsePart::Whole { head: Some(it), .. } => it.status,
+                    _ => 200,
+                });
                 state.first = Some(first);
-                state.has_begun = true;
             }
         }
         drop(state);
@@ -240,7 +249,7 @@ mod tests {
     fn slow_client_causes_backpressure_and_loses_no_bytes() {
         let http = HttpExchange::streaming(None);
         let head = HttpHead {
-            status: 200,
+            status: 503,
             headers: Vec::new(),
         };
         http.push(ResponsePart::Head(head.clone()));
@@ -257,6 +266,7 @@ mod tests {
         assert_eq!(next(), ResponsePart::Body(vec![7; UNREAD_MAX_BYTES].into()));
         assert_eq!(next(), ResponsePart::End { is_complete: false });
         assert_eq!(writable.now_or_never(), Some(true));
+        assert_eq!(http.sent_status(), Some(503));
     }
 
     #[test]

@@ -60,15 +60,18 @@ impl Request {
 
     /// Whether a part of the response was sent. Then there can be neither another attempt nor another response.
     pub(crate) fn response_started(&self) -> bool {
-        self.http_request
-            .as_ref()
-            .is_some_and(|http| http.has_begun())
+        self.sent_status().is_some()
+    }
+
+    fn sent_status(&self) -> Option<u16> {
+        self.http_request.as_ref()?.sent_status()
     }
 
     /// The status that an HTTP client gets if this outcome is the last.
     fn response_status(&self, outcome: &Outcome) -> u16 {
-        match &outcome.result {
-            Err(error) if !self.response_started() => {
+        match (self.sent_status(), &outcome.result) {
+            (Some(status), _) => status,
+            (None, Err(error)) => {
                 let error = errors::guest(error, &self.id, &self.function.name);
                 error.code.status()
             }
@@ -335,10 +338,7 @@ impl Drop for OpenAttempt<'_, '_> {
             let partial = self.attempts.partial.lock().take();
             match partial {
                 Some(partial) => {
-                    let request = self.attempts.request;
-                    if request.response_started() {
-                        self.response_status = Some(request.response_status(&partial));
-                    }
+                    self.response_status = self.attempts.request.sent_status();
                     // Partial output is discarded.
                     let _ =
                         self.record_outcome(InvocationStatus::Error, reason.to_owned(), partial);
