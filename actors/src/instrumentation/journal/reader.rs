@@ -55,6 +55,10 @@ impl LogReader {
     /// call.
     pub async fn query(&self, mut query: JournalQuery) -> Result<LogsPage, ApiError> {
         query.limit = query.limit.min(LOGS_MAX);
+        // Beside older members no record has an HTTP status, so `failed,5xx` means `failed`.
+        if !query.statuses.is_empty() && self.meta.require(Release::RESPONSE_STATUS).is_err() {
+            query.http.statuses.clear();
+        }
         if query.for_older().is_none() {
             self.meta.require(Release::LOGS)?;
         }
