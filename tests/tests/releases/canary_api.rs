@@ -3,6 +3,7 @@
 use orama_proto::ErrorCode::{Conflict, ServiceUnavailable};
 use orama_proto::api::canary::CanaryStatus;
 use orama_proto::audit::AuditPage;
+use orama_proto::invocation::Trigger;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Node, Orama, PATIENCE, Reply, Socket, Tenant, guests, orama_binary};
 use reqwest::Method;
@@ -264,6 +265,37 @@ async fn rules_events_and_nested_calls_stay_with_the_stable_version() {
     user.invoke("f@3", "").await.expect(403);
     assert_eq!(served(&shop).await, "3");
     shop.invoke("f", "").await.expect(429);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn cron_and_workflows_stay_with_the_stable_version() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    for (name, canary) in [("stable", None), ("canary", Some(100))] {
+        let source =
+            format!("export default {{ scheduled() {{}}, workflow: async () => 'ran {name}' }};");
+        deploy(&shop, &guests::script(&source), canary, json!({}))
+            .await
+            .expect(200);
+    }
+    let cli = Orama::for_tenant(&shop);
+    let output = cli.ok(&["workflow", "start", "f", "--wait"]).await;
+    assert!(output.contains("ran stable"), "{output}");
+
+    let cron = json!({"cron_expression": "* * * * * *"});
+    shop.json(Method::POST, "/v1/functions/f/triggers", &cron)
+        .await
+        .expect(201);
+    let version = async {
+        loop {
+            let records = shop.logs("f").await.invocations;
+            if let Some(record) = records.iter().find(|it| it.trigger_type == Trigger::Cron) {
+                return record.version;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+    };
+    assert_eq!(tokio::time::timeout(PATIENCE, version).await.unwrap(), 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

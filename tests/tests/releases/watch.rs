@@ -100,7 +100,18 @@ async fn with_5000_clients_a_bad_canary_is_aborted_and_a_good_one_promoted() {
     let mut cluster = Cluster::start(3, options).await;
     cluster.add_worker().await;
     let gateways: Vec<_> = (0..4).map(|node| cluster.node(node).url()).collect();
-    let orama = Orama::for_tenant(&cluster.node(0).tenant("acme").await);
+    let tenant = cluster.node(0).tenant("acme").await;
+    let orama = Orama::for_tenant(&tenant);
+    let await_canary = async |is_running: bool| {
+        for node in 0..4 {
+            let via = cluster.node(node).client_for(&tenant);
+            while via.get("/v1/functions/shop").await.json()["canary_version"].is_u64()
+                != is_running
+            {
+                tokio::time::sleep(std::time::Duration::from_millis(50)).await;
+            }
+        }
+    };
     write_shop(&orama, "stable");
     orama.ok(&["deploy", "shop"]).await;
 
@@ -111,6 +122,7 @@ async fn with_5000_clients_a_bad_canary_is_aborted_and_a_good_one_promoted() {
         // The watch is suspended until all clients were served, however long this machine takes.
         let watch = Watch::start(&orama, release, time).await;
         watch.signal(Signal::STOP);
+        timeout(PATIENCE, await_canary(true)).await.unwrap();
         let counts = visit(&gateways, 5000).await;
         assert!(counts[release].abs_diff(500) <= 100, "{counts:?}");
         let status = orama.json(&["function", "canary", "shop"]).await;
@@ -128,6 +140,7 @@ async fn with_5000_clients_a_bad_canary_is_aborted_and_a_good_one_promoted() {
             () = watch.expect(code, text) => {}
             _ = traffic => {}
         }
+        timeout(PATIENCE, await_canary(false)).await.unwrap();
         assert_eq!(visit(&gateways, 200).await[survivor], 200);
     }
 }
