@@ -259,6 +259,9 @@ impl CliError {
                  root certificate"
                     .into(),
             ),
+            Self::Unreachable { reason, .. } if reason.contains("invalid HTTP version") => {
+                Some("if the node serves TLS, its URL must start with https://".into())
+            }
             Self::Unreachable { .. } => Some(
                 "check that the node is running and has joined its cluster; its log says what it is waiting for. \
                  `orama dev` starts a local node; `orama env current` shows the gateway in use"
@@ -268,6 +271,9 @@ impl CliError {
             Self::Api(failure) if failure.advice.is_some() => failure.advice.clone(),
             Self::Api(failure) => match failure.status {
                 401 => Some("the credential was rejected; run `orama auth login` to store a new one".into()),
+                409 if failure.message.contains("is a running canary") => {
+                    Some("run `orama function promote NAME` or `orama function abort NAME`".into())
+                }
                 503 if failure.retryable == Some(false) => {
                     Some("the outcome is unknown; check whether the request took effect before you try again".into())
                 }

@@ -114,7 +114,10 @@ impl Tls {
             let expiry = identity.validity.end;
             *self.current.write() = identity;
             self.metrics.expiry.set(expiry.as_secs_f64());
-            tracing::info!("loaded a new TLS certificate");
+            tracing::info!(
+                expires_at = expiry.as_secs(),
+                "loaded a new TLS certificate"
+            );
         }
         Ok(())
     }

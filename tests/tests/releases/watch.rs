@@ -189,7 +189,7 @@ async fn the_cli_manages_a_canary_and_a_watch_leaves_none_running() {
     let migration = orama.home().join("shop/migrations/001_orders.sql");
     std::fs::create_dir(migration.parent().unwrap()).unwrap();
     std::fs::write(migration, "CREATE TABLE orders(id);").unwrap();
-    expect(orama, "deploy shop", 1, "canary").await;
+    expect(orama, "deploy shop", 8, "canary").await;
     expect(orama, "function promote shop@7", 0, "Promoted").await;
     watch.expect(1, "someone else").await;
     let deployed = orama.json(&["deploy", "shop"]).await;

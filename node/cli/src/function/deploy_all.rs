@@ -96,12 +96,13 @@ pub(super) async fn publish(
                     dry_run: true,
                     ..request.clone()
                 };
-                send(&client, &check).await?;
+                send(&client, &check, involves_canary).await?;
             }
             migrate(app, &client, dir, false, args.dev).await?.names
         }
     };
-    let mut deployment: PublishTogetherResponse = send(&client, &request).await?.parse()?;
+    let response = send(&client, &request, involves_canary).await?;
+    let mut deployment: PublishTogetherResponse = response.parse()?;
     let published = &mut deployment.published;
     if let Some(duration) = args.release.watch.filter(|_| !published.is_empty()) {
         canary::watch::run(app, &client, published, duration, interrupt).await?;
@@ -138,12 +139,12 @@ pub(super) async fn publish(
     Ok(())
 }
 
-async fn send(client: &Client, request: &PublishTogetherRequest) -> Result<Response> {
+async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -> Result<Response> {
     let sending = client.post_within(&["deployments"], request, DEPLOY_TIMEOUT);
     let mut result = sending.await;
     if let Err(CliError::Api(failure)) = &mut result {
         // CI must be able to tell a rejected canary from an aborted one, which exits with 1.
-        failure.of_deploy = request.functions.iter().any(|it| it.canary.is_some());
+        failure.of_deploy = canary;
     }
     result
 }

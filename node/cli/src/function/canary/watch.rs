@@ -100,7 +100,9 @@ fn check(name: &str, status: &CanaryStatus, is_final: bool) -> Result<()> {
     let is_too_little = stable.requests.min(canary.requests) < REQUESTS_MIN
         || stable.clients.min(canary.clients) < CLIENTS_MIN;
     let problem = if verdict::is_worse(stable, canary, is_final) {
-        format!("the error rate of {name} is clearly worse than the stable version's")
+        format!(
+            "the error rate of {name} is clearly worse than the stable version's (see `orama logs --status 5xx`)"
+        )
     } else if is_final && is_too_little {
         format!(
             "too little traffic to judge {name}: each version needs {REQUESTS_MIN} requests from {CLIENTS_MIN} clients"
