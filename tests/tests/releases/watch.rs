@@ -177,6 +177,7 @@ async fn the_cli_manages_a_canary_and_a_watch_leaves_none_running() {
         "(canary)  30%",
     )
     .await;
+    expect(orama, "function rollback shop", 1, "running canary").await;
     expect(orama, "function list", 0, "1 (canary 5)").await;
     expect(orama, "function get shop", 0, r#""canary_version": 5"#).await;
     expect(orama, "function versions shop", 0, "at 30%; code").await;

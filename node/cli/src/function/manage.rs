@@ -176,7 +176,7 @@ async fn effect_of_deleting(
     function: &str,
     version: &str,
 ) -> Result<Option<String>> {
-    let mut versions = existing(client, function).await?.into_iter().rev();
+    let mut versions = existing(client, function).await?.0.into_iter().rev();
     let newest = versions.next();
     if newest.is_none_or(|newest| newest.version.to_string() != version) {
         return Ok(None);
@@ -187,15 +187,17 @@ async fn effect_of_deleting(
     }))
 }
 
-/// The released versions that are not deleted, the newest last.
-async fn existing(client: &Client, function: &str) -> Result<Vec<FunctionInfo>> {
+/// The released versions that are not deleted, the newest last, and whether a canary is running.
+async fn existing(client: &Client, function: &str) -> Result<(Vec<FunctionInfo>, bool)> {
     let response = client
         .get(&["functions", function, "versions"], &[])
         .await?;
     let mut versions = response.parse::<VersionList>()?.versions;
+    let mut canaries = versions.iter().filter_map(|info| info.canary);
+    let has_canary = canaries.any(|canary| canary.ended_at.is_none());
     versions.retain(|info| info.status != FunctionStatus::Deleted && is_released(info));
     versions.sort_by_key(|info| info.version);
-    Ok(versions)
+    Ok((versions, has_canary))
 }
 
 /// The default rollback target. A version created by a rollback is treated as the version it copied, so that repeated
@@ -217,12 +219,16 @@ pub async fn rollback(app: &mut App, name: &str, to: Option<u64>) -> Result<()> 
     let client = app.client()?;
     let version = match to {
         Some(version) => version,
-        None => previous(&existing(&client, name.as_str()).await?).ok_or_else(|| {
-            CliError::NotFound(format!(
-                "{name} is at its oldest version; to choose another, give its number from `orama function versions {name}`, \
-                 or end a canary with `orama function abort {name}`"
-            ))
-        })?,
+        None => {
+            let (versions, has_canary) = existing(&client, name.as_str()).await?;
+            // During a canary any target will do, because the node rejects the rollback and says why.
+            let stable = versions.last().filter(|_| has_canary).map(|it| it.version);
+            previous(&versions).or(stable).ok_or_else(|| {
+                CliError::NotFound(format!(
+                    "{name} is at its oldest version; to choose another, give its number from `orama function versions {name}`"
+                ))
+            })?
+        }
     };
     let path = ["functions", name.as_str(), "rollback"];
     let body = RollbackRequest { version };
