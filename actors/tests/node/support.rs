@@ -175,6 +175,7 @@ impl Node {
             assets: None,
             namespace: ns(namespace),
             function: FunctionSettings {
+                canary: None,
                 name: function(name),
                 spec,
                 triggers: Triggers::default(),
