@@ -9,15 +9,17 @@ use anyhow::ensure;
 use crate::facts;
 
 const INTRODUCTION: &str = "# Benchmark results\n\n\
-         `benches/run` writes this page from one clean commit. `benches/run NAME` prints a single benchmark, and \
-         `benches/src/bin/orama-benches/main.rs` lists the names.\n";
+         Ratios are Orama's throughput divided by the baseline's, unless a row says otherwise.\n\n\
+         | Work | Baseline | Result | Goal |\n|---|---|---|---|\n";
 const METHOD: &str = "## Method\n\n\
-         The node is the release build of `scripts/build-release`. All nodes, baselines and load generators share \
-         the cores and the disk of one machine, and connect over loopback. Durable writes use fsync. Unless a \
-         section says otherwise, each client waits for a response before its next request.\n\n\
-         Each baseline is measured in the same run, in alternating rounds where a section has rounds. Runs are \
-         short and the speed of a shared machine drifts, so ratios are more reliable than absolute figures. \
-         Whether a goal is met is computed from the unrounded results.\n";
+         `benches/run` writes this page from one release build of one commit. `benches/run NAME` prints one \
+         benchmark, and [main.rs](src/bin/orama-benches/main.rs) lists many that are not on this page.\n\n\
+         All nodes, baselines and load generators share the cores and the disk of one machine, and connect over \
+         loopback. Durable writes use fsync. Each HTTP client waits for a response before its next request. Runs \
+         are short and the speed of a shared machine drifts, so ratios are more reliable than absolute figures. \
+         Goals are checked before rounding.\n";
+/// Marks the lines of a section that move into the table at the top of the page.
+const HEADLINE: &str = "Headline: ";
 const WIDTH: usize = 120;
 
 /// The word for a goal's outcome.
@@ -28,6 +30,27 @@ pub fn verdict(met: bool) -> &'static str {
 /// A list item with a goal and its outcome.
 pub fn goal(text: &str, met: bool) -> String {
     format!("- Goal {}: {text}.\n", verdict(met))
+}
+
+/// A row of the table at the top of the page. It belongs at the end of a section.
+pub fn headline(work: &str, baseline: &str, result: &str, goal: &str, met: bool) -> String {
+    format!(
+        "{HEADLINE}| {work} | {baseline} | {result} | {goal}: {} |\n",
+        verdict(met)
+    )
+}
+
+/// A [`headline`] of ratios, each paired with the lowest ratio that meets its goal.
+pub fn headline_ratios(work: &str, baseline: &str, ratios: &[(f64, f64)]) -> String {
+    let (results, mut goals): (Vec<_>, Vec<_>) = ratios
+        .iter()
+        .map(|(ratio, lowest)| (format!("{ratio:.2}"), lowest.to_string()))
+        .unzip();
+    if goals.windows(2).all(|pair| pair[0] == pair[1]) {
+        goals.truncate(1);
+    }
+    let met = ratios.iter().all(|(ratio, lowest)| ratio >= lowest);
+    headline(work, baseline, &results.join(", "), &goals.join(", "), met)
 }
 
 /// The page of one commit.
@@ -81,13 +104,24 @@ impl Page {
 
     /// Joins the stored sections into a file under the target directory, and returns its path.
     pub fn assemble(&self, names: &[&str]) -> anyhow::Result<PathBuf> {
-        let mut text = format!("{INTRODUCTION}\n{}\n{METHOD}", self.facts);
+        let (mut headlines, mut sections) = (String::new(), String::new());
         for name in names {
             let section = fs::read_to_string(self.file(name));
             let section =
                 section.unwrap_or_else(|_| format!("## {name}\n\nThis benchmark failed."));
-            text += &format!("\n{}\n", section.trim_end());
+            let mut body = Vec::new();
+            for line in section.lines() {
+                match line.strip_prefix(HEADLINE) {
+                    Some(row) => headlines += &format!("{row}\n"),
+                    None => body.push(line),
+                }
+            }
+            sections += &format!("\n{}\n", body.join("\n").trim_end());
         }
+        let text = format!(
+            "{INTRODUCTION}{headlines}\n{METHOD}\n{}{sections}",
+            self.facts
+        );
         let draft = self.dir.join("RESULTS.md");
         fs::write(&draft, wrap(&text))?;
         Ok(draft)
@@ -140,6 +174,31 @@ fn wrap(text: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn headlines_move_into_the_opening_table() -> anyhow::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let page = Page {
+            dir: dir.path().to_owned(),
+            facts: String::new(),
+        };
+        for (name, ratios) in [
+            ("a", [(1.0, 1.0), (2.0, 1.3)]),
+            ("b", [(2.0, 1.0), (0.999, 1.0)]),
+        ] {
+            let row = headline_ratios(name, "etcd", &ratios);
+            page.section(name, || Ok(format!("## {name}\n\n{row}")))?;
+        }
+        let draft = fs::read_to_string(page.assemble(&["a", "b"])?)?;
+        let rows =
+            "| a | etcd | 1.00, 2.00 | 1, 1.3: met |\n| b | etcd | 2.00, 1.00 | 1: **missed** |\n";
+        assert!(
+            draft.starts_with(&format!("{INTRODUCTION}{rows}\n## Method")),
+            "{draft}"
+        );
+        assert!(draft.ends_with("\n## a\n\n## b\n"), "{draft}");
+        Ok(())
+    }
 
     #[test]
     fn only_failed_sections_are_measured_again() -> anyhow::Result<()> {

@@ -1,6 +1,6 @@
 //! The memory and open files that many databases need on one node. The benchmarks measure the restart time.
 //!
-//! `ORAMA_SQL_NAMESPACES` sets how many; the benchmark `sql many` takes 2,000.
+//! `ORAMA_SQL_NAMESPACES` sets how many; the benchmark `sql/databases` takes 2,000.
 
 use std::time::Instant;
 

@@ -7,7 +7,7 @@ use orama_benches::fixed_load::Exchange;
 use orama_benches::load::{self, Measurement, Request};
 use orama_benches::nodes;
 use orama_benches::redis::Redis;
-use orama_benches::report::verdict;
+use orama_benches::report::headline_ratios;
 use orama_benches::statistics::median;
 use orama_tests::cluster::Cluster;
 use reqwest::Method;
@@ -78,17 +78,27 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          replicate each write in memory before they respond. Followers forward to the key's leader, which is \
          taken to be the fastest node. The baseline is `{}` without persistence. Medians of {ROUNDS} rounds of \
          {ROUND_DURATION:?}, with the latencies of the fastest round.\n\n\
-         | Operation | Leader, requests/s | p50 | p99 | Follower | Redis | Leader to Redis | Goal |\n\
-         |---|---|---|---|---|---|---|---|\n",
+         | Operation | Leader, requests/s | p50 | p99 | Follower | Redis | Leader to Redis |\n\
+         |---|---|---|---|---|---|---|\n",
         redis.version
     );
+    let mut ratios = Vec::new();
     for operation in &operations {
-        text.push_str(&row(&cluster, operation).await?);
+        let (row, ratio) = row(&cluster, operation).await?;
+        text += &row;
+        ratios.push((ratio, operation.goal));
     }
-    Ok(text)
+    Ok(text
+        + "\n"
+        + &headline_ratios(
+            "Cache, on the leader: get, set, increment",
+            "Redis",
+            &ratios,
+        ))
 }
 
-async fn row(cluster: &Cluster, operation: &Operation) -> anyhow::Result<String> {
+/// Returns a table row and the leader's ratio to Redis.
+async fn row(cluster: &Cluster, operation: &Operation) -> anyhow::Result<(String, f64)> {
     let (mut baseline, mut nodes) = (Vec::new(), vec![Vec::new(); cluster.len()]);
     let mut best: Option<Measurement> = None;
     for _ in 0..ROUNDS {
@@ -118,10 +128,9 @@ async fn row(cluster: &Cluster, operation: &Operation) -> anyhow::Result<String>
     let (leader, follower) = (nodes[nodes.len() - 1], nodes[0]);
     let columns = best.map_or_else(String::new, |best| best.columns());
     let latencies = columns.split_once(" | ").map_or("", |(_, rest)| rest);
-    let Operation { name, goal, .. } = operation;
-    Ok(format!(
-        "| {name} | {leader:.0} | {latencies} | {follower:.0} | {baseline:.0} | **{:.2}** | {goal}: {} |\n",
-        leader / baseline,
-        verdict(leader / baseline >= *goal)
-    ))
+    let (name, ratio) = (operation.name, leader / baseline);
+    let row = format!(
+        "| {name} | {leader:.0} | {latencies} | {follower:.0} | {baseline:.0} | **{ratio:.2}** |\n"
+    );
+    Ok((row, ratio))
 }

@@ -12,7 +12,7 @@ use orama_benches::load::{self, Request};
 use orama_benches::report::goal;
 use orama_benches::runtimes::Runtime;
 use orama_benches::statistics::{format_duration, median};
-use orama_tests::{Deploy, Node, Tenant, guests, setting};
+use orama_tests::{Deploy, Node, guests, setting};
 
 const CONNECTIONS: usize = 32;
 const BODY: &[u8] = br#"{"name":"World"}"#;
@@ -32,24 +32,14 @@ const PRIMES: &str = "export default {
   },
 };";
 
-pub(crate) async fn section() -> anyhow::Result<String> {
+async fn start_node() -> Node {
     let builder = Node::builder().env("ORAMA_WORKERS", "2");
-    let node = builder.env("ORAMA_LOG", "warn").start().await;
-    let tenant = node.tenant("bench").await;
-    let started_at = Instant::now();
-    tenant
-        .deploy(Deploy::new("first", &guests::script(ECHO)))
-        .await;
-    let first = format_duration(started_at.elapsed());
-
-    let requests = throughput(&node, &tenant).await?;
-    Ok(format!(
-        "{requests}\n{}",
-        many_scripts(&node, &first).await?
-    ))
+    builder.env("ORAMA_LOG", "warn").start().await
 }
 
-async fn throughput(node: &Node, tenant: &Tenant) -> anyhow::Result<String> {
+pub(crate) async fn section() -> anyhow::Result<String> {
+    let node = start_node().await;
+    let tenant = node.tenant("bench").await;
     let rounds = setting("JAVASCRIPT_ROUNDS", 3);
     let duration = Duration::from_secs(setting("JAVASCRIPT_SECONDS", 1));
     let mut table = format!(
@@ -93,7 +83,15 @@ async fn throughput(node: &Node, tenant: &Tenant) -> anyhow::Result<String> {
     Ok(format!("{table}\n{goals}"))
 }
 
-async fn many_scripts(node: &Node, first_deploy: &str) -> anyhow::Result<String> {
+pub(crate) async fn many_scripts() -> anyhow::Result<String> {
+    let node = start_node().await;
+    let tenant = node.tenant("bench").await;
+    let started_at = Instant::now();
+    tenant
+        .deploy(Deploy::new("first", &guests::script(ECHO)))
+        .await;
+    let first_deploy = format_duration(started_at.elapsed());
+
     let count = setting("JAVASCRIPT_SCRIPTS", 200);
     // Use a fresh namespace, because each is limited to 1,000 functions.
     let tenant = node.tenant("many").await;

@@ -1,8 +1,8 @@
 //! Runs benchmarks. `benches/run` installs the baselines, builds the binaries and starts this program.
 //!
-//! `orama-benches NAME...` runs and prints the named benchmarks. A group such as `sql` selects its benchmarks in
-//! `PAGE`. Without a name, it runs all of `PAGE` and writes `benches/RESULTS.md`. Each module lists the environment
-//! variables for longer runs. `BENCHES_TIMEOUT_SECONDS` (1800) limits each benchmark.
+//! `orama-benches NAME...` runs and prints the named benchmarks, or groups such as `sql`. Without a name, it runs all
+//! of `PAGE` and writes `benches/RESULTS.md`. Each module lists the environment variables for longer runs.
+//! `BENCHES_TIMEOUT_SECONDS` (1800) limits each benchmark.
 
 mod cache;
 mod cluster;
@@ -40,9 +40,23 @@ type Benchmark = (
     fn() -> LocalBoxFuture<'static, anyhow::Result<String>>,
 );
 
-/// The benchmarks in `benches/RESULTS.md`, in order.
+/// The benchmarks in `benches/RESULTS.md`, in order. Keep them under ten minutes in all.
 const PAGE: &[Benchmark] = &[
     ("shop", || Box::pin(shop::section())),
+    ("cold_start", || Box::pin(cold_start::section())),
+    ("javascript", || Box::pin(javascript::section())),
+    ("sql/writes", || Box::pin(sql::writes::section())),
+    ("sql/databases", || Box::pin(sql::databases::section())),
+    ("cache", || Box::pin(cache::section())),
+    ("storage", || Box::pin(storage::section())),
+    ("events", || Box::pin(events::section())),
+    ("workflows", || Box::pin(workflows::section())),
+    ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
+    ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
+];
+
+/// The benchmarks that run only by name.
+const BY_NAME: &[Benchmark] = &[
     ("invocation/http", || {
         Box::pin(invocation::over_http::section())
     }),
@@ -56,31 +70,24 @@ const PAGE: &[Benchmark] = &[
     ("instructions/http", || {
         Box::pin(instructions::http::section())
     }),
-    ("cold_start", || Box::pin(cold_start::section())),
     ("invocation/restart", || {
         Box::pin(invocation::waiting::restart())
     }),
     ("languages", || Box::pin(languages::section())),
-    ("javascript", || Box::pin(javascript::section())),
+    ("javascript/many", || Box::pin(javascript::many_scripts())),
     ("request", || Box::pin(request::section())),
     ("fetch", || Box::pin(fetch::section())),
     ("logins", || Box::pin(logins::section())),
     ("websockets", || Box::pin(websockets::section())),
-    ("sql/writes", || Box::pin(sql::writes::section())),
     (
         "sql/transactions",
         || Box::pin(sql::transactions::section()),
     ),
     ("sql/reads", || Box::pin(sql::reads::section())),
-    ("sql/databases", || Box::pin(sql::databases::section())),
     ("sql/history", || Box::pin(sql::history::section())),
     ("sql/neighbour", || Box::pin(sql::neighbour::section())),
     ("sql/search", || Box::pin(sql::search::section())),
-    ("cache", || Box::pin(cache::section())),
-    ("storage", || Box::pin(storage::section())),
-    ("events", || Box::pin(events::section())),
-    ("workflows", || Box::pin(workflows::section())),
-    ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
+    ("workflows/steps", || Box::pin(workflows::steps())),
     ("pubsub/election", || Box::pin(pubsub::election::section())),
     ("cluster/forwarding", || {
         Box::pin(cluster::forwarding::section())
@@ -89,7 +96,6 @@ const PAGE: &[Benchmark] = &[
     ("cluster/idle", || Box::pin(cluster::idle::section())),
     ("limits", || Box::pin(limits::section())),
     ("overhead", || Box::pin(overhead::section())),
-    ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
     ("scaling/unequal", || {
         Box::pin(scaling::throughput::unequal())
     }),
@@ -100,10 +106,6 @@ const PAGE: &[Benchmark] = &[
     ("scaling/connections", || {
         Box::pin(scaling::connections::section())
     }),
-];
-
-/// Comparisons of designs and of binaries, which run only by name.
-const BY_NAME: &[Benchmark] = &[
     ("log_engine", || Box::pin(log_engine::section())),
     (
         "invocation/older",
@@ -154,20 +156,24 @@ fn names(benchmarks: &[Benchmark]) -> Vec<&'static str> {
 
 /// Expands groups, and rejects unknown names before anything runs.
 fn select(wanted: &[&str]) -> anyhow::Result<Vec<&'static str>> {
-    let (page, by_name) = (names(PAGE), names(BY_NAME));
-    let known = [page.as_slice(), by_name.as_slice()].concat().join(", ");
+    let known = [names(PAGE), names(BY_NAME)].concat();
     let mut selected = Vec::new();
     for &word in wanted {
+        if let Some(&name) = known.iter().find(|name| **name == word) {
+            selected.push(name);
+            continue;
+        }
         let (before, group) = (selected.len(), format!("{word}/"));
-        selected.extend(
-            page.iter()
-                .copied()
-                .filter(|name| *name == word || name.starts_with(&group)),
-        );
-        selected.extend(by_name.iter().copied().filter(|name| *name == word));
+        // A group leaves out the comparison that needs another binary.
+        let members = known
+            .iter()
+            .copied()
+            .filter(|name| name.starts_with(&group) && !name.ends_with("/older"));
+        selected.extend(members);
         ensure!(
             selected.len() > before,
-            "unknown benchmark {word:?}; choose from {known}"
+            "unknown benchmark {word:?}; choose from {}",
+            known.join(", ")
         );
     }
     Ok(selected)

@@ -1,7 +1,7 @@
 //! A small shop with SQLite on Orama, workerd and Node.js. The application is in `benches/shop`.
 //!
-//! `SHOP_ROUNDS` (3) and `SHOP_MILLIS` (700) set the length, and `SHOP_NODES` (`1,3`) the sizes of the clusters.
-//! `ORAMA_BIN` selects the binary.
+//! `SHOP_ROUNDS` (5) and `SHOP_MILLIS` (400) set the length, and `SHOP_NODES` (1) the sizes of the clusters, such as
+//! `1,3`. `ORAMA_BIN` selects the binary.
 
 mod routes;
 mod servers;
@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use orama_benches::load::{self, Measurement};
 use orama_benches::nodes;
-use orama_benches::report::goal;
+use orama_benches::report::headline_ratios;
 use orama_benches::statistics::{format_duration, median};
 use orama_tests::setting;
 
@@ -28,8 +28,8 @@ struct Rounds {
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     let rounds = Rounds {
-        count: setting("SHOP_ROUNDS", 3).max(1),
-        duration: Duration::from_millis(setting("SHOP_MILLIS", 700)),
+        count: setting("SHOP_ROUNDS", 5).max(1),
+        duration: Duration::from_millis(setting("SHOP_MILLIS", 400)),
     };
     let functions = servers::functions()?;
     let (workerd, node) = (servers::workerd().await?, servers::node().await?);
@@ -48,7 +48,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          Medians of {} interleaved rounds of {:?}, after one round to warm up. Ratios are computed per round.\n",
         workerd.version, node.version, rounds.count, rounds.duration
     );
-    let sizes = std::env::var("SHOP_NODES").unwrap_or_else(|_| "1,3".into());
+    let sizes = std::env::var("SHOP_NODES").unwrap_or_else(|_| "1".into());
     for size in sizes.split(',') {
         let size = size.parse().context("SHOP_NODES")?;
         text += &on_cluster(size, &functions, &baselines, &rounds).await?;
@@ -64,12 +64,16 @@ async fn on_cluster(
 ) -> anyhow::Result<String> {
     // With one node, each function gets its own, so that its memory can be measured. Larger clusters are shared,
     // because several would compete for CPU.
-    let (per_cluster, heading) = match size {
-        1 => (1, "One node\n\nEach function has its own node.".into()),
+    let (per_cluster, setup) = match size {
+        1 => (
+            1,
+            "Each function has its own node. `SHOP_NODES=3 benches/run shop` measures a cluster."
+                .into(),
+        ),
         _ => (
             functions.len(),
             format!(
-                "{size} nodes\n\nThe functions share one cluster, and the connections are spread over its nodes. \
+                "The functions share a cluster of {size} nodes, and the connections are spread over them. \
                  Memory is that of the largest node. The baselines are still single processes without replication."
             ),
         ),
@@ -87,9 +91,10 @@ async fn on_cluster(
         results.push((route, measured));
     }
     Ok(format!(
-        "\n### {heading}\n\n{}\n{}",
+        "\n{setup}\n\n{}\n{}\n{}",
         throughput(&servers, &results)?,
-        latency_and_memory(&servers, &results)?
+        latency_and_memory(&servers, &results)?,
+        headlines(&servers, &results)?
     ))
 }
 
@@ -129,28 +134,42 @@ fn ratio(rounds: &[Measurement], baseline: &[Measurement]) -> f64 {
 
 fn throughput(servers: &[Server], results: &[(Route, Measurements)]) -> anyhow::Result<String> {
     let mut table = table_head("Requests/s (of workerd, of Node.js)", servers);
-    let mut goals = String::new();
     for (route, measured) in results {
         let (functions, [workerd, node]) = measured.split_last_chunk().context("no baselines")?;
         let rate = |rounds: &[Measurement]| median(rounds.iter().map(|r| r.per_second).collect());
         write!(table, "| {} |", route.name)?;
-        for (server, rounds) in servers.iter().zip(functions) {
+        for rounds in functions {
             let (workerd_ratio, node_ratio) = (ratio(rounds, workerd), ratio(rounds, node));
             let rate = rate(rounds);
             write!(
                 table,
                 " {rate:.0} (**{workerd_ratio:.2}**, {node_ratio:.2}) |"
             )?;
-            // Goals apply only to a single node, because the baselines are single processes.
-            if server.has_goals && server.addrs.len() == 1 {
-                let (name, min_ratio) = (server.name, route.goal);
-                let text = format!("{}, {name}, at least {min_ratio} of workerd", route.name);
-                goals += &goal(&text, workerd_ratio >= min_ratio);
-            }
         }
         writeln!(table, " {:.0} | {:.0} |", rate(workerd), rate(node))?;
     }
-    Ok(format!("{table}\n{goals}").trim_end().to_owned() + "\n")
+    Ok(table)
+}
+
+fn headlines(servers: &[Server], results: &[(Route, Measurements)]) -> anyhow::Result<String> {
+    let mut text = String::new();
+    for (index, server) in servers.iter().enumerate() {
+        // Goals apply only to a single node, because the baselines are single processes.
+        if !server.has_goals || server.addrs.len() > 1 {
+            continue;
+        }
+        let mut ratios = Vec::new();
+        for (route, measured) in results {
+            let [workerd, _] = measured.last_chunk::<2>().context("no baselines")?;
+            ratios.push((ratio(&measured[index], workerd), route.goal));
+        }
+        let work = format!(
+            "Shop in {}: JSON, one row, ten rows, HTML, INSERT",
+            server.name
+        );
+        text += &headline_ratios(&work, "workerd", &ratios);
+    }
+    Ok(text)
 }
 
 fn latency_and_memory(

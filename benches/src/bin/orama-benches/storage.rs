@@ -10,7 +10,7 @@ use anyhow::{Context as _, ensure};
 use bytes::BytesMut;
 use futures::StreamExt as _;
 use orama_benches::nodes;
-use orama_benches::report::verdict;
+use orama_benches::report::headline_ratios;
 use orama_benches::statistics::median;
 use orama_tests::Tenant;
 use reqwest::Method;
@@ -71,19 +71,31 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          A file of {} MiB, in MB/s, as medians of {ROUNDS} rounds. The baseline is an actix-web handler that \
          writes and syncs, or reads, a plain file. Every node syncs the whole file before the upload returns, \
          here to the same disk.\n\n\
-         | Cluster | Upload | Baseline | Ratio (goal: 0.5) | Download | Baseline | Ratio (goal: 0.5) |\n\
+         | Nodes | Upload | Baseline | Ratio | Download | Baseline | Ratio |\n\
          |---|---|---|---|---|---|---|\n",
         FILE_BYTES >> 20
     );
-    for count in [1, 3] {
+    let (mut uploads, mut downloads) = (Vec::new(), Vec::new());
+    for (count, upload_goal) in [(1, 0.5), (3, 0.3)] {
         let cluster = nodes::start_cluster(count, &[]).await;
         let tenant = cluster.node(0).tenant("files").await;
-        text.push_str(&transfers(&tenant, count).await?);
+        let [upload, plain_upload, download, plain_download] = transfers(&tenant).await?;
+        let (upload_ratio, download_ratio) = (upload / plain_upload, download / plain_download);
+        text += &format!(
+            "| {count} | {upload:.0} | {plain_upload:.0} | **{upload_ratio:.2}** | {download:.0} | \
+             {plain_download:.0} | **{download_ratio:.2}** |\n"
+        );
+        uploads.push((upload_ratio, upload_goal));
+        downloads.push((download_ratio, 0.5));
     }
+    text.push('\n');
+    text += &headline_ratios("File upload: 1, 3 nodes", "plain write", &uploads);
+    text += &headline_ratios("File download: 1, 3 nodes", "plain read", &downloads);
     Ok(text)
 }
 
-async fn transfers(tenant: &Tenant, count: usize) -> anyhow::Result<String> {
+/// Returns the MB/s of an upload, its baseline, a download and its baseline.
+async fn transfers(tenant: &Tenant) -> anyhow::Result<[f64; 4]> {
     let dir = tempfile::tempdir()?;
     let plain_server = format!("http://{}", plain_server(dir.path().to_owned())?);
     let client = orama_tests::http_client();
@@ -124,14 +136,5 @@ async fn transfers(tenant: &Tenant, count: usize) -> anyhow::Result<String> {
             rates.push(rate(started_at));
         }
     }
-    let [upload, plain_upload, download, plain_download] = rates.map(median);
-    Ok(format!(
-        "| {count} node{} | {upload:.0} | {plain_upload:.0} | {:.2}: {} | {download:.0} | {plain_download:.0} | \
-         {:.2}: {} |\n",
-        if count == 1 { "" } else { "s" },
-        upload / plain_upload,
-        verdict(upload / plain_upload >= 0.5),
-        download / plain_download,
-        verdict(download / plain_download >= 0.5),
-    ))
+    Ok(rates.map(median))
 }

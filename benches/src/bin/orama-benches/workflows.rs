@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use orama_benches::nodes::start_cluster;
-use orama_benches::report::goal;
+use orama_benches::report::{goal, headline};
 use orama_benches::statistics::{Latencies, format_duration, median};
 use orama_proto::Timestamp;
 use orama_tests::cluster::Cluster;
@@ -237,10 +237,14 @@ async fn large_runs(text: &mut String, node: &WorkflowNode) -> anyhow::Result<f6
     Ok(growth)
 }
 
+fn app() -> anyhow::Result<Vec<u8>> {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/workflows/app.js");
+    Ok(guests::script(&std::fs::read_to_string(path)?))
+}
+
 pub(crate) async fn section() -> anyhow::Result<String> {
     let sleeping = setting("WORKFLOWS_SLEEPING", 100_000).max(1);
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/workflows/app.js");
-    let module = guests::script(&std::fs::read_to_string(path)?);
+    let module = app()?;
     let (mut empty, mut full) = (
         WorkflowNode::start(&module).await,
         WorkflowNode::start(&module).await,
@@ -257,13 +261,13 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         "## Workflows\n\n\
          Two single nodes have the same JavaScript function, with `reuse: true`. On one of them, {CLIENTS} clients \
          start {sleeping} runs that sleep for a month, at {rate:.0} runs/s. The other one serves {plain_invocations} \
-         invocations that write two rows, since any traffic fills caches. A burst also leaves memory in the \
-         allocator, so both nodes are measured again after a restart and one more run.\n\n\
+         invocations that write two rows, since any traffic fills caches. Both nodes are measured again after a \
+         restart and one more run.\n\n\
          | Idle node | Sleeping runs | Resident anonymous memory | CPU, of one core | Files of the database |\n\
          |---|---|---|---|---|\n"
     );
     let nodes = [(&empty, 0), (&full, sleeping)];
-    idle(&mut text, "After the starts", nodes).await?;
+    let (burst_memory, _) = idle(&mut text, "After the starts", nodes).await?;
     for node in [&mut empty, &mut full] {
         node.cluster.stop(0).await;
         node.cluster.start_node(0).await;
@@ -287,16 +291,38 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         max_lateness = max_lateness.max(lateness.percentile(1.0));
     }
 
+    let idle_goal = format!(
+        "after a restart, the sleeping runs cost under 5 MiB ({memory:+.1}) and 0.5 % of a core ({cpu:+.1})"
+    );
+    let is_punctual = max_lateness < Duration::from_secs(1);
+    let goals = [
+        goal(&idle_goal, memory < 5.0 && cpu < 0.5),
+        goal("every timer wakes within a second", is_punctual),
+        headline(
+            &format!("Memory after starting {sleeping} sleeping runs"),
+            "node without runs",
+            &format!("{burst_memory:+.0} MiB"),
+            "at most +30 MiB",
+            burst_memory <= 30.0,
+        ),
+    ];
+    Ok(format!("{text}\n{}", goals.concat()))
+}
+
+/// The cost of steps and of large runs.
+pub(crate) async fn steps() -> anyhow::Result<String> {
+    let node = WorkflowNode::start(&app()?).await;
+    let mut text = String::from("## Workflow steps\n");
     let mut times = [Vec::new(), Vec::new(), Vec::new()];
     for _ in 0..ROUNDS {
         for (task, times) in ["write", "do", "transaction"].into_iter().zip(&mut times) {
-            times.push(full.time(task).await?);
+            times.push(node.time(task).await?);
         }
     }
     let times = times.map(median);
     writeln!(
         text,
-        "\nOn the same node, the function times {STEPS} operations in a row. The plain writes are in an ordinary \
+        "\nOn one node, a function times {STEPS} operations in a row. The plain writes are in an ordinary \
          invocation. The table has the median of {ROUNDS} rounds.\n\n\
          | Operation | Time | Ratio to a write |\n|---|---|---|"
     )?;
@@ -310,15 +336,9 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         writeln!(text, "| {name} | {micros:.0} µs | {ratio:.2} |")?;
     }
 
-    let growth = large_runs(&mut text, &empty).await?;
+    let growth = large_runs(&mut text, &node).await?;
 
-    let idle_goal = format!(
-        "after a restart, the sleeping runs cost under 5 MiB ({memory:+.1}) and 0.5 % of a core ({cpu:+.1})"
-    );
-    let is_punctual = max_lateness < Duration::from_secs(1);
     let goals = [
-        goal(&idle_goal, memory < 5.0 && cpu < 0.5),
-        goal("every timer wakes within a second", is_punctual),
         goal(
             "`step.transaction` costs at most two writes",
             times[2] <= 2.0 * times[0],

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use anyhow::ensure;
 use orama_benches::nats::Nats;
-use orama_benches::report::goal;
+use orama_benches::report::headline_ratios;
 use orama_benches::statistics::median;
 use orama_tests::Node;
 
@@ -30,7 +30,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         None => writeln!(text, "nats-server is not installed.\n")?,
     }
     text.push_str("| Subscribers | Deliveries/s | NATS | Ratio |\n|---|---|---|---|\n");
-    let mut worst = f64::MAX;
+    let mut ratios = Vec::new();
     for fan_out in FAN_OUTS {
         let (mut orama_rate, mut nats_rate) = (Vec::new(), Vec::new());
         for _ in 0..ROUNDS {
@@ -40,7 +40,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             }
         }
         let (orama_rate, nats_rate) = (median(orama_rate), median(nats_rate));
-        worst = worst.min(orama_rate / nats_rate);
+        ratios.push((orama_rate / nats_rate, 0.5));
         match baseline {
             Some(_) => writeln!(
                 text,
@@ -54,7 +54,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     ensure!(dropped == 0.0, "{dropped} messages were dropped");
     if baseline.is_some() {
         text.push('\n');
-        text += &goal("every ratio at least 0.5", worst >= 0.5);
+        text += &headline_ratios("Pub/sub: 1, 10, 100, 1,000 subscribers", "NATS", &ratios);
     }
     Ok(text)
 }

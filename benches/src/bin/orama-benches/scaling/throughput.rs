@@ -52,7 +52,7 @@ pub(crate) async fn sizes() -> anyhow::Result<String> {
         let mut worst = f64::MAX;
         for function in FUNCTIONS
             .iter()
-            .filter(|f| is_selected("SCALING_MICROS", f.1, [1_000, 4_000].contains(&f.1)))
+            .filter(|f| is_selected("SCALING_MICROS", f.1, f.1 == 1_000))
         {
             let (row, ratio) = row(&cluster, &cluster.addresses(), speed, *function).await?;
             worst = worst.min(ratio);

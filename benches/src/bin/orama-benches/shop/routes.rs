@@ -44,28 +44,28 @@ pub(super) fn all() -> [Route; 5] {
     [
         Route {
             name: "Constant JSON",
-            goal: 0.7,
+            goal: 1.0,
             path: "/status",
             input: None,
             output: r#"{"shop":"open"}"#.into(),
         },
         Route {
             name: "One row by primary key",
-            goal: 1.2,
+            goal: 1.0,
             path: "/products/417",
             input: None,
             output: product(417),
         },
         Route {
             name: "Ten such queries at once",
-            goal: 3.0,
+            goal: 1.0,
             path: "/cart?ids=90,180,270,360,450,540,630,720,810,900",
             input: None,
             output: format!("[{}]", cart.join(",")),
         },
         Route {
             name: "20 rows as HTML",
-            goal: 0.7,
+            goal: 1.0,
             path: "/catalog?after=100",
             input: None,
             output: format!("<!doctype html><title>Catalog</title><ul>{items}</ul>"),

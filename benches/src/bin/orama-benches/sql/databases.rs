@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
 use orama_benches::nodes::start_cluster;
-use orama_benches::report::goal;
+use orama_benches::report::headline;
 use orama_tests::sql::many::{fill, open_files};
 use orama_tests::{Node, setting};
 
@@ -58,10 +58,12 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         text,
         "\nMemory grows by {kib_per_database:.1} KiB per database during creation.\n"
     )?;
-    let worst = crash_restart_time.max(clean_restart_time);
-    text.push_str(&goal(
-        &format!("ready in under 3 s ({} ms)", worst.as_millis()),
-        worst < Duration::from_secs(3),
-    ));
+    text += &headline(
+        &format!("Restart time with {count} databases, after `kill -9`"),
+        "",
+        &format!("{:.2} s", crash_restart_time.as_secs_f64()),
+        "at most 1 s",
+        crash_restart_time <= Duration::from_secs(1),
+    );
     Ok(text)
 }

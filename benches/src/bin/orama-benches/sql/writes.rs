@@ -7,7 +7,7 @@ use orama_benches::baseline::{fdatasync_rate, raft_log_counts, sqlite_writes};
 use orama_benches::etcd::Etcd;
 use orama_benches::load::{Measurement, combine, measure};
 use orama_benches::nodes::start_cluster;
-use orama_benches::report::goal;
+use orama_benches::report::{goal, headline_ratios};
 use orama_benches::statistics::format_duration;
 use orama_tests::Tenant;
 use orama_tests::cluster::Cluster;
@@ -101,7 +101,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         tokio::task::spawn_blocking(move || sqlite_writes(1, VALUE_BYTES, duration)).await??;
     // Start etcd only after the cluster has stopped, so that they do not compete for CPU and disk.
     let etcd = Etcd::start().await?;
-    let (mut lowest, mut per_sync) = (None, 0.0);
+    let (mut ratios, mut per_sync) = (Vec::new(), 0.0);
     for row in rows.drain(..) {
         write!(
             text,
@@ -119,7 +119,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         etcd.puts(row.clients, VALUE_BYTES, duration / 4).await?;
         let etcd_puts = etcd.puts(row.clients, VALUE_BYTES, duration).await?;
         let ratio = row.measured.per_second / etcd_puts.per_second;
-        lowest = Some(lowest.map_or(ratio, |lowest: f64| lowest.min(ratio)));
+        ratios.push((ratio, 1.0));
         writeln!(text, " {} | **{ratio:.2}** |", etcd_puts.columns(),)?;
     }
     writeln!(
@@ -142,11 +142,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         &format!("at least 20 inserts per fsync with 256 clients ({per_sync:.1})"),
         per_sync >= 20.0,
     ));
-    if let Some(ratio) = lowest {
-        text.push_str(&goal(
-            &format!("as fast as etcd with any number of clients (lowest: {ratio:.2})"),
-            ratio >= 1.0,
-        ));
+    if etcd.is_some() {
+        text += &headline_ratios("SQL inserts: 1, 16, 64, 256 clients", "etcd", &ratios);
     }
     Ok(text)
 }
