@@ -17,7 +17,7 @@ use crate::trigger::TriggerSource;
 use crate::{ContentId, FunctionName, Namespace, Timestamp};
 pub use queue_consumer::QueueConsumer;
 use settings::Range;
-pub use settings::{Compatibility, KnownOptions};
+pub use settings::{Compatibility, KnownOptions, ReadConsistency};
 
 /// The immutable settings of one version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

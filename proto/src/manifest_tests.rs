@@ -213,6 +213,16 @@ fn unknown_keys_get_a_suggestion() {
 }
 
 #[test]
+fn read_consistency_is_validated_and_needs_upgraded_members() {
+    let since = |level: &str| {
+        let manifest = Manifest::parse(&format!("name: f\nread_consistency: {level}")).unwrap();
+        manifest.spec.options.since()
+    };
+    assert!(since("linearizable") < since("session"));
+    assert!(problem("name: f\nread_consistency: weak").contains("must be linearizable or session"));
+}
+
+#[test]
 fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
     let stored = concat!(
         r#"{"dlq_topic":"failed","concurrency":3,"raw_http_response":true,"snapshot":false,"ws_persistent":true,"#,
@@ -226,7 +236,7 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""retry_delay":5,"dead_letter_queue":"failed"}],"#,
         r#""asset_routing":{"html_handling":"none","not_found_handling":"404-page","run_worker_first":["/a/*"],"#,
         r#""navigation_prefers_assets":true,"pages_project":false},"client_ip_header":true,"own_paths":true,"#,
-        r#""log_paths":false,"keep_hashed_assets_sec":0}"#
+        r#""log_paths":false,"keep_hashed_assets_sec":0,"read_consistency":"session"}"#
     );
     let yaml = stored.replacen('{', r#"{"name":"f","public":true,"#, 1);
     let manifest = Manifest::parse(&yaml).unwrap();

@@ -430,6 +430,10 @@ pub enum ReadLevel {
     /// The read sees every write that was acknowledged before it began.
     #[default]
     Linearizable,
+    /// The first read of a session: linearizable, and it returns a bookmark. Since release 0.2.18, like the next.
+    SessionStart,
+    /// A later read of a session: it waits only for the bookmark in `at_least`, and returns a new bookmark.
+    Session,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -142,6 +142,8 @@ impl Release {
     pub const RESPONSE_STATUS: Self = Self(0, 2, 18);
     /// Introduced canary releases.
     pub const CANARIES: Self = Self(0, 2, 18);
+    /// Introduced session consistency for SQL reads.
+    pub const READ_SESSIONS: Self = Self(0, 2, 18);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn from_version(version: &str) -> Self {

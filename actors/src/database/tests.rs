@@ -96,6 +96,7 @@ impl Databases for Fake {
                 true => Ok(QueryResponse {
                     results: Vec::new(),
                     node: NodeId(1),
+                    bookmark: None,
                 }),
                 false => pending().await,
             }

@@ -161,6 +161,8 @@ pub(crate) struct Guest {
     /// The SQL that the guest is waiting for. It is logged on a timeout.
     pub(crate) pending_sql: Option<String>,
     pub(crate) sql_wait: Stopwatch,
+    /// Whether the guest may know of a write that its SQL reads have not seen, for example from a `fetch`.
+    pub(crate) restarts_read_session: bool,
 }
 
 impl Guest {
@@ -259,6 +261,7 @@ impl Guest {
             allocator,
             pending_sql: None,
             sql_wait: Stopwatch::default(),
+            restarts_read_session: false,
         }
     }
 }

@@ -141,7 +141,19 @@ pub(crate) fn at_tick(
 /// Waits for a future on behalf of a guest. Meanwhile the guest leaves the slow lane, and is charged no slices. A long
 /// guest must re-enter the lane before it continues. Otherwise, many guests that alternate short sleeps and short
 /// bursts of work would starve the others.
-pub(crate) async fn wait<F: Future>(caller: &mut Caller<'_, Guest>, future: F) -> F::Output {
+pub(crate) fn wait<F: Future>(
+    caller: &mut Caller<'_, Guest>,
+    future: F,
+) -> impl Future<Output = F::Output> {
+    caller.data_mut().restarts_read_session = true;
+    wait_in_session(caller, future)
+}
+
+/// Like [`wait`], but the session of the guest's SQL reads continues.
+pub(crate) async fn wait_in_session<F: Future>(
+    caller: &mut Caller<'_, Guest>,
+    future: F,
+) -> F::Output {
     let held_permits = caller.data().lane.held_permits.clone();
     let activity = caller.data().activity.clone();
     let mut waited = false;

@@ -50,7 +50,7 @@ pub struct ApplyQueues {
 #[derive(Default)]
 pub(super) struct State {
     /// The last dispatched entry.
-    dispatched: LogPoint,
+    pub(super) dispatched: LogPoint,
     /// The unfinished entries by index. Each value is the preceding log point and the entry's size.
     unfinished: BTreeMap<u64, (LogPoint, usize)>,
     bytes: usize,

@@ -95,6 +95,13 @@ impl Group {
         queues.inspect(|state| !state.is_idle(queue))
     }
 
+    /// An index that covers the unfinished entries of a queue, if it has any.
+    pub fn applying_up_to(&self, queue: QueueKey) -> Option<u64> {
+        let queues = &self.inner.published.queues;
+        let last = queues.inspect(|state| state.dispatched.0.filter(|_| !state.is_idle(queue)));
+        last.map(|at| at.index)
+    }
+
     fn known_committed(&self) -> u64 {
         let known = {
             let metrics = self.inner.raft.metrics();

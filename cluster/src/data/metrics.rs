@@ -31,7 +31,7 @@ orama_proto::metrics! {
         /// Reads requested on this node, by consistency level and result.
         reads: Counters(
             "orama_sql_reads_total",
-            &[("level", &["none", "weak", "linearizable"]), ("result", &[&["ok"], &LABELS[..]].concat())],
+            &[("level", &["none", "weak", "linearizable", "session"]), ("result", &[&["ok"], &LABELS[..]].concat())],
         ),
         /// Latency of a read on this node's replica, including time spent waiting.
         pub(super) read_seconds: Histogram("orama_sql_read_seconds", &seconds()),

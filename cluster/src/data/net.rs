@@ -124,7 +124,10 @@ impl DataGroups {
                 };
                 let replica = self.require_replica(group)?;
                 let rows = self.query_here(group, &replica, read_request, deadline);
-                rows.await.map(Response::Rows)
+                rows.await.map(|rows| match rows.bookmark {
+                    Some(bookmark) => Response::SessionRows(rows.results, bookmark),
+                    None => Response::Rows(rows.results),
+                })
             }
             Request::Databases { group } => {
                 let databases = self.databases_here(group).await;

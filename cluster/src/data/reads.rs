@@ -30,6 +30,8 @@ pub struct QueryResponse {
     pub results: Vec<Result<Rows, SqlError>>,
     /// The replica that ran the queries.
     pub node: NodeId,
+    /// For a session's read: a log index that covers every write that the queries may have seen.
+    pub bookmark: Option<u64>,
 }
 
 /// Cancels a statement when the caller's future is dropped.
@@ -55,7 +57,8 @@ fn level(level: ReadLevel) -> &'static str {
     match level {
         ReadLevel::None => "none",
         ReadLevel::Weak => "weak",
-        ReadLevel::Linearizable => "linearizable",
+        ReadLevel::Linearizable | ReadLevel::SessionStart => "linearizable",
+        ReadLevel::Session => "session",
     }
 }
 
@@ -135,10 +138,7 @@ impl DataGroups {
                 };
                 let local_read = self.query_here(group, &replica, read_request, deadline);
                 match local_read.await {
-                    Ok(results) => {
-                        let node = self.0.node;
-                        return Ok(QueryResponse { results, node });
-                    }
+                    Ok(response) => return Ok(response),
                     Err(error) => error,
                 }
             }
@@ -159,10 +159,17 @@ impl DataGroups {
             },
         };
         // Box the large forwarding future, so that it does not enlarge the future of every local read.
-        match Box::pin(self.forward_read(group, &request, deadline, fallback)).await? {
-            (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
-            _ => Err(DataError::Unavailable(group)),
-        }
+        let forwarded = Box::pin(self.forward_read(group, &request, deadline, fallback));
+        let (results, node, bookmark) = match forwarded.await? {
+            (Response::Rows(results), node) => (results, node, None),
+            (Response::SessionRows(results, bookmark), node) => (results, node, Some(bookmark)),
+            _ => return Err(DataError::Unavailable(group)),
+        };
+        Ok(QueryResponse {
+            results,
+            node,
+            bookmark,
+        })
     }
 
     /// Waits until this replica's copy of a database is as fresh as demanded.
@@ -180,7 +187,8 @@ impl DataGroups {
         let (raft, queue) = (&replica.group, replica.machine.queue_of(database));
         let stale = |why: String| Err(DataError::Stale(why));
         match read.level {
-            ReadLevel::Linearizable => raft
+            ReadLevel::Session => {}
+            ReadLevel::Linearizable | ReadLevel::SessionStart => raft
                 .confirm_in(queue, until)
                 .await
                 .map_err(from_read_fault)?,
@@ -219,7 +227,7 @@ impl DataGroups {
         replica: &Replica,
         read_request: ReadRequest<'_>,
         deadline: Instant,
-    ) -> Result<Vec<Result<Rows, SqlError>>, DataError> {
+    ) -> Result<QueryResponse, DataError> {
         let started = Instant::now();
         let ReadRequest { database, read, .. } = read_request;
         self.wait_until_fresh(group, replica, database, read, deadline)
@@ -236,7 +244,28 @@ impl DataGroups {
         metrics
             .read_seconds
             .observe(started.elapsed().as_secs_f64());
-        Ok(results)
+        let bookmark = match read.level {
+            ReadLevel::SessionStart | ReadLevel::Session => self.bookmark(replica, database),
+            _ => None,
+        };
+        Ok(QueryResponse {
+            results,
+            node: self.0.node,
+            bookmark,
+        })
+    }
+
+    /// An upper bound of the entries that a finished read has seen. The read index is too low, because later entries
+    /// may have been applied before the queries ran. Without a bookmark, the session's next read is linearizable.
+    fn bookmark(&self, replica: &Replica, database: &DatabaseId) -> Option<u64> {
+        // On a single node, linearizable reads cost nothing, and do not wait for a running write.
+        self.0.mesh.as_ref()?;
+        // A batch is visible before the mark moves, so check the queue first. The mark can be ahead of the queue after
+        // a restart, a snapshot or a rebuild.
+        let queue = replica.machine.queue_of(database);
+        let applying = replica.group.applying_up_to(queue).unwrap_or(0);
+        let mark = replica.machine.databases()?.find(database)?.mark;
+        Some(applying.max(mark.applied))
     }
 
     /// Runs cheap queries on the calling thread. They need no concurrency slot, because they use no reader thread and

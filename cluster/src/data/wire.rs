@@ -183,6 +183,8 @@ pub(super) enum Response {
     Rejected(SqlError),
     /// A restore was applied at this time.
     Restored(Timestamp),
+    /// The results of a session's read, and its bookmark. Since release 0.2.18.
+    SessionRows(Vec<Result<Rows, SqlError>>, u64),
 }
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, String> {

@@ -243,6 +243,19 @@ settings! {
     /// How many seconds the replaced version still provides its static assets with a content hash. If absent: an hour
     /// for Wrangler projects and after a canary, otherwise 0.
     keep_hashed_assets_sec: Option<u32>, range Range(0, limits::ASSET_KEEP_MAX_SECS, " seconds"), since CANARIES;
+    /// The consistency of the function's SQL reads that name no level.
+    read_consistency: ReadConsistency, since READ_SESSIONS;
+}
+
+/// The default consistency of a function's SQL reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum ReadConsistency {
+    /// Every read sees all writes that were acknowledged before it began.
+    #[default]
+    Linearizable,
+    /// An invocation's first read is linearizable. Later reads see at least what it has read or written.
+    Session,
 }
 
 /// The rules that a JavaScript function follows for I/O and for the end of an invocation.

@@ -2,7 +2,7 @@
 
 use super::{ManifestError, check_keys, invalid, mapping, present, scalar, setting};
 use crate::function::settings::Range;
-use crate::function::{Compatibility, QueueConsumer};
+use crate::function::{Compatibility, QueueConsumer, ReadConsistency};
 use crate::rate_limit::{self, RateLimit, RateLimitRule};
 use crate::yaml::Yaml;
 
@@ -87,6 +87,17 @@ impl FromYaml for Compatibility {
                 key,
                 format!("must be workers or orama (got {value})"),
             )),
+        }
+    }
+}
+
+impl FromYaml for ReadConsistency {
+    fn from_yaml(key: &str, value: &Yaml, _: Range) -> Result<Self, ManifestError> {
+        let problem = || format!("must be linearizable or session (got {value})");
+        match value.text() {
+            Some("linearizable") => Ok(Self::Linearizable),
+            Some("session") => Ok(Self::Session),
+            _ => Err(invalid(key, problem())),
         }
     }
 }

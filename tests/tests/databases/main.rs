@@ -12,6 +12,7 @@ mod lifecycle;
 mod maintenance;
 mod many;
 mod migrations;
+mod read_sessions;
 mod recovery;
 mod replicas;
 mod scrub;

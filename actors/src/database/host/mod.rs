@@ -3,6 +3,7 @@
 //! `db_query` and `db_execute` are kept for compatibility, and return 0 for every failure. The others always return
 //! an envelope with the error. Every failure is also written to the invocation's log.
 
+mod consistency;
 mod request;
 mod store;
 
@@ -40,6 +41,8 @@ const LOGGED_SQL_MAX_BYTES: usize = 500;
 pub(crate) struct DatabaseUse {
     /// The log index of the invocation's last write, for read-your-writes consistency.
     pub(crate) written: u64,
+    /// A log index that covers everything that the session's reads have seen. `None` until a read starts a session.
+    bookmark: Option<u64>,
     /// How many failures were logged.
     pub(crate) logged_errors: u32,
     pub(crate) session: Arc<SqlSession>,
@@ -160,10 +163,7 @@ async fn read_one(
     let guest = caller.data_mut();
     let (function, request_id) = (guest.function.clone(), guest.request_id.clone());
     let deadline = guest.deadline.at;
-    let options = ReadOptions {
-        at_least: database_use(guest).written,
-        ..ReadOptions::default()
-    };
+    let options = consistency::begin_read(guest, ReadOptions::default(), false);
     let session = Arc::clone(&database_use(guest).session);
     let sql_caller = SqlCaller {
         session: Some(&session),
@@ -171,7 +171,9 @@ async fn read_one(
     };
     let sql = sql_summary(queries.iter().map(|query| &query.sql));
     let response = store.query(sql_caller, queries, options, deadline);
-    wait(caller, sql, response).await
+    let result = wait(caller, sql, response).await;
+    consistency::end_read(caller.data_mut(), &result);
+    result
 }
 
 /// Waits for the database. `sql` has no arguments, and is logged if the guest times out meanwhile.
@@ -181,7 +183,7 @@ pub(crate) async fn wait<F: Future>(
     response: F,
 ) -> F::Output {
     begin_wait(caller.data_mut(), sql);
-    let response = slices::wait(caller, response).await;
+    let response = slices::wait_in_session(caller, response).await;
     caller.data_mut().sql_wait.stop();
     caller.data_mut().pending_sql = None;
     response
@@ -349,6 +351,7 @@ fn log_read_errors(
     }
 }
 
+/// Logs a failed write. If its outcome may be unknown, the read session restarts, so that the guest can check the data.
 pub(crate) fn log_write_error(
     caller: &mut Caller<'_, Guest>,
     function: &str,
@@ -366,7 +369,10 @@ pub(crate) fn log_write_error(
             log_error(caller, function, index, error);
         }
         Ok(_) => {}
-        Err(error) => log_error(caller, function, None, error),
+        Err(error) => {
+            caller.data_mut().restarts_read_session = true;
+            log_error(caller, function, None, error);
+        }
     }
 }
 

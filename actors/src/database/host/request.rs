@@ -8,12 +8,12 @@ use std::time::Instant;
 
 use futures::future::{FutureExt, OptionFuture, poll_fn};
 use orama_cluster::{QueryResponse, Written};
-use orama_proto::sql::{OpKind, ReadOptions, SqlCode, SqlError};
+use orama_proto::sql::{OpKind, SqlCode, SqlError};
 use tokio::sync::oneshot;
 use wasmtime::Caller;
 
 use super::{
-    SqlStore, Store, begin_wait, database_use, json, log_read_errors, log_write_error,
+    SqlStore, Store, begin_wait, consistency, database_use, json, log_read_errors, log_write_error,
     return_envelope, return_write_result, sql_summary, wait,
 };
 use crate::database::{
@@ -82,9 +82,12 @@ impl Request {
             Kind::Transaction => TransactionRequest::parse(bytes).map(Self::Transaction),
             Kind::Statements => BatchRequest::parse(bytes).map(Self::Statements),
         };
-        let request = json(caller, ops, "the request", parse)?;
+        let mut request = json(caller, ops, "the request", parse)?;
         let context = CallerContext::for_sql(caller.data_mut());
         let context = context.ok_or_else(|| SqlError::invalid("the function has no caller yet"))?;
+        if let Self::Queries(batch) | Self::Statements(batch) = &mut request {
+            batch.read = consistency::begin_read(caller.data_mut(), batch.read, batch.has_level);
+        }
         Ok((request, context))
     }
 
@@ -97,32 +100,27 @@ impl Request {
         }
     }
 
-    /// At every consistency level, reads see all writes up to the log index `at_least`.
-    async fn run(self, store: &dyn SqlStore, context: &CallerContext, at_least: u64) -> Response {
+    async fn run(self, store: &dyn SqlStore, context: &CallerContext) -> Response {
         let (sql_caller, deadline) = (context.sql_caller(), context.deadline);
         match self {
-            Self::Queries(BatchRequest { queries, read }) => {
-                let read = ReadOptions { at_least, ..read };
+            Self::Queries(BatchRequest { queries, read, .. }) => {
                 Response::Queries(store.query(sql_caller, queries, read, deadline).await)
             }
             Self::Transaction(TransactionRequest { ops }) => {
                 let kinds = ops.iter().map(|op| op.kind).collect();
                 Response::Transaction(store.execute(sql_caller, ops, deadline).await, kinds)
             }
-            Self::Statements(BatchRequest { queries, read }) => {
-                let read = ReadOptions { at_least, ..read };
-                Response::Statements(
-                    store
-                        .run_statements(sql_caller, queries, read, deadline)
-                        .await,
-                )
-            }
+            Self::Statements(BatchRequest { queries, read, .. }) => Response::Statements(
+                store
+                    .run_statements(sql_caller, queries, read, deadline)
+                    .await,
+            ),
         }
     }
 }
 
 impl Response {
-    /// Remembers a write, logs failures, and returns the envelope to the guest.
+    /// Remembers a write or a bookmark, logs failures, and returns the envelope to the guest.
     async fn return_bytes(self, caller: &mut Caller<'_, Guest>) -> HostResult {
         if let Self::Transaction(Ok(written), _)
         | Self::Statements(ReadOrWrite::Write(Ok(written))) = &self
@@ -132,6 +130,7 @@ impl Response {
         }
         match self {
             Self::Queries(result) => {
+                consistency::end_read(caller.data_mut(), &result);
                 log_read_errors(caller, "db_query_batch", &result);
                 return_envelope(caller, result, batch_envelope).await
             }
@@ -141,6 +140,7 @@ impl Response {
                 return_write_result(caller, result, envelope).await
             }
             Self::Statements(ReadOrWrite::Read(result)) => {
+                consistency::end_read(caller.data_mut(), &result);
                 log_read_errors(caller, "db_statements", &result);
                 return_envelope(caller, result, array_read_envelope).await
             }
@@ -160,9 +160,8 @@ async fn run_blocking(
 ) -> HostResult {
     let response = match Request::read(&mut caller, kind, ops) {
         Ok((request, context)) => {
-            let at_least = database_use(caller.data_mut()).written;
             let sql = request.sql_summary();
-            wait(&mut caller, sql, request.run(&*store, &context, at_least)).await
+            wait(&mut caller, sql, request.run(&*store, &context)).await
         }
         Err(error) => kind.failed(error),
     };
@@ -200,11 +199,10 @@ pub(super) async fn start(
         return Ok(0);
     };
     let guest = caller.data_mut();
-    let at_least = database_use(guest).written;
     let sql = request.sql_summary();
     let (sender, receiver) = oneshot::channel();
     let mut task = Box::pin(async move {
-        let response = request.run(&*store, &context, at_least).await;
+        let response = request.run(&*store, &context).await;
         // The invocation may have ended.
         let _ = sender.send((response, Instant::now()));
     });
@@ -224,7 +222,7 @@ pub(super) async fn start(
         return Ok(descriptor);
     };
     // No descriptor is free. The request may already have started, so block until it completes.
-    slices::wait(&mut caller, task).await;
+    slices::wait_in_session(&mut caller, task).await;
     Ok(ALREADY_ENDED)
 }
 
@@ -234,7 +232,7 @@ pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
     let Some((kind, receiver)) = pending.take() else {
         return Ok(0);
     };
-    let (response, ended_at) = slices::wait(&mut caller, receiver)
+    let (response, ended_at) = slices::wait_in_session(&mut caller, receiver)
         .await
         .unwrap_or_else(|_| {
             let message = "the operation was cancelled; whether it wrote is not known";
@@ -243,6 +241,7 @@ pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
         });
     let guest = caller.data_mut();
     guest.sql_wait.stop_at(ended_at);
-    guest.pending_sql = None;
+    // If a blocking call has overtaken this request, its bookmark may belong to a session that has ended.
+    guest.restarts_read_session |= guest.pending_sql.take().is_none();
     response.return_bytes(&mut caller).await
 }

@@ -26,6 +26,8 @@ pub struct BatchRequest {
     pub queries: Vec<SqlQuery>,
     /// How fresh the rows must be.
     pub read: ReadOptions,
+    /// Whether the request names a level, which overrides the function's `read_consistency`.
+    pub has_level: bool,
 }
 
 impl TransactionRequest {
@@ -84,7 +86,11 @@ impl BatchRequest {
             let (sql, args) = statement(&fields)?;
             Ok(SqlQuery { sql, args })
         })?;
-        Ok(Self { queries, read })
+        Ok(Self {
+            queries,
+            read,
+            has_level: level.is_some_and(|level| !level.is_empty()),
+        })
     }
 }
 

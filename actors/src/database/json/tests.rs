@@ -283,6 +283,7 @@ fn response(results: Vec<Result<Rows, SqlError>>) -> Result<QueryResponse, SqlEr
     Ok(QueryResponse {
         results,
         node: NodeId(1),
+        bookmark: None,
     })
 }
 

@@ -112,6 +112,7 @@ impl SqlStore for FakeDatabase {
         Ok(QueryResponse {
             results: queries.iter().map(|query| rows(&query.sql)).collect(),
             node: NodeId(1),
+            bookmark: None,
         })
     }
 }

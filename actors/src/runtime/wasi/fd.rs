@@ -94,6 +94,7 @@ fn read(
             transferred += operation.read(memory.slice_mut(ptr, len)?);
         }
         operations::update_accounts(guest);
+        guest.restarts_read_session = true;
         return Ok(memory.put_u32(read, u32::try_from(transferred).unwrap_or(u32::MAX))?);
     }
     for i in 0..count {

@@ -111,8 +111,10 @@ async fn wait_for_operations(
         }
         sleep.as_mut().poll(cx).map(|()| false)
     });
-    let is_readable = slices::wait(caller, readable_or_timeout).await;
+    // The operation may be SQL. Any other restarts the read session when the guest reads its result.
+    let is_readable = slices::wait_in_session(caller, readable_or_timeout).await;
     caller.data_mut().operations = open;
+    caller.data_mut().restarts_read_session |= !is_readable;
     is_readable
 }
 

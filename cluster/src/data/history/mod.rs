@@ -111,7 +111,11 @@ impl Histories<'_> {
     ) -> Result<QueryResponse, HistoryError> {
         let purpose = PointInTimeOperation::Query(queries);
         match self.past(database, at, purpose, deadline).await? {
-            (Response::Rows(results), node) => Ok(QueryResponse { results, node }),
+            (Response::Rows(results), node) => Ok(QueryResponse {
+                results,
+                node,
+                bookmark: None,
+            }),
             _ => Err(DataError::Unavailable(self.groups.group_of(database)?).into()),
         }
     }

@@ -93,6 +93,57 @@ async fn writes_are_visible_on_every_node() {
     stop(nodes).await;
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn bookmark_covers_every_write_that_a_read_saw() {
+    let (_sites, nodes) = start_three_nodes().await;
+    settled(&nodes[0], 3).await;
+    let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
+    let created = write(&nodes[0], &id, "CREATE TABLE t AS SELECT 0 AS n").await;
+    let is_done = std::cell::Cell::new(false);
+    let writer = async {
+        let mut indexes = BTreeMap::new();
+        for n in 1..=100 {
+            if let Ok(written) = try_write(&nodes[0], &id, &format!("UPDATE t SET n = {n}")).await {
+                indexes.insert(format!(r#"[{{"n":{n}}}]"#).into_bytes(), written.index);
+            }
+        }
+        is_done.set(true);
+        indexes
+    };
+    let reader = async {
+        let mut seen = std::collections::BTreeSet::new();
+        // A constant `at_least` lets the reads overlap the batches that are being applied.
+        let read = ReadOptions {
+            at_least: created.index,
+            ..at(ReadLevel::Session)
+        };
+        for node in nodes.iter().cycle().take_while(|_| !is_done.get()) {
+            if let Ok(mut response) = node
+                .data()
+                .query(&id, query("SELECT n FROM t"), read, soon(10))
+                .await
+            {
+                seen.insert((
+                    response.results.remove(0).unwrap().json,
+                    response.bookmark.unwrap(),
+                ));
+            }
+            tokio::task::yield_now().await;
+        }
+        seen
+    };
+    let (indexes, seen) = tokio::join!(writer, reader);
+    assert!(seen.iter().any(|(rows, _)| indexes.contains_key(rows)));
+    for (rows, bookmark) in seen {
+        let index = *indexes.get(&rows).unwrap_or(&created.index);
+        assert!(
+            bookmark >= index,
+            "saw entry {index} with bookmark {bookmark}"
+        );
+    }
+    stop(nodes).await;
+}
+
 /// Retries a read until the replica has caught up.
 async fn until_read(node: &Cluster, id: &DatabaseId, read: ReadOptions) {
     let deadline = soon(20);
