@@ -8,7 +8,8 @@ use std::path::Path;
 use rusqlite::backup::{Backup as Copying, StepResult};
 use rusqlite::{Connection as Sqlite, OpenFlags};
 
-use super::raw;
+use super::connection::PAGE_BYTES;
+use super::{disk, raw};
 
 /// The platform's statement that compacts a database. It is alone in its transaction, and every replica runs it at the
 /// same log index, because pages must stay identical. Since
@@ -16,6 +17,8 @@ use super::raw;
 pub const COMPACT: &str = "VACUUM";
 /// The page cache size during a compaction.
 const CACHE_KIB: i64 = 8192;
+/// Pages that [`take_contents`] copies before it frees their disk space.
+const STEP_PAGES: u16 = 512;
 
 /// Writes a database to a new file without its free pages.
 pub(super) fn write_compact(from: &Path, to: &Path) -> rusqlite::Result<()> {
@@ -40,9 +43,21 @@ pub(super) fn set_mark(path: &Path, mark: crate::Mark) -> rusqlite::Result<()> {
         .map(drop)
 }
 
-/// Replaces a database's contents with a file's, in one transaction.
+/// Replaces a database's contents with a file's, in one transaction. This destroys the file: its disk space is freed as
+/// the write-ahead log grows.
 pub(super) fn take_contents(from: &Path, to: &mut Sqlite) -> rusqlite::Result<StepResult> {
     to.flush_prepared_statement_cache();
     let source = Sqlite::open_with_flags_and_vfs(from, OpenFlags::SQLITE_OPEN_READ_ONLY, raw::VFS)?;
-    Copying::new(&source, to)?.step(-1)
+    // One read transaction spans all steps, so that SQLite never restarts the copy.
+    source.execute_batch("BEGIN")?;
+    source.query_row("PRAGMA schema_version", [], |_| Ok(()))?;
+    let (copying, mut copied_bytes) = (Copying::new(&source, to)?, 0);
+    loop {
+        match copying.step(STEP_PAGES.into())? {
+            StepResult::More => copied_bytes += u64::from(STEP_PAGES) * PAGE_BYTES,
+            result => return Ok(result),
+        }
+        // The first page has the file's header.
+        disk::punch_hole(from, PAGE_BYTES, copied_bytes - PAGE_BYTES);
+    }
 }

@@ -48,6 +48,17 @@ pub fn free_bytes(path: &Path) -> Option<u64> {
     Some(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
+/// Frees the disk space of a range of a file, which then reads as zeros. Returns whether the file system supports it.
+#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
+pub(crate) fn punch_hole(path: &Path, offset: u64, length: u64) -> bool {
+    #[cfg(target_os = "linux")]
+    if let Ok(file) = File::options().write(true).open(path) {
+        use rustix::fs::{FallocateFlags as Flags, fallocate};
+        return fallocate(file, Flags::PUNCH_HOLE | Flags::KEEP_SIZE, offset, length).is_ok();
+    }
+    false
+}
+
 /// Creates a directory and its parents with mode 0700. An existing directory keeps its mode, because it may be a
 /// mounted volume.
 pub fn make_dir(path: &Path) -> io::Result<()> {

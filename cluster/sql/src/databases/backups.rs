@@ -12,7 +12,7 @@ use super::group_db::{Durable, Saved};
 use super::manifest::{Entry, Manifest, Pair, Pairs};
 use super::slot::Slot;
 use super::{Backup, Databases, SaveFault, files, layout, points};
-use crate::disk::{remove_file, sync_dir};
+use crate::disk::{has_room, remove_file, sync_dir};
 
 /// Serial numbers of backups. Its lock is held while backups are made and deleted.
 pub(super) struct Backups {
@@ -58,6 +58,10 @@ impl Databases {
     pub fn save(&self) -> Result<Pairs, SaveFault> {
         let mut backups = self.backups.lock();
         self.check_open()?;
+        let reserved = self.restore_files().reserved_bytes();
+        if reserved > 0 && !has_room(&self.dir, reserved + self.unsaved_bytes()) {
+            return Err(io::Error::other("a restore needs the free disk space").into());
+        }
         let slots = self.table.all();
         let mut manifest = Manifest::default();
         {

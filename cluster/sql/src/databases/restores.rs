@@ -5,17 +5,19 @@
 //! DIR/restores/NAME.BORN.EXPIRES.VERSION.SUM.INDEX  was used by the entry INDEX
 //! ```
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
 use orama_proto::sql::{DatabaseId, SqlError, SqlRules};
 use orama_proto::{Namespace, Timestamp};
+use parking_lot::MutexGuard;
 
-use super::table::Table;
+use super::backups::Backups;
 use super::{Databases, files, io_error, layout, points};
-use crate::EngineFault;
-use crate::disk::{make_dir, sync_dir};
+use crate::{EngineFault, raw};
+use crate::disk::{has_space_for_files, make_dir, punch_hole, sync_dir};
 use crate::restore::{RestoreError, RestoreFile, merge};
 
 const DIR: &str = "restores";
@@ -77,10 +79,28 @@ pub(crate) fn claim_restore_file(
     }
 }
 
+/// The largest size of a database that takes each table, with its indexes, from either file. Reads both files.
+fn merged_bytes(paths: [&Path; 2]) -> Option<u64> {
+    let sql = "SELECT lower(ifnull(tbl_name, name)), sum(pgsize)
+        FROM dbstat('main', 1) LEFT JOIN sqlite_schema USING (name) GROUP BY 1";
+    raw::limit_scratch(raw::ScratchLimits::none(paths[0].parent().map(Into::into)));
+    let mut tables = BTreeMap::<String, i64>::new();
+    for path in paths {
+        let connection = files::open(path, false).ok()?;
+        let mut statement = connection.prepare(sql).ok()?;
+        let mut rows = statement.raw_query();
+        while let Some(row) = rows.next().ok()? {
+            let bytes = tables.entry(row.get(0).ok()?).or_default();
+            *bytes = i64::max(*bytes, row.get(1).ok()?);
+        }
+    }
+    Some(tables.values().sum::<i64>().cast_unsigned())
+}
+
 /// The past copies that a group keeps for its restore entries. All methods may block.
 pub struct RestoreFiles<'a> {
     dir: &'a Path,
-    table: &'a Table,
+    databases: &'a Databases,
 }
 
 impl Databases {
@@ -88,14 +108,51 @@ impl Databases {
     pub fn restore_files(&self) -> RestoreFiles<'_> {
         RestoreFiles {
             dir: &self.dir,
-            table: &self.table,
+            databases: self,
         }
     }
 }
 
 impl RestoreFiles<'_> {
-    /// Tries a restore from the copy `past` in the new file `scratch`, which the caller deletes. Returns the copy's
-    /// length, checksum and [`RestoreFile::version`].
+    /// Enough disk space for any restore from `past`: both databases, in a new file and in the write-ahead log.
+    fn worst_case_bytes(&self, id: &DatabaseId, past: &Path) -> u64 {
+        2 * (files::sizes(past).0 + self.databases.bytes_of(id))
+    }
+
+    /// Checks disk space in advance, because a full disk while applying would stop the group. If space is scarce, the
+    /// returned guard keeps snapshots from taking it.
+    fn reserve(&self, id: &DatabaseId, past: &Path) -> io::Result<Option<MutexGuard<'_, Backups>>> {
+        if has_space_for_files(self.dir, self.worst_case_bytes(id, past)) {
+            return Ok(None);
+        }
+        let slot = self.databases.table.get(id).ok_or(ErrorKind::StorageFull)?;
+        let merged = merged_bytes([&slot.path, past]).ok_or(ErrorKind::StorageFull)?;
+        let guard = self.databases.backups.lock();
+        self.databases.histories().sync(&slot);
+        // With holes, the new file and the log together take the merged size. Half of it is for sorting indexes.
+        let needed = merged + merged / 2 + merged.saturating_sub(files::sizes(&slot.path).0);
+        let supports_holes = punch_hole(past, fs::metadata(past)?.len(), 1);
+        match supports_holes && has_space_for_files(self.dir, needed) {
+            true => Ok(Some(guard)),
+            false => Err(ErrorKind::StorageFull.into()),
+        }
+    }
+
+    /// The disk space that snapshots and histories must leave for restores that are not applied yet.
+    pub(crate) fn reserved_bytes(&self) -> u64 {
+        let dir = self.dir.join(DIR);
+        let names = layout::names(&dir).unwrap_or_default();
+        let pending = names.iter().filter_map(|name| {
+            let (id, _, index) = parse(name)?;
+            let info = self.databases.table.get(&id)?.public_info()?;
+            let is_pending = index.is_none_or(|index| index > info.mark.applied);
+            (is_pending && info.fenced.is_none()).then(|| self.worst_case_bytes(&id, &dir.join(name)))
+        });
+        pending.max().unwrap_or(0)
+    }
+
+    /// Tries a restore from the copy `past` in the new file `scratch`, which the caller deletes after an error.
+    /// Returns the copy's length, checksum and [`RestoreFile::version`].
     pub fn rehearse(
         &self,
         id: &DatabaseId,
@@ -105,18 +162,28 @@ impl RestoreFiles<'_> {
         scratch: &Path,
     ) -> Result<(u64, u128, u32), RestoreError> {
         let never_written = || SqlError::invalid("nothing was ever written to the database");
-        let slot = self.table.get(id).ok_or_else(never_written)?;
+        let slot = self.databases.table.get(id).ok_or_else(never_written)?;
+        let fault = |error| files::io_fault(past, &error);
+        let _reserved = self.reserve(id, past).map_err(fault)?;
         let merged = merge(&slot.path, past, tables, quota, SqlRules::NEWEST, scratch);
         if slot.retired() {
             return Err(EngineFault::Io("the database was dropped or replaced".into()).into());
         }
         merged?;
-        let (bytes, sum) = files::sum(past).map_err(|error| files::io_fault(past, &error))?;
+        // The result can exceed the estimate, because copied rows store the defaults of added columns.
+        let current_bytes = self.databases.bytes_of(id);
+        let growth = files::sizes(scratch).0.saturating_sub(current_bytes);
+        if !has_space_for_files(self.dir, growth) {
+            return Err(EngineFault::Full.into());
+        }
+        files::remove(scratch).map_err(fault)?;
+        let (bytes, sum) = files::sum(past).map_err(fault)?;
         Ok((bytes, sum, scrub_version(past)?))
     }
 
-    /// Durably moves the verified copy `from` to where its restore entry finds it.
+    /// Durably moves the verified copy `from` to where its restore entry finds it, if there is space to apply it.
     pub fn keep(&self, id: &DatabaseId, file: RestoreFile, from: &Path) -> io::Result<()> {
+        let _reserved = self.reserve(id, from)?;
         let dir = self.dir.join(DIR);
         make_dir(&dir)?;
         File::open(from)?.sync_all()?;
@@ -141,7 +208,7 @@ impl RestoreFiles<'_> {
             let Some((id, file, index)) = parse(&name) else {
                 continue;
             };
-            let is_unneeded = match (self.table.get(&id), index) {
+            let is_unneeded = match (self.databases.table.get(&id), index) {
                 (None, _) => true,
                 // A fenced database may need the copy when its rebuild applies the skipped entries.
                 (Some(slot), _) if slot.fence().is_some() => false,

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::sql::{DatabaseId, SqlCode, SqlError, SqlLimits, SqlTransaction};
 use orama_proto::{GroupId, NodeId, RequestId, Timestamp};
-use orama_sql::{Databases, Restore, RestoreError, RestoreFile, disk};
+use orama_sql::{Databases, Restore, RestoreError, RestoreFile};
 
 use crate::data::apply::fault;
 use crate::data::copies::TempCopy;
@@ -149,7 +149,6 @@ impl Restores<'_> {
         let (groups, id) = (self.groups.clone(), database.clone());
         let (copy, tables) = (Arc::clone(copy), tables.to_vec());
         let rehearse = move |databases: &Databases| {
-            groups.restores().check_room(databases, &id, &copy)?;
             let scratch = groups.0.copies.new_file(None)?;
             let (past, scratch) = (copy.path(), scratch.path());
             let files = databases.restore_files();
@@ -161,16 +160,6 @@ impl Restores<'_> {
         };
         let histories = self.groups.histories();
         histories.run_blocking(replica, database, rehearse).await
-    }
-
-    /// Checks disk space in advance, because a full disk while applying would stop the group. The merged database is
-    /// written twice: to a new file, and to the write-ahead log.
-    fn check_room(self, databases: &Databases, id: &DatabaseId, past: &TempCopy) -> io::Result<()> {
-        let merged_bytes = std::fs::metadata(past.path())?.len() + databases.bytes_of(id);
-        match disk::has_space_for_files(&self.groups.0.options.dir, 2 * merged_bytes) {
-            true => Ok(()),
-            false => Err(io::ErrorKind::StorageFull.into()),
-        }
     }
 
     /// Returns `node` once it has the copy durably.
@@ -228,9 +217,8 @@ impl Restores<'_> {
         file: RestoreFile,
         copy: Arc<TempCopy>,
     ) -> Result<(), DataError> {
-        let (groups, id) = (self.groups.clone(), database.clone());
+        let id = database.clone();
         let keep = move |databases: &Databases| {
-            groups.restores().check_room(databases, &id, &copy)?;
             databases.restore_files().keep(&id, file, copy.path())
         };
         let histories = self.groups.histories();

@@ -1,6 +1,7 @@
 //! Point-in-time recovery: a database's history, reading its past, and restoring it.
 
 mod commands;
+mod disk_space;
 mod faults;
 mod model;
 mod side_effects;

@@ -2,17 +2,22 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use orama_proto::Timestamp;
 use orama_proto::sql::SqlOutcome;
 
+use super::super::durability::LOG_BYTES;
 use super::super::slot::Slot;
 use super::super::{files, io_error, points};
 use super::store::{Source, Store};
 use super::{Histories, gap, no_space};
 use crate::{Applied, EngineFault, Item, Mark, Writer, restores, scrubs};
+
+/// How long a restore waits for readers of its write-ahead log, if the base copy needs the log's disk space.
+const READERS_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// An open read transaction that preserves the state for a base copy, so that writes need not wait for the copy.
 pub(super) struct Pin {
@@ -66,6 +71,7 @@ impl Histories<'_> {
                 if mark.applied == last.index
                     && !matches!(outcome, Some(SqlOutcome::RolledBack { .. }))
                 {
+                    self.truncate_log(slot);
                     self.with_store(slot, |store| self.base_after_restore(slot, store, mark));
                 }
                 self.sync(slot);
@@ -106,7 +112,7 @@ impl Histories<'_> {
         }
         let bytes = slot.info.lock().bytes;
         if store.wants_base(&self.state.options, next.stamp.clock, bytes)
-            && self.state.space.fits(&self.state.dir, bytes)
+            && self.base_fits(bytes)
         {
             self.add_base(slot, store, mark, next.stamp.clock)?;
         }
@@ -125,7 +131,7 @@ impl Histories<'_> {
             let info = slot.info.lock();
             (info.bytes, info.saved.clone())
         };
-        if !self.state.space.fits(&self.state.dir, bytes) {
+        if !self.base_fits(bytes) {
             return Err(no_space());
         }
         store.flush()?;
@@ -144,6 +150,23 @@ impl Histories<'_> {
             store.add_base(Source::Pinned(self.pin(slot, bytes)?), now)?;
         }
         Ok(())
+    }
+
+    fn base_fits(&self, bytes: u64) -> bool {
+        let reserved = self.databases.restore_files().reserved_bytes();
+        self.state.space.fits(&self.state.dir, bytes + reserved)
+    }
+
+    /// Frees the write-ahead log of a restore, which holds the whole database. Maintenance retries and reports errors.
+    fn truncate_log(&self, slot: &Slot) {
+        let (started_at, bytes) = (Instant::now(), files::sizes(&slot.path).1);
+        while bytes >= LOG_BYTES
+            && matches!(files::truncate_log(&slot.path, RETRY_DELAY), Ok(false))
+            && !self.state.space.fits(&self.state.dir, bytes)
+            && started_at.elapsed() < READERS_TIMEOUT
+        {
+            std::thread::sleep(RETRY_DELAY);
+        }
     }
 
     fn pin(&self, slot: &Slot, bytes: u64) -> io::Result<Pin> {
