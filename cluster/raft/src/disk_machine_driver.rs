@@ -295,6 +295,8 @@ impl DiskMachineDriver {
         // A panic must not leave the slot for incoming snapshots occupied.
         let manifest = catch_unwind(AssertUnwindSafe(unpack))
             .unwrap_or_else(|_| Err(io::Error::other("unpacking it panicked")))?;
+        // The new state needs its disk space.
+        disk::remove_file(&packed.path)?;
         let manifest = Arc::new(manifest);
         pins.push(Arc::downgrade(&manifest));
         packed.unpacked = Some(manifest);

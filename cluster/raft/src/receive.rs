@@ -53,19 +53,16 @@ pub(super) struct Incoming {
     group: GroupId,
     dir: PathBuf,
     path: PathBuf,
-    /// The disk space needed for the installation, as a multiple of the snapshot's length.
-    copies: u64,
     slot: Arc<Mutex<Slot>>,
 }
 
 impl Incoming {
-    pub(super) fn new(dir: &Path, group: GroupId, copies: u64) -> Self {
+    pub(super) fn new(dir: &Path, group: GroupId) -> Self {
         Self {
             group,
             dir: dir.to_owned(),
             // Startup removes files with this suffix after a crash.
             path: dir.join(format!("{:08x}-incoming.tmp", group.0)),
-            copies,
             slot: Arc::default(),
         }
     }
@@ -81,7 +78,8 @@ impl Incoming {
         }
         slot.partial = None;
         disk::remove_file(&self.path)?;
-        if !disk::has_room(&self.dir, id.length.saturating_mul(self.copies)) {
+        // Installing needs space for the snapshot and for the new state.
+        if !disk::has_room(&self.dir, id.length.saturating_mul(2)) {
             return Err(ReceiveError::DiskFull(id.length));
         }
         let file = File::options()
@@ -201,7 +199,7 @@ mod tests {
         };
 
         let dir = tempfile::tempdir().unwrap();
-        let incoming = Incoming::new(dir.path(), GroupId(2), 2);
+        let incoming = Incoming::new(dir.path(), GroupId(2));
         assert_eq!(incoming.offer(id).unwrap(), 0);
         assert_eq!(incoming.chunk(&chunk(id, &contents, 0, 100)).unwrap(), 100);
         // Out-of-order, duplicate and corrupt chunks do not advance the offset.

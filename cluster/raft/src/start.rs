@@ -126,10 +126,7 @@ impl Group {
         let halt = HaltReason::default();
         let snapshot_dir = storage.paths.snapshots.clone();
         let driver = recovered.store.driver();
-        // Installing a snapshot needs disk space for the received file and the new state. A disk machine also needs
-        // space for the unpacked files.
-        let copies = if driver.is_some() { 3 } else { 2 };
-        let incoming = Incoming::new(&snapshot_dir, id, copies);
+        let incoming = Incoming::new(&snapshot_dir, id);
         let machine = GroupMachine {
             group: id,
             store: recovered.store,
