@@ -13,6 +13,7 @@ mod instructions;
 mod invocation;
 mod javascript;
 mod languages;
+mod large_database;
 mod limits;
 mod log_engine;
 mod logins;
@@ -106,6 +107,7 @@ const BY_NAME: &[Benchmark] = &[
     ("scaling/connections", || {
         Box::pin(scaling::connections::section())
     }),
+    ("large/database", || Box::pin(large_database::section())),
     ("log_engine", || Box::pin(log_engine::section())),
     (
         "invocation/older",

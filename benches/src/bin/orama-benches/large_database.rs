@@ -1,0 +1,175 @@
+//! A backup, a point-in-time restore and the addition of a member, for one large database under writes.
+//!
+//! `LARGE_DATABASE_MB` (200) is the larger of two sizes. The run needs five times as much disk space.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+use std::time::{Duration, Instant};
+
+use anyhow::ensure;
+use orama_benches::nodes::start_cluster;
+use orama_proto::Timestamp;
+use orama_tests::cluster::{Cluster, Convergence};
+use orama_tests::sql::Database;
+use orama_tests::{Orama, PATIENCE, Tenant, setting};
+use tokio::time::sleep;
+
+use crate::sql::{run, tenant_with_table};
+
+const BACKUP_KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
+const INSERT_MEGABYTE: &str = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 244) \
+     INSERT INTO t(v) SELECT i || random() || zeroblob(4000) FROM n";
+const INSERT_ROW: &str = "INSERT INTO t(v) VALUES ('row')";
+/// The pause between writes, and between samples.
+const PAUSE: Duration = Duration::from_millis(20);
+
+pub(crate) async fn section() -> anyhow::Result<String> {
+    let mut text = String::from(
+        "## A large database\n\n\
+         One node has a database with rows of 4 KB, and a client inserts a row every 20 ms. Disk is the peak \
+         growth of a data directory, as a multiple of the database. A second figure is the new member's.\n\n\
+         | Database | Operation | Time | Longest gap between writes | Peak memory, MiB | Peak disk |\n\
+         |---|---|---|---|---|---|\n",
+    );
+    let largest = setting("LARGE_DATABASE_MB", 200).max(10);
+    for megabytes in [largest / 10, largest] {
+        measure_size(megabytes, &mut text).await?;
+    }
+    Ok(text)
+}
+
+async fn measure_size(megabytes: u64, text: &mut String) -> anyhow::Result<()> {
+    let mut row = |operation: &str, cells: String| {
+        eprintln!("{megabytes} MB, {operation}: {cells}");
+        writeln!(text, "| {megabytes} MB | {operation} | {cells} |")
+    };
+    let mut cluster = start_cluster(1, &["--database-max-bytes", "1024GiB"]).await;
+    let tenant = tenant_with_table(&cluster, "large").await?;
+    for _ in 0..megabytes {
+        run(&tenant, INSERT_MEGABYTE).await?;
+    }
+    let at = Timestamp::now().to_string();
+    let node = cluster.node(0);
+    while node.metric("orama_sql_log_bytes").await > 10e6 {
+        sleep(PAUSE).await;
+    }
+
+    let operator = Orama::new()
+        .env("ORAMA_API_URL", node.url())
+        .env("ORAMA_ADMIN_TOKEN", node.admin_token())
+        .env("ORAMA_BACKUP_KEY", BACKUP_KEY);
+    let backup = operator.ok(&["backup", "./backup"]);
+    row("Backup", observe(&cluster, &tenant, megabytes, backup).await)?;
+    drop(operator);
+
+    let developer = Orama::for_tenant(&tenant);
+    let args = ["db", "restore", "--at", at.as_str(), "--yes"];
+    let restore = developer.ok(&args);
+    row("Restore", observe(&cluster, &tenant, megabytes, restore).await)?;
+
+    purge_log(&mut cluster).await?;
+    let tenant = cluster.node(0).client_for(&tenant);
+    let member = cluster.add_later();
+    cluster.spawn(member);
+    let join = cluster.wait_at_most(10 * PATIENCE, 0, |status| {
+        let mut data_groups = status.groups.iter().filter(|group| group.id > 0);
+        let behind = data_groups.find(|group| group.voters.len() < 2);
+        behind.map(|group| format!("{} has one voter", group.name))
+    });
+    row("New member", observe(&cluster, &tenant, megabytes, join).await)?;
+    let sent = cluster.node(0).metric("orama_raft_snapshot_bytes_total").await;
+    ensure!(sent > megabytes as f64 * 0.9e6, "no snapshot was sent");
+    Ok(())
+}
+
+/// Takes snapshots until the restore has left the Raft log, so that a new member needs a snapshot. Also deletes the
+/// history, to save disk space.
+async fn purge_log(cluster: &mut Cluster) -> anyhow::Result<()> {
+    restart(cluster, "1").await;
+    let neighbour = tenant_with_table(cluster, "neighbour").await?;
+    while cluster.node(0).metric("orama_sql_backups_total").await < 6.0 {
+        run(&neighbour, INSERT_ROW).await?;
+        sleep(PAUSE).await;
+    }
+    let has_past_copy = |cluster: &Cluster| {
+        let groups = cluster.node(0).data_dir().join("databases").read_dir();
+        let mut groups = groups.into_iter().flatten().flatten();
+        groups.any(|group| disk_bytes(&group.path().join("restores")) > 0)
+    };
+    while has_past_copy(cluster) {
+        sleep(PAUSE).await;
+    }
+    restart(cluster, "5000").await;
+    Ok(())
+}
+
+async fn restart(cluster: &mut Cluster, snapshot_every: &str) {
+    cluster.stop(0).await;
+    cluster.node_mut(0).reconfigure(|node| {
+        node.env("ORAMA_SNAPSHOT_EVERY", snapshot_every)
+            .env("ORAMA_DATABASE_HISTORY_MAX_BYTES", "0")
+    });
+    cluster.start_node(0).await;
+    let alone = Convergence { members: 1, voters: 1 };
+    cluster.converged(alone).await;
+}
+
+/// Runs an operation under writes, and returns the cells of its row.
+async fn observe(cluster: &Cluster, tenant: &Tenant, megabytes: u64, operation: impl Future) -> String {
+    let (started_at, took) = (Instant::now(), &Cell::new(None::<Duration>));
+    let operate = async {
+        operation.await;
+        took.set(Some(started_at.elapsed()));
+    };
+    let write = async {
+        let database = Database::for_tenant(tenant);
+        let (mut written_at, mut longest_gap) = (started_at, Duration::ZERO);
+        while took.get().is_none() {
+            let is_done = database.exec(INSERT_ROW, Vec::new()).await.is_done();
+            longest_gap = longest_gap.max(written_at.elapsed());
+            if is_done {
+                written_at = Instant::now();
+            }
+            sleep(PAUSE).await;
+        }
+        longest_gap
+    };
+     let sample = |i: usize| async move {
+        let node = cluster.node(i);
+        let (mut memory, mut growth, mut lowest) = (0u64, 0u64, u64::MAX);
+        while took.get().is_none() {
+            let disk = disk_bytes(node.data_dir());
+            // The previous operation's files may still exist at first.
+            lowest = disk.min(lowest);
+            growth = (disk - lowest).max(growth);
+            memory = node.resident_bytes().max(memory);
+            sleep(PAUSE).await;
+        }
+        let multiple = growth as f64 / 1e6 / megabytes as f64;
+        ((memory >> 20).to_string(), format!("{multiple:.2}"))
+    };
+    let samples = futures::future::join_all((0..cluster.len()).map(sample));
+    let (peaks, gap, ()) = tokio::join!(samples, write, operate);
+    let (memory, disk): (Vec<String>, Vec<String>) = peaks.into_iter().unzip();
+    let (took, memory, disk) = (took.get().unwrap_or_default(), memory.join(", "), disk.join(", "));
+    format!("{:.1} s | {:.2} s | {memory} | {disk}", took.as_secs_f64(), gap.as_secs_f64())
+}
+
+/// The allocated bytes of the files under a directory. Hard links count once.
+fn disk_bytes(dir: &Path) -> u64 {
+    let (mut dirs, mut files) = (vec![dir.to_owned()], BTreeMap::new());
+    while let Some(dir) = dirs.pop() {
+        for entry in dir.read_dir().into_iter().flatten().flatten() {
+            match entry.metadata() {
+                Ok(file) if file.is_dir() => dirs.push(entry.path()),
+                Ok(file) => files.extend([(file.ino(), file.blocks() * 512)]),
+                // It was deleted meanwhile.
+                Err(_) => {}
+            }
+        }
+    }
+    files.values().sum()
+}
