@@ -278,41 +278,20 @@ impl Writer {
         let mut applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
         // If a crash leaves this file behind, the next startup deletes it as unreferenced.
         let copy = self.path.with_extension("compact");
-        let replaced = self.replace_by_compact(&copy, mark);
+        let _ = std::fs::remove_file(&copy);
+        let replaced = compaction::write_compact(&self.path, &copy)
+            .map_err(|error| self.conn.failure(error).into_fault())
+            .and_then(|()| self.install(item, &copy, mark));
         for leftover in [&copy, &self.path.with_extension("compact-journal")] {
             let _ = std::fs::remove_file(leftover);
         }
         replaced?;
-        self.mark = mark;
-        self.conn.rolled_back();
         applied.took = started_at.elapsed();
         Ok(applied)
     }
 
-    fn replace_by_compact(&mut self, copy: &Path, mark: Mark) -> Result<(), EngineFault> {
-        let _ = std::fs::remove_file(copy);
-        let fault = |conn: &Connection, error| conn.failure(error).into_fault();
-        // Write the mark into the copy, so that it is installed atomically with the contents.
-        let written = compaction::write_compact(&self.path, copy)
-            .and_then(|()| compaction::set_mark(copy, mark));
-        written.map_err(|error| fault(&self.conn, error))?;
-        match compaction::take_contents(copy, self.conn.sql_mut()) {
-            Ok(StepResult::Done) => Ok(()),
-            Ok(other) => Err(EngineFault::Io(format!(
-                "a compaction did not end: {other:?}"
-            ))),
-            Err(error) => Err(fault(&self.conn, error)),
-        }
-    }
-
-    /// Replaces the contents with those of the file that a restore or a scrub has built.
-    fn install(
-        &mut self,
-        item: &Item<'_>,
-        file: &Path,
-        mark: Mark,
-        operation: &str,
-    ) -> Result<(), EngineFault> {
+    /// Replaces the contents with those of the file that a compaction, a restore or a scrub has built.
+    fn install(&mut self, item: &Item<'_>, file: &Path, mark: Mark) -> Result<(), EngineFault> {
         // Lift the page quota left by the previous entry. A restore has already checked the size, and a scrub can grow
         // the database by merging an index.
         let limits = SqlLimits {
@@ -327,7 +306,7 @@ impl Writer {
             .and_then(|()| compaction::take_contents(file, self.conn.sql_mut()))
             .map_err(|error| sqlite_fault(&error))?;
         if copy_result != StepResult::Done {
-            let message = format!("a {operation} did not finish: {copy_result:?}");
+            let message = format!("cannot install {}: {copy_result:?}", file.display());
             return Err(EngineFault::Io(message));
         }
         self.mark = mark;

@@ -62,13 +62,19 @@ async fn measure_size(megabytes: u64, text: &mut String) -> anyhow::Result<()> {
         .env("ORAMA_ADMIN_TOKEN", node.admin_token())
         .env("ORAMA_BACKUP_KEY", BACKUP_KEY);
     let backup = operator.ok(&["backup", "./backup"]);
-    row("Backup", observe(&cluster, &tenant, megabytes, backup).await)?;
+    row(
+        "Backup",
+        observe(&cluster, &tenant, megabytes, backup).await,
+    )?;
     drop(operator);
 
     let developer = Orama::for_tenant(&tenant);
     let args = ["db", "restore", "--at", at.as_str(), "--yes"];
     let restore = developer.ok(&args);
-    row("Restore", observe(&cluster, &tenant, megabytes, restore).await)?;
+    row(
+        "Restore",
+        observe(&cluster, &tenant, megabytes, restore).await,
+    )?;
 
     purge_log(&mut cluster).await?;
     let tenant = cluster.node(0).client_for(&tenant);
@@ -79,8 +85,14 @@ async fn measure_size(megabytes: u64, text: &mut String) -> anyhow::Result<()> {
         let behind = data_groups.find(|group| group.voters.len() < 2);
         behind.map(|group| format!("{} has one voter", group.name))
     });
-    row("New member", observe(&cluster, &tenant, megabytes, join).await)?;
-    let sent = cluster.node(0).metric("orama_raft_snapshot_bytes_total").await;
+    row(
+        "New member",
+        observe(&cluster, &tenant, megabytes, join).await,
+    )?;
+    let sent = cluster
+        .node(0)
+        .metric("orama_raft_snapshot_bytes_total")
+        .await;
     ensure!(sent > megabytes as f64 * 0.9e6, "no snapshot was sent");
     Ok(())
 }
@@ -113,12 +125,20 @@ async fn restart(cluster: &mut Cluster, snapshot_every: &str) {
             .env("ORAMA_DATABASE_HISTORY_MAX_BYTES", "0")
     });
     cluster.start_node(0).await;
-    let alone = Convergence { members: 1, voters: 1 };
+    let alone = Convergence {
+        members: 1,
+        voters: 1,
+    };
     cluster.converged(alone).await;
 }
 
 /// Runs an operation under writes, and returns the cells of its row.
-async fn observe(cluster: &Cluster, tenant: &Tenant, megabytes: u64, operation: impl Future) -> String {
+async fn observe(
+    cluster: &Cluster,
+    tenant: &Tenant,
+    megabytes: u64,
+    operation: impl Future,
+) -> String {
     let (started_at, took) = (Instant::now(), &Cell::new(None::<Duration>));
     let operate = async {
         operation.await;
@@ -137,7 +157,7 @@ async fn observe(cluster: &Cluster, tenant: &Tenant, megabytes: u64, operation: 
         }
         longest_gap
     };
-     let sample = |i: usize| async move {
+    let sample = |i: usize| async move {
         let node = cluster.node(i);
         let (mut memory, mut growth, mut lowest) = (0u64, 0u64, u64::MAX);
         while took.get().is_none() {
@@ -154,8 +174,16 @@ async fn observe(cluster: &Cluster, tenant: &Tenant, megabytes: u64, operation: 
     let samples = futures::future::join_all((0..cluster.len()).map(sample));
     let (peaks, gap, ()) = tokio::join!(samples, write, operate);
     let (memory, disk): (Vec<String>, Vec<String>) = peaks.into_iter().unzip();
-    let (took, memory, disk) = (took.get().unwrap_or_default(), memory.join(", "), disk.join(", "));
-    format!("{:.1} s | {:.2} s | {memory} | {disk}", took.as_secs_f64(), gap.as_secs_f64())
+    let (took, memory, disk) = (
+        took.get().unwrap_or_default(),
+        memory.join(", "),
+        disk.join(", "),
+    );
+    format!(
+        "{:.1} s | {:.2} s | {memory} | {disk}",
+        took.as_secs_f64(),
+        gap.as_secs_f64()
+    )
 }
 
 /// The allocated bytes of the files under a directory. Hard links count once.

@@ -16,9 +16,9 @@ use parking_lot::MutexGuard;
 
 use super::backups::Backups;
 use super::{Databases, files, io_error, layout, points};
-use crate::{EngineFault, raw};
 use crate::disk::{has_space_for_files, make_dir, punch_hole, sync_dir};
 use crate::restore::{RestoreError, RestoreFile, merge};
+use crate::{EngineFault, raw};
 
 const DIR: &str = "restores";
 /// An entry that was stamped just before its copy expired has this long to be committed.
@@ -146,7 +146,8 @@ impl RestoreFiles<'_> {
             let (id, _, index) = parse(name)?;
             let info = self.databases.table.get(&id)?.public_info()?;
             let is_pending = index.is_none_or(|index| index > info.mark.applied);
-            (is_pending && info.fenced.is_none()).then(|| self.worst_case_bytes(&id, &dir.join(name)))
+            (is_pending && info.fenced.is_none())
+                .then(|| self.worst_case_bytes(&id, &dir.join(name)))
         });
         pending.max().unwrap_or(0)
     }

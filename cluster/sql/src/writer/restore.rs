@@ -55,7 +55,7 @@ impl Writer {
         }]);
         let mut mark = self.mark;
         let applied = advance_mark(&mut mark, item, restore.file.sum, outcome, Duration::ZERO);
-        self.install(item, merged, mark, "restore")?;
+        self.install(item, merged, mark)?;
         Ok(applied)
     }
 

@@ -48,7 +48,7 @@ impl Writer {
         };
         let mut mark = self.mark;
         let applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
-        self.install(item, scrubbed, mark, "scrub")?;
+        self.install(item, scrubbed, mark)?;
         Ok(applied)
     }
 }

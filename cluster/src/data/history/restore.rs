@@ -218,9 +218,7 @@ impl Restores<'_> {
         copy: Arc<TempCopy>,
     ) -> Result<(), DataError> {
         let id = database.clone();
-        let keep = move |databases: &Databases| {
-            databases.restore_files().keep(&id, file, copy.path())
-        };
+        let keep = move |all: &Databases| all.restore_files().keep(&id, file, copy.path());
         let histories = self.groups.histories();
         histories.run_blocking(replica, database, keep).await
     }

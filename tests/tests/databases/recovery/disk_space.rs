@@ -48,5 +48,8 @@ async fn a_restore_needs_less_than_three_times_the_database() {
     disk.free();
     let count = "SELECT count(*) FROM t";
     assert_eq!(value(&tenant, count).await, 2 * DATABASE_MIB);
-    assert_eq!(value_at(&tenant, undo_at, count).await, 2 * DATABASE_MIB + 1);
+    assert_eq!(
+        value_at(&tenant, undo_at, count).await,
+        2 * DATABASE_MIB + 1
+    );
 }

@@ -111,9 +111,7 @@ impl Histories<'_> {
             return self.add_base(slot, store, mark, next.stamp.clock);
         }
         let bytes = slot.info.lock().bytes;
-        if store.wants_base(&self.state.options, next.stamp.clock, bytes)
-            && self.base_fits(bytes)
-        {
+        if store.wants_base(&self.state.options, next.stamp.clock, bytes) && self.base_fits(bytes) {
             self.add_base(slot, store, mark, next.stamp.clock)?;
         }
         Ok(())

@@ -17,14 +17,20 @@ fn taking_contents_copies_every_page_and_frees_the_source() {
             "PRAGMA synchronous=OFF; CREATE TABLE t AS
              WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {rows}) SELECT randomblob(4000) FROM n"
         );
-        Connection::open(&from).unwrap().execute_batch(&fill).unwrap();
+        Connection::open(&from)
+            .unwrap()
+            .execute_batch(&fill)
+            .unwrap();
         let expected = std::fs::read(&from).unwrap();
         let mut target = Connection::open(&to).unwrap();
         target.pragma_update(None, "journal_mode", "WAL").unwrap();
         let _ = crate::compaction::take_contents(&from, &mut target).unwrap();
         drop(target);
         // The headers differ.
-        assert!(std::fs::read(&to).unwrap()[100..] == expected[100..], "{rows}");
+        assert!(
+            std::fs::read(&to).unwrap()[100..] == expected[100..],
+            "{rows}"
+        );
         if crate::disk::punch_hole(&to, 0, 1) {
             assert!(from.metadata().unwrap().blocks() * 512 < 3 << 20, "{rows}");
         }
