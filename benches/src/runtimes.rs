@@ -37,18 +37,24 @@ impl Runtime {
     }
 
     async fn workerd_with(module: &str, settings: &str) -> anyhow::Result<Self> {
-        let (addr, dir) = (free_address()?, tempfile::tempdir()?);
+        let dir = tempfile::tempdir()?;
         std::fs::write(dir.path().join("worker.js"), module)?;
+        let worker = format!(
+            r#"modules = [(name = "worker", esModule = embed "worker.js")],{settings} compatibilityDate = "2025-01-01""#
+        );
+        Self::workerd_in(dir, &worker, "").await
+    }
+
+    /// Starts workerd in a directory of modules, with the fields of its worker and more services, each before a comma.
+    pub async fn workerd_in(dir: TempDir, worker: &str, services: &str) -> anyhow::Result<Self> {
+        let addr = free_address()?;
         let config = format!(
             r#"using Workerd = import "/workerd/workerd.capnp";
 const config :Workerd.Config = (
-  services = [(name = "main", worker = .function), (name = "disk", disk = (path = ".", writable = true))],
+  services = [{services}(name = "main", worker = .function), (name = "disk", disk = (path = ".", writable = true))],
   sockets = [(name = "http", address = "{addr}", http = (), service = "main")]
 );
-const function :Workerd.Worker = (
-  modules = [(name = "worker", esModule = embed "worker.js")],{settings}
-  compatibilityDate = "2025-01-01"
-);
+const function :Workerd.Worker = ({worker});
 "#
         );
         std::fs::write(dir.path().join("config.capnp"), config)?;

@@ -18,6 +18,7 @@ mod limits;
 mod log_engine;
 mod logins;
 mod overhead;
+mod pages;
 mod pubsub;
 mod request;
 mod scaling;
@@ -44,6 +45,7 @@ type Benchmark = (
 /// The benchmarks in `benches/RESULTS.md`, in order. Keep them under ten minutes in all.
 const PAGE: &[Benchmark] = &[
     ("shop", || Box::pin(shop::section())),
+    ("pages", || Box::pin(pages::section())),
     ("cold_start", || Box::pin(cold_start::section())),
     ("javascript", || Box::pin(javascript::section())),
     ("sql/writes", || Box::pin(sql::writes::section())),
