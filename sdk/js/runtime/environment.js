@@ -50,15 +50,6 @@ export function reportReads() {
 export const needsTopLevel = () => (reads.error || host.find_env(nameFilter) ? 1 : 0);
 
 /**
- * An entry of Wrangler's `vars`. It is often a public default, so it must not replace a secret that cannot be read.
- * @param {string} name
- */
-function declaredVar(name) {
-  if (!system.atTopLevel() && find(name)[name] === "secret") throw new Error(`the secret ${name} cannot be read now`);
-  return declared.vars[name];
-}
-
-/**
  * Creates a view of the variables and secrets. Assignments change only this view.
  * @param {() => boolean} isComplete Whether secrets are listed too, and an empty variable is "" and not undefined.
  * @param {boolean} isText Whether the view has only strings, and no bindings.
@@ -80,14 +71,18 @@ function view(isComplete, isText = false) {
     if (declared.isWrangler && Object.hasOwn(bindings, name)) return bindings[name];
     if (system.atTopLevel()) {
       record(name);
-    } else {
+    } else if (!declared.isWrangler || host.find_env(name)) {
+      // Frameworks probe dozens of unset names for each page, and `find_env` rules one out in a single host call.
       const value = host.get_env(name) ?? (SECRET_NAME.test(name) ? host.get_secret(name) : null);
       if (value) return textOf(value);
       if (isComplete() && find(name)[name] === "variable") return "";
+      // An entry of `vars` is often a public default, so it must not replace a secret that cannot be read.
+      if (Object.hasOwn(declared.vars, name) && find(name)[name] === "secret")
+        throw new Error(`the secret ${name} cannot be read now`);
       if (Object.hasOwn(bindings, name)) bound[name] = bindings[name];
     }
     if (Object.hasOwn(declared.vars, name)) {
-      const value = declaredVar(name);
+      const value = declared.vars[name];
       return isText && typeof value !== "string" ? JSON.stringify(value) : value;
     }
     return Object.hasOwn(bindings, name) ? bindings[name] : undefined;

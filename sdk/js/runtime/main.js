@@ -12,6 +12,7 @@ import { report } from "./report.js";
 import { Response } from "./response.js";
 import { finish, forgetRequest, isDisconnect, warmUp, serve, stopWatching, watchClient } from "./serve.js";
 import { Socket, socketClient, textOrBytes } from "./sockets.js";
+import { forgetUrl } from "./url.js";
 import { runWorkflow } from "./workflow.js";
 
 export { rejected } from "./loop.js";
@@ -97,6 +98,7 @@ export function beginNext() {
   reset();
   forgetRequest();
   forgetEntrypoint();
+  forgetUrl();
   isRetryable = true;
 }
 

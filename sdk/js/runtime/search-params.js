@@ -17,6 +17,7 @@ const formEncode = (text) => percentEncode(text, /[^\w*.\- ]+/g).replaceAll(" ",
 const formDecode = (text) => percentDecode(text.replaceAll("+", " "));
 
 function parse(query) {
+  if (query === "") return [];
   return query
     .split("&")
     .filter(Boolean)
@@ -102,6 +103,7 @@ const matches = (pair, name, value) =>
 export class URLSearchParams extends PairList {
   constructor(init = "") {
     super();
+    if (init === "") return;
     if (Object(init) !== init) {
       replacePairs(this, parse(wellFormed(init).replace(/^\?/, "")));
       return;

@@ -20,7 +20,7 @@ const PARTS = /^(?:([a-zA-Z][a-zA-Z0-9+.-]*):)?([^?#]*)(?:\?([^#]*))?(?:#(.*))?$
 const HOST_AND_PORT = /^(\[[^\]]*\]|[^:]*)(?::(.*))?$/s;
 
 /** The usual URL of a request, whose path and query need no change. */
-const PLAIN = /^(https?):\/\/([\w.-]+)(?::(\d+))?((?:\/(?!\.|%2[eE])[\w!$-.:;=@~]*)+)(?:\?([!$-&(-;=?-~]*))?$/;
+const PLAIN = /^(https?):\/\/([\w.-]+)(?::(\d+))?((?:\/(?!\.|%2[eE])[\w!$-.:;=@~]*)*)(?:\?([!$-&(-;=?-~]*))?$/;
 /** An ASCII domain whose last label is not a number. */
 const DOMAIN = /^(?:[\w-]+\.)*[a-z][\w-]*$/i;
 /** The Windows drive letter at the start of a `file:` URL's path. */
@@ -30,14 +30,23 @@ const oneLine = (value) => wellFormed(value).replace(/[\t\n\r]/g, "");
 const encodeQuery = (query, scheme) => percentEncode(query, isSpecial(scheme) ? SPECIAL_QUERY : QUERY);
 const isOpaque = (url) => url.host === null && !url.path.startsWith("/");
 
+/** The last plain URL and its components. Frameworks parse the URL of a request up to ten times. */
+let lastText, lastUrl;
+export const forgetUrl = () => (lastText = lastUrl = undefined);
+
 /** Returns the components of a URL, or null if it is invalid. An absent host, query or fragment is null. */
 function parse(input, base) {
   const text = `${input}`;
-  const plain = PLAIN.exec(text);
-  if (!plain) return parseAny(text, base);
-  const [scheme, path, query] = [plain[1], plain[4], plain[5] ?? null];
-  const url = { scheme, username: "", password: "", host: "", port: "", path, query, fragment: null };
-  return setHost(url, plain[2]) && (!plain[3] || setPort(url, plain[3])) ? url : null;
+  if (text !== lastText) {
+    const plain = PLAIN.exec(text);
+    if (!plain) return parseAny(text, base);
+    const url = { scheme: plain[1], host: "", port: "", path: plain[4] || "/", query: plain[5] ?? null };
+    if (!setHost(url, plain[2]) || (plain[3] && !setPort(url, plain[3]))) return null;
+    lastText = text;
+    lastUrl = url;
+  }
+  const { scheme, host, port, path, query } = lastUrl;
+  return { scheme, username: "", password: "", host, port, path, query, fragment: null };
 }
 
 function parseAny(input, base) {

@@ -44,6 +44,15 @@ export const urls = {
   run: (text) => parts(new URL(text)),
 };
 
+export const repeatedUrls = {
+  inputs: ["https://A.example:443", "http://a.example:8?q", "http://a.example/p?q=1", "http://1.2.3.256/"],
+  run(text) {
+    if (!URL.canParse(text)) return URL.canParse(text);
+    const changed = Object.assign(new URL(text), { host: "b.example:9", pathname: "/other", search: "x" });
+    return [changed, new URL(text), new URL("c", text), new URL(text)].map(parts);
+  },
+};
+
 export const relativeUrls = {
   inputs: [
     "",

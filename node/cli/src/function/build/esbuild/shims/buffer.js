@@ -55,6 +55,14 @@ Buffer.prototype.toString = function (encoding, start = 0, end = this.length) {
   return native(encoding)?.toText(bytes) ?? slowToString.call(this, encoding, start, end);
 };
 Buffer.prototype.write = function (text, ...rest) {
+  const encoding = typeof rest.at(-1) === "string" ? rest.at(-1) : undefined;
+  const numbers = encoding === undefined ? rest : rest.slice(0, -1);
+  const isInRange = numbers.length <= 2 && numbers.every((n) => Number.isInteger(n) && n >= 0 && n <= this.length);
+  if (typeof text === "string" && isInRange && native(encoding) === utf8) {
+    const [offset = 0, length = this.length] = numbers;
+    const target = new Uint8Array(this.buffer, this.byteOffset + offset, Math.min(length, this.length - offset));
+    return encoder.encodeInto(text, target).written;
+  }
   return write.call(this, text, ...rest.map((argument) => (isBase64url(argument) ? "base64" : argument)));
 };
 
