@@ -25,6 +25,28 @@ function values() {
   return [...objects, ...collections, new Date(0), new Date(1), /a/, /b/, Buffer.from("a"), Buffer.from("b")];
 }
 
+/** Writes into the middle of a buffer, so that an overrun shows. @param {string} value @param {unknown[]} args */
+function write(value, args) {
+  const whole = Buffer.alloc(10, 1);
+  return [whole.subarray(1, 9).write(value, ...args), whole.toString("hex")];
+}
+const WRITES = [[], [3], [8], [1, 0], [1, 4], [5, 8], ["UTF-8"], [2, "utf8"], [2, 5, "utf8"], [2, "latin1"]];
+
+/** The bundler renames `write` and `buffers` here, and leaves the other names. */
+function functionNames() {
+  const write = () => {};
+  const arrow = async () => {};
+  function buffers() {}
+  function declared() {}
+  class Fields {
+    field = () => {};
+    #hidden = () => {};
+    hidden = this.#hidden;
+  }
+  const members = Object.values({ ...new Fields(), property: () => {} });
+  return [write, arrow, buffers, declared, ...members].map(({ name }) => name);
+}
+
 function buffers() {
   const bytes = Buffer.from([1, 0xef, 0xbb, 0xbf, 0xfb, 0xff, 0xc3, 0xa9, 0x41]).subarray(1);
   const written = Buffer.alloc(3);
@@ -73,6 +95,8 @@ export async function observe() {
   const decoder = new StringDecoder();
   return {
     buffers: buffers(),
+    writes: ["", "ab", "aé€😀z", "😀😀😀", "a\ud800b"].map((value) => WRITES.map((args) => write(value, args))),
+    functionNames: functionNames(),
     passwords: await passwords(),
     assert: await (async () => assert.deepStrictEqual(new Set([1]), new Set([2]), "unequal"))().catch(
       (e) => e.message.split("\n")[0],

@@ -25,7 +25,12 @@ const STARTERS: [(&str, &str, &[&str], f64); 4] = [
     ("Astro", "entry.mjs", &["nodejs_compat"], 1.0),
     ("SvelteKit", "_worker.js", &["nodejs_als"], 3.0),
     ("React Router", "index.js", &["nodejs_compat"], 3.5),
-    ("Nuxt", "index.js", &["nodejs_compat", "no_nodejs_compat_v2"], 6.5),
+    (
+        "Nuxt",
+        "index.js",
+        &["nodejs_compat", "no_nodejs_compat_v2"],
+        6.5,
+    ),
 ];
 /// SvelteKit looks up each page in `caches`, for which workerd needs a service.
 const EMPTY_CACHE: &str = r#"(name = "cache", worker = (compatibilityDate = "2026-06-01", modules = [(name = "cache",
@@ -37,7 +42,9 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let duration = Duration::from_millis(setting("PAGES_MILLIS", 600));
     let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/frameworks");
     let built = std::env::var_os("PAGES_DIR").map_or(default, PathBuf::from);
-    let built = built.canonicalize().context("no starters; use benches/run")?;
+    let built = built
+        .canonicalize()
+        .context("no starters; use benches/run")?;
     let path = format!("{}/node/bin:{}", built.display(), std::env::var("PATH")?);
     let cluster = nodes::start_cluster(1, &["--base-domain=example.com"]).await;
     let node = cluster.node(0);
@@ -54,8 +61,11 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let id = name.to_lowercase().replace(' ', "-");
         let (project, host) = (built.join(&id), format!("ns-{id}.example.com"));
         let cli = Orama::for_tenant(&node.tenant(&id).await).env("PATH", &path);
-        cli.ok_in(&project, &["function", "deploy", "--skip-unsupported"]).await;
-        let workerd = start_workerd(&project, &path, main, flags).await.context(name)?;
+        cli.ok_in(&project, &["function", "deploy", "--skip-unsupported"])
+            .await;
+        let workerd = start_workerd(&project, &path, main, flags)
+            .await
+            .context(name)?;
         let servers = [(node.addr(), node.pid()), (workerd.addr, workerd.pid())];
         let mut samples = [Vec::new(), Vec::new()];
         for round in 0..WARM_UP_ROUNDS + rounds {
@@ -101,7 +111,12 @@ async fn load(addr: SocketAddr, host: &str, duration: Duration) -> anyhow::Resul
     Ok(counts.await?.into_iter().sum())
 }
 
-async fn start_workerd(project: &Path, path: &str, main: &str, flags: &[&str]) -> anyhow::Result<Runtime> {
+async fn start_workerd(
+    project: &Path,
+    path: &str,
+    main: &str,
+    flags: &[&str],
+) -> anyhow::Result<Runtime> {
     let dir = tempfile::tempdir()?;
     // Like the builds of the starters, Wrangler gets no network.
     let output = Command::new("unshare")
@@ -114,7 +129,11 @@ async fn start_workerd(project: &Path, path: &str, main: &str, flags: &[&str]) -
         .env("WRANGLER_SEND_METRICS", "false")
         .env("WRANGLER_HIDE_BANNER", "true")
         .output()?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    ensure!(
+        output.status.success(),
+        "{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
     let module = |name: &Path| format!("(name = {name:?}, esModule = embed {name:?})");
     // The first module is the main one.
     let (mut modules, mut files) = (vec![module(Path::new(main))], vec![dir.path().to_owned()]);
@@ -124,7 +143,9 @@ async fn start_workerd(project: &Path, path: &str, main: &str, flags: &[&str]) -
             for entry in file.read_dir()? {
                 files.push(entry?.path());
             }
-        } else if name != Path::new(main) && name.extension().is_some_and(|it| it == "js" || it == "mjs") {
+        } else if name != Path::new(main)
+            && name.extension().is_some_and(|it| it == "js" || it == "mjs")
+        {
             modules.push(module(name));
         }
     }

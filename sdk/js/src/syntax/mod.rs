@@ -1,5 +1,6 @@
 //! Parses JavaScript and TypeScript with oxc: reports syntax errors, lists imports, and replaces types with spaces.
 
+mod names;
 mod strip;
 #[cfg(test)]
 mod tests;

@@ -12,7 +12,7 @@ use oxc_ast_visit::{Visit, walk};
 use oxc_parser::Token;
 use oxc_span::{GetSpan, Span};
 
-use super::{Import, SyntaxError};
+use super::{Import, SyntaxError, names};
 
 const MODIFIERS: [&str; 5] = ["public", "private", "protected", "readonly", "override"];
 
@@ -24,6 +24,7 @@ pub(super) fn types(
     let mut stripper = Stripper {
         text,
         tokens,
+        keeps_names: text.contains(names::HELPER),
         output: text.as_bytes().to_vec(),
         imports: Vec::new(),
         imported: Vec::new(),
@@ -42,6 +43,8 @@ pub(super) fn types(
 struct Stripper<'s> {
     text: &'s str,
     tokens: &'s [Token],
+    /// Whether the text is a bundle that esbuild made with `keepNames`.
+    keeps_names: bool,
     output: Vec<u8>,
     imports: Vec<Import>,
     /// Each item between the braces of an `import`, and the name that it binds.
@@ -115,6 +118,11 @@ impl<'a> Visit<'a> for Stripper<'_> {
     }
 
     fn enter_node(&mut self, node: AstKind<'a>) {
+        if self.keeps_names {
+            for span in names::redundant(node, self.text) {
+                self.blank(span);
+            }
+        }
         match node {
             AstKind::TSTypeAnnotation(it) => self.blank(it.span),
             AstKind::TSTypeParameterDeclaration(it) => self.blank(it.span),

@@ -61,6 +61,24 @@ fn types_become_blanks() {
 }
 
 #[test]
+fn only_redundant_name_calls_of_a_bundle_become_blanks() {
+    let (text, blanked) = unmark(
+        r#"const a = «__name»(() => 1«, "a"»), a2 = __name(() => 1, "a"), b = other(() => 1, "b");
+        const c = __name(function c2() {}, "c"), d = __name(a, "d");
+        x = { a: «__name»(async () => {}«, "a"»), [a]: __name(() => 1, "a"), __proto__: __name(() => 1, "__proto__") };
+        class A { a = «__name»(() => 1«, "a"»); #b = «__name»(() => 1«, "\x23b"»); [a] = __name(() => 1, "a") }
+        function outer() {
+            function f() {} «__name»(f«, "f"»);
+            function f2() {} __name(f2, "f");
+            function g() {} __name(f, "g");
+        }"#,
+    );
+    let bundle = |code: &str| format!("{}{code}", names::HELPER);
+    assert_eq!(javascript(&bundle(&text)), bundle(&blanked));
+    assert_eq!(javascript(&text), text);
+}
+
+#[test]
 fn stripping_leaves_no_illegal_line_break_in_arrow_functions() {
     assert_eq!(
         javascript("x = async <\nT>(a): A<\nT> => a"),
