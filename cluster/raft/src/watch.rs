@@ -23,6 +23,8 @@ use super::types::{Position, Types};
 const SNAPSHOT_BYTES: u64 = 64 << 20;
 /// How often a disk machine is asked whether a snapshot is due, and the contact with a quorum is checked.
 const DUE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+/// How often a data group is observed under writes, each of which changes openraft's metrics several times.
+const BUSY_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The part of a group's state whose changes are announced.
 #[derive(PartialEq, Eq)]
@@ -85,6 +87,8 @@ impl Observer {
     /// Spawns the observer's task, which holds a weak reference and ends with the group.
     pub(super) fn spawn(group: &Group, log: GroupLog) {
         let mut changes = group.inner.raft.metrics();
+        let mut role_changes = group.inner.raft.server_metrics();
+        let mut last_index = None;
         let inner = Arc::downgrade(&group.inner);
         let mut observer = Self {
             metrics: group.inner.shared.metrics.clone(),
@@ -113,6 +117,10 @@ impl Observer {
                     {
                         observer.snapshot(&inner).await;
                     }
+                }
+                let index = changes.borrow_watched().last_log_index;
+                if std::mem::replace(&mut last_index, index) != index && has_disk_machine {
+                    let _ = tokio::time::timeout(BUSY_INTERVAL, role_changes.changed()).await;
                 }
                 tokio::select! {
                     changed = changes.changed() => if changed.is_err() {

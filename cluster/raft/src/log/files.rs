@@ -4,7 +4,7 @@
 //! length reveals truncation.
 
 use std::fs::{self, File, OpenOptions, TryLockError};
-use std::io::{self, ErrorKind, Write};
+use std::io::{self, ErrorKind, Read, Write};
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -12,8 +12,8 @@ use std::sync::Arc;
 use crate::fault::StorageFault;
 use orama_sql::disk::{make_dir, sync_dir};
 
-/// Bytes of zeros per write and fsync. It is small, so that preallocation does not delay the log's own fsyncs.
-const ZERO_FILL_BYTES: usize = 1 << 20;
+/// Bytes of zeros per fsync. It is small, so that preallocation does not delay the log's own fsyncs.
+const ZERO_FILL_BYTES: u64 = 1 << 20;
 const SUFFIX: &str = ".log";
 const UNFINISHED_SUFFIX: &str = ".new";
 
@@ -165,13 +165,13 @@ impl Files for Directory {
                 .mode(0o600)
                 .open(&new)?;
             file.write_all(head)?;
-            let zeros = vec![0; ZERO_FILL_BYTES];
             let mut remaining = size.saturating_sub(head.len() as u64);
             while remaining > 0 {
-                let step = remaining.min(ZERO_FILL_BYTES as u64) as usize;
-                file.write_all(&zeros[..step])?;
+                let step = remaining.min(ZERO_FILL_BYTES);
+                // This writes small pieces. One large write would create a large folio, which slows every later sync.
+                io::copy(&mut io::repeat(0).take(step), &mut file)?;
                 file.sync_data()?;
-                remaining -= step as u64;
+                remaining -= step;
             }
             file.sync_all()?;
             fs::rename(&new, &name)?;

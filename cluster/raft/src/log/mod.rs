@@ -28,11 +28,11 @@ use std::time::{Duration, Instant};
 
 use orama_proto::GroupId;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use self::appender::Appender;
 use self::engine::{Engine, Op};
-use self::writer::{Done, Request};
+use self::writer::{Done, Queue, Request};
 use super::fault::{HaltReason, StorageFault};
 use super::metrics::Metrics;
 use super::types::{Position, VoteRecord};
@@ -59,7 +59,7 @@ pub enum PurgeLimit {
 #[derive(Clone)]
 pub struct RaftLog {
     engine: Engine,
-    queue: mpsc::Sender<Request>,
+    queue: Queue,
     groups: Arc<Mutex<HashMap<GroupId, GroupLog>>>,
     halt: HaltReason,
 }
@@ -158,7 +158,7 @@ impl RaftLog {
         self.queue
             .send(request)
             .await
-            .map_err(|_| writer_stopped())?;
+            .map_err(|()| writer_stopped())?;
         response.await.map_err(|_| writer_stopped())?
     }
 

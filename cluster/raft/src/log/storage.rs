@@ -12,13 +12,13 @@ use openraft::storage::{IOFlushed, LeaderBoundedStreamError, RaftLogStorage};
 use openraft::{EntryPayload, LogState, OptionalSend, RaftLogReader};
 use orama_proto::GroupId;
 use parking_lot::Mutex;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::oneshot;
 
 use super::PurgeLimit;
 use super::engine::{Engine, Op};
 use super::record;
 use super::tail::Tail;
-use super::writer::{Done, Request};
+use super::writer::{Done, Queue, Request};
 use crate::fault::StorageFault;
 use crate::types::{Leader, Position, RaftEntry, RaftLogId, RaftVote, Types, VoteRecord};
 
@@ -40,7 +40,7 @@ fn size_of(entry: &RaftEntry) -> usize {
 pub struct GroupLog {
     group: GroupId,
     engine: Engine,
-    queue: mpsc::Sender<Request>,
+    queue: Queue,
     tail: Arc<Mutex<Tail>>,
     limit: Arc<Mutex<PurgeLimit>>,
 }
@@ -54,12 +54,7 @@ fn invalid(fault: StorageFault) -> io::Error {
 }
 
 impl GroupLog {
-    pub(super) fn new(
-        group: GroupId,
-        engine: Engine,
-        queue: mpsc::Sender<Request>,
-        tail: Tail,
-    ) -> Self {
+    pub(super) fn new(group: GroupId, engine: Engine, queue: Queue, tail: Tail) -> Self {
         Self {
             group,
             engine,
@@ -206,7 +201,7 @@ impl GroupLog {
         self.queue
             .send(Request::Write { op, done })
             .await
-            .map_err(|_| stopped())?;
+            .map_err(|()| stopped())?;
         response.await.map_err(|_| stopped())?
     }
 }
@@ -350,7 +345,7 @@ impl RaftLogStorage<Types> for GroupLog {
             op: Op::Committed { group, at },
             done: Done::Lazy,
         };
-        self.queue.send(request).await.map_err(|_| stopped())
+        self.queue.send(request).await.map_err(|()| stopped())
     }
 
     async fn read_committed(&mut self) -> io::Result<Option<RaftLogId>> {
@@ -399,7 +394,7 @@ impl RaftLogStorage<Types> for GroupLog {
                 last,
             },
         };
-        self.queue.send(request).await.map_err(|_| stopped())
+        self.queue.send(request).await.map_err(|()| stopped())
     }
 
     async fn truncate_after(&mut self, keep: Option<RaftLogId>) -> io::Result<()> {

@@ -67,6 +67,26 @@ pub(super) enum Request {
     Close(oneshot::Sender<io::Result<()>>),
 }
 
+/// The writer's queue. The writer sleeps on `wake`, so a deferred operation is queued in order without waking it.
+#[derive(Clone)]
+pub(super) struct Queue {
+    requests: mpsc::Sender<Request>,
+    wake: mpsc::Sender<()>,
+}
+
+impl Queue {
+    /// Waits while the queue is full. Fails if the writer has stopped.
+    pub(super) async fn send(&self, request: Request) -> Result<(), ()> {
+        let is_lazy = matches!(&request, Request::Write { done, .. } if matches!(done, Done::Lazy));
+        self.requests.send(request).await.map_err(drop)?;
+        if !is_lazy || self.requests.capacity() < QUEUE_LEN / 2 {
+            // If the channel is full, a wake-up is already pending.
+            let _ = self.wake.try_send(());
+        }
+        Ok(())
+    }
+}
+
 #[expect(
     clippy::disallowed_methods,
     reason = "the writer's own thread has nothing else to do"
@@ -155,8 +175,12 @@ impl Writer {
         result
     }
 
-    fn run(mut self, mut queue: mpsc::Receiver<Request>) {
-        while let Some(first) = queue.blocking_recv() {
+    fn run(mut self, mut queue: mpsc::Receiver<Request>, mut woken: mpsc::Receiver<()>) {
+        loop {
+            while queue.capacity() == QUEUE_LEN && woken.blocking_recv().is_some() {}
+            let Some(first) = queue.blocking_recv() else {
+                break;
+            };
             if self.average_awaited >= CONCURRENT_WRITERS_THRESHOLD {
                 linger();
             }
@@ -197,12 +221,9 @@ impl Writer {
 }
 
 /// Starts the thread, which runs until the log is closed or every sender is dropped.
-pub(super) fn start(
-    appender: Appender,
-    halt: HaltReason,
-    metrics: Metrics,
-) -> io::Result<mpsc::Sender<Request>> {
-    let (sender, queue) = mpsc::channel(QUEUE_LEN);
+pub(super) fn start(appender: Appender, halt: HaltReason, metrics: Metrics) -> io::Result<Queue> {
+    let (requests, queue) = mpsc::channel(QUEUE_LEN);
+    let (wake, woken) = mpsc::channel(1);
     let writer = Writer {
         appender,
         halt,
@@ -215,8 +236,8 @@ pub(super) fn start(
     };
     std::thread::Builder::new()
         .name("raft-log".into())
-        .spawn(move || writer.run(queue))?;
-    Ok(sender)
+        .spawn(move || writer.run(queue, woken))?;
+    Ok(Queue { requests, wake })
 }
 
 #[cfg(test)]
@@ -224,6 +245,38 @@ mod tests {
     use super::*;
     use crate::types::Position;
     use orama_proto::GroupId;
+
+    #[tokio::test]
+    async fn commit_marks_wake_the_writer_only_before_they_fill_the_queue() {
+        let (requests, mut queued) = mpsc::channel(QUEUE_LEN);
+        let (wake, mut woken) = mpsc::channel(1);
+        let queue = Queue { requests, wake };
+        for count in 1..=QUEUE_LEN {
+            let at = Position {
+                term: 1,
+                leader: 1,
+                index: count as u64,
+            };
+            let op = Op::Committed {
+                group: GroupId(1),
+                at,
+            };
+            queue
+                .send(Request::Write {
+                    op,
+                    done: Done::Lazy,
+                })
+                .await
+                .unwrap();
+            assert_eq!(woken.try_recv().is_ok(), count > QUEUE_LEN / 2);
+        }
+        while queued.try_recv().is_ok() {}
+        queue
+            .send(Request::Close(oneshot::channel().0))
+            .await
+            .unwrap();
+        assert!(woken.try_recv().is_ok());
+    }
 
     #[test]
     fn awaited_counts_entries_and_replies_but_not_commit_marks() {
