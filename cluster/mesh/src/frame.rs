@@ -78,7 +78,11 @@ impl Decoder {
         if length > limit {
             return Err(FrameError::TooLong { length, limit });
         }
-        if self.buffer.len() < PREFIX + length {
+        if let Some(missing @ 1..) = (PREFIX + length).checked_sub(self.buffer.len()) {
+            // Grow in one step once a sixteenth has arrived, because doubling copies a large frame twice.
+            if length > CHUNK_MAX && self.buffer.len() >= length / 16 {
+                self.buffer.reserve(missing + CHUNK_MAX);
+            }
             return Ok(None);
         }
         let mut bytes = self.buffer.split_to(PREFIX + length).split_off(PREFIX);

@@ -165,8 +165,9 @@ impl Files {
             async move { file.chunk(chunk).await }
         });
         let mut chunks = futures::stream::iter(chunks).buffered(CHUNKS_IN_FLIGHT);
-        while let Some(chunk) = chunks.next().await {
-            writer.write(chunk?).await?;
+        for digest in file.digests() {
+            let chunk = chunks.next().await.ok_or(FileError::Missing)??;
+            writer.write_verified(chunk, *digest).await?;
         }
         let (written, _) = writer.finish(database).await?;
         match written == id {
@@ -188,7 +189,7 @@ impl Files {
             }
             RequestKind::Chunk(chunk) => {
                 let bytes = self.read_local_chunk(&database, id, chunk).await?;
-                Ok(Response::Chunk(ByteBuf::from(bytes.to_vec())))
+                Ok(Response::Chunk(ByteBuf::from(Vec::from(bytes))))
             }
             RequestKind::Copy(from) => {
                 self.ensure_local_copy(&database, id, from).await?;

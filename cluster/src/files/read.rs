@@ -73,6 +73,10 @@ impl OpenFile {
         self.0.index.bytes
     }
 
+    pub(super) fn digests(&self) -> &[[u8; 32]] {
+        &self.0.index.digests
+    }
+
     /// Reads and verifies a chunk, counted from 0. Every chunk but the last has [`CHUNK_BYTES`].
     ///
     /// # Errors

@@ -39,12 +39,18 @@ impl Drop for TempFileGuard {
     }
 }
 
-fn write_chunk(mut file: File, dir: &Path, chunk: &[u8]) -> io::Result<WrittenChunk> {
+fn write_chunk(mut file: File, dir: &Path, chunk: &[u8]) -> io::Result<File> {
     if !has_space_for_files(dir, chunk.len() as u64) {
         return Err(ErrorKind::StorageFull.into());
     }
     file.write_all(chunk)?;
-    Ok((file, sha256(chunk)))
+    // On dirty pages this advice only starts the writeback, which leaves the final fsync little to wait for.
+    #[cfg(target_os = "linux")]
+    if chunk.len() == CHUNK_BYTES {
+        let start = io::Seek::stream_position(&mut file)? - CHUNK_BYTES as u64;
+        let _ = rustix::fs::fadvise(&file, start, None, rustix::fs::Advice::DontNeed);
+    }
+    Ok(file)
 }
 
 impl Writer {
@@ -83,13 +89,34 @@ impl Writer {
         Ok(())
     }
 
-    /// Writes a chunk in the background while the next chunk arrives.
+    /// Appends a whole chunk without copying or hashing it again. Must not be mixed with [`Self::write`].
+    pub(super) async fn write_verified(
+        &mut self,
+        chunk: Bytes,
+        digest: [u8; 32],
+    ) -> Result<(), FileError> {
+        self.index.bytes += chunk.len() as u64;
+        self.spawn_write(chunk, Some(digest)).await
+    }
+
     async fn flush_chunk(&mut self) -> Result<(), FileError> {
         let next = BytesMut::with_capacity(CHUNK_BYTES);
         let chunk = std::mem::replace(&mut self.chunk, next).freeze();
+        self.spawn_write(chunk, None).await
+    }
+
+    /// Writes a chunk in the background while the next chunk arrives.
+    async fn spawn_write(
+        &mut self,
+        chunk: Bytes,
+        known: Option<[u8; 32]>,
+    ) -> Result<(), FileError> {
         let file = self.wait_for_write().await?;
         let dir = self.files.dir().to_owned();
-        let write = move || write_chunk(file, &dir, &chunk);
+        let write = move || {
+            let file = write_chunk(file, &dir, &chunk)?;
+            Ok((file, known.unwrap_or_else(|| sha256(&chunk))))
+        };
         self.writing = Some(tokio::task::spawn_blocking(write));
         Ok(())
     }
