@@ -96,7 +96,8 @@ async fn secret(
     };
     let function = caller.data().function.clone();
     let found = secrets.secret(&function.namespace, &key);
-    match slices::wait(&mut caller, found).await {
+    // Scripts look up a secret for every binding in `env`, which must not cost their SQL reads a round trip.
+    match slices::wait_in_session(&mut caller, found).await {
         Ok(Some(value)) => return_bytes(&mut caller, &value).await,
         Ok(None) => Ok(0),
         Err(e) => {

@@ -16,7 +16,7 @@ const MEMBERS: Convergence = Convergence {
 };
 const WORKER: usize = 3;
 const ALL: [usize; 4] = [0, 1, 2, WORKER];
-/// Functions with sessions. Their I/O is blocking and asynchronous, respectively.
+/// Functions with sessions. The first has blocking I/O and new instances, the second asynchronous I/O and reuse.
 const MODES: [&str; 2] = ["orama", "workers"];
 
 #[tokio::test(flavor = "multi_thread")]
@@ -50,7 +50,7 @@ async fn sessions_save_round_trips_and_never_go_back() {
         tenant
             .deploy(
                 deploy
-                    .metadata("reuse", json!(true))
+                    .metadata("reuse", json!(mode == "workers"))
                     .env("UPSTREAM", &upstream.url),
             )
             .await;
