@@ -45,7 +45,9 @@ export const urls = {
 };
 
 export const repeatedUrls = {
-  inputs: ["https://A.example:443", "http://a.example:8?q", "http://a.example/p?q=1", "http://1.2.3.256/"],
+  inputs: ["https://A.example:443", "http://a.example:8", "http://127.1", "http://1.2.3.256"].flatMap((origin) =>
+    ["", "/", "?q", "/p/q?r=1", "/p#h"].map((rest) => origin + rest),
+  ),
   run(text) {
     if (!URL.canParse(text)) return URL.canParse(text);
     const changed = Object.assign(new URL(text), { host: "b.example:9", pathname: "/other", search: "x" });
