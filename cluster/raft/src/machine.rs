@@ -4,7 +4,7 @@
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use futures::{Stream, TryStreamExt};
 use openraft::storage::{ApplyResponder, EntryResponder, RaftStateMachine};
@@ -74,6 +74,8 @@ pub struct Published {
     pub hashes: Mutex<RecentHashes>,
     /// Bytes of commands applied since a snapshot was last started or postponed.
     pub unsaved: AtomicU64,
+    /// Set while openraft loads the initial state. Only then does it accept that there is no snapshot.
+    pub is_starting: AtomicBool,
 }
 
 /// The state of a group, in sled or in a disk machine's files.
@@ -439,9 +441,13 @@ impl RaftStateMachine<Types> for GroupMachine {
         let newest = self.snapshots.newest().filter(|file| {
             file.header.at.map(|at| at.index) >= purged.map(|at| at.index) && file.path.exists()
         });
+        // With a complete log, startup needs no snapshot. Building one would copy all files of a disk machine.
+        let is_unneeded = purged.is_none()
+            && self.store.driver().is_some()
+            && self.published.is_starting.load(Ordering::Acquire);
         let file = match newest {
             Some(file) => file,
-            None if self.store.at().is_none() => return Ok(None),
+            None if is_unneeded || self.store.at().is_none() => return Ok(None),
             // A replica needs purged entries, but the snapshots are corrupt or deleted, so build a new snapshot.
             None => {
                 let mut builder = self.get_snapshot_builder().await;

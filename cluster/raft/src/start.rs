@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use openraft::storage::RaftLogStorageExt;
@@ -121,6 +121,7 @@ impl Group {
         let acks = Arc::<AckTracker>::default();
         let published = Arc::new(Published {
             pool: shared.pool.clone(),
+            is_starting: AtomicBool::new(true),
             ..Published::default()
         });
         let halt = HaltReason::default();
@@ -153,6 +154,7 @@ impl Group {
         let raft = Raft::new(node.0, config, network, recovered.log, machine)
             .await
             .map_err(|e| StorageFault::start(id, e))?;
+        published.is_starting.store(false, Ordering::Release);
         let disk = storage.paths.log.parent();
         let (metrics, label) = (&shared.metrics, id.to_string());
         let reads_confirmed = metrics.reads.with_label_values(&[label.as_str(), "ok"]);

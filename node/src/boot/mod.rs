@@ -87,6 +87,8 @@ fn run(config: Config, watched: Option<watch::Watched>) -> anyhow::Result<()> {
 /// Builds the tokio runtime, which runs everything except functions.
 pub fn runtime() -> anyhow::Result<Runtime> {
     raise_open_files();
+    // Grow the table of file descriptors now. Once there are threads, each doubling blocks `open` for about 15 ms.
+    drop(rustix::io::fcntl_dupfd_cloexec(std::io::stderr(), 2_048));
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     Builder::new_multi_thread()
         .worker_threads(cores.max(CORE_THREADS_MIN))

@@ -19,6 +19,7 @@ async fn restart_replays_the_log_from_the_last_checkpoint() {
     assert_eq!(node.group.state_hash(), before);
     assert!(node.file_machine.duplicates.load(Ordering::Acquire) >= 31);
     assert_eq!(node.file_machine.rebuilds.load(Ordering::Acquire), 0);
+    assert!(node.snapshots().is_empty(), "startup built a snapshot");
 
     // Applied commands can be read back, but only within the log's bounds.
     let log = node.file_machine.log.lock().clone().unwrap();
