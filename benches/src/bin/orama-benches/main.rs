@@ -14,6 +14,7 @@ mod invocation;
 mod javascript;
 mod languages;
 mod large_database;
+mod large_sockets;
 mod limits;
 mod log_engine;
 mod logins;
@@ -117,6 +118,7 @@ const BY_NAME: &[Benchmark] = &[
     ),
     ("scaling/older", || Box::pin(scaling::older::section())),
     ("sql/older", || Box::pin(sql::older::section())),
+    ("large/sockets", || Box::pin(large_sockets::section())),
 ];
 
 fn main() -> ExitCode {
