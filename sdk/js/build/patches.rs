@@ -92,18 +92,63 @@ const REPLACEMENTS: &[(&str, &str)] = &[
         JS_FreeValue(ctx, job);
         if (failed)",
     ),
-    // Speed: keep the most recent small shapes (hidden classes) alive. QuickJS mutates a shape in place while only one
-    // object uses it, so the next similar object would have to rebuild all its shapes.
+    // Speed: see engine/fast_paths.h.
+    (
+        "/* make space to hold at least",
+        concat!(include_str!("../engine/fast_paths.h"), "$0"),
+    ),
     (
         "return &p->prop[p->shape->prop_count - 1];",
-        "if (p->shape->is_hashed && p->shape->prop_count <= 24 && !__JS_AtomIsTaggedInt(prop)) {
-            static JSShape *kept[256];
-            static uint8_t oldest;
-            JSShape *evicted = kept[oldest];
-            kept[oldest++] = js_dup_shape(p->shape);
-            js_free_shape_null(ctx->rt, evicted);
+        "if (p->shape->is_hashed && p->shape->prop_count <= 24 && !__JS_AtomIsTaggedInt(prop))
+            keep_shape(ctx->rt, p->shape);
+        $0",
+    ),
+    (
+        "sh = js_new_shape(ctx, proto);",
+        "$0 keep_shape(ctx->rt, sh);",
+    ),
+    (
+        "static void js_trigger_gc(",
+        "static void release_shapes(JSRuntime *rt); $0",
+    ),
+    ("if (force_gc) {", "$0 release_shapes(rt);"),
+    // Speed: `===` and `!==` also execute the branch that usually follows them.
+    (
+        "OP_CMP(OP_strict_eq, ==, js_strict_eq_slow(ctx, sp, 0));
+            OP_CMP(OP_strict_neq, !=, js_strict_eq_slow(ctx, sp, 1));",
+        "CASE(OP_strict_eq): CASE(OP_strict_neq): {
+            sp -= 2;
+            bool holds = strictly_equal(ctx, sp[0], sp[1]) == (opcode == OP_strict_eq);
+            JS_FreeValue(ctx, sp[0]);
+            JS_FreeValue(ctx, sp[1]);
+            if (*pc != OP_if_false8) *sp++ = js_bool(holds);
+            else pc += holds ? 2 : 1 + get_i8(pc + 1);
+        } BREAK;",
+    ),
+    // Speed: a new property of an ordinary object, as in every object literal and closure, needs no further checks.
+    (
+        "ret = JS_DefinePropertyValueConst(ctx, this_obj, prop, val, flags);",
+        "JSObject *p = JS_VALUE_GET_OBJ(this_obj);
+        if (JS_IsObject(this_obj) && !p->is_exotic && p->extensible && !find_own_property1(p, prop)) {
+            JSProperty *added = add_property(ctx, p, prop, flags & JS_PROP_C_W_E);
+            if (added) added->u.value = val; else JS_FreeValue(ctx, val);
+            return added ? true : -1;
         }
         $0",
+    ),
+    // Speed: built-in methods skip the interpreter's prologue, unless a large frame may have used up the stack.
+    (
+        "ret_val = JS_CallInternal(ctx, call_argv[-1], call_argv[-2],",
+        "if (JS_GetClassID(call_argv[-1]) == JS_CLASS_C_FUNCTION && b->var_count + b->stack_size < 256)
+            ret_val = js_call_c_function(ctx, call_argv[-1], call_argv[-2], call_argc, vc(call_argv), 0);
+        else $0",
+    ),
+    // Speed: the node interrupts a script, so branches need not count down to an interrupt handler.
+    ("unlikely(--ctx->interrupt_counter <= 0)", "false"),
+    // Speed: the `printf` of this assertion gives every `free` a stack frame.
+    (
+        "if (unlikely(free_size > s->malloc_size)) {",
+        "$0 __builtin_trap();",
     ),
     // Speed: `JSON.stringify` bulk-copies the prefix of a string that needs no escaping.
     (

@@ -148,3 +148,32 @@ export const clones = {
     ];
   },
 };
+
+/** Equal values appear in several representations: integer and float, flat and concatenated string. */
+const comparable = () => [
+  ...[undefined, null, true, false, 0, -0, 1, new Float64Array([1])[0], NaN, 1n, 2n ** 80n, "", "1", [1, ""].join("")],
+  ...["é1日".slice(1, 2), "x".repeat(20000), "x".repeat(10000) + "x".repeat(10000), Symbol.iterator, Math, {}],
+];
+
+export const equality = {
+  inputs: twenty((n) => n),
+  run(n) {
+    const a = comparable()[n];
+    return comparable().map((b) => [a === b, a !== b, a === b ? "same" : "other", a !== b ? "other" : "same"]);
+  },
+};
+
+export const fields = {
+  inputs: twenty((n) => n),
+  run(n) {
+    const refusing = new Proxy({}, { defineProperty: () => false });
+    const target = [{ old: 0 }, Object.preventExtensions({ old: 0 }), Object.freeze({ old: 0 }), [], refusing][n % 5];
+    function Base() {
+      return target;
+    }
+    class Derived extends Base {
+      [["old", "added", 0, 3][n % 4]] = n;
+    }
+    return outcome(() => Object.getOwnPropertyDescriptors(new Derived()));
+  },
+};

@@ -32,6 +32,17 @@ pub async fn recursion_is_deep_and_ends_in_a_range_error(tenant: &Tenant) {
     assert_eq!(recurse("plain", 5000).await, "RangeError");
 }
 
+pub async fn cached_shapes_do_not_keep_prototypes_alive(tenant: &Tenant) {
+    let source = "export default () => {
+          for (let i = 0; i < 200; i++) Object.create({ data: new ArrayBuffer(1 << 20) }).own = i;
+          return true;
+        }";
+    let module = guests::script(source);
+    let small = Deploy::new("shapes", &module).memory(32);
+    tenant.deploy(small).await;
+    assert_eq!(tenant.invoke("shapes", "").await.expect(200).json(), true);
+}
+
 pub async fn async_context_errors_and_logs_are_as_in_node(tenant: &Tenant) {
     let module = guests::script(include_str!("../../../guests/scripts/async-context.js"));
     tenant.deploy(Deploy::new("context", &module)).await;
