@@ -99,7 +99,6 @@ fn merged_bytes(paths: [&Path; 2]) -> Option<u64> {
 
 /// The past copies that a group keeps for its restore entries. All methods may block.
 pub struct RestoreFiles<'a> {
-    dir: &'a Path,
     databases: &'a Databases,
 }
 
@@ -107,7 +106,6 @@ impl Databases {
     /// The past copies for restores of these databases.
     pub fn restore_files(&self) -> RestoreFiles<'_> {
         RestoreFiles {
-            dir: &self.dir,
             databases: self,
         }
     }
@@ -122,7 +120,7 @@ impl RestoreFiles<'_> {
     /// Checks disk space in advance, because a full disk while applying would stop the group. If space is scarce, the
     /// returned guard keeps snapshots from taking it.
     fn reserve(&self, id: &DatabaseId, past: &Path) -> io::Result<Option<MutexGuard<'_, Backups>>> {
-        if has_space_for_files(self.dir, self.worst_case_bytes(id, past)) {
+        if has_space_for_files(&self.databases.dir, self.worst_case_bytes(id, past)) {
             return Ok(None);
         }
         let slot = self.databases.table.get(id).ok_or(ErrorKind::StorageFull)?;
@@ -132,7 +130,7 @@ impl RestoreFiles<'_> {
         // With holes, the new file and the log together take the merged size. Half of it is for sorting indexes.
         let needed = merged + merged / 2 + merged.saturating_sub(files::sizes(&slot.path).0);
         let supports_holes = punch_hole(past, fs::metadata(past)?.len(), 1);
-        match supports_holes && has_space_for_files(self.dir, needed) {
+        match supports_holes && has_space_for_files(&self.databases.dir, needed) {
             true => Ok(Some(guard)),
             false => Err(ErrorKind::StorageFull.into()),
         }
@@ -140,7 +138,7 @@ impl RestoreFiles<'_> {
 
     /// The disk space that snapshots and histories must leave for restores that are not applied yet.
     pub(crate) fn reserved_bytes(&self) -> u64 {
-        let dir = self.dir.join(DIR);
+        let dir = self.databases.dir.join(DIR);
         let names = layout::names(&dir).unwrap_or_default();
         let pending = names.iter().filter_map(|name| {
             let (id, _, index) = parse(name)?;
@@ -174,7 +172,7 @@ impl RestoreFiles<'_> {
         // The result can exceed the estimate, because copied rows store the defaults of added columns.
         let current_bytes = self.databases.bytes_of(id);
         let growth = files::sizes(scratch).0.saturating_sub(current_bytes);
-        if !has_space_for_files(self.dir, growth) {
+        if !has_space_for_files(&self.databases.dir, growth) {
             return Err(EngineFault::Full.into());
         }
         files::remove(scratch).map_err(fault)?;
@@ -185,17 +183,17 @@ impl RestoreFiles<'_> {
     /// Durably moves the verified copy `from` to where its restore entry finds it, if there is space to apply it.
     pub fn keep(&self, id: &DatabaseId, file: RestoreFile, from: &Path) -> io::Result<()> {
         let _reserved = self.reserve(id, from)?;
-        let dir = self.dir.join(DIR);
+        let dir = self.databases.dir.join(DIR);
         make_dir(&dir)?;
         File::open(from)?.sync_all()?;
         fs::rename(from, dir.join(name_of(id, file)))?;
         sync_dir(&dir)?;
-        sync_dir(self.dir)
+        sync_dir(&self.databases.dir)
     }
 
     /// The database of each past copy that is kept.
     pub fn owners(&self) -> io::Result<Vec<DatabaseId>> {
-        let names = layout::names(&self.dir.join(DIR))?;
+        let names = layout::names(&self.databases.dir.join(DIR))?;
         let parsed = names.iter().filter_map(|name| parse(name));
         Ok(parsed.map(|(id, ..)| id).collect())
     }
@@ -203,7 +201,7 @@ impl RestoreFiles<'_> {
     /// The past copies that can be deleted. The caller guarantees that no replay starts before the entry `snapshot`,
     /// and that every entry committed by `now` is applied.
     pub fn unneeded(&self, snapshot: u64, now: Timestamp) -> io::Result<Vec<PathBuf>> {
-        let dir = self.dir.join(DIR);
+        let dir = self.databases.dir.join(DIR);
         let mut unneeded = Vec::new();
         for name in layout::names(&dir)? {
             let Some((id, file, index)) = parse(&name) else {

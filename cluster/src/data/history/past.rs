@@ -53,14 +53,20 @@ impl Histories<'_> {
             let copies = &self.groups.0.copies;
             let slot = copies.for_clients.acquire(&id.namespace, deadline);
             let slot = Arc::new(slot.await.map_err(|_| unavailable())?);
+            let cached = self.cached_copy(id, at).await;
             if let PointInTimeOperation::Query(queries) = purpose
-                && let Some(copy) = self.cached_copy(id, at).await
+                && let Some(copy) = cached.clone()
             {
                 return self.query_copy(&replica, id, copy, queries, slot).await;
             }
-            let mut copy = match self.build_past(&replica, id, at, &slot).await? {
-                Ok(copy) => copy,
-                Err(since) => return Ok(Response::Before(since)),
+            // A restore takes over the copy of its preview, unless a query is still reading it.
+            let cached = cached.inspect(|_| *self.groups.0.past_cache.lock() = None);
+            let mut copy = match cached.and_then(Arc::into_inner) {
+                Some(copy) => copy,
+                None => match self.build_past(&replica, id, at, &slot).await? {
+                    Ok(copy) => copy,
+                    Err(since) => return Ok(Response::Before(since)),
+                },
             };
             match purpose {
                 PointInTimeOperation::Query(queries) => {

@@ -4,7 +4,8 @@ use orama_tests::cluster::{Cluster, Options, SmallDisk};
 
 use super::{restore, try_restore, until, value, value_at, write};
 
-const DATABASE_MIB: u64 = 32;
+/// Large enough that 128 MiB stay free beside the past copy. The history needs that much to record the restore.
+const DATABASE_MIB: u64 = 48;
 /// A restore leaves a tenth of the disk free.
 const RESERVE_MIB: u64 = 64;
 
@@ -15,6 +16,7 @@ async fn a_restore_needs_less_than_three_times_the_database() {
     }
     let options = Options {
         small_disks: vec![(0, 10 * RESERVE_MIB)],
+        allowed: vec!["leader is full".into()],
         ..Options::default()
     };
     let cluster = Cluster::founder(options).await;
@@ -52,4 +54,7 @@ async fn a_restore_needs_less_than_three_times_the_database() {
         value_at(&tenant, undo_at, count).await,
         2 * DATABASE_MIB + 1
     );
+    // This restore uses the copy that the query has built.
+    restore(&tenant, undo_at, &[]).await;
+    assert_eq!(value(&tenant, count).await, 2 * DATABASE_MIB + 1);
 }

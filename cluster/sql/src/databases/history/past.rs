@@ -126,9 +126,6 @@ impl Histories<'_> {
 
     /// Copies a database that has no history because it was not written to since the entry `last`.
     fn copy_unchanged(&self, slot: &Slot, last: u64, to: &Path) -> Result<Option<Mark>, PastError> {
-        if !disk::has_space_for_bulk(&self.state.dir, slot.info.lock().bytes) {
-            return Err(no_space().into());
-        }
         let mark = match self.databases.backup(&slot.id, to) {
             Ok(Some(backup)) => backup.mark,
             Ok(None) => self.write_empty(to)?,
