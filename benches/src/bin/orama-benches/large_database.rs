@@ -6,7 +6,7 @@ use std::cell::Cell;
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
 use std::os::unix::fs::MetadataExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
@@ -14,7 +14,7 @@ use orama_benches::nodes::start_cluster;
 use orama_proto::Timestamp;
 use orama_tests::cluster::{Cluster, Convergence};
 use orama_tests::sql::Database;
-use orama_tests::{Orama, PATIENCE, Tenant, setting};
+use orama_tests::{Orama, Tenant, setting};
 use tokio::time::sleep;
 
 use crate::sql::{run, tenant_with_table};
@@ -64,7 +64,7 @@ async fn measure_size(megabytes: u64, text: &mut String) -> anyhow::Result<()> {
     let backup = operator.ok(&["backup", "./backup"]);
     row(
         "Backup",
-        observe(&cluster, &tenant, megabytes, backup).await,
+        observe(&processes(&cluster), &tenant, megabytes, backup).await,
     )?;
     drop(operator);
 
@@ -73,21 +73,18 @@ async fn measure_size(megabytes: u64, text: &mut String) -> anyhow::Result<()> {
     let restore = developer.ok(&args);
     row(
         "Restore",
-        observe(&cluster, &tenant, megabytes, restore).await,
+        observe(&processes(&cluster), &tenant, megabytes, restore).await,
     )?;
 
     purge_log(&mut cluster).await?;
     let tenant = cluster.node(0).client_for(&tenant);
     let member = cluster.add_later();
     cluster.spawn(member);
-    let join = cluster.wait_at_most(10 * PATIENCE, 0, |status| {
-        let mut data_groups = status.groups.iter().filter(|group| group.id > 0);
-        let behind = data_groups.find(|group| group.voters.len() < 2);
-        behind.map(|group| format!("{} has one voter", group.name))
-    });
+    let nodes = processes(&cluster);
+    let join = catch_up(&mut cluster, member);
     row(
         "New member",
-        observe(&cluster, &tenant, megabytes, join).await,
+        observe(&nodes, &tenant, megabytes, join).await,
     )?;
     let sent = cluster
         .node(0)
@@ -95,6 +92,37 @@ async fn measure_size(megabytes: u64, text: &mut String) -> anyhow::Result<()> {
         .await;
     ensure!(sent > megabytes as f64 * 0.9e6, "no snapshot was sent");
     Ok(())
+}
+
+/// Waits until a starting member is less than a quarter of a second behind.
+async fn catch_up(cluster: &mut Cluster, member: usize) {
+    cluster.await_ready(member).await;
+    loop {
+        let applied = cluster.node(0).metric("orama_raft_applied_index").await;
+        sleep(Duration::from_millis(250)).await;
+        if cluster
+            .node(member)
+            .metric("orama_raft_applied_index")
+            .await
+            >= applied
+        {
+            return;
+        }
+    }
+}
+
+/// The process id and the data directory of each node.
+fn processes(cluster: &Cluster) -> Vec<(u32, PathBuf)> {
+    let nodes = (0..cluster.len()).map(|i| cluster.node(i));
+    nodes
+        .map(|node| (node.pid(), node.data_dir().to_owned()))
+        .collect()
+}
+
+fn resident_kib(pid: u32) -> Option<u64> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
+    let (_, rest) = status.split_once("VmRSS:")?;
+    rest.split_whitespace().next()?.parse().ok()
 }
 
 /// Takes snapshots until the restore has left the Raft log, so that a new member needs a snapshot. Also deletes the
@@ -134,7 +162,7 @@ async fn restart(cluster: &mut Cluster, snapshot_every: &str) {
 
 /// Runs an operation under writes, and returns the cells of its row.
 async fn observe(
-    cluster: &Cluster,
+    nodes: &[(u32, PathBuf)],
     tenant: &Tenant,
     megabytes: u64,
     operation: impl Future,
@@ -157,21 +185,20 @@ async fn observe(
         }
         longest_gap
     };
-    let sample = |i: usize| async move {
-        let node = cluster.node(i);
+    let sample = |(pid, dir): (u32, PathBuf)| async move {
         let (mut memory, mut growth, mut lowest) = (0u64, 0u64, u64::MAX);
         while took.get().is_none() {
-            let disk = disk_bytes(node.data_dir());
+            let disk = disk_bytes(&dir);
             // The previous operation's files may still exist at first.
             lowest = disk.min(lowest);
             growth = (disk - lowest).max(growth);
-            memory = node.resident_bytes().max(memory);
+            memory = resident_kib(pid).unwrap_or(0).max(memory);
             sleep(PAUSE).await;
         }
         let multiple = growth as f64 / 1e6 / megabytes as f64;
-        ((memory >> 20).to_string(), format!("{multiple:.2}"))
+        ((memory >> 10).to_string(), format!("{multiple:.2}"))
     };
-    let samples = futures::future::join_all((0..cluster.len()).map(sample));
+    let samples = futures::future::join_all(nodes.iter().cloned().map(sample));
     let (peaks, gap, ()) = tokio::join!(samples, write, operate);
     let (memory, disk): (Vec<String>, Vec<String>) = peaks.into_iter().unzip();
     let (took, memory, disk) = (

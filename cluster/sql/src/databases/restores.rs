@@ -105,9 +105,7 @@ pub struct RestoreFiles<'a> {
 impl Databases {
     /// The past copies for restores of these databases.
     pub fn restore_files(&self) -> RestoreFiles<'_> {
-        RestoreFiles {
-            databases: self,
-        }
+        RestoreFiles { databases: self }
     }
 }
 
