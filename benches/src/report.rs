@@ -50,7 +50,8 @@ pub fn headline_ratios(work: &str, baseline: &str, ratios: &[(f64, f64)]) -> Str
         goals.truncate(1);
     }
     let met = ratios.iter().all(|(ratio, lowest)| ratio >= lowest);
-    headline(work, baseline, &results.join(", "), &goals.join(", "), met)
+    let goal = format!("at least {}", goals.join(", "));
+    headline(work, baseline, &results.join(", "), &goal, met)
 }
 
 /// The page of one commit.
@@ -190,8 +191,8 @@ mod tests {
             page.section(name, || Ok(format!("## {name}\n\n{row}")))?;
         }
         let draft = fs::read_to_string(page.assemble(&["a", "b"])?)?;
-        let rows =
-            "| a | etcd | 1.00, 2.00 | 1, 1.3: met |\n| b | etcd | 2.00, 1.00 | 1: **missed** |\n";
+        let rows = "| a | etcd | 1.00, 2.00 | at least 1, 1.3: met |\n\
+                    | b | etcd | 2.00, 1.00 | at least 1: **missed** |\n";
         assert!(
             draft.starts_with(&format!("{INTRODUCTION}{rows}\n## Method")),
             "{draft}"

@@ -3,12 +3,13 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use anyhow::Context as _;
 use orama_benches::load::Request;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Deploy, Node, Tenant, guests};
+
+use crate::cluster::idle::cpu_seconds;
 
 /// The period that Kubernetes uses, in microseconds.
 const PERIOD: u64 = 100_000;
@@ -17,19 +18,21 @@ const PERIOD: u64 = 100_000;
 #[derive(Clone, Copy)]
 pub(crate) struct Speed(f64);
 
-pub(crate) async fn calibrate() -> Speed {
+pub(crate) async fn calibrate() -> anyhow::Result<Speed> {
     const ROUNDS: u32 = 50_000_000;
     let node = Node::start().await;
     let tenant = node.tenant("calibration").await;
     let module = guests::computes(ROUNDS, 0);
     tenant.deploy(Deploy::new("loop", &module)).await;
-    let mut fastest = Duration::MAX;
-    for _ in 0..5 {
-        let started_at = Instant::now();
+    tenant.invoke("loop", "").await.expect(200);
+    // Use CPU time: on a busy machine, wall time would make the functions cheaper than their labels say.
+    let (before, mut seconds, mut rounds) = (cpu_seconds(node.pid())?, 0.0_f64, 0.0_f64);
+    while seconds < 1.0 {
         tenant.invoke("loop", "").await.expect(200);
-        fastest = fastest.min(started_at.elapsed());
+        rounds += f64::from(ROUNDS);
+        seconds = cpu_seconds(node.pid())? - before;
     }
-    Speed(f64::from(ROUNDS) / fastest.as_micros() as f64)
+    Ok(Speed(rounds / (seconds * 1e6)))
 }
 
 /// A cgroup with its quota in percent of a core. It is removed when this is dropped.

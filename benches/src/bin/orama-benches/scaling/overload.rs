@@ -17,7 +17,7 @@ use super::{duration, full};
 const QUOTAS: [u64; 4] = [35; 4];
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let speed = calibrate().await;
+    let speed = calibrate().await?;
     let duration = 3 * duration();
     let mut text = format!(
         "## Overload and load shedding\n\n\

@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
+use futures::{StreamExt as _, stream};
 use orama_benches::load::{Connection, Measurement, Request};
 use orama_benches::report::goal;
 use orama_benches::statistics::{Latencies, format_duration};
@@ -29,7 +30,7 @@ const TABLE_HEADER: &str = "| Nodes | CPU time | Balanced, requests/s | p99 | On
          Events/s | Ratio | Echo p99 during events |\n|---|---|---|---|---|---|---|---|---|---|\n";
 
 pub(crate) async fn sizes() -> anyhow::Result<String> {
-    let speed = calibrate().await;
+    let speed = calibrate().await?;
     let cores = std::thread::available_parallelism()?.get() as u64;
     // Each node gets a tenth of the machine, so that eight nodes leave a fifth for the load generator.
     let percent = setting("SCALING_PERCENT", (cores * 10).min(100));
@@ -71,7 +72,7 @@ pub(crate) async fn sizes() -> anyhow::Result<String> {
 }
 
 pub(crate) async fn unequal() -> anyhow::Result<String> {
-    let speed = calibrate().await;
+    let speed = calibrate().await?;
     let mut text = format!(
         "## Nodes of unequal size\n\n\
          The first quota is the member's. Balanced connections are distributed in proportion to the quotas.\n\n\
@@ -170,12 +171,12 @@ async fn backlog(
     let handled = async || member.metric("orama_events_total").await;
     let final_count = handled().await + count as f64;
     let message = json!({"topic": function, "data_base64": "e30="});
-    let publish = async {
-        for batch in vec![message; count].chunks(100) {
-            let (path, body) = ("/v1/pubsub/publish-batch", json!({ "messages": batch }));
-            tenant.json(Method::POST, path, &body).await.expect(200);
-        }
-    };
+    let messages = vec![message; count];
+    // Publishing must outpace all nodes together.
+    let publish = stream::iter(messages.chunks(100)).for_each_concurrent(4, |batch| async move {
+        let (path, body) = ("/v1/pubsub/publish-batch", json!({ "messages": batch }));
+        tenant.json(Method::POST, path, &body).await.expect(200);
+    });
     cluster.with_fast_member(publish).await?;
     let first = (Instant::now(), handled().await);
     ensure!(
