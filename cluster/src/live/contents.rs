@@ -281,25 +281,26 @@ impl Contents {
     ) -> Vec<LiveKey> {
         let is_in_pool = |prefix: &str| prefix.ends_with(RESPONSES) == is_response_pool;
         let mut evictions = Vec::new();
-        let mut freed = 0;
+        let mut freed = HashMap::new();
         for prefix in Vec::from_iter(self.grown.extract_if(|prefix| is_in_pool(prefix))) {
             let used = self.namespaces.get(&prefix).map_or(0, |usage| usage.bytes);
             if used > budget.per_namespace {
-                freed +=
-                    self.least_recently_used(&prefix, used - budget.per_namespace, &mut evictions);
+                let excess = used - budget.per_namespace;
+                let bytes = self.least_recently_used(&prefix, 0, excess, &mut evictions);
+                freed.insert(prefix, bytes);
             }
         }
-        let used = pool_bytes - freed;
+        let used = pool_bytes - freed.values().sum::<u64>();
         if used > budget.total {
-            let evictable = |usage: &NamespaceUsage| usage.bytes - usage.owned;
+            let freed_in = |prefix: &str| freed.get(prefix).copied().unwrap_or(0);
             let largest = self
                 .namespaces
                 .iter()
                 .filter(|(prefix, _)| is_in_pool(prefix))
-                .max_by_key(|(_, usage)| evictable(usage));
+                .max_by_key(|(prefix, usage)| usage.bytes - usage.owned - freed_in(prefix));
             if let Some(name) = largest.map(|(name, _)| name.clone()) {
                 let to_free = used - budget.total + (budget.total >> FREED_SHIFT);
-                self.least_recently_used(&name, to_free, &mut evictions);
+                self.least_recently_used(&name, freed_in(&name), to_free, &mut evictions);
                 // The next call checks again, because another namespace may be the largest by then.
                 self.grown.insert(name);
             }
@@ -307,8 +308,15 @@ impl Contents {
         evictions
     }
 
-    /// Chooses a namespace's least recently used entries until their size reaches `bytes`.
-    fn least_recently_used(&mut self, prefix: &str, bytes: u64, chosen: &mut Vec<LiveKey>) -> u64 {
+    /// Chooses a namespace's least recently used entries until their size reaches `bytes`. It passes over the first
+    /// `skip` bytes, which an earlier call has chosen.
+    fn least_recently_used(
+        &mut self,
+        prefix: &str,
+        mut skip: u64,
+        bytes: u64,
+        chosen: &mut Vec<LiveKey>,
+    ) -> u64 {
         let Some(usage) = self.namespaces.get_mut(prefix) else {
             return 0;
         };
@@ -326,8 +334,12 @@ impl Contents {
                 usage.lru.insert(last_used, key);
                 continue;
             }
-            chosen_bytes += size(key, &entry.value);
-            chosen.push(key.clone());
+            if skip > 0 {
+                skip = skip.saturating_sub(size(key, &entry.value));
+            } else {
+                chosen_bytes += size(key, &entry.value);
+                chosen.push(key.clone());
+            }
             from = lru_position + 1;
         }
         chosen_bytes

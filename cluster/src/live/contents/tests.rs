@@ -63,6 +63,21 @@ fn exceeding_the_total_limit_evicts_from_the_largest_namespace() {
 }
 
 #[test]
+fn exceeding_both_limits_chooses_each_key_once() {
+    let (mut contents, small, large) = (Contents::default(), map("small"), map("large"));
+    put(&mut contents, small.key("a"), 10_000, None);
+    for name in ["a", "b", "c", "d"] {
+        put(&mut contents, large.key(name), 10_000, None);
+    }
+    let budget = MemoryBudget {
+        total: 36_000,
+        per_namespace: 35_000,
+    };
+    let evictions = contents.evictions(budget, 100);
+    assert_eq!(evictions, [large.key("a"), large.key("b")]);
+}
+
+#[test]
 fn removing_a_namespace_empties_all_indexes() {
     let (mut contents, map) = (Contents::default(), map("shop"));
     put(&mut contents, map.key("a"), 10, Some(Timestamp(5)));
