@@ -164,11 +164,14 @@ impl Schedules {
         let is_late = now.0.saturating_sub(tick.0) > LATENESS_MAX.as_micros() as u64;
         let active = self.meta.resolve(&record.namespace, &record.function, None);
         let request_id = RequestId::random();
-        let ops = match active {
+        let missed = match active {
             // A disabled function is not started, and this does not count as missed.
-            None => ticks::skip(&record.id, tick, 0),
-            Some(_) if is_late => ticks::skip(&record.id, tick, earlier_count + 1),
-            Some(_) => ticks::enqueue(record, tick, request_id.as_str(), earlier_count),
+            None => 0,
+            Some(_) => earlier_count + u64::from(is_late),
+        };
+        let ops = match active.is_none() || is_late {
+            true => ticks::skip(&record.id, tick, missed),
+            false => ticks::enqueue(record, tick, request_id.as_str(), missed),
         };
         let Some(database) = self.queue.database_of(&record.namespace) else {
             return Ok(());
@@ -180,9 +183,7 @@ impl Schedules {
         if let Some(error) = committed.await? {
             return Err(error);
         }
-        self.metrics
-            .missed
-            .inc_by(earlier_count + u64::from(is_late));
+        self.metrics.missed.inc_by(missed);
         Ok(())
     }
 }
