@@ -85,7 +85,7 @@ pub(super) fn begin_write(db: &Database) -> Result<WriteTransaction, Fault> {
     Ok(txn)
 }
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 struct Slot {
     /// `None` after reopening has failed.
     db: Option<Database>,
@@ -106,10 +106,7 @@ impl JournalFile {
     pub(super) fn open(path: &Path) -> Result<Self, JournalError> {
         let file = Self {
             path: path.to_owned(),
-            slot: RwLock::new(Slot {
-                db: None,
-                generation: 0,
-            }),
+            slot: RwLock::default(),
             set_aside: AtomicU64::new(0),
         };
         let db = file.open_or_replace()?;
@@ -187,7 +184,7 @@ impl JournalFile {
         })
     }
 
-    fn dir(&self) -> &Path {
+    pub(super) fn dir(&self) -> &Path {
         self.path.parent().unwrap_or(Path::new("."))
     }
 

@@ -16,7 +16,7 @@ mod tests;
 mod uses;
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
@@ -87,8 +87,7 @@ struct Inner {
     rewrite: Rewrite,
     /// Held shared while records are removed, and exclusively during a rewrite.
     removing: RwLock<()>,
-    /// The file's directory, and the space that must stay free there.
-    dir: PathBuf,
+    /// The space that must stay free in the file's directory.
     reserve: u64,
     /// The size limit of all records.
     max_bytes: u64,
@@ -116,7 +115,6 @@ impl JournalStore {
                 file: JournalFile::open(file)?,
                 rewrite: Rewrite::default(),
                 removing: RwLock::default(),
-                dir: file.parent().unwrap_or(Path::new(".")).to_owned(),
                 reserve,
                 max_bytes,
                 // The limit may have changed since the last run, so pruning is due at once.
@@ -124,6 +122,11 @@ impl JournalStore {
                 unreadable: UnreadableCounter::default(),
             }),
         })
+    }
+
+    fn check_space(&self, bytes: u64) -> Result<(), JournalError> {
+        let has_space = leaves_free(self.inner.file.dir(), bytes, self.inner.reserve);
+        has_space.then_some(()).ok_or(JournalError::Full)
     }
 
     /// Appends records in one commit. An existing record with the same function and id is replaced, so a batch can be
@@ -137,9 +140,7 @@ impl JournalStore {
         }
         let parts = append::parts(records)?;
         let bytes = parts.iter().map(append::Part::bytes).sum();
-        if !leaves_free(&self.inner.dir, bytes, self.inner.reserve) {
-            return Err(JournalError::Full);
-        }
+        self.check_space(bytes)?;
         let Inner { file, rewrite, .. } = &*self.inner;
         rewrite.add(file, |db| append::append(db, &parts))?;
         self.inner.added.fetch_add(bytes, Ordering::Relaxed);
@@ -240,9 +241,7 @@ impl JournalStore {
         let _exclusive = self.inner.removing.write();
         // Require twice the records' size, because redb rounds page sizes up to a power of two.
         let bytes = self.stats()?.bytes.saturating_mul(2);
-        if !leaves_free(&self.inner.dir, bytes, self.inner.reserve) {
-            return Err(JournalError::Full);
-        }
+        self.check_space(bytes)?;
         rewrite.run(file, |name, at| {
             let created_at = Namespace::parse(name)
                 .ok()
@@ -272,9 +271,7 @@ impl JournalStore {
         &self,
         uses: &[(Namespace, UsedResource, Timestamp)],
     ) -> Result<(), JournalError> {
-        if !leaves_free(&self.inner.dir, 0, self.inner.reserve) {
-            return Err(JournalError::Full);
-        }
+        self.check_space(0)?;
         let Inner { file, rewrite, .. } = &*self.inner;
         rewrite.add(file, |db| uses::record_last_uses(db, uses))
     }

@@ -93,6 +93,7 @@ pub(super) fn remove(
     }
 }
 
+#[derive(Default)]
 struct Page {
     /// Functions that have something to remove.
     prefixes: Vec<Vec<u8>>,
@@ -110,10 +111,7 @@ fn page(
     let txn = db.begin_read()?;
     let totals = txn.open_table(TOTALS)?;
     let chunks = txn.open_table(CHUNKS)?;
-    let mut page = Page {
-        prefixes: Vec::new(),
-        last: None,
-    };
+    let mut page = Page::default();
     let from = from.as_ref().map(Vec::as_slice);
     let end = end.map_or(Bound::Unbounded, Bound::Excluded);
     for (position, row) in totals.range::<&[u8]>((from, end))?.enumerate() {

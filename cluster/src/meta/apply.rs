@@ -93,17 +93,17 @@ pub(super) fn remove(changes: &mut Vec<Change>, key: Vec<u8>) {
     changes.push(Change { key, value: None });
 }
 
-impl Applier<'_> {
+impl Catalog {
     pub(super) fn namespace_mut(
         &mut self,
         namespace: &Namespace,
     ) -> Result<&mut NamespaceContents, ApplyError> {
-        self.catalog
-            .namespaces
-            .get_mut(namespace)
-            .ok_or_else(|| missing("namespace", namespace))
+        let contents = self.namespaces.get_mut(namespace);
+        contents.ok_or_else(|| missing("namespace", namespace))
     }
+}
 
+impl Applier<'_> {
     pub(super) fn run(mut self, command: MetaCommand) -> Outcome {
         match command {
             MetaCommand::Audited { command, record } => self.run_audited(*command, *record),
@@ -134,11 +134,8 @@ impl Applier<'_> {
                 if self.catalog.namespaces.contains_key(&namespace) {
                     return Err(exists("namespace", &namespace));
                 }
-                check_limit(
-                    "namespaces",
-                    self.catalog.namespaces.len(),
-                    limits::NAMESPACES_MAX,
-                )?;
+                let count = self.catalog.namespaces.len();
+                check_limit("namespaces", count, limits::NAMESPACES_MAX)?;
                 let creation_time = self.creation_time();
                 self.put_namespace(namespace.clone(), data_key, creation_time)?;
                 self.assign_group(&namespace).map(|()| MetaResponse::Done)
@@ -148,7 +145,7 @@ impl Applier<'_> {
                 replaces,
                 data_key,
             } => {
-                let entry = Arc::clone(&self.namespace_mut(&namespace)?.entry);
+                let entry = Arc::clone(&self.catalog.namespace_mut(&namespace)?.entry);
                 if entry.data_key == data_key {
                     return Ok(MetaResponse::Unchanged);
                 }
@@ -160,7 +157,7 @@ impl Applier<'_> {
             MetaCommand::DeleteNamespace { namespace } => self.delete_namespace(&namespace),
             MetaCommand::CreateApiKey { key } => self.create_key(key),
             MetaCommand::RevokeApiKey { namespace, key_id } => {
-                let contents = self.namespace_mut(&namespace)?;
+                let contents = self.catalog.namespace_mut(&namespace)?;
                 let key = contents.keys.remove(&key_id);
                 let key = key.ok_or_else(|| missing("API key", &key_id))?;
                 self.catalog.keys_by_hash.remove(&key.hash);
@@ -172,7 +169,7 @@ impl Applier<'_> {
                 name,
                 value,
             } => {
-                let contents = self.namespace_mut(&namespace)?;
+                let contents = self.catalog.namespace_mut(&namespace)?;
                 if !contents.secrets.contains_key(&name) {
                     let count = contents.secrets.len();
                     check_limit(
@@ -188,7 +185,7 @@ impl Applier<'_> {
                 Ok(MetaResponse::Done)
             }
             MetaCommand::DeleteSecret { namespace, name } => {
-                let contents = self.namespace_mut(&namespace)?;
+                let contents = self.catalog.namespace_mut(&namespace)?;
                 if contents.secrets.remove(&name).is_none() {
                     return Err(missing("secret", &name));
                 }
@@ -224,8 +221,7 @@ impl Applier<'_> {
             } => self.publish_together(&namespace, &expected, versions),
             MetaCommand::UpdateCanary(update) => self.update_canary(update),
             MetaCommand::AddTrigger { trigger } => {
-                let contents = self.catalog.namespaces.get_mut(&trigger.namespace);
-                let contents = contents.ok_or_else(|| missing("namespace", &trigger.namespace))?;
+                let contents = self.catalog.namespace_mut(&trigger.namespace)?;
                 triggers::add(contents, trigger, self.changes)
             }
             MetaCommand::DeleteTrigger {
@@ -233,8 +229,7 @@ impl Applier<'_> {
                 function,
                 id,
             } => {
-                let contents = self.catalog.namespaces.get_mut(&namespace);
-                let contents = contents.ok_or_else(|| missing("namespace", &namespace))?;
+                let contents = self.catalog.namespace_mut(&namespace)?;
                 triggers::delete(contents, &namespace, &function, &id, self.changes)
             }
             MetaCommand::PutSetting {
@@ -242,7 +237,7 @@ impl Applier<'_> {
                 name,
                 value,
             } => {
-                let contents = self.namespace_mut(&namespace)?;
+                let contents = self.catalog.namespace_mut(&namespace)?;
                 if !contents.settings.contains_key(&name) {
                     let pinned = contents.settings.keys().filter_map(pins::pinned).count();
                     if pins::pinned(&name).is_some() {
@@ -274,12 +269,8 @@ impl Applier<'_> {
                 Ok(MetaResponse::Done)
             }
             MetaCommand::DeleteSetting { namespace, name } => {
-                if self
-                    .namespace_mut(&namespace)?
-                    .settings
-                    .remove(&name)
-                    .is_none()
-                {
+                let contents = self.catalog.namespace_mut(&namespace)?;
+                if contents.settings.remove(&name).is_none() {
                     return Ok(MetaResponse::Unchanged);
                 }
                 self.catalog.setting_changed(&name);
@@ -292,8 +283,7 @@ impl Applier<'_> {
                 next_version,
             } => {
                 version.spec.options = FunctionOptions::read(options);
-                let contents = self.catalog.namespaces.get_mut(&version.namespace);
-                let contents = contents.ok_or_else(|| missing("namespace", &version.namespace))?;
+                let contents = self.catalog.namespace_mut(&version.namespace)?;
                 restore::version(contents, *version, next_version, self.changes)
             }
             command @ (MetaCommand::InitCluster { .. }

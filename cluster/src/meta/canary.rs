@@ -55,8 +55,7 @@ impl Applier<'_> {
     pub(super) fn update_canary(&mut self, update: CanaryUpdate) -> Outcome {
         let (namespace, name, version) = (&update.namespace, &update.name, update.version);
         let options = FunctionOptions::read(update.options);
-        let contents = self.catalog.namespaces.get_mut(namespace);
-        let contents = contents.ok_or_else(|| missing("namespace", namespace))?;
+        let contents = self.catalog.namespace_mut(namespace)?;
         let stored = deployed_function(contents, name)?.versions.get(&version);
         let stored = stored.ok_or_else(|| missing("version", format!("{name}@{version}")))?;
         if !stored.is_canary() {

@@ -159,30 +159,12 @@ impl Catalog {
         Ok(catalog)
     }
 
+    fn loaded_namespace(&mut self, name: &Namespace) -> Result<&mut NamespaceContents, String> {
+        let orphan = || format!("namespace {name} is missing and has contents");
+        self.namespaces.get_mut(name).ok_or_else(orphan)
+    }
+
     fn insert_into_namespace(&mut self, item: Item) -> Result<(), String> {
-        let namespace = match &item {
-            Item::Platform(_)
-            | Item::Namespace(..)
-            | Item::NewestDeleted(_)
-            | Item::DefaultLimits(_)
-            | Item::Topology(_)
-            | Item::AddedGroups(_)
-            | Item::Member(_)
-            | Item::Worker(_)
-            | Item::AuditRecord(..)
-            | Item::AuditDrained(_)
-            | Item::Placement(..) => return Ok(()),
-            Item::Name(namespace, ..)
-            | Item::Group(namespace, _)
-            | Item::Secret(namespace, ..)
-            | Item::Options(namespace, ..)
-            | Item::Setting(namespace, ..) => namespace,
-            Item::Trigger(trigger) => &trigger.namespace,
-            Item::Version(version) => &version.namespace,
-            Item::Key(key) => &key.namespace,
-        };
-        let orphan = || format!("namespace {namespace} is missing and has contents");
-        let contents = self.namespaces.get_mut(namespace).ok_or_else(orphan)?;
         match item {
             Item::Platform(_)
             | Item::Namespace(..)
@@ -195,14 +177,16 @@ impl Catalog {
             | Item::AuditRecord(..)
             | Item::AuditDrained(_)
             | Item::Placement(..) => {}
-            Item::Group(_, group) => contents.group = Some(group),
-            Item::Name(_, name, record) => {
+            Item::Group(namespace, group) => self.loaded_namespace(&namespace)?.group = Some(group),
+            Item::Name(namespace, name, record) => {
+                let contents = self.loaded_namespace(&namespace)?;
                 let versions = BTreeMap::new();
                 contents
                     .functions
                     .insert(name, Function { record, versions });
             }
             Item::Version(version) => {
+                let contents = self.loaded_namespace(&version.namespace)?;
                 let name = &version.name;
                 let function = contents
                     .functions
@@ -213,14 +197,17 @@ impl Catalog {
                     .insert(version.version, Arc::from(version));
             }
             Item::Key(key) => {
+                let contents = self.loaded_namespace(&key.namespace)?;
                 let key = Arc::new(key);
-                self.keys_by_hash.insert(key.hash, Arc::clone(&key));
-                contents.keys.insert(key.id.clone(), key);
+                contents.keys.insert(key.id.clone(), Arc::clone(&key));
+                self.keys_by_hash.insert(key.hash, key);
             }
-            Item::Secret(_, name, value) => {
+            Item::Secret(namespace, name, value) => {
+                let contents = self.loaded_namespace(&namespace)?;
                 contents.secrets.insert(name, Arc::new(value));
             }
-            Item::Options(_, name, version, options) => {
+            Item::Options(namespace, name, version, options) => {
+                let contents = self.loaded_namespace(&namespace)?;
                 let function = contents.functions.get_mut(&name);
                 let version = function.and_then(|f| f.versions.get_mut(&version));
                 let version =
@@ -228,10 +215,12 @@ impl Catalog {
                 Arc::make_mut(version).spec.options = options;
             }
             Item::Trigger(record) => {
+                let contents = self.loaded_namespace(&record.namespace)?;
                 let id = record.id.clone();
                 contents.triggers.insert(id, Arc::new(record.into()));
             }
-            Item::Setting(_, name, value) => {
+            Item::Setting(namespace, name, value) => {
+                let contents = self.loaded_namespace(&namespace)?;
                 contents.settings.insert(name, Arc::new(value));
             }
         }

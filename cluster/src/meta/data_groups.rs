@@ -49,7 +49,7 @@ impl Applier<'_> {
         // A tie goes to the newest group, because the original groups also hold the caches.
         let emptiest = (1..=added.open).rev().min_by_key(|id| counts[*id as usize]);
         let group = GroupId(emptiest.unwrap_or(1));
-        self.namespace_mut(namespace)?.group = Some(group);
+        self.catalog.namespace_mut(namespace)?.group = Some(group);
         put(self.changes, keys::group(namespace), &group)
     }
 }

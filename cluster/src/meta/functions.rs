@@ -16,7 +16,7 @@ use super::{canary, pins, triggers};
 
 /// The maximum number of function names that a namespace may ever use. Deleted functions count, because they keep their
 /// counters so that no version number is reused.
-pub(super) const NAMES_PER_NAMESPACE: usize = 10 * limits::FUNCTIONS_PER_NAMESPACE;
+const NAMES_PER_NAMESPACE: usize = 10 * limits::FUNCTIONS_PER_NAMESPACE;
 
 impl Applier<'_> {
     /// Deploys or rolls back with options and triggers.
@@ -38,7 +38,7 @@ impl Applier<'_> {
         };
         let (namespace, name) = (namespace.clone(), name.clone());
         if let Some(wanted) = &triggers {
-            triggers::check_replacement(self.namespace_mut(&namespace)?, &name, wanted)?;
+            triggers::check_replacement(self.catalog.namespace_mut(&namespace)?, &name, wanted)?;
         }
         let reply = self.run_function(deploy, Some(FunctionOptions::read(options)))?;
         if let Some(wanted) = triggers
@@ -56,7 +56,7 @@ impl Applier<'_> {
         expected: &[(FunctionName, u64)],
         commands: Vec<MetaCommand>,
     ) -> Outcome {
-        let contents = self.namespace_mut(namespace)?;
+        let contents = self.catalog.namespace_mut(namespace)?;
         for (name, version) in expected {
             let newest = contents.functions.get(name).and_then(Function::latest);
             if newest.map_or(0, |newest| newest.version) != *version {
@@ -104,26 +104,9 @@ impl Applier<'_> {
                 created_by,
             } => {
                 spec.options = options.unwrap_or_default();
-                let contents = self.namespace_mut(&namespace)?;
-                let existing = contents.functions.get(&name);
-                if existing.is_none_or(|f| f.versions.is_empty()) {
-                    let (count, max) = (
-                        contents.deployed_functions().count(),
-                        limits::FUNCTIONS_PER_NAMESPACE,
-                    );
-                    check_limit("functions of a namespace", count, max)?;
-                }
-                let record = match existing {
-                    Some(function) => function.record.clone(),
-                    None => {
-                        let limit_name = "function names a namespace ever used";
-                        check_limit(limit_name, contents.functions.len(), NAMES_PER_NAMESPACE)?;
-                        NameRecord {
-                            function_id: new_function_id,
-                            next_version: 1,
-                        }
-                    }
-                };
+                let contents = self.catalog.namespace_mut(&namespace)?;
+                check_function_limit(contents, &name)?;
+                let record = name_record(contents, &name, new_function_id)?;
                 let (number, record) = take_version_number(&record);
                 let version = FunctionVersion {
                     function_id: record.function_id.clone(),
@@ -147,7 +130,7 @@ impl Applier<'_> {
                 to,
                 created_by,
             } => {
-                let function = deployed_function(self.namespace_mut(&namespace)?, &name)?;
+                let function = deployed_function(self.catalog.namespace_mut(&namespace)?, &name)?;
                 let source = function.versions.get(&to);
                 let source = source.ok_or_else(|| missing("version", format!("{name}@{to}")))?;
                 if source.is_aborted() {
@@ -175,7 +158,7 @@ impl Applier<'_> {
                 name,
                 version,
             } => {
-                let function = deployed_function(self.namespace_mut(&namespace)?, &name)?;
+                let function = deployed_function(self.catalog.namespace_mut(&namespace)?, &name)?;
                 if version == function.latest().map(|stable| stable.version) {
                     function.check_no_canary()?;
                 }
@@ -189,14 +172,10 @@ impl Applier<'_> {
                     Some(v) if function.versions.contains_key(&v) => vec![v],
                     Some(v) => return Err(missing("version", format!("{name}@{v}"))),
                 };
-                let removed: Vec<_> = removed
-                    .iter()
-                    .filter_map(|v| function.versions.remove(v))
-                    .collect();
-                let is_deleted = function.versions.is_empty();
-                for version in removed {
+                for version in removed.iter().filter_map(|v| function.versions.remove(v)) {
                     remove_version(&version, self.changes);
                 }
+                let is_deleted = function.versions.is_empty();
                 if is_deleted && let Some(contents) = self.catalog.namespaces.get_mut(&namespace) {
                     triggers::remove_matching(contents, &namespace, &name, self.changes, |_| true);
                 }
@@ -210,11 +189,7 @@ impl Applier<'_> {
     }
 
     fn add(&mut self, version: FunctionVersion, record: NameRecord) -> Outcome {
-        let contents = self
-            .catalog
-            .namespaces
-            .get_mut(&version.namespace)
-            .ok_or_else(|| missing("namespace", &version.namespace))?;
+        let contents = self.catalog.namespace_mut(&version.namespace)?;
         canary::check_deploy(contents.functions.get(&version.name), &version.spec)?;
         add_version(contents, version, record, self.changes)
     }
@@ -228,7 +203,7 @@ impl Applier<'_> {
     ) -> Outcome {
         let at = self.at;
         let mut changed = Vec::new();
-        let function = deployed_function(self.namespace_mut(namespace)?, name)?;
+        let function = deployed_function(self.catalog.namespace_mut(namespace)?, name)?;
         for version in function.versions.values_mut() {
             if version.status != wanted && !version.is_aborted() {
                 let next = FunctionVersion {
@@ -248,6 +223,37 @@ impl Applier<'_> {
         self.changes.append(&mut changed);
         Ok(reply)
     }
+}
+
+/// Checks that the namespace has room for this function, unless it is already deployed.
+pub(super) fn check_function_limit(
+    contents: &NamespaceContents,
+    name: &FunctionName,
+) -> Result<(), ApplyError> {
+    let existing = contents.functions.get(name);
+    if existing.is_some_and(|f| !f.versions.is_empty()) {
+        return Ok(());
+    }
+    let count = contents.deployed_functions().count();
+    let max = limits::FUNCTIONS_PER_NAMESPACE;
+    check_limit("functions of a namespace", count, max)
+}
+
+/// The record of a function's name. A name that was never used gets `function_id`.
+pub(super) fn name_record(
+    contents: &NamespaceContents,
+    name: &FunctionName,
+    function_id: String,
+) -> Result<NameRecord, ApplyError> {
+    if let Some(function) = contents.functions.get(name) {
+        return Ok(function.record.clone());
+    }
+    let limit_name = "function names a namespace ever used";
+    check_limit(limit_name, contents.functions.len(), NAMES_PER_NAMESPACE)?;
+    Ok(NameRecord {
+        function_id,
+        next_version: 1,
+    })
 }
 
 pub(super) fn deployed_function<'a>(
@@ -296,11 +302,8 @@ pub(super) fn add_version(
 ) -> Outcome {
     let (namespace, name) = (&version.namespace, &version.name);
     put(changes, keys::name(namespace, name), &record)?;
-    put(
-        changes,
-        keys::version(namespace, name, version.version),
-        &version,
-    )?;
+    let key = keys::version(namespace, name, version.version);
+    put(changes, key, &version)?;
     let options = version.spec.options.text();
     if !options.is_empty() {
         let key = keys::options(namespace, name, version.version);

@@ -93,18 +93,12 @@ pub(super) const NEWEST_DELETED: &[u8] = b"b";
 pub(super) const AUDIT_DRAINED: &[u8] = b"d";
 
 fn join(tag: u8, namespace: &Namespace, name: &str) -> Vec<u8> {
-    let mut key = Vec::with_capacity(2 + namespace.as_str().len() + name.len());
-    key.push(tag);
-    key.extend_from_slice(namespace.as_str().as_bytes());
-    key.push(0);
-    key.extend_from_slice(name.as_bytes());
-    key
+    let namespace = namespace.as_str().as_bytes();
+    [&[tag][..], namespace, &[0][..], name.as_bytes()].concat()
 }
 
 pub(super) fn namespace(namespace: &Namespace) -> Vec<u8> {
-    let mut key = vec![b'n'];
-    key.extend_from_slice(namespace.as_str().as_bytes());
-    key
+    [b"n", namespace.as_str().as_bytes()].concat()
 }
 
 pub(super) fn group(namespace: &Namespace) -> Vec<u8> {
@@ -147,29 +141,19 @@ pub(super) fn secret(namespace: &Namespace, name: &SecretName) -> Vec<u8> {
 }
 
 pub(super) fn member(node: NodeId) -> Vec<u8> {
-    node_key(b'm', node)
+    [b"m", node.0.to_be_bytes().as_slice()].concat()
 }
 
 pub(super) fn worker(node: NodeId) -> Vec<u8> {
-    node_key(b'w', node)
-}
-
-fn node_key(tag: u8, node: NodeId) -> Vec<u8> {
-    let mut key = vec![tag];
-    key.extend_from_slice(&node.0.to_be_bytes());
-    key
+    [b"w", node.0.to_be_bytes().as_slice()].concat()
 }
 
 pub(super) fn placement(group: GroupId) -> Vec<u8> {
-    let mut key = vec![b'g'];
-    key.extend_from_slice(&group.0.to_be_bytes());
-    key
+    [b"g", group.0.to_be_bytes().as_slice()].concat()
 }
 
 pub(super) fn audit_record(position: u64) -> Vec<u8> {
-    let mut key = vec![b'a'];
-    key.extend_from_slice(&position.to_be_bytes());
-    key
+    [b"a", position.to_be_bytes().as_slice()].concat()
 }
 
 /// Encodes a value for storage.
@@ -197,6 +181,10 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
     let key_text = || String::from_utf8_lossy(key).replace('\0', "/");
     let unknown_key = || format!("the key {:?} is not known", key_text());
     let bad_value = |e: String| format!("the value of {:?}: {e}", key_text());
+    let check_key = |expected: Vec<u8>| match expected == key {
+        true => Ok(()),
+        false => Err(bad_value("it belongs to another key".into())),
+    };
     let (tag, rest) = key.split_first().ok_or_else(unknown_key)?;
     match tag {
         b'p' if rest.is_empty() => value(bytes).map(Item::Platform).map_err(bad_value),
@@ -214,34 +202,24 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
         b'c' => {
             let (namespace, name) =
                 split(rest, |text| FunctionName::parse(text).ok()).ok_or_else(unknown_key)?;
-            Ok(Item::Name(
-                namespace,
-                name,
-                value(bytes).map_err(bad_value)?,
-            ))
+            let record = value(bytes).map_err(bad_value)?;
+            Ok(Item::Name(namespace, name, record))
         }
         b'f' => {
             let item: FunctionVersion = value(bytes).map_err(bad_value)?;
-            if version(&item.namespace, &item.name, item.version) != key {
-                return Err(bad_value("it belongs to another key".into()));
-            }
+            check_key(version(&item.namespace, &item.name, item.version))?;
             Ok(Item::Version(Box::new(item)))
         }
         b'k' => {
             let item: ApiKeyRecord = value(bytes).map_err(bad_value)?;
-            if api_key(&item.namespace, &item.id) != key {
-                return Err(bad_value("it belongs to another key".into()));
-            }
+            check_key(api_key(&item.namespace, &item.id))?;
             Ok(Item::Key(item))
         }
         b's' => {
             let (namespace, name) =
                 split(rest, |text| SecretName::parse(text).ok()).ok_or_else(unknown_key)?;
-            Ok(Item::Secret(
-                namespace,
-                name,
-                value(bytes).map_err(bad_value)?,
-            ))
+            let sealed = value(bytes).map_err(bad_value)?;
+            Ok(Item::Secret(namespace, name, sealed))
         }
         b'o' => {
             let (name, number) = rest.split_last_chunk::<8>().ok_or_else(unknown_key)?;
@@ -254,33 +232,24 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
         }
         b'r' => {
             let item: TriggerRecord = value(bytes).map_err(bad_value)?;
-            if trigger(&item.namespace, &item.id) != key {
-                return Err(bad_value("it belongs to another key".into()));
-            }
+            check_key(trigger(&item.namespace, &item.id))?;
             Ok(Item::Trigger(item))
         }
         b'x' => {
             let (namespace, name) =
                 split(rest, |text| SecretName::parse(text).ok()).ok_or_else(unknown_key)?;
-            Ok(Item::Setting(
-                namespace,
-                name,
-                value(bytes).map_err(bad_value)?,
-            ))
+            let sealed = value(bytes).map_err(bad_value)?;
+            Ok(Item::Setting(namespace, name, sealed))
         }
         b't' if rest.is_empty() => value(bytes).map(Item::Topology).map_err(bad_value),
         b'm' => {
             let item: Member = value(bytes).map_err(bad_value)?;
-            if member(item.id) != key {
-                return Err(bad_value("it belongs to another key".into()));
-            }
+            check_key(member(item.id))?;
             Ok(Item::Member(item))
         }
         b'w' => {
             let item: Member = value(bytes).map_err(bad_value)?;
-            if worker(item.id) != key {
-                return Err(bad_value("it belongs to another key".into()));
-            }
+            check_key(worker(item.id))?;
             Ok(Item::Worker(item))
         }
         b'g' => {
@@ -290,10 +259,8 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
         }
         b'a' => {
             let position = u64::from_be_bytes(rest.try_into().map_err(|_| unknown_key())?);
-            Ok(Item::AuditRecord(
-                position,
-                value(bytes).map_err(bad_value)?,
-            ))
+            let record = value(bytes).map_err(bad_value)?;
+            Ok(Item::AuditRecord(position, record))
         }
         b'd' if rest.is_empty() => value(bytes).map(Item::AuditDrained).map_err(bad_value),
         _ => Err(unknown_key()),

@@ -83,7 +83,7 @@ impl Applier<'_> {
 
     pub(super) fn create_key(&mut self, key: ApiKeyRecord) -> Outcome {
         let is_hash_taken = self.catalog.keys_by_hash.contains_key(&key.hash);
-        let contents = self.namespace_mut(&key.namespace)?;
+        let contents = self.catalog.namespace_mut(&key.namespace)?;
         if is_hash_taken || contents.keys.contains_key(&key.id) {
             return Err(exists("API key", &key.id));
         }

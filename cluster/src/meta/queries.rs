@@ -10,7 +10,7 @@ use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ContentId, FunctionName, Namespace, SecretName, Timestamp, Topic};
 
-use super::catalog::{Function, NamespaceContents, Trigger};
+use super::catalog::{Catalog, Function, NamespaceContents, Trigger};
 use super::{MetaStore, NamespaceEntry};
 
 impl MetaStore {
@@ -106,10 +106,7 @@ impl MetaStore {
     /// Every active version of every namespace, for warming up.
     pub fn active_functions(&self) -> Vec<Arc<FunctionVersion>> {
         self.read(|c| {
-            c.namespaces
-                .values()
-                .flat_map(|s| s.functions.values())
-                .flat_map(|f| f.versions.values())
+            all_versions(c)
                 .filter(|v| v.status == FunctionStatus::Active)
                 .cloned()
                 .collect()
@@ -217,10 +214,7 @@ impl MetaStore {
             let wanted = all.filter(|t| function.is_none_or(|f| t.record.function == *f));
             wanted.cloned().collect::<Vec<_>>()
         });
-        triggers.sort_by(|a, b| {
-            let order = |t: &Trigger| (t.record.created_at, t.record.id.clone());
-            order(a).cmp(&order(b))
-        });
+        triggers.sort_by_key(|t| (t.record.created_at, t.record.id.clone()));
         triggers
     }
 
@@ -278,12 +272,15 @@ impl MetaStore {
     /// Every blob a version refers to.
     pub fn referenced_blobs(&self) -> HashSet<ContentId> {
         self.read(|c| {
-            c.namespaces
-                .values()
-                .flat_map(|s| s.functions.values())
-                .flat_map(|f| f.versions.values())
+            all_versions(c)
                 .flat_map(|v| v.blobs().map(|(cid, _)| cid))
                 .collect()
         })
     }
+}
+
+fn all_versions(catalog: &Catalog) -> impl Iterator<Item = &Arc<FunctionVersion>> {
+    let namespaces = catalog.namespaces.values();
+    let functions = namespaces.flat_map(|s| s.functions.values());
+    functions.flat_map(|f| f.versions.values())
 }

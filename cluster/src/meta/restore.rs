@@ -7,13 +7,12 @@ use orama_proto::api::NamespaceState;
 use orama_proto::backup::{FunctionRecord, NamespaceRecord, VersionRecord};
 use orama_proto::function::FunctionVersion;
 use orama_proto::sealed::SealedValue;
-use orama_proto::{Namespace, SecretName, limits};
+use orama_proto::{Namespace, SecretName};
 
 use super::MetaStore;
-use super::apply::{Outcome, check_limit, exists};
+use super::apply::{Outcome, exists};
 use super::catalog::{Function, NamespaceContents};
-use super::functions::{NAMES_PER_NAMESPACE, add_version};
-use super::keys::NameRecord;
+use super::functions::{add_version, check_function_limit, name_record};
 use orama_raft::Change;
 
 /// The setting that marks a paused namespace.
@@ -58,8 +57,7 @@ impl MetaStore {
     /// A consistent snapshot of a namespace's metadata. The data key stays wrapped as it is stored, and `key_issuer` is
     /// left zero.
     pub fn namespace_record(&self, namespace: &Namespace) -> Option<NamespaceRecord> {
-        self.read(|catalog| {
-            let contents = catalog.namespaces.get(namespace)?;
+        self.read_namespace(namespace, |contents| {
             Some(NamespaceRecord {
                 name: namespace.clone(),
                 created_at: contents.entry.created_at,
@@ -105,33 +103,14 @@ pub(super) fn version(
     changes: &mut Vec<Change>,
 ) -> Outcome {
     let existing = contents.functions.get(&version.name);
-    let record = match existing {
-        Some(function) if function.versions.contains_key(&version.version) => {
-            let name = format!("{}@{}", version.name, version.version);
-            return Err(exists("version", name));
-        }
-        Some(function) => function.record.clone(),
-        None => {
-            let limit_name = "function names a namespace ever used";
-            check_limit(limit_name, contents.functions.len(), NAMES_PER_NAMESPACE)?;
-            NameRecord {
-                function_id: version.function_id.clone(),
-                next_version: 1,
-            }
-        }
-    };
-    if existing.is_none_or(|function| function.versions.is_empty()) {
-        let (count, max) = (
-            contents.deployed_functions().count(),
-            limits::FUNCTIONS_PER_NAMESPACE,
-        );
-        check_limit("functions of a namespace", count, max)?;
+    if existing.is_some_and(|function| function.versions.contains_key(&version.version)) {
+        let name = format!("{}@{}", version.name, version.version);
+        return Err(exists("version", name));
     }
+    let mut record = name_record(contents, &version.name, version.function_id.clone())?;
+    check_function_limit(contents, &version.name)?;
     let after_this = version.version.saturating_add(1);
-    let record = NameRecord {
-        next_version: record.next_version.max(next_version).max(after_this),
-        ..record
-    };
+    record.next_version = record.next_version.max(next_version).max(after_this);
     version.function_id = record.function_id.clone();
     add_version(contents, version, record, changes)
 }
