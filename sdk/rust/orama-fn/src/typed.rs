@@ -19,6 +19,7 @@ use crate::db::{self, Arg, Row};
 use crate::{base64, Error, Json, Result};
 
 type Problem = serde_json::Error;
+type Decoded<T> = std::result::Result<T, Problem>;
 
 fn encoded<T: Serialize + ?Sized>(call: &str, value: &T) -> Result<Vec<u8>> {
     let json = serde_json::to_vec(value).map_err(|problem| Error {
@@ -31,7 +32,7 @@ fn encoded<T: Serialize + ?Sized>(call: &str, value: &T) -> Result<Vec<u8>> {
     })
 }
 
-fn decoded<T: DeserializeOwned>(data: &[u8]) -> std::result::Result<T, Problem> {
+fn decoded<T: DeserializeOwned>(data: &[u8]) -> Decoded<T> {
     serde_json::from_slice(data).or_else(|problem| {
         let Ok(text) = std::str::from_utf8(data) else {
             return Err(problem);
@@ -165,7 +166,7 @@ pub(crate) fn bytes<'de, D: Deserializer<'de>>(
 struct Columns<'a>(&'a [(String, Json)]);
 
 impl<'a> Columns<'a> {
-    fn only(&self) -> std::result::Result<Column<'a>, Problem> {
+    fn only(&self) -> Decoded<Column<'a>> {
         match self.0 {
             [(_, value)] => Ok(Column(value)),
             several => Err(Problem::custom(format!("it has {} columns", several.len()))),
@@ -175,7 +176,7 @@ impl<'a> Columns<'a> {
 
 macro_rules! only_column {
     ($($method:ident)*) => {
-        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> std::result::Result<V::Value, Problem> {
+        $(fn $method<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
             self.only()?.$method(visitor)
         })*
     };
@@ -184,10 +185,7 @@ macro_rules! only_column {
 impl<'de> Deserializer<'de> for Columns<'de> {
     type Error = Problem;
 
-    fn deserialize_map<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         let fields = self
             .0
             .iter()
@@ -200,14 +198,11 @@ impl<'de> Deserializer<'de> for Columns<'de> {
         _: &'static str,
         _: &'static [&'static str],
         visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    ) -> Decoded<V::Value> {
         self.deserialize_map(visitor)
     }
 
-    fn deserialize_any<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         self.deserialize_map(visitor)
     }
 
@@ -215,7 +210,7 @@ impl<'de> Deserializer<'de> for Columns<'de> {
         self,
         _: &'static str,
         visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    ) -> Decoded<V::Value> {
         visitor.visit_newtype_struct(self)
     }
 
@@ -224,16 +219,12 @@ impl<'de> Deserializer<'de> for Columns<'de> {
         name: &'static str,
         variants: &'static [&'static str],
         visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    ) -> Decoded<V::Value> {
         self.only()?.deserialize_enum(name, variants, visitor)
     }
 
     /// All columns in their order.
-    fn deserialize_tuple<V: Visitor<'de>>(
-        self,
-        _: usize,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Decoded<V::Value> {
         visitor.visit_seq(SeqDeserializer::new(
             self.0.iter().map(|(_, value)| Column(value)),
         ))
@@ -244,7 +235,7 @@ impl<'de> Deserializer<'de> for Columns<'de> {
         _: &'static str,
         length: usize,
         visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    ) -> Decoded<V::Value> {
         self.deserialize_tuple(length, visitor)
     }
 
@@ -264,12 +255,12 @@ struct Column<'a>(&'a Json);
 
 impl<'a> Column<'a> {
     /// A text, which may be JSON.
-    fn text(self) -> std::result::Result<&'a str, Problem> {
+    fn text(self) -> Decoded<&'a str> {
         let text = self.0.as_str();
         text.ok_or_else(|| Problem::custom(format!("{} is not text", self.0)))
     }
 
-    fn blob(self) -> std::result::Result<Vec<u8>, Problem> {
+    fn blob(self) -> Decoded<Vec<u8>> {
         let bytes = base64::decode(self.text()?);
         bytes.ok_or_else(|| Problem::custom("the text is neither a BLOB nor JSON"))
     }
@@ -285,10 +276,7 @@ impl<'de> IntoDeserializer<'de, Problem> for Column<'de> {
 impl<'de> Deserializer<'de> for Column<'de> {
     type Error = Problem;
 
-    fn deserialize_any<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_any<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         match self.0 {
             Json::Null => visitor.visit_unit(),
             Json::Bool(value) => visitor.visit_bool(*value),
@@ -301,20 +289,14 @@ impl<'de> Deserializer<'de> for Column<'de> {
         }
     }
 
-    fn deserialize_bool<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_bool<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         match self.0 {
             Json::Integer(number @ 0..=1) => visitor.visit_bool(*number == 1),
             _ => self.deserialize_any(visitor),
         }
     }
 
-    fn deserialize_option<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_option<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         match self.0 {
             Json::Null => visitor.visit_none(),
             _ => visitor.visit_some(self),
@@ -325,28 +307,19 @@ impl<'de> Deserializer<'de> for Column<'de> {
         self,
         _: &'static str,
         visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    ) -> Decoded<V::Value> {
         visitor.visit_newtype_struct(self)
     }
 
-    fn deserialize_bytes<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_bytes<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         visitor.visit_byte_buf(self.blob()?)
     }
 
-    fn deserialize_byte_buf<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_byte_buf<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         self.deserialize_bytes(visitor)
     }
 
-    fn deserialize_seq<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_seq<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         let text = self.text()?;
         match text.trim_start().starts_with('[') {
             true => serde_json::Deserializer::from_str(text).deserialize_seq(visitor),
@@ -354,11 +327,7 @@ impl<'de> Deserializer<'de> for Column<'de> {
         }
     }
 
-    fn deserialize_tuple<V: Visitor<'de>>(
-        self,
-        _: usize,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_tuple<V: Visitor<'de>>(self, _: usize, visitor: V) -> Decoded<V::Value> {
         self.deserialize_seq(visitor)
     }
 
@@ -367,14 +336,11 @@ impl<'de> Deserializer<'de> for Column<'de> {
         _: &'static str,
         _: usize,
         visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    ) -> Decoded<V::Value> {
         self.deserialize_seq(visitor)
     }
 
-    fn deserialize_map<V: Visitor<'de>>(
-        self,
-        visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    fn deserialize_map<V: Visitor<'de>>(self, visitor: V) -> Decoded<V::Value> {
         serde_json::Deserializer::from_str(self.text()?).deserialize_map(visitor)
     }
 
@@ -383,7 +349,7 @@ impl<'de> Deserializer<'de> for Column<'de> {
         _: &'static str,
         _: &'static [&'static str],
         visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    ) -> Decoded<V::Value> {
         self.deserialize_map(visitor)
     }
 
@@ -392,7 +358,7 @@ impl<'de> Deserializer<'de> for Column<'de> {
         name: &'static str,
         variants: &'static [&'static str],
         visitor: V,
-    ) -> std::result::Result<V::Value, Problem> {
+    ) -> Decoded<V::Value> {
         let text: StrDeserializer<'_, Problem> = self.text()?.into_deserializer();
         text.deserialize_enum(name, variants, visitor)
     }
