@@ -98,10 +98,8 @@ export function client(signal, credentialKind) {
     }
     if (response.ok || options.anyStatus) return response;
     if (response.status === 401 && secret && secret === credential(kind)) {
-      signOut(
-        [kind],
-        `The ${kind === "key" ? "API key was revoked or has expired" : "admin token has changed"}. Sign in again.`,
-      );
+      const reason = kind === "key" ? "API key was revoked or has expired" : "admin token has changed";
+      signOut([kind], `The ${reason}. Sign in again.`);
     }
     throw new ApiError(response.status, await response.json().catch(() => ({})));
   }

@@ -24,12 +24,10 @@ function scaled(value, units) {
   return `${roundedFormat.format(value / size)} ${unit}`;
 }
 
+const BYTE_UNITS = Object.entries({ TiB: 2 ** 40, GiB: 2 ** 30, MiB: 2 ** 20, KiB: 2 ** 10, B: 1 });
+
 /** `1.5 MiB` @param {number | bigint} count */
-export const bytes = (count) =>
-  scaled(
-    Number(count),
-    ["TiB", "GiB", "MiB", "KiB", "B"].map((unit, at) => [unit, 1024 ** (4 - at)]),
-  );
+export const bytes = (count) => scaled(Number(count), BYTE_UNITS);
 
 const TIME_UNITS = Object.entries({ d: 86_400_000, h: 3_600_000, min: 60_000, s: 1000, ms: 1 });
 

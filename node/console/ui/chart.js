@@ -40,24 +40,16 @@ export function chart(title, times, series, { unit = format.compact, bars, max }
     role: "img",
     "aria-label": `${title}. ${summary}`,
   };
-  const plot = svg(
-    "svg",
-    box,
-    svg("path", { class: "rules", d: [0, 50, 100].map((at) => `M0 ${at}H${times.length || 1}`).join("") }),
-    paths,
-    cursor,
-  );
+  const rules = svg("path", { class: "rules", d: [0, 50, 100].map((at) => `M0 ${at}H${times.length || 1}`).join("") });
+  const plot = svg("svg", box, rules, paths, cursor);
 
   const legend = h("div.legend");
   /** Shows the values at one time. @param {number} at -1 for none */
   function point(at) {
     cursor.setAttribute("d", at < 0 ? "" : `M${at + 0.5} 0V100`);
     const value = (/** @type {Series} */ { values }) => values[at] != null && h("b", unit(values[at]));
-    fill(
-      legend,
-      series.map((item, nth) => h("span", { class: colour(nth) }, h("bdi", item.name), value(item))),
-      label(at),
-    );
+    const entries = series.map((item, nth) => h("span", { class: colour(nth) }, h("bdi", item.name), value(item)));
+    fill(legend, entries, label(at));
   }
   point(-1);
   plot.addEventListener("pointerleave", () => point(-1));
@@ -72,13 +64,7 @@ export function chart(title, times, series, { unit = format.compact, bars, max }
       { class: name, "aria-hidden": "true" },
       labels.map((item) => h("span", item)),
     );
-  const axes = [
-    axis(
-      "y",
-      [top, top / 2, 0].map((value) => (unit === format.compact && value % 1 ? "" : unit(value))),
-    ),
-    plot,
-    axis("x", [0, times.length >> 1, times.length - 1].map(label)),
-  ];
+  const ticks = [top, top / 2, 0].map((value) => (unit === format.compact && value % 1 ? "" : unit(value)));
+  const axes = [axis("y", ticks), plot, axis("x", [0, times.length >> 1, times.length - 1].map(label))];
   return h("figure.card.chart", h("figcaption", title), h("div.plot", axes), legend);
 }

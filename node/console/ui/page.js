@@ -70,23 +70,16 @@ export function meter(fraction, label) {
 /** Names and values. Empty values are omitted. @param {Record<string, Child>} values */
 export function facts(values) {
   const present = Object.entries(values).filter(([, value]) => value !== false && (value ?? "") !== "");
-  return h(
-    "dl.facts",
-    present.map(([name, value]) => h("div", h("dt", text(name)), h("dd", shown(value)))),
-  );
+  const entries = present.map(([name, value]) => h("div", h("dt", text(name)), h("dd", shown(value))));
+  return h("dl.facts", entries);
 }
 
 /** @param {Tone} tone @param {Child[]} content */
-export const notice = (tone, ...content) =>
-  h(
-    "div.notice",
-    { class: tone },
-    icon({ good: "check", info: "info", neutral: "info", warn: "warning", bad: "warning" }[tone]),
-    h(
-      "div",
-      content.map((part) => (typeof part === "string" ? text(part, 600) : part)),
-    ),
-  );
+export function notice(tone, ...content) {
+  const symbol = icon({ good: "check", info: "info", neutral: "info", warn: "warning", bad: "warning" }[tone]);
+  const parts = content.map((part) => (typeof part === "string" ? text(part, 600) : part));
+  return h("div.notice", { class: tone }, symbol, h("div", parts));
+}
 
 /** Names the nodes whose data a response lacks. @param {string[]} [silent] */
 export const silentNodes = (silent = []) =>

@@ -17,17 +17,12 @@ export function grid(label, allColumns, rows, heading) {
   const head = columns.map(
     (column) => heading?.(column) ?? h("th", { class: column.class }, h("span", shown(column.title))),
   );
-  const body = rows.map((row) =>
-    h(
-      "tr",
-      columns.map((column) => h("td", { class: column.class }, shown(column.cell(row)))),
-    ),
-  );
-  return h(
-    "div.scroll",
-    { tabindex: 0, role: "group", "aria-label": label },
-    h("table", h("thead", h("tr", head)), h("tbody", body)),
-  );
+  const body = rows.map((row) => {
+    const cells = columns.map((column) => h("td", { class: column.class }, shown(column.cell(row))));
+    return h("tr", cells);
+  });
+  const element = h("table", h("thead", h("tr", head)), h("tbody", body));
+  return h("div.scroll", { tabindex: 0, role: "group", "aria-label": label }, element);
 }
 
 /** @param {Child} summary @param {false | (() => unknown)} previous @param {false | (() => unknown)} next */

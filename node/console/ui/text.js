@@ -19,12 +19,8 @@ const visible = (value) =>
 export function text(value, max = 200) {
   if (value.length <= max) return h("bdi", visible(value));
   const showAll = () => dialog(format.plural(value.length, "character"), code(value), { wide: true });
-  return h(
-    "span",
-    h("bdi", visible(value.slice(0, max).toWellFormed())),
-    "… ",
-    button("Show all", showAll, { kind: "link" }),
-  );
+  const start = h("bdi", visible(value.slice(0, max).toWellFormed()));
+  return h("span", start, "… ", button("Show all", showAll, { kind: "link" }));
 }
 
 /** @param {string} value */

@@ -16,10 +16,8 @@ const statementOf = (first, args) => (typeof first?.sql === "string" ? first : b
 function argument(value, at) {
   if (Number.isFinite(value) || typeof value === "bigint") return `${value}`;
   if (value === undefined || typeof value === "function" || typeof value === "number") {
-    throw new OramaError(
-      `args[${at}] is ${typeof value === "function" ? "a function" : value}, which cannot be stored`,
-      "INVALID_ARGUMENT",
-    );
+    const found = typeof value === "function" ? "a function" : value;
+    throw new OramaError(`args[${at}] is ${found}, which cannot be stored`, "INVALID_ARGUMENT");
   }
   if (typeof value === "string") return JSON.stringify(value.toWellFormed());
   if (typeof value !== "object" || value === null) return JSON.stringify(value);

@@ -129,12 +129,8 @@ export class TextEncoderStream extends StreamPair {
       if (text.length > highSurrogate.length)
         controller.enqueue(encode(text.slice(0, text.length - highSurrogate.length)));
     };
-    super(
-      new TransformStream({
-        transform,
-        flush: (controller) => highSurrogate && controller.enqueue(encode(highSurrogate)),
-      }),
-    );
+    const flush = (controller) => highSurrogate && controller.enqueue(encode(highSurrogate));
+    super(new TransformStream({ transform, flush }));
   }
 
   get encoding() {

@@ -122,13 +122,8 @@ export class Request extends Body {
     if (this.#head instanceof Uint8Array) {
       const { method, host, path, prefix, query, headers, client } = JSON.parse(decode(this.#head));
       const scheme = headers["X-Forwarded-Proto"]?.[0] === "https" ? "https" : "http";
-      this.#head = {
-        method,
-        url: `${scheme}://${host || "function"}${path}${query ? `?${query}` : ""}`,
-        prefix,
-        headers,
-        client,
-      };
+      const url = `${scheme}://${host || "function"}${path}${query ? `?${query}` : ""}`;
+      this.#head = { method, url, prefix, headers, client };
     }
     return this.#head;
   }

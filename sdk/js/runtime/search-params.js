@@ -58,10 +58,8 @@ export class PairList {
   }
 
   delete(name, value) {
-    replacePairs(
-      this,
-      this.#pairs.filter((pair) => !matches(pair, name, value)),
-    );
+    const others = this.#pairs.filter((pair) => !matches(pair, name, value));
+    replacePairs(this, others);
   }
 
   has(name, value) {
@@ -130,10 +128,8 @@ export class URLSearchParams extends PairList {
   }
 
   sort() {
-    replacePairs(
-      this,
-      pairsOf(this).toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)),
-    );
+    const sorted = pairsOf(this).toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0));
+    replacePairs(this, sorted);
   }
 
   toString() {

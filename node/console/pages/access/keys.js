@@ -60,17 +60,13 @@ export function keysCard(view, namespace) {
       h("div.stack.tight", { role: "group", "aria-label": "Scopes" }, h("strong", "Scopes"), boxes),
       field("Expires", select("days", EXPIRY_DAYS, "90")),
     ];
-    return formDialog(
-      `Create an API key for ${namespace}`,
-      fields,
-      "Create key",
-      async ({ label, days, ...checked }) => {
-        const scopes = /** @type {Schemas["Scope"][]} */ (Object.keys(checked));
-        const expires_in = days ? Number(days) * DAY_SECONDS : undefined;
-        showNewKey((await view.api.post(path, { namespace }, { label, scopes, expires_in })).api_key);
-        list.reload();
-      },
-    );
+    const title = `Create an API key for ${namespace}`;
+    return formDialog(title, fields, "Create key", async ({ label, days, ...checked }) => {
+      const scopes = /** @type {Schemas["Scope"][]} */ (Object.keys(checked));
+      const expires_in = days ? Number(days) * DAY_SECONDS : undefined;
+      showNewKey((await view.api.post(path, { namespace }, { label, scopes, expires_in })).api_key);
+      list.reload();
+    });
   }
 
   /** @param {Schemas["KeyInfo"]} key */

@@ -34,11 +34,8 @@ export function providersCard(view) {
     async function save(values) {
       if ((await load()).some(({ name }) => name === values.name))
         throw new Error(`The provider ${values.name} already exists.`);
-      await view.api.put(
-        "/v1/auth/issuers",
-        {},
-        Object.fromEntries(Object.entries(values).filter(([, value]) => value)),
-      );
+      const provider = Object.fromEntries(Object.entries(values).filter(([, value]) => value));
+      await view.api.put("/v1/auth/issuers", {}, provider);
     }
     if (await formDialog("Add an OIDC provider", fields, "Add provider", save)) await list.reload();
   }
@@ -86,12 +83,8 @@ export function walletsCard(view) {
         "The hosts of your web app, separated by commas. Empty allows any.",
       ),
     ];
-    const save = (/** @type {Record<string, string>} */ values) =>
-      view.api.put(
-        "/v1/auth/wallets",
-        {},
-        { enabled: !!values.enabled, domains: values.domains.match(/[^\s,]+/g) ?? [] },
-      );
+    const save = (/** @type {Record<string, string>} */ { enabled, domains }) =>
+      view.api.put("/v1/auth/wallets", {}, { enabled: !!enabled, domains: domains.match(/[^\s,]+/g) ?? [] });
     if (await formDialog(`Wallet sign-in for ${namespace()}`, fields, "Save", save)) await settings.reload();
   }
 

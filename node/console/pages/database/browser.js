@@ -48,12 +48,8 @@ function tableCard(view, table) {
   function heading(name, type) {
     const order = view.query.get("sort") === name && (view.query.has("desc") ? "descending" : "ascending");
     const next = { sort: order === "descending" ? "" : name, desc: order === "ascending" ? 1 : "", page: "" };
-    return h(
-      "th",
-      { "aria-sort": order },
-      button(name, () => show(next), { kind: "link", label: `Sort by ${name}` }),
-      h("small", type),
-    );
+    const toggle = button(name, () => show(next), { kind: "link", label: `Sort by ${name}` });
+    return h("th", { "aria-sort": order }, toggle, h("small", type));
   }
 
   const rows = region(view, async () => {
@@ -62,12 +58,8 @@ function tableCard(view, table) {
     const { key, columns } = table;
     const expressions = [...key, ...columns.map(({ name }) => name)].map(column);
     // Fetches one extra row to find out whether there is a next page.
-    const records = await selectCells(
-      view,
-      expressions,
-      selection(view, table).range(offset, PAGE_ROWS + 1),
-      (at) => at >= key.length,
-    );
+    const range = selection(view, table).range(offset, PAGE_ROWS + 1);
+    const records = await selectCells(view, expressions, range, (at) => at >= key.length);
     if (!records.length && page > 1)
       return empty(
         "This page is past the last row",
@@ -97,13 +89,9 @@ function tableCard(view, table) {
     const headingOf = (/** @type {Column<number>} */ item) =>
       cells.includes(item) ? heading(item.title, columns[cells.indexOf(item)].type) : undefined;
     const jump = input("page", { type: "number", min: 1, value: page, onchange: () => show({ page: jump.value }) });
+    const indexes = [...records.keys()].slice(0, PAGE_ROWS);
     return [
-      grid(
-        "Rows",
-        [{ title: "Row", class: "actions", cell: open }, ...cells],
-        [...records.keys()].slice(0, PAGE_ROWS),
-        headingOf,
-      ),
+      grid("Rows", [{ title: "Row", class: "actions", cell: open }, ...cells], indexes, headingOf),
       pager(
         h("label.row", "Page", jump, pageCount),
         page > 1 && (() => show({ page: page - 1 })),

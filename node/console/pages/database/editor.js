@@ -50,10 +50,8 @@ export function editor(view) {
     if (statements.every(({ isRead }) => isRead)) {
       for (const { sql } of statements) cards.push(resultCard(sql, await query(view, sql)));
     } else {
-      const outcomes = await write(
-        view,
-        statements.map(({ sql }) => ({ sql, args: [] })),
-      ).catch((error) => {
+      const writes = statements.map(({ sql }) => ({ sql, args: [] }));
+      const outcomes = await write(view, writes).catch((error) => {
         const index =
           error instanceof ApiError ? /** @type {{ failed_index?: number }} */ (error.body).failed_index : undefined;
         if (index === undefined || statements.length === 1) throw error;
@@ -61,12 +59,8 @@ export function editor(view) {
         throw new Error(`Statement ${index + 1} failed, so nothing was changed: ${error.message}\n${start}`);
       });
       const affected = outcomes.reduce((sum, result) => sum + result.rows_affected, 0);
-      cards.push(
-        notice(
-          "good",
-          `Committed ${format.plural(outcomes.length, "statement")}. ${format.plural(affected, "row")} changed.`,
-        ),
-      );
+      const committed = format.plural(outcomes.length, "statement");
+      cards.push(notice("good", `Committed ${committed}. ${format.plural(affected, "row")} changed.`));
       for (const [at, { rows }] of outcomes.entries()) {
         if (rows) cards.push(resultCard(statements[at].sql, { columns: Object.keys(rows[0] ?? {}), items: rows }));
       }
@@ -84,13 +78,8 @@ export function editor(view) {
       throw new Error("This API key can only read. Writing needs the scope deploy or admin.");
     const destructive = statements.filter(({ warning }) => warning);
     const listed = destructive.map(({ sql, warning }) => h("div", h("p", warning, ":"), code(sql)));
-    const question = [
-      "Run ",
-      format.plural(destructive.length, "destructive statement"),
-      " in ",
-      h("code", namespace()),
-      "?",
-    ];
+    const count = format.plural(destructive.length, "destructive statement");
+    const question = ["Run ", count, " in ", h("code", namespace()), "?"];
     // The statements run after the dialog has closed, so that an error appears next to the SQL.
     if (destructive.length && !(await formDialog(question, listed, "Run anyway", () => {}, { danger: true }))) return;
     await execute(statements);
@@ -103,11 +92,8 @@ export function editor(view) {
 
 /** @param {string} sql @param {Awaited<ReturnType<typeof query>>} result */
 function resultCard(sql, { columns, items }) {
-  const title = [
-    format.plural(items.length, "row"),
-    " ",
-    h("span.muted.mono.subtitle", text(sql.length > 80 ? `${sql.slice(0, 80)}…` : sql)),
-  ];
+  const excerpt = sql.length > 80 ? `${sql.slice(0, 80)}…` : sql;
+  const title = [format.plural(items.length, "row"), " ", h("span.muted.mono.subtitle", text(excerpt))];
   if (!items.length) return card(title, empty("No rows", "The statement ran, and returned nothing."));
   /** @type {Column<(typeof items)[0]>[]} */
   const cells = columns.map((name) => ({ title: name, cell: (item) => showCell({ type: "text", value: item[name] }) }));

@@ -86,11 +86,7 @@ export function valueField(column, original, canEdit) {
   }
 
   const about = [column.type, ...constraints(column)].filter(Boolean).join(" · ");
-  const element = h(
-    "div.value",
-    h("div", h("div.mono", text(name, 60)), h("small.muted", about)),
-    type,
-    h("div", area, tools, file),
-  );
+  const label = h("div", h("div.mono", text(name, 60)), h("small.muted", about));
+  const element = h("div.value", label, type, h("div", area, tools, file));
   return { name, element, cell, isEdited: () => (original ? exactValue !== original : type.value !== "default") };
 }

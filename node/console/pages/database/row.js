@@ -102,10 +102,8 @@ export async function rowPage(view, table) {
       return finish(rows_affected, "Row inserted");
     }
     if (!edited.length) return view.go(back);
-    finish(
-      await change(`UPDATE ${aliased(table)} SET ${names.map((item) => `${item} = ?`).join(", ")}`, args),
-      "Row saved",
-    );
+    const assignments = names.map((item) => `${item} = ?`).join(", ");
+    finish(await change(`UPDATE ${aliased(table)} SET ${assignments}`, args), "Row saved");
   }
 
   const remove = () =>

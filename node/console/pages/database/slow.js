@@ -16,13 +16,10 @@ const measure = (title, key, unit) => ({
 });
 
 /** Links to the query plan. The statistics omit values, so NULL is used; it rarely matters. @param {Info} info */
-const explain = ({ sql }) =>
-  /^\s*(SELECT|WITH|UPDATE|DELETE)\b/i.test(sql) &&
-  h(
-    "a",
-    { href: link("database", { tab: "sql", sql: `EXPLAIN QUERY PLAN ${sql.replace(/\?\d*/g, "NULL")}` }) },
-    "Explain",
-  );
+function explain({ sql }) {
+  const href = link("database", { tab: "sql", sql: `EXPLAIN QUERY PLAN ${sql.replace(/\?\d*/g, "NULL")}` });
+  return /^\s*(SELECT|WITH|UPDATE|DELETE)\b/i.test(sql) && h("a", { href }, "Explain");
+}
 
 /** @param {View} view */
 export const slowStatements = (view) => [

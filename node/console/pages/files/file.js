@@ -84,14 +84,8 @@ async function preview(view, file) {
   const picture =
     mayBeImage &&
     (await image(isPartial ? await read(view, file) : start, isSvg ? "image/svg+xml" : "application/octet-stream"));
-  if (source === undefined)
-    return (
-      picture ||
-      empty(
-        "No preview",
-        `Previews show text, and images of up to ${format.bytes(IMAGE_BYTES)}. Download the file to open it.`,
-      )
-    );
+  const advice = `Previews show text, and images of up to ${format.bytes(IMAGE_BYTES)}. Download the file to open it.`;
+  if (source === undefined) return picture || empty("No preview", advice);
   return [
     picture,
     code(source),
@@ -115,12 +109,10 @@ export async function filePage(view, cid) {
     Replicas: `${file.replication_factor} of ${file.replication_max}`,
     Nodes: file.peers.join(", "),
   });
+  const content = region(view, () => preview(view, file));
   return [
     header(nameOf(file), { parent: ["Files", back], actions }),
     h("div.card.padded.stack", details, h("div", h("small.muted", "Content ID"), code(cid))),
-    card(
-      "Preview",
-      region(view, () => preview(view, file)),
-    ),
+    card("Preview", content),
   ];
 }

@@ -70,9 +70,6 @@ export default function functions(view) {
       },
     ],
   });
-  return [
-    header("Functions", { about: "Counts and durations cover 24 hours, or the time since the nodes restarted." }),
-    notes,
-    list,
-  ];
+  const about = "Counts and durations cover 24 hours, or the time since the nodes restarted.";
+  return [header("Functions", { about }), notes, list];
 }

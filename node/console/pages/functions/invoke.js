@@ -38,11 +38,8 @@ export function invokeTab(view, { id, name, namespace, is_public }) {
     fill(result, status, code(readable(await response.text())));
   }
 
-  const input = field(
-    "Input",
-    textarea("input", inputs.get(id) ?? "{}", { rows: 10 }),
-    "The body of a POST request. Ctrl+Enter sends it.",
-  );
+  const area = textarea("input", inputs.get(id) ?? "{}", { rows: 10 });
+  const input = field("Input", area, "The body of a POST request. Ctrl+Enter sends it.");
   const access = `${is_public ? "Anyone" : "A caller with an API key or a token"} can invoke it at `;
   const request = [
     form(input, "Invoke", invoke),

@@ -32,7 +32,10 @@ export function settingsOf(version) {
 
 /** @param {Version} version */
 export function settingsTab(version) {
-  const variables = Object.entries(version.settings?.env_vars ?? {});
+  const variables = Object.entries(version.settings?.env_vars ?? {}).map(([name, value]) => [
+    name,
+    h("span.mono", text(value)),
+  ]);
   const none = h("p.muted", "None. Set them under ", h("code", "env"), " in function.yaml.");
   const module = facts({
     Size: format.bytes(version.wasm_bytes ?? 0),
@@ -44,12 +47,7 @@ export function settingsTab(version) {
   });
   return [
     card("Settings", facts(settingsOf(version)), h("small.muted", "To change them, edit function.yaml and deploy.")),
-    card(
-      "Environment variables",
-      variables.length
-        ? facts(Object.fromEntries(variables.map(([name, value]) => [name, h("span.mono", text(value))])))
-        : none,
-    ),
+    card("Environment variables", variables.length ? facts(Object.fromEntries(variables)) : none),
     card("Module", module),
   ];
 }

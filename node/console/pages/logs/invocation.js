@@ -43,12 +43,9 @@ async function remedies(view, record, last) {
     existingVersions(view, record.function).catch(() => []),
     deadLetterOf(view, last).catch(() => undefined),
   ]);
+  const event = { function: record.function, event: record.request_id };
   async function retry() {
-    const action = () =>
-      view.api.post("/v1/functions/{function}/dead-letters/{event}/retry", {
-        function: record.function,
-        event: record.request_id,
-      });
+    const action = () => view.api.post("/v1/functions/{function}/dead-letters/{event}/retry", event);
     const consequence = `Version ${current?.version} of ${record.function} receives the event again.`;
     if (!(await confirm("Retry event", record.request_id, consequence, action, { danger: false }))) return;
     toast("The event is queued again");
@@ -68,11 +65,7 @@ async function remedies(view, record, last) {
       can("invoke") &&
       h("a.button", { href: link("function", { name: record.function, tab: "invoke" }) }, "Invoke again"),
   ];
-  const inputLink = h(
-    "a",
-    { href: link("queues", { function: record.function, event: record.request_id }) },
-    "See its input",
-  );
+  const inputLink = h("a", { href: link("queues", event) }, "See its input");
   const advice = [
     last.status === "success" && !returned5xx(last) && "A later attempt succeeded. ",
     current && !isCurrent && `Version ${record.version} has been replaced by version ${current.version}. `,
@@ -115,13 +108,9 @@ export default async function invocation(view) {
     "Input and output": `${format.bytes(record.input_size)}, ${format.bytes(record.output_size)}`,
     Caller: record.caller_wallet,
   });
+  const lines = record.wasm_logs.map((entry) => logLine(entry, 1000));
   const log = [
-    record.wasm_logs.length
-      ? h(
-          "div.lines.mono",
-          record.wasm_logs.map((entry) => logLine(entry, 1000)),
-        )
-      : h("p.muted", "The function logged nothing."),
+    lines.length ? h("div.lines.mono", lines) : h("p.muted", "The function logged nothing."),
     record.dropped_log_lines > 0 &&
       notice("warn", `The log exceeded its limit, and lost ${format.plural(record.dropped_log_lines, "line")}.`),
   ];

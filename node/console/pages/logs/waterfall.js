@@ -67,11 +67,6 @@ export function waterfall(invocations, current) {
     );
     return [row, children.get(span)?.map((child) => draw(child, depth + 1))];
   }
-  return {
-    element: h(
-      "div.flush",
-      children.get(undefined)?.map((root) => draw(root, 0)),
-    ),
-    millis: last - first,
-  };
+  const rows = children.get(undefined)?.map((root) => draw(root, 0));
+  return { element: h("div.flush", rows), millis: last - first };
 }

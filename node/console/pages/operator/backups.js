@@ -24,11 +24,8 @@ export default function backups(view) {
   const exports = table(view, {
     label: "Backups",
     async load(before) {
-      const { events, next } = await view.operatorApi.get("/v1/audit", {
-        action: "namespace.backup",
-        before,
-        limit: 20,
-      });
+      const query = { action: "namespace.backup", before, limit: 20 };
+      const { events, next } = await view.operatorApi.get("/v1/audit", query);
       return { rows: events, next };
     },
     empty: empty("No backups yet", ["Run ", h("code", "orama backup"), ". It backs up each namespace."]),

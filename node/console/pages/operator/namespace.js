@@ -101,17 +101,10 @@ export async function namespacePage(view, name) {
     limits: () => limitsCard(view, name),
     keys: () => keysCard(view, name),
   };
+  const advice = ["Its events and schedules wait until you resume it.", code(`orama namespace resume ${name}`)];
   return [
     header(name, { parent: ["Namespaces", link("namespaces")], badges: stateBadge(info), about, actions }),
-    info.state === "paused" &&
-      notice(
-        "warn",
-        h(
-          "div.stack.tight",
-          "Its events and schedules wait until you resume it.",
-          code(`orama namespace resume ${name}`),
-        ),
-      ),
+    info.state === "paused" && notice("warn", h("div.stack.tight", advice)),
     element,
     content[current](),
   ];

@@ -32,15 +32,11 @@ async function traffic(view) {
   const { invocations, errors, mean_ms, p95_ms, cpu_ms, sql_ms, requests } = stats.total;
   const duration = (/** @type {number | null | undefined} */ millis) =>
     millis == null ? "–" : format.duration(millis);
+  const errorRate = format.percent(errors / (invocations || 1));
   const totals = [
     stat("HTTP requests", format.number(requests), "To functions and the API"),
     stat("Invocations", format.number(invocations), "From all triggers"),
-    stat(
-      "Error rate",
-      format.percent(errors / (invocations || 1)),
-      `${format.number(errors)} failed or 5xx`,
-      errors ? "bad" : undefined,
-    ),
+    stat("Error rate", errorRate, `${format.number(errors)} failed or 5xx`, errors ? "bad" : undefined),
     stat("Mean duration", duration(mean_ms), `Estimated 95th percentile: ${duration(p95_ms)}`),
     stat("CPU time", duration(cpu_ms), `SQL time ${duration(sql_ms)}`),
   ];
@@ -101,32 +97,22 @@ async function limits(view) {
 
 /** @param {View} view */
 export default function overview(view) {
-  const failing = card(
-    "Failing in the last 24 hours",
-    h(
-      "div.flush",
-      region(view, () => failures(view), 3 * REFRESH_MILLIS),
-    ),
-    h("a", { href: link("logs", { status: "failed,5xx" }) }, "All failures"),
-  );
+  const failureList = region(view, () => failures(view), 3 * REFRESH_MILLIS);
+  const failureLogs = h("a", { href: link("logs", { status: "failed,5xx" }) }, "All failures");
+  const failing = card("Failing in the last 24 hours", h("div.flush", failureList), failureLogs);
   const busiest = h("div.flush");
-  const top = region(
-    view,
-    async () => {
-      const parts = await traffic(view);
-      fill(busiest, parts.busiest);
-      return parts.top;
-    },
-    REFRESH_MILLIS,
-  );
+  async function loadTraffic() {
+    const parts = await traffic(view);
+    fill(busiest, parts.busiest);
+    return parts.top;
+  }
+  const top = region(view, loadTraffic, REFRESH_MILLIS);
   const period = filters(view, select("minutes", PERIODS, "", { "aria-label": "Period" }), top.reload);
+  const gauges = region(view, () => limits(view), REFRESH_MILLIS);
   return [
     header("Overview", { about: `Namespace ${namespace()}. ${RESTART_NOTE}`, actions: period }),
     top,
     h("div.columns", failing, card("Busiest functions", busiest)),
-    card(
-      "Limits",
-      region(view, () => limits(view), REFRESH_MILLIS),
-    ),
+    card("Limits", gauges),
   ];
 }

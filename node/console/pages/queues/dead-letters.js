@@ -71,31 +71,28 @@ export function deadLetters(view, name) {
       });
     view.setQuery({ event: letter?.event_id });
     if (!letter) return;
-    const element = dialog(
-      "Dead letter",
-      [
-        facts({
-          Event: h("span.mono", event),
-          Source: letter.topic ?? letter.kind,
-          Key: letter.key,
-          Created: format.dateTime(letter.created_at),
-          Failed: format.dateTime(letter.failed_at),
-          Attempts: letter.attempts,
-        }),
-        h("div.stack.tight", h("h3", "Error"), code(letter.error)),
-        h(
-          "div.stack.tight",
-          h("h3", letter.input_base64 ? "Input in base64" : "Input"),
-          code(letter.input_base64 ?? readable(letter.input ?? "")),
-        ),
-        h(
-          "div.row.buttons",
-          h("a.button", { href: link("invocation", { request: event }) }, "Logs and trace"),
-          moveButtons(async (kind) => (await move(kind, { event_id: event })) && element.close()),
-        ),
-      ],
-      { wide: true },
-    );
+    const body = [
+      facts({
+        Event: h("span.mono", event),
+        Source: letter.topic ?? letter.kind,
+        Key: letter.key,
+        Created: format.dateTime(letter.created_at),
+        Failed: format.dateTime(letter.failed_at),
+        Attempts: letter.attempts,
+      }),
+      h("div.stack.tight", h("h3", "Error"), code(letter.error)),
+      h(
+        "div.stack.tight",
+        h("h3", letter.input_base64 ? "Input in base64" : "Input"),
+        code(letter.input_base64 ?? readable(letter.input ?? "")),
+      ),
+      h(
+        "div.row.buttons",
+        h("a.button", { href: link("invocation", { request: event }) }, "Logs and trace"),
+        moveButtons(async (kind) => (await move(kind, { event_id: event })) && element.close()),
+      ),
+    ];
+    const element = dialog("Dead letter", body, { wide: true });
     element.addEventListener("close", () => view.setQuery({ event: "" }));
   }
 
@@ -104,12 +101,8 @@ export function deadLetters(view, name) {
     label: "Dead letters",
     async load(after) {
       const error = view.query.get("error") || undefined;
-      const page = await view.api.get("/v1/functions/{function}/dead-letters", {
-        function: name,
-        error,
-        after,
-        limit: PAGE_ROWS,
-      });
+      const query = { function: name, error, after, limit: PAGE_ROWS };
+      const page = await view.api.get("/v1/functions/{function}/dead-letters", query);
       const rows = page.dead_letters;
       if (!after && error === (view.query.get("error") || undefined)) {
         // `until` excludes dead letters that arrive after the list was shown from bulk actions.

@@ -37,10 +37,8 @@ export default function secrets(view) {
         throw new Error(`${name} already exists. To change its value, choose Replace in the list.`);
       await view.api.put("/v1/functions/secrets", {}, { name, value: values.value });
     }
-    if (
-      !(await formDialog(existing ? `Replace the value of ${existing}` : "Add a secret", fields, "Save secret", save))
-    )
-      return;
+    const title = existing ? `Replace the value of ${existing}` : "Add a secret";
+    if (!(await formDialog(title, fields, "Save secret", save))) return;
     toast("Secret saved");
     await list.reload();
   }
@@ -48,15 +46,8 @@ export default function secrets(view) {
   /** @param {string} secret */
   async function remove(secret) {
     const action = () => view.api.delete("/v1/functions/secrets/{secret}", { secret });
-    if (
-      !(await confirm(
-        "Delete secret",
-        secret,
-        "Functions can no longer read it, and its value cannot be recovered.",
-        action,
-      ))
-    )
-      return;
+    const consequence = "Functions can no longer read it, and its value cannot be recovered.";
+    if (!(await confirm("Delete secret", secret, consequence, action))) return;
     toast("Secret deleted");
     await list.reload();
   }

@@ -65,15 +65,10 @@ export default function topics(view) {
 function publisher(view, topic) {
   const message = textarea("message", "", { rows: 3, required: true, dir: "auto", placeholder: '{"id": 7}' });
   const publish = async () => {
-    await view.api.post(
-      "/v1/pubsub/publish",
-      {},
-      { topic, data_base64: new TextEncoder().encode(message.value).toBase64() },
-    );
+    const data_base64 = new TextEncoder().encode(message.value).toBase64();
+    await view.api.post("/v1/pubsub/publish", {}, { topic, data_base64 });
     toast("Message published");
   };
-  return h(
-    "div.card.padded",
-    form(field("Message", message, "Subscribers receive it, and it fires the topic's triggers."), "Publish", publish),
-  );
+  const fields = field("Message", message, "Subscribers receive it, and it fires the topic's triggers.");
+  return h("div.card.padded", form(fields, "Publish", publish));
 }
