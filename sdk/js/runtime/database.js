@@ -23,11 +23,10 @@ function argument(value, at) {
   if (typeof value !== "object" || value === null) return JSON.stringify(value);
   if (isBinary(value)) return `{"blob":"${bytesOf(value).toBase64()}"}`;
   // The format of SQLite's date functions, so that the values can be compared.
-  if (value instanceof Date)
-    return `"${value
-      .toISOString()
-      .replace("T", " ")
-      .replace(/\.?0*Z$/, "")}"`;
+  if (value instanceof Date) {
+    const time = value.toISOString().replace("T", " ");
+    return `"${time.replace(/\.?0*Z$/, "")}"`;
+  }
   return JSON.stringify(JSON.stringify(value));
 }
 

@@ -59,15 +59,8 @@ function parseAny(input, base) {
   scheme ??= base.scheme;
   if (isSpecial(scheme)) rest = rest.replaceAll("\\", "/");
   if (scheme === "file") rest = withDrive(rest, isRelative ? base.path : "");
-  let url = {
-    scheme,
-    username: "",
-    password: "",
-    host: scheme === "file" ? "" : null,
-    port: "",
-    path: "",
-    query: null,
-  };
+  const host = scheme === "file" ? "" : null;
+  let url = { scheme, username: "", password: "", host, port: "", path: "", query: null };
   const skipsSlashes = isSpecial(scheme) && scheme !== "file";
   if (rest.startsWith("//") || (skipsSlashes && !isRelative)) {
     const [, authority, path] = /** @type {string[]} */ (
@@ -136,16 +129,14 @@ function normalPath(path, scheme) {
   if (scheme === "file") path = path.replace(DRIVE, (drive) => drive.replace("|", ":"));
   if (!/\/(?:\.|%2e)/i.test(path)) return path;
   const normalized = [];
-  path
-    .slice(1)
-    .split("/")
-    .forEach((segment, at, all) => {
-      const dots = segment.replace(/%2e/gi, ".");
-      const isAtDrive = scheme === "file" && normalized.length === 1 && DRIVE.test(`/${normalized[0]}`);
-      if (dots === ".." && !isAtDrive) normalized.pop();
-      if (dots !== "." && dots !== "..") normalized.push(segment);
-      else if (at === all.length - 1) normalized.push("");
-    });
+  const segments = path.slice(1).split("/");
+  segments.forEach((segment, at) => {
+    const dots = segment.replace(/%2e/gi, ".");
+    const isAtDrive = scheme === "file" && normalized.length === 1 && DRIVE.test(`/${normalized[0]}`);
+    if (dots === ".." && !isAtDrive) normalized.pop();
+    if (dots !== "." && dots !== "..") normalized.push(segment);
+    else if (at === segments.length - 1) normalized.push("");
+  });
   return `/${normalized.join("/")}`;
 }
 

@@ -75,6 +75,7 @@ export default function audit(view) {
   ];
   const filter = () => Object.fromEntries(controls.map(({ name }) => [name, view.query.get(name)?.trim()]));
 
+  const clear = h("a.button", { href: link("audit", { tab: current }) }, "Clear filters");
   const list = table(view, {
     label: "Audit log",
     async load(before) {
@@ -83,11 +84,7 @@ export default function audit(view) {
     },
     empty: () =>
       Object.values(filter()).some(Boolean)
-        ? empty(
-            "No records match",
-            "Names must be complete.",
-            h("a.button", { href: link("audit", { tab: current }) }, "Clear filters"),
-          )
+        ? empty("No records match", "Names must be complete.", clear)
         : empty("No records yet", "Deploys, and changes of secrets, keys and settings, are recorded here."),
     columns: [
       {

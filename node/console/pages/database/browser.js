@@ -52,6 +52,15 @@ function tableCard(view, table) {
     return h("th", { "aria-sort": order }, toggle, h("small", type));
   }
 
+  /** @param {number} page */
+  function noRows(page) {
+    const back = button("Go to the first page", () => show({ page: "" }));
+    if (page > 1) return empty("This page is past the last row", "The table has fewer rows.", back);
+    if (filters.length) return empty("No rows match", "Remove a filter to see more.");
+    if (table.type === "view") return empty("No rows yet", "Fill the tables that this view reads.");
+    return empty("No rows yet", "Insert a row here, from a function, or with orama db import.");
+  }
+
   const rows = region(view, async () => {
     const page = Math.min(Math.max(Math.floor(Number(view.query.get("page"))) || 1, 1), 1e12);
     const offset = (page - 1) * PAGE_ROWS;
@@ -60,20 +69,7 @@ function tableCard(view, table) {
     // Fetches one extra row to find out whether there is a next page.
     const range = selection(view, table).range(offset, PAGE_ROWS + 1);
     const records = await selectCells(view, expressions, range, (at) => at >= key.length);
-    if (!records.length && page > 1)
-      return empty(
-        "This page is past the last row",
-        "The table has fewer rows.",
-        button("Go to the first page", () => show({ page: "" })),
-      );
-    if (!records.length && filters.length) return empty("No rows match", "Remove a filter to see more.");
-    if (!records.length)
-      return empty(
-        "No rows yet",
-        table.type === "view"
-          ? "Fill the tables that this view reads."
-          : "Insert a row here, from a function, or with orama db import.",
-      );
+    if (!records.length) return noRows(page);
 
     /** @param {number} at */
     function open(at) {

@@ -40,10 +40,8 @@ export default async function database(view) {
   if (entry && (view.query.has("row") || view.query.has("offset"))) return rowPage(view, await describe(view, entry));
 
   const menu = tableMenu(tables, entry, (table) => link("database", { tab: view.query.get("tab"), table }));
-  const missing = h(
-    "div.card",
-    empty("There is no such table", "It may have been dropped or renamed. Choose a table from the list."),
-  );
+  const hint = "It may have been dropped or renamed. Choose a table from the list.";
+  const missing = h("div.card", empty("There is no such table", hint));
   const content = entry ? (current === "schema" ? schema : browser)(view, entry) : missing;
   return [top, h("div.split", menu, content)];
 }

@@ -46,14 +46,11 @@ export const constraints = ({ pk, notnull, hidden }) =>
 /** @param {View} view @param {Entry} entry */
 export const schema = (view, entry) =>
   region(view, async () => {
+    const sql = "SELECT type, sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND sql NOT NULL ORDER BY name";
     const [{ columns }, references, attached] = await Promise.all([
       describe(view, entry),
       query(view, "SELECT * FROM pragma_foreign_key_list(?)", [entry.name]),
-      query(
-        view,
-        "SELECT type, sql FROM sqlite_schema WHERE tbl_name = ? COLLATE NOCASE AND sql NOT NULL ORDER BY name",
-        [entry.name],
-      ),
+      query(view, sql, [entry.name]),
     ]);
     /** @param {TableColumn} column */
     const parents = ({ name }) =>

@@ -34,16 +34,13 @@ async function read(view, { cid, size }, bytes = size) {
 export const download = async (view, file) => saveFile(file.name || file.cid, await read(view, file));
 
 /** @param {View} view @param {StoredFile} file */
-export const remove = (view, { cid, name }) =>
-  confirm(
-    "Delete file",
-    name || cid,
-    "Functions can no longer read it, and its signed URLs stop working.",
-    async () => {
-      await view.api.delete("/v1/storage/unpin/{cid}", { cid });
-      toast("File deleted");
-    },
-  );
+export function remove(view, { cid, name }) {
+  const consequence = "Functions can no longer read it, and its signed URLs stop working.";
+  return confirm("Delete file", name || cid, consequence, async () => {
+    await view.api.delete("/v1/storage/unpin/{cid}", { cid });
+    toast("File deleted");
+  });
+}
 
 /** The start of a file as text, unless it is binary. @param {Uint8Array} bytes @param {boolean} isPartial */
 function decode(bytes, isPartial) {

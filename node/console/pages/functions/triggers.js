@@ -21,13 +21,10 @@ export function triggersTab(view, name) {
   const sourceOf = (/** @type {Schemas["TriggerInfo"]} */ trigger) => trigger.topic ?? trigger.cron_expression ?? "";
 
   async function add() {
+    const hint = "A schedule in UTC such as 0 3 * * *, or a topic such as orders:*";
     const fields = [
       field("Kind", select("kind", { cron_expression: "Cron schedule", topic: "Topic" })),
-      field(
-        "Schedule or topic",
-        input("source", { required: true }),
-        "A schedule in UTC such as 0 3 * * *, or a topic such as orders:*",
-      ),
+      field("Schedule or topic", input("source", { required: true }), hint),
     ];
     const action = (/** @type {Record<string, string>} */ { kind, source }) =>
       view.api.post("/v1/functions/{function}/triggers", { function: name }, { [kind]: source });

@@ -31,6 +31,7 @@ const HOLD_MILLIS = 1500;
 function row(record, searchText) {
   const href = link("invocation", { request: record.request_id, id: record.id });
   const isToday = new Date(record.completed_at).toDateString() === new Date().toDateString();
+  const attempt = record.attempt > 1 && ` · attempt ${record.attempt}`;
   const summary = h(
     "a.summary",
     { href },
@@ -38,11 +39,7 @@ function row(record, searchText) {
     h("strong", record.function),
     statusBadge(record),
     requestLine(record),
-    h(
-      "small.muted.optional",
-      `v${record.version} · ${record.trigger_type}`,
-      record.attempt > 1 && ` · attempt ${record.attempt}`,
-    ),
+    h("small.muted.optional", `v${record.version} · ${record.trigger_type}`, attempt),
     h("small.muted", format.duration(record.duration_ms)),
   );
   const visibleLines = record.wasm_logs.filter((entry) => entry.message.includes(searchText)).slice(-LINES_SHOWN);
@@ -95,10 +92,8 @@ export function stream(view, filter, nothing) {
     const older =
       all.length > LIMIT ? rows[LIMIT - 1].id : page.next || (isLoaded && footer.firstChild && rows.at(-1)?.id);
     const newer = view.query.has("before") && turn({ before: "" });
-    fill(
-      footer,
-      pager(format.plural(rows.length, "invocation"), newer, !!older && turn({ before: older }), ["Newest", "Older"]),
-    );
+    const count = format.plural(rows.length, "invocation");
+    fill(footer, pager(count, newer, !!older && turn({ before: older }), ["Newest", "Older"]));
   }
 
   function drawControls() {

@@ -48,6 +48,7 @@ export function waterfall(invocations, current) {
     const { record, start, end } = span;
     const style = { "--depth": Math.min(depth, 8), "--start": share(start - first), "--length": share(end - start) };
     const href = link("invocation", { request: record.request_id, id: record.id });
+    const about = h("small.muted", ` ${record.trigger_type}`, record.attempt > 1 && `, attempt ${record.attempt}`);
     const row = h(
       "a.span",
       {
@@ -57,11 +58,7 @@ export function waterfall(invocations, current) {
         "aria-current": record.id === current.id && "true",
         title: `Started after ${format.duration(start - first)}`,
       },
-      h(
-        "span",
-        h("strong", record.function),
-        h("small.muted", ` ${record.trigger_type}`, record.attempt > 1 && `, attempt ${record.attempt}`),
-      ),
+      h("span", h("strong", record.function), about),
       h("span.track", h("i")),
       h("small", record.status !== "success" && h("span.toned", `${record.status} `), format.duration(end - start)),
     );

@@ -50,11 +50,8 @@ async function traffic(view) {
     ],
     stats.functions.slice(0, ROWS),
   );
-  const idle = empty("No invocations in this period", [
-    "Deploy or invoke one of your ",
-    h("a", { href: link("functions") }, "functions"),
-    ".",
-  ]);
+  const functions = h("a", { href: link("functions") }, "functions");
+  const idle = empty("No invocations in this period", ["Deploy or invoke one of your ", functions, "."]);
   return { top: [h("div.stats", totals), trafficCharts(stats)], busiest: stats.functions.length ? busiest : idle };
 }
 

@@ -71,6 +71,7 @@ export function deadLetters(view, name) {
       });
     view.setQuery({ event: letter?.event_id });
     if (!letter) return;
+    const inputTitle = letter.input_base64 ? "Input in base64" : "Input";
     const body = [
       facts({
         Event: h("span.mono", event),
@@ -81,11 +82,7 @@ export function deadLetters(view, name) {
         Attempts: letter.attempts,
       }),
       h("div.stack.tight", h("h3", "Error"), code(letter.error)),
-      h(
-        "div.stack.tight",
-        h("h3", letter.input_base64 ? "Input in base64" : "Input"),
-        code(letter.input_base64 ?? readable(letter.input ?? "")),
-      ),
+      h("div.stack.tight", h("h3", inputTitle), code(letter.input_base64 ?? readable(letter.input ?? ""))),
       h(
         "div.row.buttons",
         h("a.button", { href: link("invocation", { request: event }) }, "Logs and trace"),

@@ -22,13 +22,10 @@ import {
 export default function secrets(view) {
   /** @param {string} [existing] the secret to replace */
   async function set(existing) {
+    const hint = existing ? "The current value cannot be recovered." : "It is stored encrypted, and never shown again.";
     const fields = [
       !existing && field("Name", input("name", { required: true, placeholder: "PAYMENT_KEY" })),
-      field(
-        "Value",
-        textarea("value", "", { required: true, rows: 3, autocomplete: "off" }),
-        existing ? "The current value cannot be recovered." : "It is stored encrypted, and never shown again.",
-      ),
+      field("Value", textarea("value", "", { required: true, rows: 3, autocomplete: "off" }), hint),
     ];
     /** @param {Record<string, string>} values */
     async function save(values) {

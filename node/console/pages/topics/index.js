@@ -27,11 +27,8 @@ export default function topics(view) {
     const top = header(topic, { parent: ["Topics", link("topics")] });
     return [top, can("publish") && publisher(view, topic), can("read") && listener(view, topic)];
   }
-  const name = field(
-    "Topic",
-    input("topic", { required: true, placeholder: "orders" }),
-    "Any name works: topics need not be created.",
-  );
+  const control = input("topic", { required: true, placeholder: "orders" });
+  const name = field("Topic", control, "Any name works: topics need not be created.");
   const chooser = form(name, "Open topic", ({ topic }) => view.go(link("topics", { topic })));
   const active = () =>
     table(view, {

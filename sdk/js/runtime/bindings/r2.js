@@ -16,26 +16,15 @@ const uploadable = (value) => (value instanceof Blob ? contentOf(value) : (value
 class R2Object {
   /** @param {Info} info @param {Range} [range] */
   constructor({ key, version, size, etag, uploaded, metadata }, range, include = ["httpMetadata", "customMetadata"]) {
-    const {
-      httpMetadata = {},
-      customMetadata = {},
-      checksum,
-      storageClass = "Standard",
-    } = JSON.parse(metadata || "{}");
+    const stored = JSON.parse(metadata || "{}");
+    const { httpMetadata = {}, customMetadata = {}, checksum, storageClass = "Standard" } = stored;
     httpMetadata.cacheExpiry &&= new Date(httpMetadata.cacheExpiry);
     const hashes = {
       ...(!etag.includes("-") && { md5: etag }),
       ...(checksum && { [checksum.algorithm]: checksum.hex }),
     };
-    Object.assign(this, {
-      key,
-      version,
-      size,
-      etag,
-      httpEtag: `"${etag}"`,
-      uploaded: new Date(uploaded),
-      storageClass,
-    });
+    const httpEtag = `"${etag}"`;
+    Object.assign(this, { key, version, size, etag, httpEtag, uploaded: new Date(uploaded), storageClass });
     this.checksums = Object.defineProperty({}, "toJSON", { value: () => hashes });
     for (const name in hashes) this.checksums[name] = Uint8Array.fromHex(hashes[name]).buffer;
     this.httpMetadata = include.includes("httpMetadata") ? httpMetadata : {};
@@ -98,9 +87,8 @@ function multipartUpload(bucket, key, uploadId) {
   const [store, prefix, target] = [`uploads:${bucket}`, `${uploadId}/`, { store: `r2:${bucket}`, upload: uploadId }];
   /** The object's metadata, if the upload exists and is for this key. */
   async function find() {
-    const { key: owner, ...metadata } = JSON.parse(
-      (await call({ op: "head", store, key: uploadId }))?.metadata || "{}",
-    );
+    const info = await call({ op: "head", store, key: uploadId });
+    const { key: owner, ...metadata } = JSON.parse(info?.metadata || "{}");
     return owner === key && JSON.stringify(metadata);
   }
   /** @param {number} number @param {unknown} value */

@@ -151,15 +151,8 @@ export function readKey(kind, format, data) {
 export function writeKey(kind, format, material) {
   if (format === "jwk") {
     const write = (name) => [name, material[name].toBase64({ alphabet: "base64url", omitPadding: true })];
-    return {
-      ...kind.jwk,
-      ...Object.fromEntries(
-        kind.members
-          .flat()
-          .filter((name) => name in material)
-          .map(write),
-      ),
-    };
+    const present = kind.members.flat().filter((name) => name in material);
+    return { ...kind.jwk, ...Object.fromEntries(present.map(write)) };
   }
   if (format === "raw" && kind === SECRET) return material.k.slice();
   if (kind !== SECRET) {
