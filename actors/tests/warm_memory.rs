@@ -43,10 +43,6 @@ async fn prepare(runtime: &Runtime, wasm: Bytes) -> Arc<PreparedModule> {
 }
 
 async fn run(runtime: &Runtime, module: &Arc<PreparedModule>) {
-    run_as(Trigger::Http, runtime, module).await;
-}
-
-async fn run_as(trigger: Trigger, runtime: &Runtime, module: &Arc<PreparedModule>) {
     let function = FunctionVersion {
         function_id: "id".into(),
         namespace: Namespace::parse("tenant").unwrap(),
@@ -65,7 +61,7 @@ async fn run_as(trigger: Trigger, runtime: &Runtime, module: &Arc<PreparedModule
         request_id: RequestId::random(),
         function: Arc::new(function),
         principal: Arc::new(Principal::Anonymous),
-        trigger,
+        trigger: Trigger::Http,
         lineage: Lineage::default(),
         http_request: None,
         input: Bytes::new(),
@@ -92,24 +88,19 @@ fn gauge(registry: &prometheus::Registry, name: &str) -> usize {
     family.unwrap().get_metric()[0].get_gauge().get_value() as usize
 }
 
-fn start(dir: &tempfile::TempDir, warm_memory: usize) -> (Runtime, prometheus::Registry) {
+#[tokio::test]
+async fn resident_memory_stays_within_the_warm_limit() {
+    let dir = tempfile::tempdir().unwrap();
     let registry = prometheus::Registry::new();
     let options = RuntimeOptions {
         compiled_dir: dir.path().to_owned(),
         compiler: Compiler::InProcess,
         max_instances: SLOTS as u32,
-        warm_memory,
+        warm_memory: WARM,
         max_loaded_modules: 1_000,
         memory: MemoryBudget::register(1 << 30, &registry).unwrap(),
     };
     let runtime = Runtime::new(options, ImportTable::default(), &registry).unwrap();
-    (runtime, registry)
-}
-
-#[tokio::test]
-async fn resident_memory_stays_within_the_warm_limit() {
-    let dir = tempfile::tempdir().unwrap();
-    let (runtime, registry) = start(&dir, WARM);
     let mut modules = Vec::new();
     for number in 0..2 * SLOTS {
         modules.push(prepare(&runtime, page_touching_module(number, 0)).await);
@@ -150,13 +141,4 @@ async fn resident_memory_stays_within_the_warm_limit() {
     check("all at once", if scans { WARM / 4 } else { 1 });
     let limit = gauge(&registry, "orama_runtime_warm_memory_limit_bytes");
     assert_eq!(limit, WARM);
-
-    // This limit has room for 4 MiB in every slot, but a burst of workflows leaves most slots empty.
-    let dir = tempfile::tempdir().unwrap();
-    let (runtime, registry) = start(&dir, 2_048 * MIB);
-    let slow = prepare(&runtime, page_touching_module(0, 300)).await;
-    let burst = (0..SLOTS).map(|_| run_as(Trigger::Workflow, &runtime, &slow));
-    futures::future::join_all(burst).await;
-    let warm = gauge(&registry, "orama_runtime_warm_memory_bytes");
-    assert!((1..=64 * MIB).contains(&warm), "workflows: {warm} bytes");
 }

@@ -8,7 +8,6 @@
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Instant;
 
-use orama_proto::invocation::Trigger;
 use orama_proto::limits::{KIB, MIB};
 use rustix::mm::{Advice, madvise};
 use wasmtime::{Caller, Engine, Func, PoolingAllocatorMetrics, Store, TypedFunc};
@@ -28,9 +27,6 @@ const MANY_SLOTS: usize = 256;
 const FEW_SLOTS: usize = 16;
 /// The maximum resident memory of a table. Standard Go's takes 52 KiB.
 const TABLE_MAX_BYTES: usize = 64 * KIB;
-/// With more instances than this, a workflow keeps its memory only while free slots hold less than `BURST_SPARE_BYTES`.
-const BURST_INSTANCES: usize = 8;
-const BURST_SPARE_BYTES: usize = 16 * MIB;
 
 /// How the limit of warm memory is divided.
 #[derive(Debug, Clone, Copy)]
@@ -99,13 +95,7 @@ impl WarmMemory {
 
     /// Leaves the memory of a guest that has ended for the pool to keep, if there is room.
     pub(super) fn keep(&self, store: &mut Store<Guest>) {
-        // A backlog of workflows runs hundreds of instances at once, whose slots would stay resident afterwards.
-        let is_surplus = store.data().trigger == Trigger::Workflow
-            && self.pool.as_ref().is_some_and(|pool| {
-                pool.memories() > BURST_INSTANCES
-                    && pool.unused_memory_bytes_resident() >= BURST_SPARE_BYTES
-            });
-        if is_surplus || !self.has_room() {
+        if !self.has_room() {
             release_pages(store);
         }
     }
