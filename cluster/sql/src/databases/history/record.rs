@@ -156,6 +156,7 @@ impl Histories<'_> {
     }
 
     /// Frees the write-ahead log of a restore, which holds the whole database. Maintenance retries and reports errors.
+    #[expect(clippy::disallowed_methods, reason = "it runs on a blocking thread")]
     fn truncate_log(&self, slot: &Slot) {
         let (started_at, bytes) = (Instant::now(), files::sizes(&slot.path).1);
         while bytes >= LOG_BYTES
