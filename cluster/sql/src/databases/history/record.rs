@@ -8,7 +8,6 @@ use std::{fs, io};
 use orama_proto::Timestamp;
 use orama_proto::sql::SqlOutcome;
 
-use super::super::durability::LOG_BYTES;
 use super::super::slot::Slot;
 use super::super::{files, io_error, points};
 use super::store::{Source, Store};
@@ -155,11 +154,11 @@ impl Histories<'_> {
         self.state.space.fits(&self.state.dir, bytes + reserved)
     }
 
-    /// Frees the write-ahead log of a restore, which holds the whole database. Maintenance retries and reports errors.
+    /// Frees a restore's write-ahead log if space is scarce. Otherwise maintenance does it, without delaying writes.
     #[expect(clippy::disallowed_methods, reason = "it runs on a blocking thread")]
     fn truncate_log(&self, slot: &Slot) {
         let (started_at, bytes) = (Instant::now(), files::sizes(&slot.path).1);
-        while bytes >= LOG_BYTES
+        while !self.state.space.fits(&self.state.dir, 2 * bytes)
             && matches!(files::truncate_log(&slot.path, RETRY_DELAY), Ok(false))
             && !self.state.space.fits(&self.state.dir, bytes)
             && started_at.elapsed() < READERS_TIMEOUT
