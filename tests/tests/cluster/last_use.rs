@@ -56,6 +56,8 @@ async fn listings_show_the_last_use_of_functions_secrets_and_files() {
             last_used(&files["files"], "cid", &cids[1]),
         ]
     };
+    // A use counts once its invocation record is written, and reading the logs waits for that.
+    orama.ok(&["function", "logs", "reader"]).await;
     let before = list().await;
     assert!(before[..3].iter().all(Value::is_string), "{before:?}");
     assert!(before[3..].iter().all(Value::is_null), "{before:?}");
