@@ -270,7 +270,16 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
         let path = format!("/v1/functions/old/runs?id=run-{run}");
         client.submit(0, &path, &[], json!({})).await;
     }
-    client.await_count("SELECT count(*) FROM effects", 60).await;
+    let began = Instant::now();
+    for run in 0..3 {
+        let path = format!("/v1/runs/run-{run}");
+        while shop.get(&path).await.json()["run"]["status"] != "sleeping" {
+            assert!(began.elapsed() < PATIENCE, "run {run} does not sleep");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    }
+    let recorded = "SELECT count(*) FROM effects WHERE step LIKE 'before%'";
+    let executions = client.await_count(recorded, 60).await;
     let complete = async |run| {
         let path = format!("/v1/runs/run-{run}/signals/go");
         client.submit(0, &path, &[], json!(true)).await;
@@ -284,6 +293,7 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
         cluster.start_node(upgraded).await;
         complete(upgraded as u64).await;
     }
+    assert_eq!(client.await_count(recorded, 0).await, executions);
     let upgraded_last = cluster.node(2).client_for(&shop);
     upgraded_last
         .deploy(Deploy::new("new", &guests::script(FLOW)))
@@ -292,7 +302,8 @@ async fn modules_and_sleeping_runs_of_the_previous_release_continue() {
         .submit(0, "/v1/functions/new/runs?id=run-3", &[], json!({}))
         .await;
     complete(3).await;
-    let sql = "SELECT count(*) FROM effects";
+    // A step that is in progress while the leader changes may run twice.
+    let sql = "SELECT count(DISTINCT run || step) FROM effects";
     assert_eq!(client.await_count(sql, 0).await, 4 * 60);
 }
 
