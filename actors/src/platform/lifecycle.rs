@@ -42,6 +42,7 @@ impl Platform {
             tokio::spawn(credentials).abort_handle(),
             tokio::spawn(receipts).abort_handle(),
             tokio::spawn(idle_instances).abort_handle(),
+            tokio::spawn(crate::runtime::keep_heaps_trimmed()).abort_handle(),
             tokio::spawn(Arc::clone(&services.audit).run()).abort_handle(),
             tokio::spawn(quotas.run(services.cluster.clone(), metering)).abort_handle(),
             services.events.start(),

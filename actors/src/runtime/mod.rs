@@ -1,5 +1,6 @@
 //! Guests: validation, compilation, instances, limits. See OVERVIEW.md.
 
+mod bursts;
 mod cache;
 mod call;
 mod compiled_functions;
@@ -72,6 +73,7 @@ use reuse::IdlePool;
 pub use starts::{SnapshotRequest, Start, wants_snapshot};
 use ticker::Ticker;
 use warm_memory::WarmMemory;
+pub(crate) use warm_memory::keep_heaps_trimmed;
 
 #[derive(Clone)]
 pub struct RuntimeOptions {
@@ -98,6 +100,7 @@ struct Inner {
     modules: Arc<Modules>,
     metrics: Arc<Metrics>,
     warm_memory: WarmMemory,
+    max_instances: usize,
     idle: Arc<IdlePool>,
     snapshot_sender: mpsc::Sender<SnapshotRequest>,
     /// The receiver of snapshot requests, until the task that serves them takes it.
@@ -151,6 +154,7 @@ impl Runtime {
                 modules: Arc::new(modules),
                 metrics,
                 warm_memory,
+                max_instances: options.max_instances as usize,
                 idle,
                 snapshot_sender,
                 snapshot_receiver: Mutex::new(Some(snapshot_receiver)),
@@ -237,6 +241,7 @@ impl Runtime {
         } else {
             self.inner.idle.make_room();
             let warm_memory = self.inner.warm_memory.for_call(&module.last_call);
+            let _counted = warm_memory.map(|_| bursts::count(start, self.inner.max_instances));
             run::run(start, call, partial, warm_memory).await
         };
         if run::lacked_instance(&outcome) {

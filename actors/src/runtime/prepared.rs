@@ -5,6 +5,7 @@ use std::sync::Arc;
 use orama_proto::function::FunctionSpec;
 use wasmtime::{Extern, ExternType, Instance, InstancePre, Linker, ModuleExport, Store, ValType};
 
+use super::bursts::Bursts;
 use super::cache::Compiled;
 use super::error::ModuleError;
 use super::guest::{Allocator, Guest};
@@ -57,6 +58,7 @@ pub struct PreparedModule {
     /// How the functions that run this module start.
     pub(crate) starts: Starts,
     pub(crate) last_call: LastCall,
+    pub(super) bursts: Bursts,
     /// The memory that its recent calls took.
     pub(crate) recent: Arc<RecentPeak>,
     /// Whether the module can read the HTTP request that starts it.
@@ -160,6 +162,7 @@ impl PreparedModule {
             resumed: compiled.metadata.resumed.clone(),
             starts: Starts::default(),
             last_call: LastCall::default(),
+            bursts: Bursts::default(),
             reads_request,
             is_reusable,
             recent: Arc::new(RecentPeak::new(initial.saturating_add(GUEST_BYTES))),

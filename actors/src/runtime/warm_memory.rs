@@ -6,7 +6,7 @@
 //! rarely called or the budget is used up.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use orama_proto::limits::{KIB, MIB};
 use rustix::mm::{Advice, madvise};
@@ -17,6 +17,8 @@ use super::guest::Guest;
 
 /// A call keeps its memory when the call before it began at most this many seconds earlier.
 const RECENT_SECONDS: u64 = 10;
+/// How often unused memory is returned to the kernel.
+pub(super) const RELEASE_INTERVAL: Duration = Duration::from_secs(5);
 const HOST_PAGE: usize = 4 * KIB;
 /// The maximum resident memory of a slot, on a large node and on a small node. Standard Go runs without page faults
 /// with 512 KiB, and other guests with less.
@@ -146,6 +148,30 @@ pub(super) fn release_pages(store: &mut Store<Guest>) {
     };
     if let Err(error) = released {
         tracing::debug!(%error, "the memory of an instance stays resident");
+    }
+}
+
+/// Returns the free pages of mimalloc and of the C heap, which SQLite uses, to the kernel. Neither does that while the
+/// process is idle.
+#[allow(unsafe_code)]
+pub(super) fn trim_heaps() {
+    use mimalloc as _;
+    // SAFETY: the signatures are those of mimalloc.h and malloc.h, and any thread may call both at any time.
+    unsafe extern "C" {
+        safe fn mi_collect(force: bool);
+        #[cfg(target_env = "gnu")]
+        safe fn malloc_trim(keep: usize) -> std::ffi::c_int;
+    }
+    mi_collect(true);
+    #[cfg(target_env = "gnu")]
+    malloc_trim(0);
+}
+
+/// Trims the heaps for as long as the node runs.
+pub(crate) async fn keep_heaps_trimmed() {
+    loop {
+        tokio::time::sleep(RELEASE_INTERVAL).await;
+        let _ = tokio::task::spawn_blocking(trim_heaps).await;
     }
 }
 

@@ -164,7 +164,7 @@ const UNSAFE: &[(&str, &str)] = &[
     ),
     (
         "actors/src/runtime/warm_memory.rs",
-        "giving the pages of a finished guest or of a stack back to the kernel",
+        "giving the pages of a finished guest, of a stack or of the heap back to the kernel",
     ),
     (
         "cluster/sql/src/raw",

@@ -1,5 +1,6 @@
 //! Tests that run whole invocations of small guests in text form.
 
+mod bursts;
 mod command;
 mod modules;
 mod reactor;

@@ -165,13 +165,17 @@ impl WorkflowNode {
     }
 }
 
+fn idle_time() -> Duration {
+    Duration::from_secs(setting("WORKFLOWS_IDLE_SECONDS", 10).max(1))
+}
+
 /// Adds a row for each node. Returns the second node's extra memory, and its extra CPU in percent of a core.
 async fn idle(
     text: &mut String,
     when: &str,
     nodes: [(&WorkflowNode, u64); 2],
 ) -> anyhow::Result<(f64, f64)> {
-    let duration = Duration::from_secs(setting("WORKFLOWS_IDLE_SECONDS", 10).max(1));
+    let duration = idle_time();
     sleep(duration / 2).await;
     let before = [nodes[0].0.cpu_seconds()?, nodes[1].0.cpu_seconds()?];
     sleep(duration).await;
@@ -257,12 +261,14 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     full.fill(sleeping).await?;
     let rate = sleeping as f64 / started_at.elapsed().as_secs_f64();
 
+    let idle_seconds = idle_time().as_secs_f64() * 1.5;
+    let at_once = full.anonymous_memory()? - empty.anonymous_memory()?;
     let mut text = format!(
         "## Workflows\n\n\
          Two single nodes have the same JavaScript function, with `reuse: true`. On one of them, {CLIENTS} clients \
          start {sleeping} runs that sleep for a month, at {rate:.0} runs/s. The other one serves {plain_invocations} \
          invocations that write two rows, since any traffic fills caches. Both nodes are measured again after a \
-         restart and one more run.\n\n\
+         restart and one more run. Memory is read after {idle_seconds} idle seconds.\n\n\
          | Idle node | Sleeping runs | Resident anonymous memory | CPU, of one core | Files of the database |\n\
          |---|---|---|---|---|\n"
     );
@@ -299,10 +305,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         goal(&idle_goal, memory < 5.0 && cpu < 0.5),
         goal("every timer wakes within a second", is_punctual),
         headline(
-            &format!("Memory after starting {sleeping} sleeping runs"),
+            &format!("Memory after starting {sleeping} sleeping runs: at once, when idle"),
             "node without runs",
-            &format!("{burst_memory:+.0} MiB"),
-            "at most +30 MiB",
+            &format!("{at_once:+.0}, {burst_memory:+.0} MiB"),
+            "at most +30 MiB when idle",
             burst_memory <= 30.0,
         ),
     ];

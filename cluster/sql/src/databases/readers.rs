@@ -1,7 +1,7 @@
 //! The pool of read connections. A database may have several, all groups share one limit, and idle connections are
 //! closed.
 
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -15,6 +15,8 @@ use super::slot::Slot;
 
 /// A connection that is idle for this long is closed.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// The same for all but the most recently used connection of a database, so that a burst's page caches are freed soon.
+const SPARE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often a caller that waits for a connection checks whether the read was cancelled.
 const CANCEL_CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
@@ -72,15 +74,15 @@ fn same(a: Option<&Arc<Slot>>, b: Option<&Arc<Slot>>) -> bool {
 }
 
 impl Pool {
-    /// Closes the idle connections that match, and returns their number.
-    fn close_idle(&self, metrics: &Metrics, should_close: impl Fn(&Idle) -> bool) -> usize {
+    /// Closes the idle connections that match, and returns their number. Visits the most recently used first.
+    fn close_idle(&self, metrics: &Metrics, mut should_close: impl FnMut(&Idle) -> bool) -> usize {
         let mut closing = Vec::new();
         let mut pool = self.connections.lock();
         let idle = std::mem::take(&mut pool.idle);
-        for connection in idle {
+        for connection in idle.into_iter().rev() {
             match should_close(&connection) {
                 true => closing.push(connection),
-                false => pool.idle.push_back(connection),
+                false => pool.idle.push_front(connection),
             }
         }
         pool.set_open(metrics, |open| open - closing.len());
@@ -199,7 +201,11 @@ impl Readers {
 
     /// Closes the connections of all groups that have exceeded the idle timeout.
     pub(super) fn close_old(&self) {
-        let is_expired = |idle: &Idle| idle.since.elapsed() >= IDLE_TIMEOUT;
+        let mut seen = HashSet::new();
+        let is_expired = |idle: &Idle| match seen.insert(idle.slot.as_ref().map(Arc::as_ptr)) {
+            true => idle.since.elapsed() >= IDLE_TIMEOUT,
+            false => idle.since.elapsed() >= SPARE_TIMEOUT,
+        };
         self.node.readers.close_idle(&self.metrics, is_expired);
     }
 

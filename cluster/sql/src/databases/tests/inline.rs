@@ -1,4 +1,4 @@
-//! Inline reads of databases that are fenced or removed.
+//! Inline reads of databases that are fenced, removed or idle.
 
 use super::*;
 
@@ -38,4 +38,27 @@ fn only_a_healthy_database_is_read_inline() {
     databases.fence(&busy, "by a test").unwrap();
     pooled.release();
     assert_eq!(inline(&databases, &busy), None);
+}
+
+#[test]
+fn after_a_burst_each_database_keeps_one_connection_for_inline_reads() {
+    let dir = tempfile::tempdir().unwrap();
+    let databases = open(dir.path());
+    let (readers, ids) = (&databases.readers, ["first", "second"].map(id));
+    let deadline = Instant::now() + Duration::from_secs(20);
+    for (index, id) in (1..).zip(&ids) {
+        write_ok(&databases, id, index, &["CREATE TABLE t AS SELECT 1 AS n"]);
+        let slot = databases.table.get(id);
+        for pooled in [(); 3].map(|()| readers.checkout(slot.as_ref(), deadline, &false.into())) {
+            pooled.ok().unwrap().release();
+        }
+    }
+    assert_eq!(readers.count(), 6);
+    readers.age(Duration::from_secs(5));
+    readers.close_old();
+    assert_eq!(readers.count(), 2);
+    for id in &ids {
+        let slot = databases.table.get(id).unwrap();
+        assert!(readers.checkout_idle(&slot).is_some());
+    }
 }
