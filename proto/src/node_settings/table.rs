@@ -160,8 +160,8 @@ settings! {
         duration(..=secs(365 * DAY), "must be 0, or a duration up to 365d such as 6h or 7d");
     /// Size limit of each database's history, not counting three copies of the database; 0 turns point-in-time recovery
     /// off
-    database_history_max_bytes: flag("SIZE").default("1GiB") => u64,
-        zero_or(size(MIB..=TIB, "must be 0, or a size from 1MiB to 1024GiB such as 2GiB"));
+    database_history_max_bytes: flag("SIZE").shown_as("1GiB, or half of the database if that is more") => Option<u64>,
+        optional(zero_or(size(MIB..=TIB, "must be 0, or a size from 1MiB to 1024GiB such as 2GiB")));
     /// File storage quota per namespace, in bytes or with KiB, MiB, GiB
     storage_max_bytes: flag("SIZE").default("10GiB") => u64,
         size(..=1024 * TIB, "must be a size such as 10737418240, 512MiB or 10GiB");

@@ -10,6 +10,7 @@ use orama_sql::disk;
 /// The manifest key under which this module stores the group's applied index.
 pub(super) const AT: &[u8] = b"\0at";
 /// A snapshot is due once new log entries are as large as the data it would write, clamped to this range.
+/// See [`thresholds`] for very large snapshots.
 const SNAPSHOT_BYTES: RangeInclusive<u64> = (64 << 20)..=(1 << 30);
 /// A snapshot is due after this long, when there is anything new.
 const SNAPSHOT_SECONDS: u64 = 15 * 60;
@@ -47,12 +48,20 @@ pub(super) fn without_index(manifest: &Manifest) -> Manifest {
     pairs.cloned().collect()
 }
 
+/// The entries and the bytes of commands after which a snapshot of `unsaved` bytes is due. Both grow with a large
+/// snapshot, or filling a database would take quadratic time.
+fn thresholds(usual_entries: u64, unsaved: u64) -> (u64, u64) {
+    let (min, max) = SNAPSHOT_BYTES.into_inner();
+    let entries = usual_entries.saturating_mul((unsaved / max).max(1));
+    (entries, unsaved.clamp(min, max).max(unsaved / 4))
+}
+
 impl DataStateMachine {
     /// Whether a snapshot is due and not postponed.
     pub(super) fn snapshot_due(&self, entries: u64, bytes: u64, seconds: u64) -> bool {
         let unsaved = self.databases().map_or(0, |d| d.unsaved_bytes());
-        let bytes_due = unsaved.clamp(*SNAPSHOT_BYTES.start(), *SNAPSHOT_BYTES.end());
-        let due = entries >= self.options.snapshot_entries
+        let (entries_due, bytes_due) = thresholds(self.options.snapshot_entries, unsaved);
+        let due = entries >= entries_due
             || bytes >= bytes_due
             || (entries > 0 && seconds >= SNAPSHOT_SECONDS);
         due && !self.should_postpone(entries, bytes, unsaved)
@@ -105,5 +114,27 @@ impl DataStateMachine {
             *postponed = None;
         }
         postponed.map_or(Duration::ZERO, |since| since.elapsed())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshots_copy_a_bounded_multiple_of_an_import() {
+        const STEP: u64 = 8 << 20;
+        for (entry_bytes, multiple) in [(1 << 20, 5), (1 << 10, 22)] {
+            let (mut logged, mut copied) = (0, 0);
+            for size in (1..=(1 << 40) / STEP).map(|steps| steps * STEP) {
+                logged += STEP;
+                let (entries_due, bytes_due) = thresholds(100_000, size);
+                if logged / entry_bytes >= entries_due || logged >= bytes_due {
+                    (logged, copied) = (0, copied + size);
+                }
+                assert!(copied <= multiple * size, "{copied} bytes at {size}");
+                assert!(logged <= (size / 4).max(1 << 30), "a log of {logged} bytes");
+            }
+        }
     }
 }

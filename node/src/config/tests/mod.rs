@@ -226,7 +226,7 @@ fn invalid_value_errors_name_their_source() {
         ]);
         let config = Config::for_node(&args, &environment).unwrap();
         assert_eq!(config.settings.database_history_max_age.as_secs(), seconds);
-        assert_eq!(config.settings.database_history_max_bytes, bytes);
+        assert_eq!(config.settings.database_history_max_bytes, Some(bytes));
     }
     for name in ["database_history_max_age", "database_history_max_bytes"] {
         assert!(problem(&with(&[(name, "366d")]), "").contains("must be 0, or a"));

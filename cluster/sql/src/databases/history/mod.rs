@@ -42,21 +42,27 @@ pub struct HistoryOptions {
     /// How far back a database can be restored.
     pub max_age: Duration,
     /// The size limit per database. Its three largest base copies do not count.
-    pub max_bytes: u64,
+    /// `None` is 1 GiB, or half of the database if that is more.
+    pub max_bytes: Option<u64>,
 }
 
 impl Default for HistoryOptions {
     fn default() -> Self {
         Self {
             max_age: Duration::from_secs(24 * 3600),
-            max_bytes: 1 << 30,
+            max_bytes: None,
         }
     }
 }
 
 impl HistoryOptions {
     fn is_on(&self) -> bool {
-        self.max_bytes > 0 && !self.max_age.is_zero()
+        self.max_bytes != Some(0) && !self.max_age.is_zero()
+    }
+    /// The size limit beside a base copy of this size. A base is taken whenever half of the limit is logged, so with a
+    /// fixed limit, filling a large database takes quadratic time.
+    fn limit(&self, base_bytes: u64) -> u64 {
+        self.max_bytes.unwrap_or((base_bytes / 2).max(1 << 30))
     }
     fn max_age_micros(&self) -> u64 {
         u64::try_from(self.max_age.as_micros()).unwrap_or(u64::MAX)

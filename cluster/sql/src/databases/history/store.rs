@@ -209,11 +209,11 @@ impl Store {
         later.map(|s| s.bytes).sum::<u64>() + self.buffer.len() as u64
     }
 
-    /// The bytes that count against the size limit.
-    fn counted_bytes(&self) -> u64 {
+    fn exceeds_limit(&self, options: &HistoryOptions) -> bool {
         let mut sizes: Vec<u64> = self.bases.iter().map(|base| base.bytes).collect();
         sizes.sort_unstable();
-        self.bytes() - sizes.iter().rev().take(UNCOUNTED_BASES).sum::<u64>()
+        let uncounted: u64 = sizes.iter().rev().take(UNCOUNTED_BASES).sum();
+        self.bytes() - uncounted > options.limit(sizes.pop().unwrap_or(0))
     }
 
     /// Appends the entries that are not recorded yet. `mark` is the database's mark after the last item.
@@ -312,7 +312,7 @@ impl Store {
         if newest.index == self.last || newest.sum.is_none() {
             return false;
         }
-        let half = options.max_bytes / 2;
+        let half = options.limit(newest.bytes) / 2;
         let is_old = now.0.saturating_sub(self.last_base_at.0) >= options.max_age_micros() / 4;
         let fits = || self.bases.len() < BASES_MAX && self.base_bytes() + bytes <= half;
         // Reserve one of the `UNCOUNTED_BASES` for a restore, or for a log that outgrows the limit.
@@ -392,7 +392,7 @@ impl Store {
     ) -> io::Result<Vec<PathBuf>> {
         let (horizon, mut expired) = (options.horizon(now), Vec::new());
         while let Some(second) = self.bases.get(1) {
-            if second.since > horizon && self.counted_bytes() <= options.max_bytes {
+            if second.since > horizon && !self.exceeds_limit(options) {
                 break;
             }
             if second.sum.is_none() {
@@ -401,8 +401,7 @@ impl Store {
             self.remove_oldest(&mut expired);
         }
         // An idle database needs no history: its present state is the state at every retained time.
-        let should_clear =
-            |store: &Self| store.next_at <= horizon || store.counted_bytes() > options.max_bytes;
+        let should_clear = |store: &Self| store.next_at <= horizon || store.exceeds_limit(options);
         if self.has_leftover_files || (self.is_recording() && should_clear(self)) {
             return self.clear().map(|()| Vec::new());
         }
@@ -469,3 +468,6 @@ impl Store {
         self.unsynced.extend(dirs.map(Path::to_owned));
     }
 }
+
+#[cfg(test)]
+mod tests;

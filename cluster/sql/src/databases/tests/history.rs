@@ -31,7 +31,7 @@ fn open_keeping(dir: &Path, history: HistoryOptions, metrics: &Metrics) -> Datab
 
 fn limited(max_bytes: u64) -> HistoryOptions {
     HistoryOptions {
-        max_bytes,
+        max_bytes: Some(max_bytes),
         ..HistoryOptions::default()
     }
 }
