@@ -45,15 +45,16 @@ async fn scenarios(language: &str) {
     a_reset_unlocks_and_revokes(&app).await;
     a_password_change_needs_the_password(&app).await;
     new_user_inherits_nothing_from_a_deleted_user(&app).await;
+    // Before the restore, which could otherwise undo the code that the email's retry stores.
+    let code = app.code("outage@example.com", "confirm").await;
+    app.post("/confirm", json!({"code": code}))
+        .await
+        .expect(200);
     restore_does_not_reuse_user_ids(&app).await;
     oauth::providers_sign_users_in(&app).await;
     oauth::sign_in_must_finish_in_the_same_browser(&app).await;
     oauth::linking_needs_a_verified_address(&app).await;
     oauth::a_reset_locks_out_an_earlier_owner_of_the_address(&app).await;
-    let code = app.code("outage@example.com", "confirm").await;
-    app.post("/confirm", json!({"code": code}))
-        .await
-        .expect(200);
     let logs = app.logs_with("the mail service returned 503").await;
     // Only the code of the first scenario was logged, although the mail service quotes emails in its errors.
     assert_eq!(logs.matches("Your code is").count(), 1, "{logs}");

@@ -195,7 +195,12 @@ async fn large_results_and_exports_transfer_between_nodes() {
     }
     // Stalled exports use up the namespace's slots, but do not block copies for replicas.
     let group = group_of(&nodes[0], &id);
-    // On a busy machine the replicas may have moved since the beginning.
+    // Otherwise the chosen replica could move to the fourth node meanwhile.
+    until("the replicas are balanced", || {
+        let has_share = |node: &Cluster| node.data().local_groups().len() == 3;
+        nodes.iter().all(has_share)
+    })
+    .await;
     let has_replica = |node: &&Cluster| node.data().replica(group).is_some();
     let holder = nodes.iter().find(has_replica).expect("a replica");
     let groups = holder.data();
