@@ -4,7 +4,6 @@ use orama_tests::cluster::{Cluster, Options, SmallDisk};
 
 use super::{restore, try_restore, until, value, value_at, write};
 
-/// Large enough that 128 MiB stay free beside the past copy. The history needs that much to record the restore.
 const DATABASE_MIB: u64 = 48;
 /// A restore leaves a tenth of the disk free.
 const RESERVE_MIB: u64 = 64;
@@ -47,6 +46,9 @@ async fn a_restore_needs_less_than_three_times_the_database() {
     disk.free();
     disk.fill(RESERVE_MIB + DATABASE_MIB * 29 / 10);
     let undo_at = restore(&tenant, at, &[]).await;
+    // An entry of this size is written to the history at once, while the restore's copies still take the space.
+    let large = format!("DELETE FROM t WHERE v = '{}'", "x".repeat(64 << 10));
+    write(&tenant, &[&large]).await;
     disk.free();
     let count = "SELECT count(*) FROM t";
     assert_eq!(value(&tenant, count).await, 2 * DATABASE_MIB);

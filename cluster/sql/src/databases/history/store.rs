@@ -277,7 +277,10 @@ impl Store {
             return Ok(());
         }
         let bytes = self.buffer.len() as u64;
-        if !disk::leaves_free(&self.dir, bytes, 2 * disk::BULK_RESERVED_BYTES) {
+        // On a small disk the reserve is the lower bound, and restores and uploads may use all space above it.
+        if !disk::leaves_free(&self.dir, bytes, 2 * disk::BULK_RESERVED_BYTES)
+            && !disk::has_space_for_files(&self.dir, bytes)
+        {
             return Err(no_space());
         }
         let base = self.bases.last().map_or(0, |base| base.index);
