@@ -113,6 +113,7 @@ pub(super) struct Connection {
     records_timings: Cell<bool>,
     /// The expanded sizes of views and of accepted statements.
     expansion_cache: RefCell<expansion::ExpansionCache>,
+    file_version: crate::file_swap::FileVersion,
 }
 
 impl Connection {
@@ -121,9 +122,9 @@ impl Connection {
     pub(super) fn sql(&self) -> &rusqlite::Connection {
         &self.conn
     }
-    /// The raw connection, for replacing the database's contents.
-    pub(super) fn sql_mut(&mut self) -> &mut rusqlite::Connection {
-        &mut self.conn
+    /// Whether the file may have been replaced since it was opened.
+    pub(super) fn is_stale(&self) -> bool {
+        self.file_version.is_stale()
     }
     /// Runs an internal statement without authorization. It is cached separately from tenants' statements.
     pub(super) fn internal(

@@ -4,7 +4,7 @@
 use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 /// Writes are rejected when less than this is free. A write that hits a full disk stops its group until it is reopened,
 /// whereas a group that rejects writes resumes as soon as there is space. Half of the reserve is for the 16 MiB segment
@@ -48,15 +48,11 @@ pub fn free_bytes(path: &Path) -> Option<u64> {
     Some(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 
-/// Frees the disk space of a range of a file, which then reads as zeros. Returns whether the file system supports it.
-#[cfg_attr(not(target_os = "linux"), expect(unused_variables))]
-pub(crate) fn punch_hole(path: &Path, offset: u64, length: u64) -> bool {
-    #[cfg(target_os = "linux")]
-    if let Ok(file) = File::options().write(true).open(path) {
-        use rustix::fs::{FallocateFlags as Flags, fallocate};
-        return fallocate(file, Flags::PUNCH_HOLE | Flags::KEEP_SIZE, offset, length).is_ok();
-    }
-    false
+/// A file beside `path`, with a suffix added to its name.
+pub(crate) fn sidecar(path: &Path, suffix: &str) -> PathBuf {
+    let mut name = path.as_os_str().to_owned();
+    name.push(suffix);
+    PathBuf::from(name)
 }
 
 /// Creates a directory and its parents with mode 0700. An existing directory keeps its mode, because it may be a

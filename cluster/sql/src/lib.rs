@@ -12,6 +12,7 @@ mod dump;
 mod durable_tables;
 mod effects;
 mod exports;
+mod file_swap;
 mod functions;
 #[cfg(test)]
 #[path = "../../../proto/src/golden.rs"]
@@ -20,6 +21,7 @@ mod meter;
 mod object_tables;
 mod own_tables;
 mod platform_rows;
+mod points;
 mod raw;
 mod reader;
 mod restore;

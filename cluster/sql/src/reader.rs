@@ -112,6 +112,11 @@ impl Reader {
         })
     }
 
+    /// Whether the file may have been replaced, so that this reader would return old rows.
+    pub(crate) fn is_stale(&self) -> bool {
+        self.conn.is_stale()
+    }
+
     /// The query timings since the last call.
     pub(crate) fn take_timings(&self) -> Vec<StatementTiming> {
         self.conn.take_timings()

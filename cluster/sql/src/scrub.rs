@@ -35,8 +35,6 @@ pub(super) fn write_scrubbed(
     write_compact(from, draft)?;
     let merge_error = delete_traces(draft)?;
     write_compact(draft, to)?;
-    // Delete the draft now to save space, because installing the result writes another copy to the write-ahead log.
-    let _ = std::fs::remove_file(draft);
     Ok(merge_error)
 }
 

@@ -14,14 +14,13 @@ mod scrub;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{OpDone, OpKind, SqlLimits, SqlOutcome, SqlTransaction, Stamp};
-use rusqlite::backup::StepResult;
+use orama_proto::sql::{OpDone, OpKind, SqlOutcome, SqlTransaction, Stamp};
 
 use self::entry::EntryResult;
 use super::compaction::{self, COMPACT};
 use super::connection::{Connection, Failure};
-use super::databases::sqlite_fault;
-use super::{EngineFault, effects, restores, scrubs, statements};
+use super::databases::{io_fault, sqlite_fault};
+use super::{EngineFault, effects, file_swap, restores, scrubs, statements};
 
 /// A database's applied index and hash, as stored in its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
@@ -142,6 +141,9 @@ impl Writer {
     fn recover(&mut self) -> Result<(), EngineFault> {
         if !self.conn.is_autocommit() {
             self.internal("ROLLBACK", &[])?;
+        }
+        if self.conn.is_stale() {
+            self.conn.reopen_writer(&self.path)?;
         }
         self.conn.take_effects();
         self.conn.rolled_back();
@@ -281,7 +283,7 @@ impl Writer {
         let _ = std::fs::remove_file(&copy);
         let replaced = compaction::write_compact(&self.path, &copy)
             .map_err(|error| self.conn.failure(error).into_fault())
-            .and_then(|()| self.install(item, &copy, mark));
+            .and_then(|()| self.install(&copy, mark));
         for leftover in [&copy, &self.path.with_extension("compact-journal")] {
             let _ = std::fs::remove_file(leftover);
         }
@@ -290,28 +292,12 @@ impl Writer {
         Ok(applied)
     }
 
-    /// Replaces the contents with those of the file that a compaction, a restore or a scrub has built.
-    fn install(&mut self, item: &Item<'_>, file: &Path, mark: Mark) -> Result<(), EngineFault> {
-        // Lift the page quota left by the previous entry. A restore has already checked the size, and a scrub can grow
-        // the database by merging an index.
-        let limits = SqlLimits {
-            pages: u32::MAX,
-            ..item.transaction.limits
-        };
-        let lift_result = self.conn.begin_entry(&item.stamp, &limits);
-        self.conn.end_entry();
-        lift_result?;
-        // SQLite increments the schema cookie, so every connection reloads the schema.
-        let copy_result = compaction::set_mark(file, mark)
-            .and_then(|()| compaction::take_contents(file, self.conn.sql_mut()))
-            .map_err(|error| sqlite_fault(&error))?;
-        if copy_result != StepResult::Done {
-            let message = format!("cannot install {}: {copy_result:?}", file.display());
-            return Err(EngineFault::Io(message));
-        }
+    /// Replaces the database with the file that a compaction, a restore or a scrub has built.
+    fn install(&mut self, file: &Path, mark: Mark) -> Result<(), EngineFault> {
+        compaction::prepare_replacement(&self.path, file, mark).map_err(|e| sqlite_fault(&e))?;
+        file_swap::replace(&self.path, file).map_err(|e| io_fault(&self.path, &e))?;
         self.mark = mark;
-        self.conn.rolled_back();
-        Ok(())
+        self.conn.reopen_writer(&self.path)
     }
 
     fn commit(&mut self, mark: Mark) -> Result<(), EngineFault> {

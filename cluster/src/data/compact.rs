@@ -78,7 +78,7 @@ impl DataGroups {
                 let (pages, free) = databases.pages(&info.id)?;
                 let used_bytes = (pages - free.min(pages)) * PAGE_BYTES;
                 let is_worthwhile = free * PAGE_BYTES >= FREE_BYTES && free * FREE_RATIO >= pages;
-                // Three copies exist for a moment: the old file, the new file and the write-ahead log.
+                // One copy is written here, but replicas may have less space, and older releases write two.
                 (is_worthwhile && disk::has_space_for_files(&dir, 3 * used_bytes))
                     .then_some((free, info.id))
             });

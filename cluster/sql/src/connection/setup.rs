@@ -12,6 +12,7 @@ use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
 use rusqlite::{Connection as Sqlite, OpenFlags};
 
+use super::super::file_swap::{self, FileVersion};
 use super::super::functions::{self, Generator};
 use super::budget::{Shared, TICK};
 use super::changes::Changes;
@@ -70,6 +71,14 @@ impl Connection {
         })
     }
 
+    /// Connects a writer to the file that has replaced its own.
+    pub(crate) fn reopen_writer(&mut self, path: &Path) -> Result<(), EngineFault> {
+        let reopened = Self::writer(path)?;
+        reopened.timings.swap(&self.timings);
+        *self = reopened;
+        Ok(())
+    }
+
     /// Opens a file for reading only.
     pub(crate) fn reader(path: &Path) -> Result<Connection, EngineFault> {
         let flags = OpenFlags::SQLITE_OPEN_READ_ONLY;
@@ -96,9 +105,9 @@ fn open(
     raw::register()?;
     raw::take_disk_full();
     raw::take_no_handles();
-    let flags = flags | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let mut sqlite = Sqlite::open_with_flags_and_vfs(path, flags, raw::VFS)
-        .map_err(|error| failure::open_fault(&error))?;
+    let file_version = FileVersion::of(path);
+    let mut sqlite =
+        file_swap::open(path, flags, BUSY_TIMEOUT).map_err(|error| failure::open_fault(&error))?;
     let shared = Arc::new(Shared::new());
     let generator = Arc::new(Mutex::new(Generator::default()));
     let changes = Arc::new(Mutex::new(Changes::default()));
@@ -137,6 +146,7 @@ fn open(
     let dir = path.parent().filter(|dir| dir.is_dir()).map(Arc::from);
     Ok(Connection {
         conn: sqlite,
+        file_version,
         shared,
         changes,
         generator,
@@ -162,7 +172,6 @@ fn open(
 }
 
 fn settings(sqlite: &Sqlite) -> rusqlite::Result<()> {
-    sqlite.busy_timeout(BUSY_TIMEOUT)?;
     sqlite.set_prepared_statement_cache_capacity(STATEMENT_CACHE_CAPACITY);
     for (config, on) in [
         (DbConfig::SQLITE_DBCONFIG_DEFENSIVE, true),
@@ -172,8 +181,6 @@ fn settings(sqlite: &Sqlite) -> rusqlite::Result<()> {
         (DbConfig::SQLITE_DBCONFIG_ENABLE_VIEW, true),
         (DbConfig::SQLITE_DBCONFIG_DQS_DML, true),
         (DbConfig::SQLITE_DBCONFIG_DQS_DDL, true),
-        // Only maintenance checkpoints a log.
-        (DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true),
     ] {
         sqlite.set_db_config(config, on)?;
     }

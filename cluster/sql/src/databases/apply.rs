@@ -88,7 +88,6 @@ impl Databases {
         self.table.change(slot, |info| {
             info.mark = mark;
             (info.bytes, info.log_bytes) = (bytes + log_bytes, log_bytes);
-            info.may_have_scrubbed_pages |= items.iter().any(|it| crate::scrubs(it.transaction));
             if let Ok(applied) = &applied {
                 info.remember_all(applied);
             }

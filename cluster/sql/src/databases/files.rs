@@ -7,7 +7,7 @@
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 
 use rusqlite::backup::{Backup as Copying, StepResult};
@@ -15,16 +15,17 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags, ffi};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::super::{EngineFault, Mark, raw};
+use super::super::{EngineFault, Mark, file_swap, raw};
 use super::{Backup, SaveFault};
 use crate::disk::remove_file;
+pub(super) use crate::disk::sidecar;
 
 /// How long to wait for a lock that another connection holds during recovery or while closing.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Bytes that are read at once.
 pub(super) const CHUNK: usize = 128 << 10;
-/// Suffixes of the files that SQLite keeps beside a database.
-const SIDECAR_SUFFIXES: [&str; 3] = ["-wal", "-shm", "-journal"];
+/// Suffixes of the files beside a database.
+const SIDECAR_SUFFIXES: [&str; 4] = ["-wal", "-shm", "-journal", file_swap::PENDING_SUFFIX];
 
 /// Converts the error of an internal statement to a fault, because such a statement is always valid.
 pub(crate) fn fault(error: &rusqlite::Error) -> EngineFault {
@@ -45,7 +46,7 @@ pub(crate) fn fault(error: &rusqlite::Error) -> EngineFault {
 }
 
 /// Converts a file system error to a fault.
-pub(super) fn io_fault(path: &Path, error: &io::Error) -> EngineFault {
+pub(crate) fn io_fault(path: &Path, error: &io::Error) -> EngineFault {
     match error.kind() {
         ErrorKind::StorageFull | ErrorKind::QuotaExceeded => EngineFault::Full,
         _ if raw::is_no_handles(error.raw_os_error()) => EngineFault::Handles,
@@ -81,20 +82,7 @@ fn open_with(path: &Path, mode: OpenFlags) -> Result<Connection, EngineFault> {
     raw::register()?;
     raw::take_disk_full();
     raw::take_no_handles();
-    let flags = mode | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let conn = Connection::open_with_flags_and_vfs(path, flags, raw::VFS).map_err(|e| fault(&e))?;
-    let no_checkpoint_on_close = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
-    conn.busy_timeout(BUSY_TIMEOUT)
-        .and_then(|()| conn.set_db_config(no_checkpoint_on_close, true))
-        .map_err(|e| fault(&e))?;
-    Ok(conn)
-}
-
-/// A file that SQLite keeps beside the database `path`.
-pub(super) fn sidecar(path: &Path, suffix: &str) -> PathBuf {
-    let mut name = path.as_os_str().to_owned();
-    name.push(suffix);
-    PathBuf::from(name)
+    file_swap::open(path, mode, BUSY_TIMEOUT).map_err(|e| fault(&e))
 }
 
 /// Bytes of a database file and of its write-ahead log.

@@ -12,6 +12,7 @@ use orama_proto::sql::DatabaseId;
 use super::files;
 use super::group_db::Saved;
 use crate::disk::{make_dir, remove_file, sync_dir};
+use crate::file_swap;
 
 /// How many quarantined files are kept. The oldest are deleted first.
 const QUARANTINED_MAX: usize = 4;
@@ -100,13 +101,16 @@ pub(super) fn names(dir: &Path) -> io::Result<Vec<String>> {
     Ok(names)
 }
 
-/// Deletes the files in `live` that belong to no listed database. Call it before any database is opened.
+/// Deletes the files in `live` that belong to no listed database, and finishes interrupted swaps. Call it before any
+/// database is opened.
 pub(super) fn sweep(dir: &Path, referenced: &BTreeSet<String>) -> io::Result<usize> {
     let (live, mut swept) = (live(dir), 0);
     for name in names(&live)? {
         if !referenced.contains(files::owner(&name)) {
             remove_file(&live.join(&name))?;
             swept += 1;
+        } else if let Some(database) = name.strip_suffix(file_swap::PENDING_SUFFIX) {
+            file_swap::finish(&live.join(database))?;
         }
     }
     if swept > 0 {

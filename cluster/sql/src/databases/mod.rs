@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! DIR/group.db              registers, the floor, which databases there are and in which file
-//! DIR/live/NAME.GEN.db      a database; GEN changes when the file is replaced as a whole
+//! DIR/live/NAME.GEN.db      a database; GEN changes when it is rebuilt
 //! DIR/backups/NAME-INDEX.N.db  a copy that a local snapshot names; never written again
 //! DIR/history/NAME.BORN.GEN/   base copies and entries, for point-in-time recovery
 //! DIR/damaged/              files that were set aside, the last few
@@ -24,7 +24,6 @@ mod history;
 mod layout;
 mod manifest;
 mod metrics;
-mod points;
 mod read;
 mod readers;
 mod replace;
@@ -47,7 +46,7 @@ use orama_proto::sql::DatabaseId;
 use parking_lot::Mutex;
 
 use self::backups::Backups;
-pub(crate) use self::files::fault as sqlite_fault;
+pub(crate) use self::files::{fault as sqlite_fault, io_fault};
 use self::group_db::{Durable, GroupDb, State};
 pub use self::handles::DatabasesOptions;
 use self::handles::Handles;
@@ -61,7 +60,7 @@ pub(crate) use self::restores::{claim_restore_file, scrub_version};
 use self::slot::{Info, Slot};
 use self::table::{Registers, Table};
 use self::template::Template;
-use super::{EngineFault, Mark};
+use super::{EngineFault, Mark, points};
 use crate::disk::{make_dir, remove_dir, remove_file, sync_dir};
 
 /// A group checkpoint. All entries up to `index` are durable in the files, and replay after a restart begins there.

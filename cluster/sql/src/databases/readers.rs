@@ -126,6 +126,7 @@ impl Readers {
         cancelled: &AtomicBool,
     ) -> Result<PooledReader<'_>, ReaderError> {
         let mut pooled = self.acquire(slot, deadline, cancelled)?;
+        pooled.reader.take_if(|reader| reader.is_stale());
         if pooled.reader.is_none() {
             let opened = self.node.open_with_retry(&self.metrics, || match slot {
                 Some(slot) => Reader::open(&slot.path),
@@ -139,7 +140,8 @@ impl Readers {
     /// Checks out the most recently used idle connection to this file, without waiting or opening one.
     pub(super) fn checkout_idle(&self, slot: &Arc<Slot>) -> Option<PooledReader<'_>> {
         let mut pool = self.node.readers.connections.lock();
-        let is_same_file = |idle: &Idle| same(idle.slot.as_ref(), Some(slot));
+        let is_same_file =
+            |idle: &Idle| same(idle.slot.as_ref(), Some(slot)) && !idle.reader.is_stale();
         let at = pool.idle.iter().rposition(is_same_file)?;
         let idle = pool.idle.remove(at)?;
         Some(PooledReader {
@@ -199,10 +201,11 @@ impl Readers {
         self.node.readers.close_idle(&self.metrics, is_same_file);
     }
 
-    /// Closes the connections of all groups that have exceeded the idle timeout.
+    /// Closes the idle connections of all groups that have timed out, or that keep a replaced file on disk.
     pub(super) fn close_old(&self) {
         let mut seen = HashSet::new();
         let is_expired = |idle: &Idle| match seen.insert(idle.slot.as_ref().map(Arc::as_ptr)) {
+            _ if idle.reader.is_stale() => true,
             true => idle.since.elapsed() >= IDLE_TIMEOUT,
             false => idle.since.elapsed() >= SPARE_TIMEOUT,
         };
@@ -257,7 +260,8 @@ impl PooledReader<'_> {
         let mut pool = readers.node.readers.connections.lock();
         // Check under the lock: a deletion first retires the slot, and then closes its idle connections.
         let retired = self.slot.as_ref().is_some_and(|slot| slot.retired());
-        if readers.closed.load(Ordering::Relaxed) || retired {
+        let is_stale = self.reader.as_ref().is_some_and(Reader::is_stale);
+        if readers.closed.load(Ordering::Relaxed) || retired || is_stale {
             // Unlock first, because dropping `self` locks the pool.
             drop(pool);
             return;

@@ -16,7 +16,7 @@ use parking_lot::MutexGuard;
 
 use super::backups::Backups;
 use super::{Databases, files, io_error, layout, points};
-use crate::disk::{has_space_for_files, make_dir, punch_hole, sync_dir};
+use crate::disk::{has_space_for_files, make_dir, sync_dir};
 use crate::restore::{RestoreError, RestoreFile, merge};
 use crate::{EngineFault, raw};
 
@@ -110,7 +110,7 @@ impl Databases {
 }
 
 impl RestoreFiles<'_> {
-    /// Enough disk space for any restore from `past`: both databases, in a new file and in the write-ahead log.
+    /// Enough disk space for any restore from `past`: both databases, in a new file and in the history's copy.
     fn worst_case_bytes(&self, id: &DatabaseId, past: &Path) -> u64 {
         2 * (files::sizes(past).0 + self.databases.bytes_of(id))
     }
@@ -125,10 +125,9 @@ impl RestoreFiles<'_> {
         let merged = merged_bytes([&slot.path, past]).ok_or(ErrorKind::StorageFull)?;
         let guard = self.databases.backups.lock();
         self.databases.histories().sync(&slot);
-        // With holes, the new file and the log together take the merged size. Half of it is for sorting indexes.
+        // The new file, half as much for sorting indexes, and the part of the history's copy that exceeds the old file.
         let needed = merged + merged / 2 + merged.saturating_sub(files::sizes(&slot.path).0);
-        let supports_holes = punch_hole(past, fs::metadata(past)?.len(), 1);
-        match supports_holes && has_space_for_files(&self.databases.dir, needed) {
+        match has_space_for_files(&self.databases.dir, needed) {
             true => Ok(Some(guard)),
             false => Err(ErrorKind::StorageFull.into()),
         }

@@ -1,5 +1,5 @@
-//! The in-memory state of one database file. A replaced file gets a new slot, and the old slot is marked `retired` so
-//! that its holders look the database up again.
+//! The in-memory state of one database file. A rebuilt database gets a new slot, and the old slot is marked `retired`
+//! so that its holders look the database up again.
 
 use std::collections::VecDeque;
 use std::path::PathBuf;
@@ -71,7 +71,8 @@ pub(super) struct Info {
     pub(super) dirty: bool,
     /// The size of the write-ahead log at the last warning that readers block its truncation.
     pub(super) blocked: u64,
-    /// Whether pages from before a scrub may remain until the write-ahead log is truncated.
+    /// Whether pages from before a scrub may remain until the write-ahead log is truncated. Older releases scrubbed
+    /// through the log, so this is set for any log that is found at startup.
     pub(super) may_have_scrubbed_pages: bool,
     pub(super) fenced: Option<Box<str>>,
     pub(super) saved: Option<Box<Saved>>,

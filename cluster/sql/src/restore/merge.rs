@@ -17,9 +17,9 @@ use rusqlite::types::ToSqlOutput;
 use rusqlite::{Connection as Sqlite, OpenFlags, OptionalExtension};
 
 use super::{RestoreError, checks, counters};
-use crate::compaction::write_compact;
+use crate::compaction::{BUSY_TIMEOUT, write_compact};
 use crate::connection::PAGE_BYTES;
-use crate::{functions, raw};
+use crate::{file_swap, functions, raw};
 
 /// Table names in lower case, as SQLite compares them.
 pub(super) type Names = BTreeSet<String>;
@@ -95,9 +95,7 @@ pub(crate) fn merge(
 }
 
 fn open(path: &Path, mode: OpenFlags) -> rusqlite::Result<Sqlite> {
-    let flags = mode | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let sqlite = Sqlite::open_with_flags_and_vfs(path, flags, raw::VFS)?;
-    sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
+    let sqlite = file_swap::open(path, mode, BUSY_TIMEOUT)?;
     sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DDL, true)?;
     sqlite.execute_batch("PRAGMA temp_store=FILE; PRAGMA cache_size=-8192")?;
     // Indexes and generated columns may call our SQL functions.

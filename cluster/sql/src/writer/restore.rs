@@ -1,5 +1,5 @@
-//! Applies a restore entry. The new contents are built in a separate file, and replace the old ones in one
-//! transaction together with the mark. A crash therefore leaves the old state or the new one.
+//! Applies a restore entry. The new contents are built in a separate file, which replaces the old one
+//! together with the mark. A crash therefore leaves the old state or the new one.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -55,7 +55,7 @@ impl Writer {
         }]);
         let mut mark = self.mark;
         let applied = advance_mark(&mut mark, item, restore.file.sum, outcome, Duration::ZERO);
-        self.install(item, merged, mark)?;
+        self.install(merged, mark)?;
         Ok(applied)
     }
 

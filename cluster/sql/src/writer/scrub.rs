@@ -1,5 +1,4 @@
-//! Applies a scrub entry. As in a compaction, the new contents replace the old ones in one transaction together with
-//! the mark.
+//! Applies a scrub entry. As in a compaction, a new file replaces the old one together with the mark.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -48,7 +47,7 @@ impl Writer {
         };
         let mut mark = self.mark;
         let applied = advance_mark(&mut mark, item, 0, outcome, Duration::ZERO);
-        self.install(item, scrubbed, mark)?;
+        self.install(scrubbed, mark)?;
         Ok(applied)
     }
 }

@@ -14,7 +14,7 @@ use super::store::{Source, Store};
 use super::{Histories, gap, no_space};
 use crate::{Applied, EngineFault, Item, Mark, Writer, restores, scrubs};
 
-/// How long a restore waits for readers of its write-ahead log, if the base copy needs the log's disk space.
+/// How long a restore waits for the disk space of the replaced file.
 const READERS_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
@@ -70,7 +70,7 @@ impl Histories<'_> {
                 if mark.applied == last.index
                     && !matches!(outcome, Some(SqlOutcome::RolledBack { .. }))
                 {
-                    self.truncate_log(slot);
+                    self.wait_for_space(slot);
                     self.with_store(slot, |store| self.base_after_restore(slot, store, mark));
                 }
                 self.sync(slot);
@@ -154,13 +154,13 @@ impl Histories<'_> {
         self.state.space.fits(&self.state.dir, bytes + reserved)
     }
 
-    /// Frees a restore's write-ahead log if space is scarce. Otherwise maintenance does it, without delaying writes.
+    /// Waits for the readers of the file that a restore replaced, if the base copy needs that file's disk space.
     #[expect(clippy::disallowed_methods, reason = "it runs on a blocking thread")]
-    fn truncate_log(&self, slot: &Slot) {
-        let (started_at, bytes) = (Instant::now(), files::sizes(&slot.path).1);
-        while !self.state.space.fits(&self.state.dir, 2 * bytes)
-            && matches!(files::truncate_log(&slot.path, RETRY_DELAY), Ok(false))
-            && !self.state.space.fits(&self.state.dir, bytes)
+    fn wait_for_space(&self, slot: &Slot) {
+        self.databases.readers.close_old();
+        let (started_at, bytes) = (Instant::now(), files::sizes(&slot.path).0);
+        while !self.state.space.fits(&self.state.dir, bytes)
+            && self.store(slot).lacks_base()
             && started_at.elapsed() < READERS_TIMEOUT
         {
             std::thread::sleep(RETRY_DELAY);

@@ -491,7 +491,7 @@ fn a_restore_is_finished_after_a_kill_or_a_full_disk() {
     points::watch(move |name| copy_dir(&from, &root.join(name)));
     fixture.apply_after(2);
     points::ignore();
-    for name in ["restore claimed", "restore applied"] {
+    for name in ["restore claimed", "old log deleted", "restore applied"] {
         fixture.dir = fixture.root.path().join(name);
         assert_recovers(&mut fixture, at);
     }
@@ -506,7 +506,7 @@ fn a_restore_is_finished_after_a_kill_or_a_full_disk() {
             break;
         }
         assert_eq!(applied, Err(EngineFault::Full), "after {writes} writes");
-        // The last write can fail and yet commit, if a reused write-ahead log already has that page there.
+        // A write can also fail after the swap, when the new file is opened.
         let live = fixture.databases.table.get(&fixture.id).unwrap();
         let contents = fixture.now();
         let applied = files::begin_read(&live.path).unwrap().1.applied;

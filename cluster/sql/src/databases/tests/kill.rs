@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::*;
-use crate::databases::points;
+use crate::points;
 
 struct Copies {
     to: PathBuf,

@@ -2,6 +2,7 @@
 
 mod bounds;
 mod damage;
+mod file_swap;
 mod handles;
 mod history;
 mod inline;
@@ -99,6 +100,25 @@ fn write(
         needs_reply: true,
     };
     databases.apply(id, &[item])
+}
+
+/// Applies a compaction or a scrub.
+fn rewrite(
+    databases: &Databases,
+    id: &DatabaseId,
+    index: u64,
+    sql: &str,
+) -> Result<(), EngineFault> {
+    let mut transaction = transaction(id, &[sql.to_owned()]);
+    transaction.ops[0].kind = OpKind::Own;
+    let item = Item {
+        index,
+        stamp: stamp(index),
+        transaction: &transaction,
+        needs_reply: true,
+    };
+    databases.apply(id, &[item])?.unwrap();
+    Ok(())
 }
 
 fn write_ok(databases: &Databases, id: &DatabaseId, index: u64, sql: &[&str]) {

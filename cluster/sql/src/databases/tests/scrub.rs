@@ -10,35 +10,46 @@ fn has_marker(dir: &Path) -> bool {
     contents.any(|bytes| String::from_utf8_lossy(&bytes).contains(MARKER))
 }
 
+fn with_deleted_row(dir: &Path) -> Databases {
+    let (databases, shop) = (open(dir), id("shop"));
+    let insert = format!("INSERT INTO t VALUES ('{MARKER}')");
+    write_ok(&databases, &shop, 1, &["CREATE TABLE t(a)", &insert]);
+    write_ok(&databases, &shop, 2, &["DELETE FROM t"]);
+    assert!(has_marker(dir));
+    databases
+}
+
+fn path_of(databases: &Databases, name: &str) -> PathBuf {
+    databases.table.get(&id(name)).unwrap().path.clone()
+}
+
+#[test]
+fn a_scrub_unlinks_the_old_pages_without_waiting_for_readers() {
+    let dir = tempfile::tempdir().unwrap();
+    let databases = with_deleted_row(dir.path());
+    let _read = files::begin_read(&path_of(&databases, "shop")).unwrap();
+    rewrite(&databases, &id("shop"), 3, crate::SCRUB).unwrap();
+    assert!(!has_marker(dir.path()));
+}
+
 #[test]
 fn old_pages_are_erased_after_a_kill_and_without_waiting_for_other_databases() {
     let (dir, killed) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let databases = open(dir.path());
-    let (busy, shop) = (id("busy"), id("shop"));
-    write_ok(&databases, &busy, 1, &["CREATE TABLE t(a)"]);
-    let insert = format!("INSERT INTO t VALUES ('{MARKER}')");
-    write_ok(&databases, &shop, 2, &["CREATE TABLE t(a)", &insert]);
-    write_ok(&databases, &shop, 3, &["DELETE FROM t"]);
-    let mut scrub = transaction(&shop, &[crate::SCRUB.to_owned()]);
-    scrub.ops[0].kind = OpKind::Own;
-    let item = Item {
-        index: 4,
-        stamp: stamp(4),
-        transaction: &scrub,
-        needs_reply: true,
-    };
-    databases.apply(&shop, &[item]).unwrap().unwrap();
+    let databases = with_deleted_row(dir.path());
+    // Like the scrub of an older release, this rewrites the database through its write-ahead log.
+    let file = files::open(&path_of(&databases, "shop"), true).unwrap();
+    file.execute_batch("PRAGMA temp_store=MEMORY; VACUUM")
+        .unwrap();
     let killed = killed.path().join("group");
     copy_dir(dir.path(), &killed);
     assert!(has_marker(&killed));
 
-    let begin_read = |id| files::begin_read(&databases.table.get(id).unwrap().path).unwrap();
-    let (_busy_read, shop_read) = (begin_read(&busy), begin_read(&shop));
+    let databases = open(&killed);
+    write_ok(&databases, &id("busy"), 3, &["CREATE TABLE t(a)"]);
+    let begin_read = |name| files::begin_read(&path_of(&databases, name)).unwrap();
+    let (_busy_read, shop_read) = (begin_read("busy"), begin_read("shop"));
     assert!(databases.truncate_scrubbed_logs().is_err());
     drop(shop_read);
     databases.truncate_scrubbed_logs().unwrap();
-    assert!(!has_marker(dir.path()));
-
-    open(&killed).truncate_scrubbed_logs().unwrap();
     assert!(!has_marker(&killed));
 }

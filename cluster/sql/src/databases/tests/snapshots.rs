@@ -100,7 +100,7 @@ fn unchanged_backups_are_reused_and_old_backups_deleted() {
 
 #[test]
 fn reset_is_atomic() {
-    use crate::databases::points;
+    use crate::points;
     let dir = tempfile::tempdir().unwrap();
     let live = dir.path().join("g");
     let log = workload(3, 30);

@@ -2,10 +2,10 @@
 
 /// Marks a crash point. Does nothing outside of tests.
 #[cfg(not(test))]
-pub(super) fn reached(_name: &'static str) {}
+pub(crate) fn reached(_name: &'static str) {}
 
 #[cfg(test)]
-pub(super) use hook::{ignore, reached, watch};
+pub(crate) use hook::{ignore, reached, watch};
 
 #[cfg(test)]
 mod hook {
@@ -16,15 +16,15 @@ mod hook {
         static HOOK: RefCell<Option<Hook>> = const { RefCell::new(None) };
     }
 
-    pub(in super::super) fn watch(hook: impl FnMut(&'static str) + 'static) {
+    pub(crate) fn watch(hook: impl FnMut(&'static str) + 'static) {
         HOOK.with(|h| *h.borrow_mut() = Some(Box::new(hook)));
     }
 
-    pub(in super::super) fn ignore() {
+    pub(crate) fn ignore() {
         HOOK.with(|h| *h.borrow_mut() = None);
     }
 
-    pub(in super::super) fn reached(name: &'static str) {
+    pub(crate) fn reached(name: &'static str) {
         let hook = HOOK.with(|h| h.borrow_mut().take());
         if let Some(mut hook) = hook {
             hook(name);
