@@ -87,7 +87,7 @@ impl Failure {
 
 /// A fully configured connection.
 pub(super) struct Connection {
-    conn: rusqlite::Connection,
+    conn: crate::file_swap::OpenFile,
     shared: Arc<Shared>,
     changes: Arc<Mutex<Changes>>,
     generator: Arc<Mutex<Generator>>,
@@ -113,7 +113,6 @@ pub(super) struct Connection {
     records_timings: Cell<bool>,
     /// The expanded sizes of views and of accepted statements.
     expansion_cache: RefCell<expansion::ExpansionCache>,
-    file_version: crate::file_swap::FileVersion,
 }
 
 impl Connection {
@@ -122,9 +121,9 @@ impl Connection {
     pub(super) fn sql(&self) -> &rusqlite::Connection {
         &self.conn
     }
-    /// Whether the file may have been replaced since it was opened.
+    /// Whether the file was replaced since it was opened.
     pub(super) fn is_stale(&self) -> bool {
-        self.file_version.is_stale()
+        self.conn.is_stale()
     }
     /// Runs an internal statement without authorization. It is cached separately from tenants' statements.
     pub(super) fn internal(

@@ -7,12 +7,13 @@
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use rusqlite::config::DbConfig;
-use rusqlite::{Connection as Sqlite, OpenFlags, ffi};
+use rusqlite::{Connection as Sqlite, OpenFlags};
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::disk::{remove_file, sidecar};
@@ -21,39 +22,54 @@ use crate::{points, raw};
 /// The suffix of a complete replacement. If a crash leaves one, call [`finish`] before the database is opened.
 pub(crate) const PENDING_SUFFIX: &str = "-next";
 
-/// Shared by the files whose names hash to it. A collision only makes some readers reconnect.
+/// Shared by the files whose names hash to it.
 struct Stripe {
-    /// Locked while a file is opened or swapped. Lists the files whose swap failed halfway.
-    incomplete: RwLock<Vec<PathBuf>>,
-    swaps: AtomicU64,
+    /// Read while a file is opened, and written while one is swapped.
+    names: RwLock<()>,
+    /// Closed connections are removed when the next one opens.
+    connections: Mutex<Vec<Weak<Registration>>>,
+}
+
+struct Registration {
+    path: PathBuf,
+    is_stale: AtomicBool,
 }
 
 fn stripe(path: &Path) -> &'static Stripe {
     static STRIPES: [Stripe; 256] = [const {
         Stripe {
-            incomplete: RwLock::new(Vec::new()),
-            swaps: AtomicU64::new(0),
+            names: RwLock::new(()),
+            connections: Mutex::new(Vec::new()),
         }
     }; 256];
     let hash = xxh3_64(path.file_name().unwrap_or_default().as_encoded_bytes());
     &STRIPES[usize::from(hash.to_le_bytes()[0])]
 }
 
-/// Detects that a file may have been replaced. Take it before the file is opened.
-pub(crate) struct FileVersion {
-    stripe: &'static Stripe,
-    swaps: u64,
+fn connections_to(path: &Path) -> Vec<Arc<Registration>> {
+    let connections = stripe(path).connections.lock();
+    let open = connections.iter().filter_map(Weak::upgrade);
+    open.filter(|connection| connection.path == path).collect()
 }
 
-impl FileVersion {
-    pub(crate) fn of(path: &Path) -> Self {
-        let stripe = stripe(path);
-        let swaps = stripe.swaps.load(Ordering::Acquire);
-        Self { stripe, swaps }
-    }
+/// Whether a connection keeps a replaced version of this file on disk.
+pub(crate) fn has_stale_connections(path: &Path) -> bool {
+    connections_to(path)
+        .iter()
+        .any(|it| it.is_stale.load(Ordering::Acquire))
+}
 
+/// A connection that is told when its file is replaced.
+#[derive(derive_more::Deref)]
+pub(crate) struct OpenFile {
+    #[deref]
+    pub(crate) sqlite: Sqlite,
+    registration: Arc<Registration>,
+}
+
+impl OpenFile {
     pub(crate) fn is_stale(&self) -> bool {
-        self.stripe.swaps.load(Ordering::Acquire) != self.swaps
+        self.registration.is_stale.load(Ordering::Acquire)
     }
 }
 
@@ -62,13 +78,9 @@ pub(crate) fn open(
     path: &Path,
     mode: OpenFlags,
     busy_timeout: Duration,
-) -> rusqlite::Result<Sqlite> {
-    let incomplete = stripe(path).incomplete.read();
-    if incomplete.iter().any(|file| file == path) {
-        let why = "an I/O error interrupted the replacement of the file; restart the node";
-        let code = ffi::Error::new(ffi::SQLITE_IOERR);
-        return Err(rusqlite::Error::SqliteFailure(code, Some(why.into())));
-    }
+) -> rusqlite::Result<OpenFile> {
+    let stripe = stripe(path);
+    let _opening = stripe.names.read();
     let flags = mode | OpenFlags::SQLITE_OPEN_NO_MUTEX;
     let sqlite = Sqlite::open_with_flags_and_vfs(path, flags, raw::VFS)?;
     points::reached("file opened");
@@ -76,7 +88,17 @@ pub(crate) fn open(
     // Only maintenance checkpoints. A checkpoint on close would also delete the log by name.
     sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE, true)?;
     sqlite.query_row("PRAGMA schema_version", [], |_| Ok(()))?;
-    Ok(sqlite)
+    let registration = Arc::new(Registration {
+        path: path.to_owned(),
+        is_stale: AtomicBool::new(false),
+    });
+    let mut connections = stripe.connections.lock();
+    connections.retain(|connection| connection.strong_count() > 0);
+    connections.push(Arc::downgrade(&registration));
+    Ok(OpenFile {
+        sqlite,
+        registration,
+    })
 }
 
 /// Durably replaces `path` with a closed file in WAL mode from the same directory. The caller must prevent writes.
@@ -93,17 +115,18 @@ pub(crate) fn finish(path: &Path) -> io::Result<()> {
     let dir = File::open(path.parent().ok_or(io::ErrorKind::InvalidInput)?)?;
     dir.sync_all()?;
     points::reached("replacement pending");
-    let stripe = stripe(path);
-    let mut incomplete = stripe.incomplete.write();
-    incomplete.push(path.to_owned());
-    remove_file(&sidecar(path, "-wal"))?;
-    remove_file(&sidecar(path, "-shm"))?;
+    let swapping = stripe(path).names.write();
+    // The file goes first, so that nothing can open it without its log after an error, not even an older release.
+    for suffix in ["", "-wal", "-shm"] {
+        remove_file(&sidecar(path, suffix))?;
+    }
     dir.sync_all()?;
     points::reached("old log deleted");
     fs::rename(sidecar(path, PENDING_SUFFIX), path)?;
-    stripe.swaps.fetch_add(1, Ordering::Release);
-    incomplete.retain(|file| file != path);
-    drop(incomplete);
+    for connection in connections_to(path) {
+        connection.is_stale.store(true, Ordering::Release);
+    }
+    drop(swapping);
     points::reached("file swapped");
     dir.sync_all()
 }

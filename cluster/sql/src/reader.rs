@@ -112,7 +112,7 @@ impl Reader {
         })
     }
 
-    /// Whether the file may have been replaced, so that this reader would return old rows.
+    /// Whether the file was replaced, so that this reader would return old rows.
     pub(crate) fn is_stale(&self) -> bool {
         self.conn.is_stale()
     }

@@ -44,6 +44,13 @@ pub struct Item<'a> {
     pub needs_reply: bool,
 }
 
+impl Item<'_> {
+    /// Whether applying it replaces the database's file.
+    pub(crate) fn rewrites_file(&self) -> bool {
+        compacts(self.transaction) || restores(self.transaction) || scrubs(self.transaction)
+    }
+}
+
 /// The result of applying one entry.
 #[derive(Debug, Clone)]
 pub struct Applied {
@@ -158,10 +165,7 @@ impl Writer {
         results: &mut Vec<Applied>,
     ) -> Result<(), EngineFault> {
         // A compaction, a restore or a scrub shares its transaction with no other entry.
-        let rewrites_file = |item: &Item<'_>| {
-            compacts(item.transaction) || restores(item.transaction) || scrubs(item.transaction)
-        };
-        while let Some(at) = items.iter().position(rewrites_file) {
+        while let Some(at) = items.iter().position(Item::rewrites_file) {
             self.run_batches(&items[..at], results)?;
             let item = &items[at];
             results.push(match restores(item.transaction) {

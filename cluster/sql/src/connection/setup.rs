@@ -12,7 +12,7 @@ use rusqlite::config::DbConfig;
 use rusqlite::limits::Limit;
 use rusqlite::{Connection as Sqlite, OpenFlags};
 
-use super::super::file_swap::{self, FileVersion};
+use super::super::file_swap;
 use super::super::functions::{self, Generator};
 use super::budget::{Shared, TICK};
 use super::changes::Changes;
@@ -105,7 +105,6 @@ fn open(
     raw::register()?;
     raw::take_disk_full();
     raw::take_no_handles();
-    let file_version = FileVersion::of(path);
     let mut sqlite =
         file_swap::open(path, flags, BUSY_TIMEOUT).map_err(|error| failure::open_fault(&error))?;
     let shared = Arc::new(Shared::new());
@@ -135,7 +134,7 @@ fn open(
             Some(move || budget.tick()),
         )
     };
-    set_up(&mut sqlite).map_err(|error| failure::open_fault(&error))?;
+    set_up(&mut sqlite.sqlite).map_err(|error| failure::open_fault(&error))?;
     let observer: Arc<Mutex<dyn raw::RowObserver>> = changes.clone();
     if !raw::observe_search(&sqlite, Arc::clone(&shared.search.connected))
         || (tenant == Mode::Write && !raw::install_patterns(&sqlite))
@@ -146,7 +145,6 @@ fn open(
     let dir = path.parent().filter(|dir| dir.is_dir()).map(Arc::from);
     Ok(Connection {
         conn: sqlite,
-        file_version,
         shared,
         changes,
         generator,

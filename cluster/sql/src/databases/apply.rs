@@ -80,6 +80,9 @@ impl Databases {
         let writer = self.writer(slot, work)?;
         let applied = self.histories().apply_and_record(slot, writer, items);
         let mark = writer.mark();
+        if items.iter().any(Item::rewrites_file) {
+            self.readers.close_old();
+        }
         let timings = writer.take_timings();
         if !timings.is_empty() {
             slot.statements.lock().add(timings);
@@ -88,6 +91,7 @@ impl Databases {
         self.table.change(slot, |info| {
             info.mark = mark;
             (info.bytes, info.log_bytes) = (bytes + log_bytes, log_bytes);
+            info.may_have_scrubbed_pages |= items.iter().any(|it| crate::scrubs(it.transaction));
             if let Ok(applied) = &applied {
                 info.remember_all(applied);
             }

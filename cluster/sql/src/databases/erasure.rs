@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::slot::Slot;
 use super::{Databases, SaveFault, files, layout};
-use crate::disk;
+use crate::{disk, file_swap};
 
 /// How long a truncation waits for the database's writer, and then for its readers.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -31,8 +31,8 @@ impl Databases {
         self.backups.lock().unpacked.clear();
     }
 
-    /// Checkpoints and truncates the write-ahead logs of scrubbed databases, which removes the old pages from disk.
-    /// Continues with the other databases if one fails.
+    /// Fails while the old file of a scrubbed database is open. Also truncates its write-ahead log, through which older
+    /// releases scrubbed. Continues with the other databases if one fails.
     pub fn truncate_scrubbed_logs(&self) -> Result<(), SaveFault> {
         let mut result = Ok(());
         for slot in self.table.all() {
@@ -57,6 +57,13 @@ impl Databases {
             return Ok(());
         }
         copied?;
+        if file_swap::has_stale_connections(&slot.path) {
+            let why = format!(
+                "a long read holds the file of {} from before its scrub",
+                slot.id
+            );
+            return Err(io::Error::other(why).into());
+        }
         let truncate = || files::truncate_log(&slot.path, BUSY_TIMEOUT);
         if work.is_none() || !self.handles.open_with_retry(truncate)? {
             let why = format!("a long statement holds the write-ahead log of {}", slot.id);

@@ -19,6 +19,7 @@ use super::super::{EngineFault, Mark, file_swap, raw};
 use super::{Backup, SaveFault};
 use crate::disk::remove_file;
 pub(super) use crate::disk::sidecar;
+use crate::file_swap::OpenFile;
 
 /// How long to wait for a lock that another connection holds during recovery or while closing.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(2);
@@ -62,7 +63,7 @@ pub(super) fn damaged(path: &Path, why: &str) -> io::Error {
 
 /// Opens an existing file for maintenance. Closing the connection never checkpoints, so checkpoints happen only when
 /// this module requests them.
-pub(super) fn open(path: &Path, write: bool) -> Result<Connection, EngineFault> {
+pub(super) fn open(path: &Path, write: bool) -> Result<OpenFile, EngineFault> {
     let mode = match write {
         true => OpenFlags::SQLITE_OPEN_READ_WRITE,
         false => OpenFlags::SQLITE_OPEN_READ_ONLY,
@@ -71,14 +72,14 @@ pub(super) fn open(path: &Path, write: bool) -> Result<Connection, EngineFault> 
 }
 
 /// Opens or creates a file.
-pub(super) fn create(path: &Path) -> Result<Connection, EngineFault> {
+pub(super) fn create(path: &Path) -> Result<OpenFile, EngineFault> {
     open_with(
         path,
         OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE,
     )
 }
 
-fn open_with(path: &Path, mode: OpenFlags) -> Result<Connection, EngineFault> {
+fn open_with(path: &Path, mode: OpenFlags) -> Result<OpenFile, EngineFault> {
     raw::register()?;
     raw::take_disk_full();
     raw::take_no_handles();
@@ -158,13 +159,13 @@ pub(super) fn remove_log(path: &Path) -> Result<(), EngineFault> {
 }
 
 /// Like [`remove_log`] for an open maintenance connection, which it closes.
-pub(super) fn close_and_remove_log(conn: Connection) -> Result<(), EngineFault> {
+pub(super) fn close_and_remove_log(conn: OpenFile) -> Result<(), EngineFault> {
     // Checkpoint explicitly, so that errors are reported. Closing then only deletes the log.
     run_checkpoint(&conn, "PRAGMA wal_checkpoint(PASSIVE)")?;
     let no_checkpoint_on_close = DbConfig::SQLITE_DBCONFIG_NO_CKPT_ON_CLOSE;
     conn.set_db_config(no_checkpoint_on_close, false)
         .map_err(|e| fault(&e))?;
-    conn.close().map_err(|(_, e)| fault(&e))
+    conn.sqlite.close().map_err(|(_, e)| fault(&e))
 }
 
 fn run_checkpoint(conn: &Connection, sql: &str) -> Result<(i64, i64, i64), EngineFault> {
@@ -192,7 +193,7 @@ pub(super) fn copy_database(from: &Path, to: &Path, durable: bool) -> Result<Bac
 }
 
 /// Opens a read transaction, which sees the database at the returned mark until it is dropped.
-pub(super) fn begin_read(path: &Path) -> Result<(Connection, Mark), EngineFault> {
+pub(super) fn begin_read(path: &Path) -> Result<(OpenFile, Mark), EngineFault> {
     let conn = open(path, false)?;
     conn.execute_batch("BEGIN").map_err(|e| fault(&e))?;
     let mark = read_mark(&conn)?;
@@ -205,7 +206,7 @@ pub(super) fn copy_pages(source: &Connection, to: &Path) -> Result<(), EngineFau
     let mut target = create(to)?;
     let settings = "PRAGMA synchronous=OFF; PRAGMA journal_mode=OFF;";
     target.execute_batch(settings).map_err(to_fault)?;
-    let copied = Copying::new(source, &mut target)
+    let copied = Copying::new(source, &mut target.sqlite)
         .and_then(|copying| copying.step(-1))
         .map_err(to_fault)?;
     match copied {

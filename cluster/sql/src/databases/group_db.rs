@@ -108,7 +108,7 @@ pub(super) enum Change<'a> {
 
 pub(super) struct GroupDb {
     path: PathBuf,
-    conn: Connection,
+    conn: crate::file_swap::OpenFile,
     state: State,
 }
 
@@ -196,7 +196,7 @@ impl GroupDb {
         self.conn
             .pragma_update(None, "synchronous", synchronous)
             .map_err(|e| fault(&e))?;
-        let transaction = self.conn.transaction().map_err(|e| fault(&e))?;
+        let transaction = self.conn.sqlite.transaction().map_err(|e| fault(&e))?;
         for change in changes {
             apply_change(&transaction, change)?;
         }

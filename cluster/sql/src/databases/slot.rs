@@ -71,8 +71,7 @@ pub(super) struct Info {
     pub(super) dirty: bool,
     /// The size of the write-ahead log at the last warning that readers block its truncation.
     pub(super) blocked: u64,
-    /// Whether pages from before a scrub may remain until the write-ahead log is truncated. Older releases scrubbed
-    /// through the log, so this is set for any log that is found at startup.
+    /// Whether pages from before a scrub may remain, in a replaced file or behind an older release's write-ahead log.
     pub(super) may_have_scrubbed_pages: bool,
     pub(super) fenced: Option<Box<str>>,
     pub(super) saved: Option<Box<Saved>>,

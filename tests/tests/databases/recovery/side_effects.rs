@@ -86,6 +86,10 @@ async fn restores_keep_counters_once_the_last_older_member_is_upgraded() {
         assert_eq!(value(&old, LAST_ID).await, 2);
         restore(&old, at, &[]).await;
         cluster.replicas_equal(2, "shop", 3, false).await;
+        // The releases install the restored file differently.
+        for sql in ["PRAGMA schema_version", "PRAGMA page_count"] {
+            cluster.query_results_equal(&[0, 1, 2], &shop, sql).await;
+        }
 
         cluster.kill(upgraded);
         let node = cluster.node_mut(upgraded);

@@ -12,7 +12,7 @@ use super::super::slot::Slot;
 use super::super::{files, io_error, points};
 use super::store::{Source, Store};
 use super::{Histories, gap, no_space};
-use crate::{Applied, EngineFault, Item, Mark, Writer, restores, scrubs};
+use crate::{Applied, EngineFault, Item, Mark, Writer, file_swap, restores, scrubs};
 
 /// How long a restore waits for the disk space of the replaced file.
 const READERS_TIMEOUT: Duration = Duration::from_secs(60);
@@ -20,7 +20,7 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// An open read transaction that preserves the state for a base copy, so that writes need not wait for the copy.
 pub(super) struct Pin {
-    connection: rusqlite::Connection,
+    connection: file_swap::OpenFile,
     /// The expected size of the copy.
     pub(super) bytes: u64,
     _counted: Arc<()>,
@@ -160,7 +160,7 @@ impl Histories<'_> {
         self.databases.readers.close_old();
         let (started_at, bytes) = (Instant::now(), files::sizes(&slot.path).0);
         while !self.state.space.fits(&self.state.dir, bytes)
-            && self.store(slot).lacks_base()
+            && file_swap::has_stale_connections(&slot.path)
             && started_at.elapsed() < READERS_TIMEOUT
         {
             std::thread::sleep(RETRY_DELAY);

@@ -49,9 +49,8 @@ fn older_connections_keep_the_old_file_and_leave_the_pool() {
             .ok()
             .unwrap()
     };
-    let [in_use, idle, spare] = [(); 3].map(checkout);
+    let [in_use, idle] = [(); 2].map(checkout);
     idle.release();
-    spare.release();
     let unused = files::open(&slot.path, true).unwrap();
 
     rewrite(&databases, &shop, 4, COMPACT).unwrap();
@@ -68,12 +67,28 @@ fn older_connections_keep_the_old_file_and_leave_the_pool() {
     drop(unused);
 
     in_use.release();
-    assert_eq!(readers.count(), 2);
-    assert!(readers.checkout_idle(&slot).is_none());
+    assert!(!crate::file_swap::has_stale_connections(&slot.path));
     assert_eq!(number(&databases, COUNT), 3);
     assert_eq!(number(&databases, "PRAGMA schema_version"), version + 1);
-    readers.close_old();
-    assert_eq!(readers.count(), 1);
+}
+
+#[test]
+fn an_idle_connection_to_the_old_file_serves_no_read_after_the_swap() {
+    let dir = tempfile::tempdir().unwrap();
+    let (databases, shop) = shop(dir.path());
+    let (databases, (send, seen)) = (Arc::new(databases), std::sync::mpsc::channel());
+    let version = number(&databases, "PRAGMA schema_version");
+    let (watched, slot) = (Arc::clone(&databases), databases.table.get(&shop).unwrap());
+    points::watch(move |name| {
+        if name == "file swapped" {
+            assert!(watched.readers.checkout_idle(&slot).is_none());
+            send.send(number(&watched, "PRAGMA schema_version"))
+                .unwrap();
+        }
+    });
+    rewrite(&databases, &shop, 4, COMPACT).unwrap();
+    points::ignore();
+    assert_eq!(seen.try_recv(), Ok(version + 1));
 }
 
 #[test]
@@ -118,8 +133,7 @@ fn a_swap_that_fails_halfway_serves_no_old_rows_and_a_restart_finishes_it() {
     points::ignore();
     fs::rename(hidden, pending).unwrap();
     let error = run_read(&databases, &shop, COUNT).unwrap_err();
-    assert!(error.contains("restart the node"), "{error}");
-    databases.close();
+    assert!(error.contains("unable to open"), "{error}");
     drop(databases);
 
     let restarted = open(dir.path());

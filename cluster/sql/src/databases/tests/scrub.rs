@@ -24,12 +24,16 @@ fn path_of(databases: &Databases, name: &str) -> PathBuf {
 }
 
 #[test]
-fn a_scrub_unlinks_the_old_pages_without_waiting_for_readers() {
+fn a_scrub_unlinks_the_old_file_and_erasure_waits_for_its_readers() {
     let dir = tempfile::tempdir().unwrap();
     let databases = with_deleted_row(dir.path());
-    let _read = files::begin_read(&path_of(&databases, "shop")).unwrap();
+    run_read(&databases, &id("shop"), "SELECT a FROM t").unwrap();
+    let read = files::begin_read(&path_of(&databases, "shop")).unwrap();
     rewrite(&databases, &id("shop"), 3, crate::SCRUB).unwrap();
     assert!(!has_marker(dir.path()));
+    assert!(databases.truncate_scrubbed_logs().is_err());
+    drop(read);
+    databases.truncate_scrubbed_logs().unwrap();
 }
 
 #[test]
