@@ -37,7 +37,8 @@ pub use access::{
 };
 pub use cluster::{
     ActorInfo, ActorList, ClusterGroup, ClusterNode, ClusterStatus, DataGroupsRequest,
-    DrainRequest, LeaveResponse, NetworkProblems, RegisterValue, TransferRequest,
+    DrainRequest, LeaveRequest, LeaveResponse, NetworkProblems, RegisterValue, ReplicaDefect,
+    TransferRequest, UnusableReplica,
 };
 
 /// The multipart form of `POST /v1/functions`. Its fields take precedence over the same fields in `metadata`.

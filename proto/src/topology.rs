@@ -144,6 +144,8 @@ impl Release {
     pub const CANARIES: Self = Self(0, 2, 18);
     /// Introduced session consistency for SQL reads.
     pub const READ_SESSIONS: Self = Self(0, 2, 18);
+    /// Reports whether its replicas are usable, and hands over everything that it stores before it leaves.
+    pub const HANDOVER: Self = Self(0, 2, 19);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn from_version(version: &str) -> Self {
@@ -170,6 +172,14 @@ pub struct Member {
     pub state: NodeState,
     /// When it joined.
     pub joined_at: Timestamp,
+}
+
+impl Member {
+    /// Whether an operator removed this member while it was unreachable, so that nothing waits for its data. The
+    /// removal erases its addresses. If it returns, it records them again, and hands its data over after all.
+    pub fn is_abandoned(&self) -> bool {
+        self.state == NodeState::Leaving && self.addresses.is_empty()
+    }
 }
 
 /// A member's failure domains: members in one zone, or on one machine, may fail together. This is not part of the

@@ -35,6 +35,17 @@ impl Admin {
         with_loads(status, &self.router.loads().into_iter().collect())
     }
 
+    /// Like [`Self::cluster_status`], with the data of which only one member has a usable copy.
+    pub async fn cluster_status_without(&self, node: &str) -> Result<ClusterStatus, ApiError> {
+        let only_copies = self.cluster.only_copies_on(node).await;
+        let (id, only_copy_of) = only_copies.map_err(errors::operation)?;
+        let mut status = self.cluster_status().await;
+        if let Some(member) = status.nodes.iter_mut().find(|it| it.id == id.to_string()) {
+            member.only_copy_of = only_copy_of;
+        }
+        Ok(status)
+    }
+
     /// Stops a member from leading and taking forwarded work, or undoes that.
     pub async fn drain_member(
         &self,
@@ -54,9 +65,13 @@ impl Admin {
         &self,
         request_id: &RequestId,
         node: &str,
+        accept_data_loss: bool,
     ) -> Result<Departure, ApiError> {
         let deadline = Instant::now() + LEAVE_TIMEOUT;
-        let result = self.cluster.leave(request_id, node, deadline).await;
+        let result = self
+            .cluster
+            .leave(request_id, node, accept_data_loss, deadline)
+            .await;
         let departure = result.map_err(errors::operation)?;
         self.meta.settle().await;
         Ok(departure)
@@ -205,6 +220,8 @@ mod tests {
             clock_ahead_ms: None,
             metadata_differ: false,
             erasure_overdue: Vec::new(),
+            waiting_for: Vec::new(),
+            only_copy_of: Vec::new(),
         };
         let status = ClusterStatus {
             nodes: vec![node(1), node(0xab)],

@@ -69,6 +69,7 @@ impl Deployer {
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         self.meta.catch_up().await?;
         self.meta.existing_namespace(namespace)?;
+        let voters = self.cluster.voters();
         let (mut names, mut preparations) = (BTreeSet::new(), Vec::new());
         let (mut expected, mut versions, mut unchanged) = (Vec::new(), Vec::new(), Vec::new());
         let mut site = None;
@@ -115,7 +116,7 @@ impl Deployer {
             expected,
             versions,
         };
-        let published = self.publish_prepared(request_id, &preparations, command);
+        let published = self.publish_prepared(request_id, &preparations, command, &voters);
         Ok((published.await?, unchanged))
     }
 

@@ -114,6 +114,7 @@ impl Deployer {
         request_id: &RequestId,
         preparations: &[Preparation],
         command: MetaCommand,
+        earlier_voters: &[NodeId],
     ) -> Result<AtomicDeployment, ApiError> {
         let mut nodes: Vec<NodeResult> = Vec::new();
         for preparation in preparations {
@@ -125,6 +126,8 @@ impl Deployer {
             };
         }
         let functions = self.publish(request_id, command).await?;
+        self.replicate_to_new_voters(&functions, earlier_voters)
+            .await;
         self.await_applied(&mut nodes).await;
         let (mut ready_nodes, mut late_nodes) = (Vec::new(), Vec::new());
         for NodeResult { name, prepared, .. } in nodes {

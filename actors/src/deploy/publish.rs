@@ -11,7 +11,7 @@ use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::WASM_MAX_BYTES;
 use orama_proto::topology::Release;
-use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, RequestId};
+use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, NodeId, RequestId};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 
 use super::prepare::Preparation;
@@ -58,6 +58,7 @@ impl Deployer {
         } = deploy;
         // Makes a drain wait for the deploy.
         let _request = self.invoker.admission.begin();
+        let voters = self.cluster.voters();
         function.spec.validate()?;
         check_size(wasm.len())?;
         self.meta.namespace_confirmed(&namespace).await?;
@@ -88,7 +89,7 @@ impl Deployer {
                 versions: vec![version],
             },
         };
-        self.publish_prepared(request_id, &[preparation], command)
+        self.publish_prepared(request_id, &[preparation], command, &voters)
             .await?
             .into_single()
     }
@@ -149,6 +150,26 @@ impl Deployer {
             .await
             .map_err(|error| errors::too_few(&error))?;
         Ok(cid)
+    }
+
+    /// Replicates the blobs of new versions again if the voters are no longer `earlier_voters`. A member that left
+    /// during the deploy has handed over only the blobs that were published by then.
+    pub(super) async fn replicate_to_new_voters(
+        &self,
+        versions: &[FunctionVersion],
+        earlier_voters: &[NodeId],
+    ) {
+        if self.cluster.voters() == earlier_voters {
+            return;
+        }
+        for (cid, _) in versions.iter().flat_map(FunctionVersion::blobs) {
+            let deadline = Instant::now() + REPLICATION_TIMEOUT;
+            if self.blobs.ensure(cid).await.is_err()
+                || self.blobs.replicate(cid, deadline).await.is_err()
+            {
+                tracing::warn!(blob = %cid, "the members changed during a deploy, and a quorum of them lacks its blob");
+            }
+        }
     }
 
     /// Builds the command that creates a version of a stored module and sets the function's triggers.

@@ -34,7 +34,12 @@ impl Deployer {
             let version = self.meta.function(namespace, name, Some(to));
             let preparation = version.as_deref().map(Preparation::for_version);
             let published = self
-                .publish_prepared(request_id, preparation.as_slice(), copy)
+                .publish_prepared(
+                    request_id,
+                    preparation.as_slice(),
+                    copy,
+                    &self.cluster.voters(),
+                )
                 .await?;
             return Ok((published.into_single()?, None));
         };
@@ -74,7 +79,12 @@ impl Deployer {
             triggers,
         };
         let published = self
-            .publish_prepared(request_id, &[Preparation::for_version(&target)], command)
+            .publish_prepared(
+                request_id,
+                &[Preparation::for_version(&target)],
+                command,
+                &self.cluster.voters(),
+            )
             .await?;
         Ok((published.into_single()?, changes))
     }

@@ -5,6 +5,7 @@
 //! only after the copies are complete, so every recorded file can be read.
 
 mod errors;
+mod handover;
 pub(crate) mod host;
 mod metrics;
 mod objects;
@@ -17,11 +18,12 @@ mod sweep;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::join_all;
 use orama_cluster::files::{OpenFile, Writer};
+use orama_cluster::membership::stored::NodeData;
 use orama_cluster::{Cluster, FileError, Files, ProposeError};
 use orama_proto::api::objects::PART_FILE_NAME;
 use orama_proto::file::FileId;
@@ -39,6 +41,7 @@ pub use errors::api_error;
 use crate::database::{Sql, SqlCaller};
 use crate::last_uses::LastUses;
 use crate::metadata::NamespaceFlag;
+use handover::FileHandover;
 use metrics::Metrics;
 
 pub use objects::{ListObjects, ObjectWriter, PutObject};
@@ -111,8 +114,6 @@ struct Inner {
     uploads: Arc<Semaphore>,
     uses: Arc<LastUses>,
     signer: Signer,
-    /// The cached result of `may_leave`, and when it was computed.
-    last_leave_check: tokio::sync::Mutex<Option<(Instant, Result<(), String>)>>,
 }
 
 impl Storage {
@@ -134,7 +135,6 @@ impl Storage {
             uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
             uses,
             signer,
-            last_leave_check: tokio::sync::Mutex::default(),
         })))
     }
 
@@ -213,16 +213,9 @@ impl Storage {
     /// Starts the tasks that keep enough copies and delete unused files.
     pub(crate) fn start(&self) -> [tokio::task::AbortHandle; 2] {
         let inner = Arc::downgrade(&self.0);
-        let (for_sweep, for_leave) = (Weak::clone(&inner), Weak::clone(&inner));
-        self.0.cluster.before_leaving(Arc::new(move || {
-            let inner = for_leave.upgrade();
-            Box::pin(async move {
-                match inner {
-                    Some(inner) => inner.may_leave().await,
-                    None => Ok(()),
-                }
-            })
-        }));
+        let for_sweep = Weak::clone(&inner);
+        let handover = Arc::new(FileHandover::new(Weak::clone(&inner)));
+        self.0.cluster.register_store(NodeData::Files, handover);
         [
             tokio::spawn(replication::run(inner)).abort_handle(),
             tokio::spawn(sweep::run(for_sweep)).abort_handle(),
@@ -366,6 +359,8 @@ impl Inner {
         // Try more nodes until there are enough copies and zones. The preferred nodes may have full disks.
         loop {
             let mut candidates = Vec::from_iter(self.reachable().into_keys());
+            // A member that began to leave during the copying may be gone before the record names it.
+            holders.retain(|node| candidates.contains(node));
             let zones = placement::zones(&candidates, &locations).min(2);
             let copies = self.staying().len().clamp(1, 2);
             if holders.len() >= copies && placement::zones(&holders, &locations) >= zones {

@@ -11,7 +11,7 @@ use orama_cluster::membership::Locations;
 use orama_proto::file::FileId;
 use orama_proto::sql::{DatabaseId, SqlOp, SqlValue};
 use orama_proto::topology::NodeState;
-use orama_proto::{GroupId, NodeId, RequestId, Timestamp};
+use orama_proto::{NodeId, RequestId, Timestamp};
 use serde::Deserialize;
 
 use super::placement::by_preference;
@@ -32,26 +32,24 @@ const PAGE: u64 = 64;
 pub(super) const COPY_CONCURRENCY: usize = 8;
 /// The time limit for copying one database's files in a round.
 const DATABASE_COPY_TIMEOUT: Duration = Duration::from_secs(10);
-/// How many nodes are tried as the target and as the source of a copy.
+/// How many nodes are tried as the target of a copy.
 const NODES_TRIED_MAX: usize = 3;
-/// How often a node that leaves checks again whether its files are still needed.
-const LEAVE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-const SETS: &str = "SELECT holders, count(*) AS files FROM _orama_files GROUP BY holders";
-const FILES_IN_SET: &str =
+pub(super) const SETS: &str =
+    "SELECT holders, count(*) AS files FROM _orama_files GROUP BY holders";
+pub(super) const FILES_IN_SET: &str =
     "SELECT cid FROM _orama_files WHERE holders = ?1 AND cid > ?2 ORDER BY cid LIMIT ?3";
 const MOVE: &str = "UPDATE _orama_files SET holders = ?3 WHERE cid = ?1 AND holders = ?2";
 const EXPIRED: &str = "SELECT cid FROM _orama_files WHERE ends <= ?1 LIMIT 1";
 /// The limit keeps the statement within a transaction's steps.
 const DELETE_EXPIRED: &str = "DELETE FROM _orama_files \
     WHERE cid IN (SELECT cid FROM _orama_files WHERE ends <= ?1 ORDER BY ends LIMIT 20000)";
-const HELD_BY_NODE: &str = "SELECT cid FROM _orama_files WHERE instr(holders, ?1) > 0 LIMIT 1";
 
 /// Files that are on the same nodes.
 #[derive(Deserialize)]
-struct FileSet {
-    holders: String,
-    files: u64,
+pub(super) struct FileSet {
+    pub(super) holders: String,
+    pub(super) files: u64,
 }
 
 #[derive(Deserialize)]
@@ -110,9 +108,17 @@ pub(super) async fn run(storage: Weak<Inner>) {
             let is_outdated = pass.after.is_none() && pass.began.elapsed() >= REBALANCE_INTERVAL;
             databases.contains(database) && pass.nodes == nodes && !is_outdated
         });
+        let topology = storage.cluster.topology();
+        let is_handing_over = topology
+            .nodes
+            .values()
+            .any(|member| member.state == NodeState::Leaving);
         for database in databases.clone() {
             let due = last_checks.get(&database).is_none_or(|check| {
-                check.missing > 0 || check.nodes != nodes || check.at.elapsed() >= RECHECK_INTERVAL
+                is_handing_over
+                    || check.missing > 0
+                    || check.nodes != nodes
+                    || check.at.elapsed() >= RECHECK_INTERVAL
             });
             if !due {
                 continue;
@@ -226,6 +232,7 @@ impl Inner {
                 current: &current,
                 healthy: &healthy,
                 needs_copy: shortfall > 0,
+                has_leaving_holder,
                 nodes,
             };
             let copied = self.copy_set(caller, &set.holders, &job, deadline).await?;
@@ -234,7 +241,8 @@ impl Inner {
         Ok((missing, self.used(caller).await?))
     }
 
-    /// Adds one copy of each file in an under-replicated set, and removes leaving nodes from the recorded holders.
+    /// Adds one copy of each file in an under-replicated set, and removes leaving nodes from the recorded holders
+    /// once enough others have the file.
     /// Returns the number of files copied.
     async fn copy_set(
         &self,
@@ -259,12 +267,10 @@ impl Inner {
             // Copies are recorded soon after they are made, because unrecorded ones are deleted after a while.
             let mut batches = pin!(copies.ready_chunks(COPY_CONCURRENCY));
             while let Some(batch) = batches.next().await {
-                if job.needs_copy {
-                    copied += batch.len() as u64;
-                }
+                copied += batch.iter().filter(|moved| moved.is_copied).count() as u64;
                 let moved = batch
                     .into_iter()
-                    .map(|(id, new_holders)| move_op(&id.to_string(), holders, new_holders));
+                    .map(|moved| move_op(&moved.id.to_string(), holders, moved.holders));
                 self.maintain(job.database, moved.collect()).await?;
             }
         }
@@ -272,24 +278,69 @@ impl Inner {
         Ok(copied)
     }
 
-    /// Copies a file if it is under-replicated, and returns its new holders. Returns `None` if the copy failed.
-    async fn copy_one(&self, id: FileId, job: &CopyJob<'_>) -> Option<(FileId, Vec<NodeId>)> {
-        let (database, nodes) = (job.database, job.nodes);
-        let (current, healthy) = (job.current, job.healthy);
-        if !job.needs_copy {
-            return Some((id, healthy.to_vec()));
+    /// Copies a file if it is under-replicated. Returns its new holders, unless they stay the same.
+    async fn copy_one(&self, id: FileId, job: &CopyJob<'_>) -> Option<Moved> {
+        let added = if job.needs_copy {
+            self.add_copy(id, job).await
+        } else {
+            None
+        };
+        if added.is_none() && !job.has_leaving_holder {
+            return None;
         }
+        let mut holders = Vec::from_iter(job.healthy.iter().copied().chain(added));
+        let topology = self.cluster.topology();
+        let outgoing = job.current.iter().filter(|node| !holders.contains(node));
+        let outgoing = Vec::from_iter(outgoing.filter(|node| topology.nodes.contains_key(node)));
+        if !outgoing.is_empty() && !self.has_majority(id, job, added).await {
+            holders.extend(outgoing);
+        }
+        let is_changed = added.is_some() || holders.len() != job.current.len();
+        (is_changed && !holders.is_empty()).then_some(Moved {
+            id,
+            holders,
+            is_copied: added.is_some(),
+        })
+    }
+
+    /// Copies a file to one more node, and returns that node.
+    async fn add_copy(&self, id: FileId, job: &CopyJob<'_>) -> Option<NodeId> {
+        let nodes = job.nodes;
         let writable = nodes.writable.iter().copied();
-        let targets = writable.filter(|node| !current.contains(node));
+        let targets = writable.filter(|node| !job.current.contains(node));
         let is_slow = |node| !self.cluster.is_healthy(node);
-        let targets = by_preference(id, targets, healthy, &nodes.locations, is_slow);
+        let targets = by_preference(id, targets, job.healthy, &nodes.locations, is_slow);
         for to in Vec::from_iter(targets.take(NODES_TRIED_MAX)) {
-            if self.copy_from_any(database, id, current, to, nodes).await {
-                return Some((id, healthy.iter().copied().chain([to]).collect()));
+            if self
+                .copy_from_any(job.database, id, job.current, to, nodes)
+                .await
+            {
+                return Some(to);
             }
         }
         tracing::info!(file = %id, "replicating a file is postponed");
         None
+    }
+
+    /// Whether a majority of the copies that a file should have is verified now, on nodes that stay. A record alone
+    /// does not show that a holder still has the file.
+    async fn has_majority(&self, id: FileId, job: &CopyJob<'_>, added: Option<NodeId>) -> bool {
+        let needed = self.copies() / 2 + 1;
+        let mut verified = usize::from(added.is_some());
+        for holder in job
+            .healthy
+            .iter()
+            .filter(|node| job.nodes.readable.contains(node))
+        {
+            if verified < needed
+                && self
+                    .copy_from_any(job.database, id, job.current, *holder, job.nodes)
+                    .await
+            {
+                verified += 1;
+            }
+        }
+        verified >= needed
     }
 
     /// Copies a file to `to` from a reachable holder. Returns whether `to` now has a verified copy.
@@ -302,8 +353,8 @@ impl Inner {
         nodes: &Nodes,
     ) -> bool {
         let readable = holders.iter().filter(|node| nodes.readable.contains(*node));
-        let mut from: Vec<NodeId> = readable.copied().take(NODES_TRIED_MAX).collect();
-        from.sort_by_key(|node| !self.cluster.is_healthy(*node));
+        let mut from: Vec<NodeId> = readable.copied().collect();
+        from.sort_by_key(|node| (*node == to, !self.cluster.is_healthy(*node)));
         if from.is_empty() {
             // After a recovery, this node may have a copy although the recorded holders are lost.
             from.push(self.cluster.node_id());
@@ -324,40 +375,6 @@ impl Inner {
         let member = topology.nodes.get(&node);
         member.is_none_or(|member| member.state == NodeState::Leaving)
     }
-
-    /// Fails while this node is a recorded holder of any file.
-    ///
-    /// # Errors
-    /// The reason why it must not leave.
-    pub(super) async fn may_leave(&self) -> Result<(), String> {
-        let mut cached = self.last_leave_check.lock().await;
-        if let Some((at, result)) = &*cached
-            && at.elapsed() < LEAVE_CHECK_INTERVAL
-        {
-            return result.clone();
-        }
-        let result = self.check_holds_no_files().await;
-        *cached = Some((Instant::now(), result.clone()));
-        result
-    }
-
-    async fn check_holds_no_files(&self) -> Result<(), String> {
-        let groups = (1..=self.cluster.topology().data_groups)
-            .map(GroupId)
-            .collect();
-        for database in NamespaceFlag::FILES.databases(self.cluster.meta(), &groups) {
-            let request_id = RequestId::random();
-            let caller = SqlCaller::new(&database.namespace, &request_id);
-            let this_node = SqlValue::Text(self.cluster.node_id().to_string());
-            let held_files = self
-                .rows::<Row>(caller, HELD_BY_NODE, vec![this_node])
-                .await;
-            if !held_files.map_err(|error| error.to_string())?.is_empty() {
-                return Err(format!("files of {} are being copied", database.namespace));
-            }
-        }
-        Ok(())
-    }
 }
 
 /// The replication state that the files of a set share.
@@ -367,5 +384,15 @@ struct CopyJob<'a> {
     /// The current holders that are neither leaving nor lost.
     healthy: &'a [NodeId],
     needs_copy: bool,
+    /// Whether a current holder is leaving or has left.
+    has_leaving_holder: bool,
     nodes: &'a Nodes,
+}
+
+/// A file whose record is to change.
+struct Moved {
+    id: FileId,
+    holders: Vec<NodeId>,
+    /// Whether it got another copy.
+    is_copied: bool,
 }

@@ -33,6 +33,8 @@ pub enum Admission {
     },
     /// The command is rejected, and may be retried after this delay.
     Busy(Duration),
+    /// This leader could not report the command's result. The proposer retries, as if there were no leader.
+    OtherLeader,
 }
 
 /// Why a command was not admitted. Nothing was appended.
@@ -54,6 +56,7 @@ impl Group {
         };
         match driver.disk_machine.admit(command, self.term()) {
             Admission::Now(permit) => Ok(permit),
+            Admission::OtherLeader => Err(NotAdmitted::Retry),
             Admission::Busy(retry_after) => {
                 Err(NotAdmitted::Fault(ProposeFault::Busy(retry_after)))
             }

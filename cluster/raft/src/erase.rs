@@ -22,7 +22,7 @@ const POLL_MAX: Duration = Duration::from_secs(1);
 /// The free disk space that a rewrite needs: one new log segment and one new sled segment.
 const ROOM_BYTES: u64 = 32 << 20;
 
-fn index_of(snapshot: &SnapshotFile) -> u64 {
+pub(super) fn index_of(snapshot: &SnapshotFile) -> u64 {
     snapshot.header.at.map_or(0, |at| at.index)
 }
 

@@ -175,6 +175,37 @@ impl Group {
             .is_err()
     }
 
+    /// Why the group or the node's log has failed. A full disk is no failure.
+    pub fn failure(&self) -> Option<String> {
+        let halts = [self.inner.log_halt.get(), self.inner.halt.get()];
+        if halts.contains(&Some(&Halt::Full)) || self.inner.stopping.load(Ordering::Relaxed) {
+            return None;
+        }
+        if let Some(Halt::Broken(what)) = halts.into_iter().flatten().next() {
+            return Some(what.clone());
+        }
+        let state = self
+            .inner
+            .raft
+            .metrics()
+            .borrow_watched()
+            .running_state
+            .clone();
+        let fatal = state.err().filter(|_| self.has_disk_space())?;
+        Some(fatal.to_string())
+    }
+
+    /// Whether the disk has enough free space for this replica to accept entries.
+    pub fn has_disk_space(&self) -> bool {
+        disk::has_room(&self.inner.disk, 0)
+    }
+
+    /// The last entry that this replica's newest snapshot includes.
+    pub fn snapshot_index(&self) -> u64 {
+        let kept = self.inner.snapshots.kept();
+        kept.first().map_or(0, super::erase::index_of)
+    }
+
     /// The index up to which every entry has been applied.
     pub fn applied_index(&self) -> u64 {
         *self.inner.published.applied.borrow()

@@ -2,6 +2,7 @@
 //! Receivers pull in chunks and verify the hash.
 
 mod fetch;
+mod handover;
 mod metrics;
 mod peers;
 mod pull;
@@ -17,11 +18,13 @@ use bytes::Bytes;
 use orama_proto::ContentId;
 
 use self::fetch::Fetches;
+use self::handover::BlobHandover;
 use self::metrics::Metrics;
 use self::peers::Peers;
 use super::files::is_damage;
 use super::{BlobError, BlobStore};
 use crate::membership::Cluster;
+use crate::membership::stored::NodeData;
 use orama_mesh::Service;
 
 /// A blob does not have enough copies.
@@ -59,7 +62,9 @@ impl BlobNet {
         let mesh = cluster.mesh().cloned();
         let cluster = Arc::new(cluster);
         store.cluster.get_or_init(|| Arc::downgrade(&cluster));
-        let net = Self::with_peers(store, cluster, registry)?;
+        let net = Self::with_peers(store, Arc::<Cluster>::clone(&cluster), registry)?;
+        let handover = BlobHandover::new(&net.inner, &cluster);
+        cluster.register_store(NodeData::Blobs, Arc::new(handover));
         if let Some(mesh) = mesh {
             mesh.serve(Service::Blobs, serve::handler(&net.inner));
         }

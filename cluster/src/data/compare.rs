@@ -212,10 +212,7 @@ impl DataGroups {
         group: GroupId,
         positions: Vec<(DatabaseId, u64)>,
     ) -> Vec<(NodeId, Vec<Option<u128>>)> {
-        let topology = self.0.meta.topology();
-        let placement = topology.groups.get(&group);
-        let replicas = placement.map(|p| p.replicas.clone()).unwrap_or_default();
-        let others = replicas.into_iter().filter(|n| *n != self.0.node);
+        let others = self.other_replicas(group).into_iter();
         let Ok(body) = wire::encode(&Request::Hashes {
             group,
             of: positions,

@@ -262,7 +262,7 @@ impl DataGroups {
         deadline: Instant,
     ) -> Result<Export, DataError> {
         let group = self.group_of(database)?;
-        let fallback = match self.replica(group) {
+        let fallback = match self.serving_replica(group) {
             None => DataError::Unavailable(group),
             Some(replica) => {
                 let try_until = attempt_deadline(deadline, self.tries());

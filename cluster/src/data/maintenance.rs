@@ -1,26 +1,18 @@
-//! Periodic maintenance of a node's databases: runs WAL and group checkpoints, moves leadership away from fenced
-//! databases, and drops the databases of deleted namespaces.
+//! Periodic maintenance of a node's databases: runs WAL and group checkpoints, and drops the databases of deleted
+//! namespaces.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use orama_proto::GroupId;
 use orama_proto::sql::DatabaseId;
-use orama_proto::{GroupId, NodeId};
 use tokio::task::JoinHandle;
 
 use super::command::Command;
-use super::wire::{self, Request, Response};
 use super::{DataGroups, Inner, compact, compare, repair};
 
-/// The minimum time between leadership transfers of a group.
-const HAND_OVER_INTERVAL: Duration = Duration::from_secs(5);
-/// How many entries a replica may be behind to take a group over.
-const HAND_OVER_BEHIND: u64 = 1000;
-const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
-/// How long another replica may take to report its health.
-const HEALTH_TIMEOUT: Duration = Duration::from_secs(1);
 /// Databases of a group that are dropped in one round.
 const DROPS_PER_ROUND: usize = 64;
 /// How long it may take to confirm that a namespace was deleted.
@@ -59,7 +51,7 @@ fn due(last: &mut LastRun, group: GroupId, interval: Duration) -> bool {
 }
 
 async fn run_checkpoints(inner: Weak<Inner>, interval: Duration) {
-    let (mut last_warning, mut last_transfer) = (LastRun::new(), LastRun::new());
+    let mut last_warning = LastRun::new();
     // Each group has its own task, so that an entry that runs for minutes does not let other groups' logs grow.
     let mut in_flight = BTreeMap::<GroupId, JoinHandle<io::Result<()>>>::new();
     while let Some(groups) = DataGroups::next_round(&inner, interval).await {
@@ -84,9 +76,6 @@ async fn run_checkpoints(inner: Weak<Inner>, interval: Duration) {
             }
             let seconds = machine.postponed_for().as_secs();
             max_postponed_secs = max_postponed_secs.max(i64::try_from(seconds).unwrap_or(i64::MAX));
-            if machine.fenced_count() > 0 && due(&mut last_transfer, group, HAND_OVER_INTERVAL) {
-                groups.transfer_leadership(group).await;
-            }
         }
         groups.0.metrics.postponed_seconds.set(max_postponed_secs);
     }
@@ -102,41 +91,6 @@ async fn run_orphan_cleanup(inner: Weak<Inner>, interval: Duration) {
 }
 
 impl DataGroups {
-    /// Transfers leadership to a healthy replica if possible. The leader reports the outcome of transactions, which it
-    /// cannot do for a fenced database.
-    pub(super) async fn transfer_leadership(&self, group: GroupId) {
-        let Some(replica) = self.replica(group) else {
-            return;
-        };
-        let view = replica.group.view();
-        if view.leader != Some(self.0.node) {
-            return;
-        }
-        let Ok(body) = wire::encode(&Request::Healthy { group }) else {
-            return;
-        };
-        let is_eligible =
-            |node: &NodeId| view.voters.contains(node) && view.caught_up(*node, HAND_OVER_BEHIND);
-        let peers = self.peers_with_replica(group);
-        for node in peers.into_iter().filter(is_eligible) {
-            let deadline = Instant::now() + HEALTH_TIMEOUT;
-            let response = self.call_node(node, body.clone(), deadline).await;
-            if !matches!(response, Ok(Response::Healthy(true))) {
-                continue;
-            }
-            let deadline = Instant::now() + HAND_OVER_TIMEOUT;
-            match replica.group.transfer(node, deadline).await {
-                Ok(()) => {
-                    tracing::warn!(%group, to = %node, "transferred leadership because a database on this node is fenced");
-                    return;
-                }
-                Err(error) => {
-                    tracing::info!(%group, to = %node, %error, "the leadership transfer failed");
-                }
-            }
-        }
-    }
-
     pub(super) fn is_orphan(&self, id: &DatabaseId) -> bool {
         let entry = self.0.meta.namespace(&id.namespace);
         !id.is_platform() && entry.is_none_or(|entry| entry.created_at != id.created_at)

@@ -14,6 +14,7 @@ mod erasure;
 #[cfg(test)]
 mod golden_tests;
 mod history;
+mod inventory;
 mod limit_cause;
 mod limiter;
 mod maintenance;
@@ -68,6 +69,7 @@ use writes::Writes;
 
 pub use copies::Export;
 pub use history::{Histories, HistoryError, Restored};
+pub(crate) use inventory::{Inventory, RestoreCopy};
 pub use limit_cause::LimitCause;
 pub use reads::{QueryResponse, SqlQuery};
 pub use sql::Written;
@@ -100,8 +102,8 @@ pub enum DataError {
     /// it because this node's metadata is stale, and nothing was proposed.
     #[error("the replica is stale: {0}")]
     Stale(String),
-    /// The local database is being rebuilt, and no other replica is reachable. For a write, this node is the leader,
-    /// and nothing was proposed.
+    /// The local database is being rebuilt, and no other replica is reachable. For a write, no replica could take over
+    /// as the leader, and nothing was proposed.
     #[error("the database is being rebuilt: {0}")]
     Fenced(String),
     /// The disk is full on the leader.
@@ -169,7 +171,7 @@ pub(crate) struct DataOptions {
     pub(crate) dir: PathBuf,
     /// Settings of the Raft groups.
     pub(crate) group: GroupOptions,
-    /// How often checkpoints, floors and the leadership of fenced databases are checked.
+    /// How often checkpoints and floors are checked.
     pub(crate) checkpoint_every: Duration,
     /// How often databases of deleted namespaces are looked for.
     pub(crate) drop_every: Duration,
@@ -344,14 +346,26 @@ impl DataGroups {
         inner.upgrade().map(Self)
     }
 
-    /// Returns the local replica if the group is placed on this node and has formed. Before that, the founding node is
-    /// the only voter and would commit unreplicated writes.
+    /// Returns the local replica, which may be an outgoing one, if the group has formed. Before that, the founding node
+    /// is the only voter and would commit unreplicated writes.
     fn replica(&self, group: GroupId) -> Option<Replica> {
         let topology = self.0.meta.topology();
-        let placement = topology.groups.get(&group)?;
-        if !placement.formed || !placement.replicas.contains(&self.0.node) {
-            return None;
-        }
+        topology.groups.get(&group).filter(|it| it.formed)?;
+        self.running_replica(group)
+    }
+
+    /// Like [`Self::replica`], for clients' requests. An outgoing replica serves them only while it leads, because it
+    /// may have been removed from its group without knowing.
+    fn serving_replica(&self, group: GroupId) -> Option<Replica> {
+        let topology = self.0.meta.topology();
+        let placement = topology.groups.get(&group).filter(|it| it.formed)?;
+        let replica = self.running_replica(group)?;
+        let node = self.0.node;
+        let is_serving = placement.replicas.contains(&node) || replica.group.leader() == Some(node);
+        is_serving.then_some(replica)
+    }
+
+    fn running_replica(&self, group: GroupId) -> Option<Replica> {
         Some(Replica {
             group: self.0.groups.get(group)?,
             machine: self.0.machines.read().get(&group).cloned()?,

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use orama_proto::topology::{NodeState, Topology};
 use orama_proto::{GroupId, NodeId, limits};
 use serde_bytes::ByteBuf;
 
@@ -344,19 +345,59 @@ impl DataGroups {
         Err(fallback)
     }
 
-    /// The connected peers that hold a replica, healthy peers first. The order rotates to spread the load.
+    /// The connected peers that hold a replica, healthy peers first and outgoing replicas last. The order rotates to
+    /// spread the load.
     pub(crate) fn peers_with_replica(&self, group: GroupId) -> Vec<NodeId> {
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map(|p| p.replicas.clone());
         let mut nodes = replicas.unwrap_or_default();
-        nodes.retain(|n| *n != self.0.node && self.0.mesh.as_ref().is_some_and(|m| m.linked(*n)));
+        let outgoing = self.outgoing_peers(group, &topology, &nodes);
+        nodes.retain(|node| self.is_linked_peer(*node));
         if !nodes.is_empty() {
             let turn = &self.0.turn;
             let at = turn.fetch_add(1, std::sync::atomic::Ordering::Relaxed) % nodes.len();
             nodes.rotate_left(at);
             nodes.sort_by_key(|n| self.0.mesh.as_ref().is_some_and(|m| !m.is_healthy(*n)));
         }
+        nodes.extend(outgoing);
         nodes
+    }
+
+    /// The other replicas that have a say about a database's contents: the placed ones, and connected outgoing ones.
+    pub(super) fn other_replicas(&self, group: GroupId) -> Vec<NodeId> {
+        let topology = self.0.meta.topology();
+        let replicas = topology.groups.get(&group).map(|p| p.replicas.clone());
+        let mut nodes = replicas.unwrap_or_default();
+        nodes.extend(self.outgoing_peers(group, &topology, &nodes));
+        nodes.retain(|node| *node != self.0.node);
+        nodes
+    }
+
+    /// The connected peers that still belong to a group although it is no longer placed on them. A node without a
+    /// replica does not know the group's members, so it presumes that the leaving members are among them.
+    fn outgoing_peers(
+        &self,
+        group: GroupId,
+        topology: &Topology,
+        placed: &[NodeId],
+    ) -> Vec<NodeId> {
+        let mut nodes = match self.0.groups.get(group) {
+            Some(running) => {
+                let view = running.view();
+                Vec::from_iter(view.voters.into_iter().chain(view.learners))
+            }
+            None => {
+                let members = topology.nodes.values();
+                let leaving = members.filter(|member| member.state == NodeState::Leaving);
+                leaving.map(|member| member.id).collect()
+            }
+        };
+        nodes.retain(|node| !placed.contains(node) && self.is_linked_peer(*node));
+        nodes
+    }
+
+    fn is_linked_peer(&self, node: NodeId) -> bool {
+        node != self.0.node && self.0.mesh.as_ref().is_some_and(|mesh| mesh.linked(node))
     }
 }
 

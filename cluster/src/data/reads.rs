@@ -127,7 +127,7 @@ impl DataGroups {
         own: bool,
     ) -> Result<QueryResponse, DataError> {
         let group = self.group_of(database)?;
-        let fallback = match self.replica(group) {
+        let fallback = match self.serving_replica(group) {
             None => DataError::Unavailable(group),
             Some(replica) => {
                 let read_request = ReadRequest {

@@ -110,7 +110,8 @@ impl DataGroups {
         key: &str,
         deadline: Instant,
     ) -> Result<Option<String>, DataError> {
-        let replica = self.require_replica(group)?;
+        let replica = self.serving_replica(group);
+        let replica = replica.ok_or(DataError::Unavailable(group))?;
         let confirmed = replica.group.confirm_in(QueueKey::GROUP, deadline).await;
         confirmed.map_err(|fault| DataError::from_read_fault(group, fault))?;
         let closed = DataError::Unavailable(group);
@@ -124,7 +125,7 @@ impl DataGroups {
         command: &Command,
         deadline: Instant,
     ) -> Option<Result<(), DataError>> {
-        let replica = self.replica(group)?;
+        let replica = self.serving_replica(group)?;
         let bytes = match command.encode() {
             Ok(bytes) => bytes,
             Err(error) => {

@@ -31,6 +31,9 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(1800);
 /// How long one chunk of a copy may take.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 
+/// How long the snapshot after a rebuild may take.
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
+
 /// Why another replica gave no copy.
 #[derive(derive_more::From)]
 enum CopyError {
@@ -90,7 +93,6 @@ pub(super) async fn run(inner: Weak<Inner>) {
                 continue;
             }
             let (group, id) = &key;
-            groups.transfer_leadership(*group).await;
             // If it was fenced again soon after a rebuild, the local backup may be wrong too.
             let trust_local = !retries.contains_key(&key);
             match groups.repair(*group, id, trust_local).await {
@@ -132,8 +134,7 @@ impl DataGroups {
     ) -> Result<&'static str, String> {
         let replica = self.replica(group).ok_or("this node has no replica")?;
         let machine = replica.machine;
-        let topology = self.0.meta.topology();
-        let replicas = topology.groups.get(&group).map_or(0, |p| p.replicas.len());
+        let replicas = 1 + self.other_replicas(group).len();
         if replicas <= 1 || (trust_local && self.others_agree_with_saved(&machine, group, id).await)
         {
             match locally(Arc::clone(&machine), id.clone()).await {
@@ -152,7 +153,10 @@ impl DataGroups {
         let mut fenced_peers = 0;
         for node in nodes {
             match self.repair_from(&machine, node, group, id, applied).await {
-                Ok(()) => return Ok("replica"),
+                Ok(()) => {
+                    self.snapshot_after_repair(group);
+                    return Ok("replica");
+                }
                 Err(CopyError::Fenced(why)) => {
                     fenced_peers += 1;
                     last_error = format!("node {node} has no healthy copy either: {why}");
@@ -165,6 +169,18 @@ impl DataGroups {
         }
         // No replica is healthy, so use the local backup and the log. The next comparison verifies the result.
         locally(machine, id.clone()).await.map(|()| "local")
+    }
+
+    /// This replica's snapshots and log may not lead to the copy that it was given, for example if it missed a restore.
+    /// A new snapshot lets it rebuild the database by itself from now on.
+    fn snapshot_after_repair(&self, group: GroupId) {
+        let groups = self.clone();
+        tokio::spawn(async move {
+            let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
+            if let Err(error) = groups.take_snapshot(group, deadline).await {
+                tracing::debug!(%group, %error, "no snapshot was taken after a rebuild");
+            }
+        });
     }
 
     /// Whether a quorum confirms the hash of this node's last backup.
@@ -281,6 +297,9 @@ async fn locally(machine: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), S
     let rebuilt = tokio::task::spawn_blocking(move || {
         let databases = machine.databases().ok_or("the databases are closed")?;
         let result = rebuild::locally(&machine, &databases, &id);
+        if matches!(&result, Err(error) if error.kind() != io::ErrorKind::StorageFull) {
+            machine.mark_unrecoverable(&id);
+        }
         result.map(drop).map_err(|e| e.to_string())
     });
     rebuilt.await.unwrap_or_else(|e| Err(e.to_string()))

@@ -105,15 +105,20 @@ impl DataGroups {
             Ok(bytes) if bytes.len() <= ENTRY_MAX_BYTES => bytes,
             _ => return Some(Err(LimitCause::EntrySize.exceeded())),
         };
-        let replica = self.replica(group)?;
-        // The outcome comes from the leader's database, so a fenced leader could not report it.
-        if replica.machine.is_fenced(&transaction.database)
-            && replica.group.view().leader == Some(self.0.node)
-        {
-            let why = "failing over to another replica".into();
-            return Some(Err(DataError::Fenced(why)));
+        let replica = self.serving_replica(group)?;
+        // A leader admits no write to a fenced database, so the proposal waits for another leader if there can be one.
+        let is_fenced_leader = || {
+            replica.machine.is_fenced(&transaction.database)
+                && replica.group.leader() == Some(self.0.node)
+        };
+        let fenced = || DataError::Fenced("no other replica can take over now".into());
+        if is_fenced_leader() && replica.group.view().voters.len() == 1 {
+            return Some(Err(fenced()));
         }
         let proposed = self.propose(group, &replica, bytes, deadline).await;
+        if matches!(proposed, Err(DataError::Unavailable(_))) && is_fenced_leader() {
+            return Some(Err(fenced()));
+        }
         Some(proposed.and_then(|(index, reply)| match reply {
             Reply::Outcome(outcome) => Ok(Written { index, outcome }),
             _ => Err(DataError::Unknown(group)),

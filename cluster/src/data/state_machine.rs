@@ -118,6 +118,8 @@ pub(super) struct DataStateMachine {
     floor: Mutex<(u64, Instant)>,
     /// Fenced databases that could not be rebuilt immediately, and wait for `repair`.
     awaiting_repair: Mutex<BTreeSet<DatabaseId>>,
+    /// Those of them that this node has failed to rebuild from its own copies and log.
+    unrecoverable: Mutex<BTreeSet<DatabaseId>>,
     /// Since when a due snapshot has been postponed.
     postponed: Mutex<Option<Instant>>,
 }
@@ -148,6 +150,7 @@ impl DataStateMachine {
             saved: Mutex::default(),
             floor: Mutex::new((0, Instant::now())),
             awaiting_repair: Mutex::default(),
+            unrecoverable: Mutex::default(),
             postponed: Mutex::default(),
         }
     }
@@ -225,6 +228,7 @@ impl DataStateMachine {
         *self.floor.lock() = (index_of(at), Instant::now());
         let fenced = databases.list().into_iter().filter(|d| d.fenced.is_some());
         *self.awaiting_repair.lock() = fenced.map(|d| d.id).collect();
+        self.unrecoverable.lock().clear();
         self.node.fenced.notify_one();
     }
 }
@@ -384,6 +388,8 @@ impl DiskMachine for DataStateMachine {
     fn admit(&self, command: &[u8], term: u64) -> Admission {
         // Only transactions cost enough to be throttled.
         match shape::from_entry(command) {
+            // The outcome comes from the leader's database, so the write would commit and be reported as unknown.
+            Some((id, _)) if self.is_fenced(&id) => Admission::OtherLeader,
             Some((id, shape)) => self.scheduler.admit(id, shape, command.len(), term),
             None => Admission::Now(None),
         }

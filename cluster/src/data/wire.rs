@@ -76,7 +76,7 @@ pub(super) enum Request {
         group: GroupId,
         of: Vec<(DatabaseId, u64)>,
     },
-    /// Checks that no database of the receiver's replica is fenced.
+    /// Checks that no database of the receiver's replica is fenced. Only releases before 0.2.19 send it.
     Healthy { group: GroupId },
     /// Makes a copy of a database, which is fetched afterwards.
     Copy {

@@ -1,5 +1,6 @@
 //! Exchanges files with other nodes.
 
+use std::io::ErrorKind;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -11,7 +12,7 @@ use orama_proto::sql::DatabaseId;
 use serde_bytes::ByteBuf;
 use tokio::sync::Semaphore;
 
-use super::stored::Index;
+use super::stored::{Index, StoredFile};
 use super::wire::{self, Request, RequestKind, Response};
 use super::{FileError, Files, Inner, Writer};
 use orama_mesh::{CallError, Callers, Declined, Incoming, Lane, Service};
@@ -144,6 +145,31 @@ impl Files {
         });
     }
 
+    /// Reads and verifies this node's whole copy of a file.
+    ///
+    /// # Errors
+    /// [`FileError::Disk`] if the file cannot be opened for another reason than its absence or damage.
+    pub async fn has_intact_copy(
+        &self,
+        database: &DatabaseId,
+        id: FileId,
+    ) -> Result<bool, FileError> {
+        let path = self.path(database, id);
+        let opened = tokio::task::spawn_blocking(move || StoredFile::open(&path, id)).await;
+        if let Err(error) = opened.map_err(|error| FileError::Disk(error.to_string()))? {
+            return match error.kind() {
+                ErrorKind::NotFound | ErrorKind::InvalidData | ErrorKind::UnexpectedEof => {
+                    Ok(false)
+                }
+                _ => Err(FileError::from_io(error)),
+            };
+        }
+        let file = self
+            .read(database, id, vec![self.0.cluster.node_id()])
+            .await?;
+        Ok(is_intact(&file).await)
+    }
+
     /// Fetches a file from another node, unless this node has an intact copy.
     async fn ensure_local_copy(
         &self,
@@ -151,10 +177,8 @@ impl Files {
         id: FileId,
         from: NodeId,
     ) -> Result<(), FileError> {
-        let local = self.0.cluster.node_id();
         if self.refresh(database, id).is_ok()
-            && let Ok(file) = self.read(database, id, vec![local]).await
-            && is_intact(&file).await
+            && self.has_intact_copy(database, id).await == Ok(true)
         {
             return Ok(());
         }

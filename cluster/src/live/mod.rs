@@ -179,14 +179,13 @@ impl LiveState {
         self.0.settled(group, deadline).await
     }
 
-    /// Whether all these nodes have a complete replica of a group that this node leads. Other replicas may then be
-    /// removed.
-    pub(crate) fn can_rely_on(&self, group: GroupId, nodes: &[NodeId]) -> bool {
+    /// Whether a node has a complete replica of a group that this node leads.
+    pub(crate) fn can_rely_on(&self, group: GroupId, node: NodeId) -> bool {
         if self.0.data.known_register(group, RECORD_KEY).is_none() {
             return true;
         }
         let local = self.0.local(group);
-        local.opened().is_some() && nodes.iter().all(|node| local.holds(*node))
+        local.opened().is_some() && local.holds(node)
     }
 }
 

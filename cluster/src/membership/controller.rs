@@ -13,8 +13,7 @@ use super::core::Core;
 use super::locations::{self, Locations};
 use super::placement::{Action, ClusterView, plan};
 use super::quorum::{MembershipPlanner, Step};
-use super::wire::{Request, Response};
-use super::{network_health, replicas, status, workers};
+use super::{handover, network_health, replicas, reports, status, workers};
 use orama_raft::Group;
 
 /// How often the cluster is checked when no change is announced.
@@ -28,26 +27,64 @@ const MOVED_LEADER_DELAY: Duration = Duration::from_secs(10);
 /// How long members may take to report the state of their groups.
 const VIEWS_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// What the controller remembers while it leads.
+struct Leadership {
+    since: Instant,
+    leader_moved_at: BTreeMap<GroupId, Instant>,
+    /// When each stopped replica was first seen stopped.
+    stopped_since: BTreeMap<(GroupId, NodeId), Instant>,
+}
+
+impl Leadership {
+    fn new() -> Self {
+        Self {
+            since: Instant::now(),
+            leader_moved_at: BTreeMap::new(),
+            stopped_since: BTreeMap::new(),
+        }
+    }
+
+    /// Records the replicas that are stopped now, and returns those that have been stopped for `replace_after`.
+    fn failed(
+        &mut self,
+        stopped: &BTreeSet<(GroupId, NodeId)>,
+        replace_after: Duration,
+    ) -> BTreeSet<(GroupId, NodeId)> {
+        self.stopped_since
+            .retain(|replica, _| stopped.contains(replica));
+        let mut failed = stopped.clone();
+        failed.retain(|replica| {
+            let since = self
+                .stopped_since
+                .entry(*replica)
+                .or_insert_with(Instant::now);
+            since.elapsed() >= replace_after
+        });
+        failed
+    }
+}
+
 /// Runs as long as the node; idle on all but the leader of `meta`.
 pub(super) async fn run(core: Arc<Core>) {
     let mut changes = core.meta.changes();
     let mut views = core.meta_group.views();
-    let mut leading_since: Option<Instant> = None;
-    let mut leader_moved_at: BTreeMap<GroupId, Instant> = BTreeMap::new();
+    let mut leadership: Option<Leadership> = None;
     loop {
         let view = core.meta_group.view();
         core.metrics
             .voters
             .set(i64::try_from(view.voters.len()).unwrap_or(i64::MAX));
         if view.leader == Some(core.node) && !view.stopped {
-            let since = *leading_since.get_or_insert_with(Instant::now);
-            leader_moved_at.retain(|_, at| at.elapsed() < MOVED_LEADER_DELAY);
-            if reconcile(&core, since, &mut leader_moved_at).await {
+            let leadership = leadership.get_or_insert_with(Leadership::new);
+            leadership
+                .leader_moved_at
+                .retain(|_, at| at.elapsed() < MOVED_LEADER_DELAY);
+            if reconcile(&core, leadership).await {
                 tokio::time::sleep(STEP_DELAY).await;
                 continue;
             }
         } else {
-            leading_since = None;
+            leadership = None;
         }
         tokio::select! {
             _ = changes.changed() => tokio::time::sleep(STEP_DELAY).await,
@@ -58,11 +95,7 @@ pub(super) async fn run(core: Arc<Core>) {
 }
 
 /// Checks the cluster once. Returns whether a step was taken.
-async fn reconcile(
-    core: &Core,
-    since: Instant,
-    leader_moved_at: &mut BTreeMap<GroupId, Instant>,
-) -> bool {
+async fn reconcile(core: &Core, leadership: &mut Leadership) -> bool {
     let topology = core.meta.topology();
     if topology.cluster.is_none() {
         return false;
@@ -70,12 +103,19 @@ async fn reconcile(
     if workers::remove_unreachable(core, &topology).await {
         return true;
     }
-    let gone = core.replaceable(&topology, Some(since));
-    let locations = locations::gather(core, &topology, VIEWS_TIMEOUT).await;
-    if reconcile_meta_members(core, &topology, &gone, &locations).await {
+    let gone = core.replaceable(&topology, Some(leadership.since));
+    let (locations, views) = tokio::join!(
+        locations::gather(core, &topology, VIEWS_TIMEOUT),
+        status::views(core, VIEWS_TIMEOUT)
+    );
+    let stopped = views.stopped();
+    let failed = leadership.failed(&stopped, core.options.replace_after);
+    let mut gone_from_meta = gone.clone();
+    gone_from_meta.extend(nodes_of(&failed, GroupId::META));
+    if reconcile_meta_members(core, &topology, &gone_from_meta, &locations).await {
         return true;
     }
-    let groups = status::leaders(core, VIEWS_TIMEOUT).await;
+    let groups = views.of_leaders();
     // The topology may have changed while the members were queried. That is safe: each placement carries the topology
     // epoch that it was planned for, and is rejected if that epoch is outdated.
     let linked = core.linked(&topology);
@@ -86,23 +126,31 @@ async fn reconcile(
         groups: &groups,
         linked: &linked,
         gone: &gone,
+        unusable: &BTreeSet::new(),
+        stopped: &stopped,
+        failed: &failed,
         unfit: &network_health::unfit_for_balancing(core, &topology),
         locations: &locations,
-        recently_moved: &leader_moved_at.keys().copied().collect(),
+        recently_moved: &leadership.leader_moved_at.keys().copied().collect(),
         replicas: core.options.replicas,
         complete: !topology.groups.is_empty() || meta.voters.len() >= core.initial_voters(),
     };
     let mut has_changed = false;
-    for action in plan(&view) {
+    for action in plan_with_surveys(core, &view).await {
         if let Action::Remove(node) = action
-            // An unreachable node is removed anyway, because its data cannot be copied.
-            && let Ok(Response::RetryLater(why)) = core.call(node, &Request::Needed, STEP_TIMEOUT).await
+            && !handover::may_remove(core, &topology, node).await
         {
-            tracing::debug!(%node, why, "a leaving node is still needed");
             continue;
         }
         let label = action.label();
-        match execute(core, &topology, action.clone(), leader_moved_at).await {
+        match execute(
+            core,
+            &topology,
+            action.clone(),
+            &mut leadership.leader_moved_at,
+        )
+        .await
+        {
             Ok(()) => {
                 core.metrics.actions.with_label_values(&[label]).inc();
                 tracing::info!(?action, "the cluster was changed");
@@ -118,6 +166,37 @@ async fn reconcile(
     has_changed
 }
 
+fn nodes_of(
+    replicas: &BTreeSet<(GroupId, NodeId)>,
+    group: GroupId,
+) -> impl Iterator<Item = NodeId> {
+    let of_group = replicas.iter().filter(move |(id, _)| *id == group);
+    of_group.map(|(_, node)| *node)
+}
+
+/// Plans the next changes. A group is surveyed only when its placement is about to change.
+async fn plan_with_surveys(core: &Core, view: &ClusterView<'_>) -> Vec<Action> {
+    let mut surveyed = BTreeSet::new();
+    let mut unusable = BTreeSet::new();
+    loop {
+        let actions = plan(&ClusterView {
+            unusable: &unusable,
+            ..*view
+        });
+        let placed = actions.iter().find_map(|action| match action {
+            Action::Place(group, _) => view.groups.get_key_value(group),
+            _ => None,
+        });
+        let Some((group, of_leader)) = placed.filter(|(group, _)| surveyed.insert(**group)) else {
+            return actions;
+        };
+        let survey = reports::survey(core, *group, of_leader, reports::SURVEY_TIMEOUT).await;
+        let members = of_leader.voters.union(&of_leader.learners);
+        let defective = members.filter(|node| survey.defect(**node).is_some());
+        unusable.extend(defective.map(|node| (*group, *node)));
+    }
+}
+
 /// Brings the members of `meta` in line with the topology.
 async fn reconcile_meta_members(
     core: &Core,
@@ -130,18 +209,31 @@ async fn reconcile_meta_members(
     let staying = members.filter(|m| matches!(m.state, NodeState::Active | NodeState::Draining));
     let want: BTreeSet<NodeId> = staying.map(|m| m.id).collect();
     let view = core.meta_group.view();
-    let planner = MembershipPlanner {
-        me: core.node,
-        view: &view,
-        want: &want,
-        hold: &hold,
-        linked: &core.linked_nodes(topology),
-        gone,
-        active: &network_health::may_lead(core, topology),
-        locations,
-        voters_max: core.options.voters_max,
+    let linked = core.linked_nodes(topology);
+    let active = network_health::may_lead(core, topology);
+    let plan = |usable: &BTreeSet<NodeId>| {
+        let planner = MembershipPlanner {
+            me: core.node,
+            view: &view,
+            want: &want,
+            hold: &hold,
+            linked: &linked,
+            gone,
+            active: &active,
+            usable,
+            // Every member keeps its replica of `meta` until it is removed from the topology.
+            may_release: true,
+            locations,
+            voters_max: core.options.voters_max,
+        };
+        planner.step()
     };
-    match planner.step() {
+    let mut step = plan(&linked);
+    if let Some(Step::SetVoters(_) | Step::HandOver(_)) = step {
+        let survey = reports::survey(core, GroupId::META, &view, reports::SURVEY_TIMEOUT).await;
+        step = plan(&survey.usable());
+    }
+    match step {
         Some(step) => take_step(core, GroupId::META, &core.meta_group, step).await,
         None => false,
     }

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::ClusterOptions;
+use super::handover::Handovers;
 use super::locations;
 use super::metrics::Metrics;
 use super::quorum::round_down_to_odd;
@@ -26,7 +27,7 @@ use crate::erasure::Erasure;
 use crate::live::LiveState;
 use crate::meta::{MetaStore, ProposeError};
 use crate::pubsub::PubSub;
-use orama_mesh::{BoxFuture, Mesh};
+use orama_mesh::Mesh;
 use orama_raft::{Group, Groups};
 
 /// How long one change of the topology may take.
@@ -35,6 +36,9 @@ pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a node waits for its peers to confirm that its data directory is current. The wait is limited because a
 /// member may have been downgraded to a release that cannot confirm it.
 const START_CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a link must last before its node no longer counts as unreachable for `replace_after`.
+const STEADY_LINK: Duration = Duration::from_secs(10);
 
 /// The reason why a removed node must stop.
 pub(super) const REMOVED: &str =
@@ -47,9 +51,6 @@ const KNOWN_MAX: usize = limits::MEMBERS_MAX + limits::WORKERS_MAX;
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub(super) struct NoResponse(pub(super) String);
-
-/// Decides whether this node may leave; an error says why not yet.
-pub type MayLeave = Arc<dyn Fn() -> BoxFuture<'static, Result<(), String>> + Send + Sync>;
 
 /// This node's part in the cluster.
 pub(super) struct Core {
@@ -78,13 +79,21 @@ pub(super) struct Core {
     pub(super) must_rejoin: AtomicBool,
     /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
     pub(super) confirmed_at: Mutex<Instant>,
-    /// The check that is made before this node is removed.
-    pub(super) before_leaving: OnceLock<MayLeave>,
+    pub(super) handovers: Handovers,
+    /// The groups whose replicas failed to start here.
+    pub(super) failed_starts: Mutex<BTreeSet<GroupId>>,
     pub(super) tasks: Mutex<Vec<JoinHandle<()>>>,
     /// Addresses that peers reported, with at most one entry per member.
     pub(super) address_book: Mutex<BTreeMap<NodeId, Vec<String>>>,
-    /// When each member was last reached, or when this node first learned of it.
-    pub(super) contact: Mutex<BTreeMap<NodeId, Instant>>,
+    pub(super) contact: Mutex<BTreeMap<NodeId, Contact>>,
+}
+
+/// When a node was in contact with this one. Both times begin when this node first learns of it.
+pub(super) struct Contact {
+    last: Instant,
+    /// When it was last reached over a link that had lasted a while. A node that fails at every start connects too.
+    last_steady: Instant,
+    linked_since: Option<Instant>,
 }
 
 impl Core {
@@ -172,13 +181,24 @@ impl Core {
 
     /// Records which members and workers are reachable now.
     pub(super) fn record_contact(&self, topology: &Topology) {
-        let (now, linked) = (Instant::now(), self.linked_nodes(topology));
+        let now = Instant::now();
+        let linked = self.linked_nodes(topology);
+        let steady = STEADY_LINK.min(self.options.replace_after / 2);
         let mut contact = self.contact.lock();
         contact.retain(|n, _| topology.knows(*n));
         for node in topology.all_nodes().map(|node| node.id) {
-            let last_contact = contact.entry(node).or_insert(now);
-            if linked.contains(&node) {
-                *last_contact = now;
+            let contact = contact.entry(node).or_insert(Contact {
+                last: now,
+                last_steady: now,
+                linked_since: None,
+            });
+            if !linked.contains(&node) {
+                contact.linked_since = None;
+                continue;
+            }
+            contact.last = now;
+            if now - *contact.linked_since.get_or_insert(now) >= steady {
+                contact.last_steady = now;
             }
         }
     }
@@ -186,7 +206,9 @@ impl Core {
     /// For how long a member or worker could not be reached.
     pub(super) fn unreachable_for(&self, node: NodeId) -> Duration {
         let contact = self.contact.lock();
-        contact.get(&node).map_or(Duration::ZERO, Instant::elapsed)
+        contact
+            .get(&node)
+            .map_or(Duration::ZERO, |it| it.last.elapsed())
     }
 
     /// The members that have been unreachable long enough to be replaced. Only the time after `since` counts.
@@ -200,10 +222,23 @@ impl Core {
             return BTreeSet::new();
         }
         let linked = self.linked(topology);
+        let contact = self.contact.lock();
+        let is_overdue = |node: &NodeId| {
+            let contact = contact.get(node);
+            contact.is_some_and(|it| it.last_steady.elapsed() >= replace_after)
+        };
         let nodes = topology.nodes.keys().copied();
         nodes
-            .filter(|n| !linked.contains(n) && self.unreachable_for(*n) >= replace_after)
+            .filter(|node| !linked.contains(node) && is_overdue(node))
             .collect()
+    }
+
+    /// Whether nothing waits for a node's data: it is no member, or an operator removed it while it was unreachable.
+    pub(super) fn is_abandoned(&self, topology: &Topology, node: NodeId) -> bool {
+        let is_linked =
+            || node == self.node || self.mesh.as_ref().is_some_and(|it| it.linked(node));
+        let member = topology.nodes.get(&node);
+        member.is_none_or(|member| member.is_abandoned() && !is_linked())
     }
 
     /// Remembers the addresses that a peer reported.

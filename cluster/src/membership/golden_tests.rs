@@ -8,8 +8,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::starts::Start;
+use super::survey::{Progress, ReplicaReport};
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
+use crate::data::{Inventory, RestoreCopy};
 use crate::golden::{Golden, has_every_variant};
+use orama_proto::Namespace;
+use orama_proto::sql::DatabaseId;
 use orama_raft::GroupView;
 
 fn holds<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, value: &T) {
@@ -72,6 +76,14 @@ fn golden_membership_messages() {
         ("location", Request::Location),
         ("erasure", Request::ErasureOverdue),
         ("network", Request::Network),
+        (
+            "replicas",
+            Request::Replicas {
+                groups: vec![GroupId(5)],
+                patience: std::time::Duration::from_millis(500),
+            },
+        ),
+        ("handovers", Request::Handovers),
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {
@@ -120,7 +132,43 @@ fn golden_membership_messages() {
         cluster,
         members: vec![known()],
     };
+    let progress = [
+        Progress::Applied,
+        Progress::Received,
+        Progress::Behind,
+        Progress::Stopped,
+    ];
+    has_every_variant(progress.iter());
+    let database = DatabaseId {
+        namespace: Namespace::parse("shop").unwrap(),
+        created_at: Timestamp(4),
+    };
+    let reports = progress.map(|progress| {
+        let report = ReplicaReport {
+            progress,
+            is_leader: true,
+            is_disk_full: false,
+            applied: 8,
+            snapshot: 7,
+            inventory: Inventory {
+                fenced: BTreeSet::from([database.clone()]),
+                unrecoverable: BTreeSet::new(),
+                restore_copies: vec![RestoreCopy {
+                    database: database.clone(),
+                    sum: 0x1234,
+                    used_by: Some(6),
+                }],
+            },
+            without_cache: BTreeSet::from([NodeId(3)]),
+        };
+        (GroupId(5), report)
+    });
     let responses = [
+        ("reported", Response::Replicas(reports.into())),
+        (
+            "handing-over",
+            Response::Handovers(vec![(NodeId(3), vec!["why".into()])]),
+        ),
         ("done", Response::Done),
         ("joined", joined),
         ("elsewhere", Response::Redirect(known())),

@@ -10,7 +10,7 @@ use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use super::ClusterError;
 use super::core::{Core, call};
 use super::wire::{NodeAddresses, Request, Response};
-use super::{status, workers};
+use super::{handover, status, workers};
 use crate::meta::ProposeError;
 use orama_mesh::Mesh;
 
@@ -137,6 +137,12 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
         Ok(replaces) => replaces,
         Err(response) => return response,
     };
+    if let Some(old) = replaces {
+        let lost = handover::copies(core, old).await.only_there;
+        if !lost.is_empty() {
+            tracing::warn!(node = %old, name = member.name, ?lost, "a member is replaced by a node with an empty disk, and no other reachable member has some of its data");
+        }
+    }
     let record = Member {
         state: NodeState::Active,
         joined_at: Timestamp::now(),

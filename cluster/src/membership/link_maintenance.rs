@@ -36,9 +36,6 @@ const STALE_DATA_DIR: &str = "its data directory is an older copy and lacks chan
 
 const DIVERGED: &str = "its metadata has changes that the leader lacks: see the previous error";
 
-const STOPPED: &str = "its metadata replica has stopped, perhaps because the members run a newer release than this \
-    worker: restart it with their release";
-
 /// Runs as long as the node. It sets `idle` while all members are linked, which pauses the seed search.
 pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<bool>>) {
     let mut changes = core.meta.changes();
@@ -52,9 +49,6 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         core.record_contact(&topology);
         if core.meta_group.divergence().is_some() {
             core.expel(DIVERGED);
-        }
-        if core.options.worker && core.meta_group.is_stopped() {
-            core.expel(STOPPED);
         }
         core.metrics.topology(&topology, core.options.worker);
         keep(&core, &mesh, &topology, &mut link_addresses);

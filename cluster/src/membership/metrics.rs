@@ -20,6 +20,8 @@ orama_proto::metrics! {
         epoch: IntGauge("orama_cluster_epoch"),
         /// Raft groups with a replica on this node, whose leader is unknown, silent or without a quorum.
         pub(super) leaderless: IntGauge("orama_cluster_groups_without_leader"),
+        /// Replicas on this node that are not usable, by defect: stopped, fenced or disk_full.
+        pub(super) unusable: IntGaugeVec("orama_cluster_replicas_unusable", &["defect"]),
         /// 1 while most of this node's links to members flap or lose packets.
         pub(super) unstable: IntGauge("orama_cluster_node_unstable"),
         /// The link to each other node: 0 healthy, 1 degraded, 2 down.

@@ -11,6 +11,7 @@ mod erased;
 mod erasure;
 #[cfg(test)]
 mod golden_tests;
+mod handover;
 mod health;
 mod join;
 mod link_maintenance;
@@ -27,6 +28,7 @@ mod quorum;
 mod quorum_tests;
 mod readiness;
 mod replicas;
+mod reports;
 mod seed_search;
 mod seeds;
 mod server;
@@ -36,6 +38,10 @@ mod start;
 mod starts;
 mod status;
 mod stop;
+pub mod stored;
+mod survey;
+#[cfg(test)]
+mod survey_tests;
 #[cfg(test)]
 pub(crate) mod tests;
 mod wire;
@@ -55,14 +61,17 @@ use crate::live::LiveState;
 use crate::meta::MetaStore;
 use crate::pubsub::PubSub;
 use core::Core;
-pub use core::MayLeave;
 pub use erased::Deletions;
 pub use locations::{Crowding, Locations, crowding};
 use orama_mesh::{ClusterSecrets, Mesh};
 use server::MembershipServer;
 pub(crate) use start::random_cluster_id;
+use stored::{NodeData, NodeStore};
 
 pub use seeds::Seed;
+
+/// How often the log and the metadata are checked for a failure.
+const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The mesh settings of a node.
 #[derive(Debug, Clone)]
@@ -160,12 +169,16 @@ pub enum ClusterError {
 }
 
 /// The result of asking a member to leave.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Departure {
     /// The member's id, resolved in metadata that a quorum had confirmed.
     pub id: NodeId,
     /// Whether it has left already. If not, its removal continues in the background.
     pub has_left: bool,
+    /// What the member should have had but lacks. This does not hold it back.
+    pub lacking: Vec<String>,
+    /// What only this unreachable member may have had.
+    pub lost: Vec<String>,
 }
 
 /// Why an operation on the cluster was not carried out.
@@ -254,9 +267,20 @@ impl Cluster {
     pub fn live(&self) -> &LiveState {
         &self.core.live
     }
-    /// Sets the check that decides whether this node may leave the cluster. It can be set once.
-    pub fn before_leaving(&self, may_leave: MayLeave) {
-        let _ = self.core.before_leaving.set(may_leave);
+    /// Sets the store that hands over one kind of data. The store must not keep this cluster alive.
+    pub fn register_store(&self, kind: NodeData, store: Arc<dyn NodeStore>) {
+        self.core.handovers.register(kind, store);
+    }
+    /// Waits until this node's Raft log or metadata has failed, and returns the cause. The node must then stop serving,
+    /// because it no longer learns of changes such as revoked keys. A full disk is no failure.
+    pub async fn failure(&self) -> String {
+        loop {
+            // Polled, because an idle metadata group does not notice that the log has failed.
+            if let Some(cause) = self.core.meta_group.failure() {
+                return cause;
+            }
+            tokio::time::sleep(FAILURE_CHECK_INTERVAL).await;
+        }
     }
     /// The mesh, or `None` on a standalone node.
     pub fn mesh(&self) -> Option<&Mesh> {
@@ -336,7 +360,7 @@ impl Cluster {
     pub fn orphan_cleanup_paused(&self) -> bool {
         recovery_marker::orphan_cleanup_paused(&self.core.disk)
     }
-    /// Transfers this node's leaderships to voters that have caught up. Takes at most 3 s.
+    /// Transfers this node's leaderships to voters that have caught up. Takes at most 4 s.
     pub async fn step_down(&self) {
         stop::hand_over_all(&self.core).await;
     }

@@ -14,8 +14,8 @@ use super::seed_search::SeedSearch;
 use super::server::{self, MembershipServer, State};
 use super::start::{StartingNode, random_cluster_id, storage};
 use super::{
-    Cluster, ClusterError, LinkOptions, controller, health, join, link_maintenance, network_health,
-    replicas, staleness, workers,
+    Cluster, ClusterError, LinkOptions, controller, handover, health, join, link_maintenance,
+    network_health, replicas, staleness, workers,
 };
 use crate::meta::ConfirmError;
 use orama_mesh::Mesh;
@@ -141,6 +141,7 @@ async fn become_member(
         Arc::clone(idle),
     ));
     core.spawn(controller::run(Arc::clone(core)));
+    core.spawn(handover::run(Arc::clone(core)));
     core.spawn(health::run(Arc::clone(core)));
     core.spawn(network_health::run(Arc::clone(core), mesh.clone()));
     core.spawn(staleness::run(Arc::clone(core)));

@@ -10,7 +10,7 @@ use orama_proto::{GroupId, NodeId, RequestId};
 use super::core::Core;
 use super::quorum::has_quorum;
 use super::{Cluster, Departure, OperationError};
-use super::{replicas, status};
+use super::{handover, replicas, status};
 use crate::meta::ProposeError;
 
 /// How long it may take to confirm the topology before an operation is decided.
@@ -55,6 +55,26 @@ async fn set_state(
     let command = MetaCommand::SetMemberState { node, state };
     let proposed = core.meta.propose(request_id, command).await;
     proposed.map(drop).map_err(operation_error)
+}
+
+/// Records that nothing waits for an unreachable member; see [`Member::is_abandoned`].
+async fn abandon(
+    core: &Core,
+    request_id: &RequestId,
+    member: &Member,
+) -> Result<(), OperationError> {
+    let command = MetaCommand::PutMember {
+        member: Member {
+            addresses: Vec::new(),
+            ..member.clone()
+        },
+        replaces: Some(member.id),
+    };
+    match core.meta.propose(request_id, command).await {
+        // A leader of a release before 0.2.19 has removed it already.
+        Ok(_) | Err(ProposeError::Rejected(MetaRejection::Missing { .. })) => Ok(()),
+        Err(error) => Err(operation_error(error)),
+    }
 }
 
 /// Why a member must stay, or `None` if it may leave. `voters` covers `meta` and the data groups that have a leader.
@@ -123,10 +143,13 @@ impl Cluster {
 
     /// Moves all replicas off a member and removes it. Returns when that is done, or at the deadline, after which the
     /// removal continues in the background. `node` is an id or a name.
+    ///
+    /// An unreachable member is abandoned. If it may have the only copy of anything, that needs `accept_data_loss`.
     pub async fn leave(
         &self,
         request_id: &RequestId,
         node: &str,
+        accept_data_loss: bool,
         deadline: Instant,
     ) -> Result<Departure, OperationError> {
         let core = &*self.core;
@@ -141,7 +164,36 @@ impl Cluster {
                 let why = format!("{} cannot leave: {why}", member.name);
                 return Err(OperationError::Rejected(why));
             }
+        }
+        let is_reachable = core.linked(&topology).contains(&id);
+        let copies = handover::copies(core, id).await;
+        let lost = if is_reachable {
+            Vec::new()
+        } else {
+            copies.only_there
+        };
+        if !lost.is_empty() && !accept_data_loss && !member.is_abandoned() {
+            return Err(OperationError::Rejected(format!(
+                "{} cannot be reached, and removing it would lose {}. Start it again, or repeat this with \
+                 --accept-data-loss",
+                member.name,
+                lost.join(", ")
+            )));
+        }
+        if member.state != NodeState::Leaving {
             set_state(core, request_id, id, NodeState::Leaving).await?;
+        }
+        if !is_reachable && !member.is_abandoned() {
+            abandon(core, request_id, member).await?;
+        }
+        let lacking = copies.lacking;
+        if !lost.is_empty() || !lacking.is_empty() {
+            tracing::warn!(
+                node = member.name,
+                ?lost,
+                ?lacking,
+                "a member leaves without handing over all of its data"
+            );
         }
         let mut changes = core.meta.changes();
         let mut removed = core.removed.subscribe();
@@ -158,7 +210,21 @@ impl Cluster {
         // After the deadline, the removal continues in the background.
         let departure = tokio::time::timeout_at(deadline.into(), departure).await;
         let has_left = departure.unwrap_or(false);
-        Ok(Departure { id, has_left })
+        Ok(Departure {
+            id,
+            has_left,
+            lacking,
+            lost,
+        })
+    }
+
+    /// Describes the data of which no other reachable member has a usable copy. `node` is an id or a name.
+    pub async fn only_copies_on(
+        &self,
+        node: &str,
+    ) -> Result<(NodeId, Vec<String>), OperationError> {
+        let id = find(&self.topology(), node)?.id;
+        Ok((id, handover::copies(&self.core, id).await.only_there))
     }
 
     /// Raises the number of data groups. Returns whether the new groups are ready for namespaces by the deadline. If

@@ -1,7 +1,7 @@
 //! Replica placement for data groups: a pure function from the `meta` leader's view to the next change.
 //!
-//! - A placement changes when a member joins, leaves or is removed, or has long been unreachable and another can
-//!   replace it. Lost contact alone changes nothing.
+//! - A placement changes when a member joins, leaves or is removed, or when a replica has long been unreachable or
+//!   stopped and another member can replace it. Lost contact alone changes nothing.
 //! - A group's replicas are spread over as many zones as possible, then over as many machines. Balancing replica
 //!   counts across members comes last.
 //! - A group moves one replica at a time, and only after its Raft membership matches the previous placement.
@@ -33,6 +33,12 @@ pub(super) struct ClusterView<'a> {
     pub(super) linked: &'a BTreeSet<NodeId>,
     /// Members out of contact for so long that they are replaced.
     pub(super) gone: &'a BTreeSet<NodeId>,
+    /// The replicas that are not usable, in the groups that were surveyed.
+    pub(super) unusable: &'a BTreeSet<(GroupId, NodeId)>,
+    /// The replicas that have stopped. Their nodes get no further replicas.
+    pub(super) stopped: &'a BTreeSet<(GroupId, NodeId)>,
+    /// The replicas that have been stopped for so long that they are replaced.
+    pub(super) failed: &'a BTreeSet<(GroupId, NodeId)>,
     /// Members that are given no leadership, because of their links or clocks.
     pub(super) unfit: &'a BTreeSet<NodeId>,
     pub(super) locations: &'a Locations,
@@ -76,9 +82,9 @@ impl Action {
     }
 }
 
-/// The changes that are due now, at most one of each kind.
+/// The changes that are due now: every possible removal, and at most one change of each other kind.
 pub(super) fn plan(view: &ClusterView<'_>) -> Vec<Action> {
-    let mut actions: Vec<Action> = view.removal().into_iter().collect();
+    let mut actions: Vec<Action> = view.removals().collect();
     actions.extend(view.grow());
     match view.place() {
         Some(action) => actions.push(action),
@@ -94,7 +100,12 @@ impl ClusterView<'_> {
 
     /// Whether the node may get further replicas.
     fn eligible(&self, node: NodeId) -> bool {
-        self.state(node) == Some(NodeState::Active) && self.linked.contains(&node)
+        self.state(node) == Some(NodeState::Active)
+            && self.linked.contains(&node)
+            && self
+                .stopped
+                .iter()
+                .all(|(_, stopped_on)| *stopped_on != node)
     }
 
     fn grow(&self) -> Option<Action> {
@@ -121,13 +132,13 @@ impl ClusterView<'_> {
             .then_some(Action::Grow { total, open })
     }
 
-    /// Plans the removal of a leaving member that no group needs any more.
-    fn removal(&self) -> Option<Action> {
+    /// Plans the removal of the leaving members that no group needs any more.
+    fn removals(&self) -> impl Iterator<Item = Action> {
         let leaving = self.topology.nodes.values();
         leaving
             .filter(|m| m.state == NodeState::Leaving)
             .map(|m| m.id)
-            .find(|id| !self.meta.voters.contains(id) && !self.holds(*id))
+            .filter(|id| !self.meta.voters.contains(id) && !self.holds(*id))
             .filter(|_| !self.meta.changing)
             .map(Action::Remove)
     }
@@ -228,12 +239,15 @@ impl ClusterView<'_> {
         let settled = self.settled(group, current);
         let in_group = |n: &NodeId| view.voters.contains(n) || view.learners.contains(n);
         let is_leaving = |n: &NodeId| matches!(self.state(*n), Some(NodeState::Leaving) | None);
-        let is_lost = |n: &NodeId| self.gone.contains(n) && !self.linked.contains(n);
-        // A replica that has not joined the group has no data to lose, so it can be replaced during a pending change.
+        let is_lost = |n: &NodeId| {
+            (self.gone.contains(n) && !self.linked.contains(n))
+                || self.failed.contains(&(group, *n))
+        };
+        // A replica that does not vote can be replaced during a pending change, which may be waiting for that replica.
         let outgoing = current
             .replicas
             .iter()
-            .filter(|n| settled || !in_group(n))
+            .filter(|n| settled || !view.voters.contains(n))
             .find(|n| is_leaving(n) || is_lost(n));
         let mut replicas = current.replicas.clone();
         if let Some(outgoing) = outgoing {
@@ -251,17 +265,16 @@ impl ClusterView<'_> {
             let is_up_to_date = |n: &NodeId| {
                 in_group(n)
                     && self.linked.contains(n)
+                    && !self.unusable.contains(&(group, *n))
                     && (view.leader == Some(*n) || view.caught_up(*n, MAX_LAG))
             };
             if !replicas.iter().any(is_up_to_date) {
                 // This is the only up-to-date replica, so add another before removing it.
-                let can_grow = settled && current.replicas.len() < self.replicas.max(2);
+                let has_joined = !view.changing && current.replicas.iter().all(in_group);
+                let can_grow = has_joined && current.replicas.len() < self.replicas.max(2);
                 replicas = current.replicas.clone();
                 let candidate = self.best_candidate(&current.replicas, Some(*outgoing));
                 replicas.push(candidate.filter(|_| can_grow)?);
-                if !replicas.iter().any(is_up_to_date) {
-                    return None;
-                }
             }
         } else if settled && current.replicas.len() < self.replicas {
             replicas.push(self.best_candidate(&current.replicas, None)?);

@@ -16,6 +16,8 @@ struct World {
     groups: BTreeMap<GroupId, GroupView>,
     linked: BTreeSet<NodeId>,
     gone: BTreeSet<NodeId>,
+    unusable: BTreeSet<(GroupId, NodeId)>,
+    failed: BTreeSet<(GroupId, NodeId)>,
     locations: Locations,
     unfit: BTreeSet<NodeId>,
     recently_moved: BTreeSet<GroupId>,
@@ -34,6 +36,8 @@ impl World {
             groups: BTreeMap::new(),
             linked: BTreeSet::new(),
             gone: BTreeSet::new(),
+            unusable: BTreeSet::new(),
+            failed: BTreeSet::new(),
             locations: Locations::new(),
             unfit: BTreeSet::new(),
             recently_moved: BTreeSet::new(),
@@ -93,6 +97,9 @@ impl World {
             groups: &self.groups,
             linked: &self.linked,
             gone: &self.gone,
+            unusable: &self.unusable,
+            stopped: &self.failed,
+            failed: &self.failed,
             unfit: &self.unfit,
             locations: &self.locations,
             recently_moved: &self.recently_moved,
@@ -322,6 +329,30 @@ fn a_dead_node_is_replaced_once_a_spare_exists() {
     world.linked.insert(NodeId(3));
     world.settle();
     assert_eq!(world.counts(), [3, 3, 3, 3]);
+}
+
+#[test]
+fn a_replica_that_stays_stopped_is_replaced_and_its_node_gets_no_other() {
+    let mut world = World::new(4, 1);
+    world.settle();
+    let replicas = |world: &World| world.topology.groups[&GroupId(1)].replicas.clone();
+    let stopped = replicas(&world)[1];
+    world.failed.insert((GroupId(1), stopped));
+    world.settle();
+    assert_eq!(replicas(&world).len(), 3);
+    assert!(!replicas(&world).contains(&stopped));
+}
+
+#[test]
+fn the_last_usable_replica_stays_in_the_placement() {
+    let mut world = World::new(2, 1);
+    world.settle();
+    world.state(1, NodeState::Leaving);
+    world.unusable.insert((GroupId(1), NodeId(2)));
+    assert_eq!(world.plan(), []);
+    world.unusable.clear();
+    world.settle();
+    assert_eq!(world.topology.groups[&GroupId(1)].replicas, [NodeId(2)]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 //!
 //! - A voter is removed only if the rest keep a quorum, and not before its replacement, if there is one, has caught
 //!   up.
+//! - Only a usable replica becomes a voter or the leader.
 //! - The number of voters is odd. Two and four voters tolerate no more failures than one and three, and make every
 //!   write wait for more nodes. Two nodes therefore run one voter and one learner.
 //! - If there are more candidates than voters, the voters are spread over zones and machines.
@@ -32,6 +33,10 @@ pub(super) struct MembershipPlanner<'a> {
     pub(super) gone: &'a BTreeSet<NodeId>,
     /// Nodes that may lead.
     pub(super) active: &'a BTreeSet<NodeId>,
+    /// Nodes whose replicas are usable.
+    pub(super) usable: &'a BTreeSet<NodeId>,
+    /// Whether replicas outside `hold` may be removed, because enough of the others have their data.
+    pub(super) may_release: bool,
     pub(super) locations: &'a Locations,
     pub(super) voters_max: usize,
 }
@@ -92,8 +97,12 @@ impl MembershipPlanner<'_> {
         if let Some(step) = self.change_voters() {
             return Some(step);
         }
-        if let Some(node) = view.learners.iter().find(|n| !self.hold.contains(n)) {
+        let outgoing = view.learners.iter().find(|n| !self.hold.contains(n));
+        if let Some(node) = outgoing.filter(|_| self.may_release) {
             return Some(Step::RemoveLearner(*node));
+        }
+        if !self.usable.contains(&self.me) {
+            return self.successor(&view.voters, false).map(Step::HandOver);
         }
         if !self.active.contains(&self.me) {
             return self.successor(&view.voters, true).map(Step::HandOver);
@@ -108,6 +117,7 @@ impl MembershipPlanner<'_> {
     fn ready(&self, node: NodeId) -> bool {
         self.view.learners.contains(&node)
             && self.linked.contains(&node)
+            && self.usable.contains(&node)
             && self.view.caught_up(node, MAX_LAG)
     }
 
@@ -120,6 +130,7 @@ impl MembershipPlanner<'_> {
                 *n != self.me
                     && self.view.voters.contains(n)
                     && self.linked.contains(n)
+                    && self.usable.contains(n)
                     && self.view.caught_up(*n, MAX_LAG)
             })
             .filter(|n| !active_only || self.active.contains(n))
@@ -131,7 +142,8 @@ impl MembershipPlanner<'_> {
             same if same == self.view.voters => self.spread_voters()?,
             new => new,
         };
-        if !has_quorum(&new, self.linked) {
+        let releases = !self.view.voters.is_subset(self.hold);
+        if !has_quorum(&new, self.linked) || (releases && !self.may_release) {
             return None;
         }
         if !new.contains(&self.me)
@@ -180,6 +192,7 @@ impl MembershipPlanner<'_> {
             };
             candidates.push((
                 priority,
+                !self.usable.contains(node),
                 *node != self.me,
                 !self.linked.contains(node),
                 !self.active.contains(node),
@@ -194,6 +207,6 @@ impl MembershipPlanner<'_> {
         }
         candidates.sort_unstable();
         candidates.truncate(size);
-        Some(candidates.into_iter().map(|entry| entry.4).collect())
+        Some(candidates.into_iter().map(|entry| entry.5).collect())
     }
 }

@@ -33,6 +33,8 @@ struct Case {
     linked: BTreeSet<NodeId>,
     gone: BTreeSet<NodeId>,
     active: BTreeSet<NodeId>,
+    usable: BTreeSet<NodeId>,
+    may_release: bool,
     locations: Locations,
 }
 
@@ -46,6 +48,8 @@ impl Case {
             linked: set(&all),
             gone: set(&[]),
             active: set(&all),
+            usable: set(&all),
+            may_release: true,
             locations: Locations::new(),
         }
     }
@@ -66,6 +70,14 @@ impl Case {
         self.active.remove(&NodeId(node));
         self
     }
+    fn unusable(mut self, node: u64) -> Self {
+        self.usable.remove(&NodeId(node));
+        self
+    }
+    fn held_back(mut self) -> Self {
+        self.may_release = false;
+        self
+    }
     /// Each letter is the zone of the next node.
     fn zones(mut self, zones: &str) -> Self {
         let location = |zone: char| Location {
@@ -84,6 +96,8 @@ impl Case {
             linked: &self.linked,
             gone: &self.gone,
             active: &self.active,
+            usable: &self.usable,
+            may_release: self.may_release,
             locations: &self.locations,
             voters_max: 5,
         }
@@ -172,6 +186,33 @@ fn a_leaving_voter_is_demoted_and_a_leaving_leader_hands_over() {
 }
 
 #[test]
+fn an_outgoing_replica_stays_until_its_data_is_released() {
+    assert_eq!(Case::new(&[1], &[2], &[2]).held_back().step(), None);
+    assert_eq!(Case::new(&[1], &[2], &[2]).unusable(2).step(), None);
+    assert_eq!(
+        Case::new(&[1, 2, 3], &[4], &[1, 2, 4]).held_back().step(),
+        None
+    );
+    assert_eq!(
+        Case::new(&[1, 2, 4], &[3], &[1, 2, 4]).held_back().step(),
+        None
+    );
+    let growing = Case::new(&[1], &[2, 3], &[1, 2, 3]).held_back();
+    assert_eq!(growing.step(), voters(&[1, 2, 3]), "nothing is removed");
+}
+
+#[test]
+fn a_usable_replica_leads_if_there_is_one() {
+    let three = || Case::new(&[1, 2, 3], &[], &[1, 2, 3]);
+    let to = |node| Some(Step::HandOver(NodeId(node)));
+    assert_eq!(three().unusable(1).unusable(2).step(), to(3));
+    assert_eq!(three().unusable(1).drained(2).step(), to(3));
+    assert_eq!(three().unusable(1).drained(2).unusable(3).step(), to(2));
+    assert_eq!(three().unusable(1).unusable(2).unusable(3).step(), None);
+    assert_eq!(three().drained(1).unusable(2).unusable(3).step(), None);
+}
+
+#[test]
 fn no_change_starts_without_a_quorum() {
     let cut = Case::new(&[1, 2, 3], &[4], &[1, 2, 3, 4, 5]);
     assert_eq!(cut.dead(2).dead(3).step(), None);
@@ -199,6 +240,7 @@ proptest! {
     fn no_step_endangers_the_group(
         voters in nodes(), learners in nodes(), want in nodes(), more in nodes(),
         linked in nodes(), gone in nodes(), active in nodes(), slow in nodes(),
+        usable in nodes(), may_release: bool,
     ) {
         let me = NodeId(1);
         let mut voters = voters;
@@ -216,24 +258,26 @@ proptest! {
         };
         let planner = MembershipPlanner {
             me, view: &view, want: &want, hold: &hold, linked: &linked, gone: &gone,
-            active: &active, locations: &Locations::new(), voters_max: 5,
+            active: &active, usable: &usable, may_release, locations: &Locations::new(), voters_max: 5,
         };
         match planner.step() {
             None => {}
             Some(Step::AddLearner(node)) => prop_assert!(hold.contains(&node) && !all.contains(&node)),
             Some(Step::RemoveLearner(node)) => {
-                prop_assert!(view.learners.contains(&node) && !hold.contains(&node));
+                prop_assert!(view.learners.contains(&node) && !hold.contains(&node) && may_release);
             }
             Some(Step::HandOver(node)) => {
+                prop_assert!(usable.contains(&node));
                 prop_assert!(view.voters.contains(&node) && linked.contains(&node) && !slow.contains(&node));
             }
             Some(Step::SetVoters(new)) => {
                 prop_assert!(!new.is_empty() && new.len() <= 5 && new.len() % 2 == 1);
                 prop_assert!(new.is_subset(&want));
+                prop_assert!(may_release || view.voters.is_subset(&hold));
                 prop_assert!(has_quorum(&new, &linked) && has_quorum(&view.voters, &linked));
                 // Every new voter is reachable and has caught up.
                 for node in new.difference(&view.voters) {
-                    prop_assert!(linked.contains(node) && !slow.contains(node));
+                    prop_assert!(linked.contains(node) && !slow.contains(node) && usable.contains(node));
                 }
                 // A reachable voter is removed only if it is leaving, or to make the number of voters odd.
                 let lost: Vec<_> = view.voters.difference(&new)

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use orama_proto::api::ReplicaDefect;
 use orama_proto::topology::{Placement, Topology};
 use orama_proto::{GroupId, NodeId};
 
@@ -12,9 +13,9 @@ use super::core::Core;
 use super::locations::Locations;
 use super::quorum::{MembershipPlanner, Step};
 use super::wire::{Request, Response};
-use super::{controller, network_health, status};
+use super::{controller, network_health, reports, status};
 use crate::meta::ProposeError;
-use orama_raft::{Group, GroupView, OpenFault, StartMode};
+use orama_raft::{Group, OpenFault, StartMode};
 
 /// How often the replicas are checked when no change is announced.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -22,6 +23,8 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 const RETRY_DELAY: Duration = Duration::from_millis(20);
 /// How long it may take to confirm the topology before a replica is founded or deleted.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long the replicas may take to report before an operator or the controller moves a group's leadership.
+const LEADER_SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long handing over a group's leadership may take.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -34,7 +37,7 @@ pub(super) async fn run(core: Arc<Core>) {
         announce_founded(&core).await;
         let mut has_changed = reconcile_members(&core).await;
         has_changed |= drop_replicas(&core).await;
-        count_leaderless(&core);
+        update_metrics(&core);
         if has_changed {
             tokio::time::sleep(RETRY_DELAY).await;
             continue;
@@ -75,8 +78,14 @@ pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
         } else {
             core.data.start(group, StartMode::Wait).await.map(drop)
         };
-        if let Err(error) = result {
-            tracing::error!(%group, %error, "a replica cannot be started");
+        match result {
+            Ok(()) => {
+                core.failed_starts.lock().remove(&group);
+            }
+            Err(error) => {
+                core.failed_starts.lock().insert(group);
+                tracing::error!(%group, %error, "a replica cannot be started");
+            }
         }
     });
     futures::future::join_all(starts).await;
@@ -149,44 +158,44 @@ async fn reconcile_members(core: &Core) -> bool {
     let linked = core.linked(&topology);
     let gone = core.replaceable(&topology, None);
     let active = network_health::may_lead(core, &topology);
-    let steps = topology.groups.iter().filter(|(_, p)| p.formed);
-    let steps = steps.filter_map(|(id, placement)| {
+    let formed = topology.groups.iter().filter(|(_, p)| p.formed);
+    let steps = formed.map(|(id, placement)| async {
         let group = core.groups.get(*id)?;
         let view = group.view();
         let want: BTreeSet<NodeId> = placement.replicas.iter().copied().collect();
-        let planner = MembershipPlanner {
-            me: core.node,
-            view: &view,
-            want: &want,
-            hold: &want,
-            linked: &linked,
-            gone: &gone,
-            active: &active,
-            // No locations are needed, because the placement already spreads the replicas over zones.
-            locations: &Locations::new(),
-            voters_max: want.len(),
+        // No locations are needed, because the placement already spreads the replicas over zones.
+        let locations = Locations::new();
+        let plan = |usable: &BTreeSet<NodeId>, may_release| {
+            let planner = MembershipPlanner {
+                me: core.node,
+                view: &view,
+                want: &want,
+                hold: &want,
+                linked: &linked,
+                gone: &gone,
+                active: &active,
+                usable,
+                may_release,
+                locations: &locations,
+                voters_max: want.len(),
+            };
+            planner.step()
         };
-        let step = planner.step()?;
-        let remaining = remaining(&view, &step, &linked);
-        // Wait until the remaining replicas have the live state, or removing a replica could lose it.
-        let is_safe = remaining.is_none_or(|remaining| core.live.can_rely_on(*id, &remaining));
-        is_safe.then_some((*id, group, step))
+        // Plan for the best case first, so that a settled group costs no requests.
+        let mut presumed = linked.clone();
+        if reports::own_fault(core, *id).is_some() {
+            presumed.remove(&core.node);
+        }
+        let mut step = plan(&presumed, true)?;
+        if !matches!(step, Step::AddLearner(_)) {
+            let survey = reports::survey(core, *id, &view, reports::SURVEY_TIMEOUT).await;
+            let may_release = survey.may_release(&reports::holders(core, &topology, *id));
+            step = plan(&survey.usable(), may_release)?;
+        }
+        let is_outdated = core.meta.topology().groups.get(id) != Some(placement);
+        Some(!is_outdated && controller::take_step(core, *id, &group, step).await)
     });
-    let steps: Vec<_> = steps.collect();
-    let results = steps
-        .iter()
-        .map(|(id, group, step)| controller::take_step(core, *id, group, step.clone()));
-    futures::future::join_all(results).await.contains(&true)
-}
-
-/// The reachable voters that remain after a step that removes a member. `None` for other steps.
-fn remaining(view: &GroupView, step: &Step, linked: &BTreeSet<NodeId>) -> Option<Vec<NodeId>> {
-    let remaining: BTreeSet<NodeId> = match step {
-        Step::SetVoters(voters) if !voters.is_superset(&view.voters) => voters.clone(),
-        Step::RemoveLearner(_) => view.voters.clone(),
-        _ => return None,
-    };
-    Some(remaining.intersection(linked).copied().collect())
+    futures::future::join_all(steps).await.contains(&Some(true))
 }
 
 /// Deletes replicas that neither the topology nor their group needs.
@@ -227,14 +236,22 @@ async fn drop_replicas(core: &Core) -> bool {
     has_changed
 }
 
-fn count_leaderless(core: &Core) {
+fn update_metrics(core: &Core) {
     let topology = core.meta.topology();
-    let replicas = placed_on(&topology, core.node).filter_map(|(group, _)| core.groups.get(group));
-    let replicas = replicas.chain([core.meta_group.clone()]);
-    let count = replicas.filter(|g| !g.has_leader()).count();
-    core.metrics
-        .leaderless
-        .set(i64::try_from(count).unwrap_or(i64::MAX));
+    let placed = placed_on(&topology, core.node).map(|(group, _)| group);
+    let ids = Vec::from_iter(placed.chain([GroupId::META]));
+    let gauge = |count: usize| i64::try_from(count).unwrap_or(i64::MAX);
+    let replicas = ids.iter().filter_map(|id| running(core, *id));
+    let leaderless = replicas.filter(|group| !group.has_leader()).count();
+    core.metrics.leaderless.set(gauge(leaderless));
+    let faults = Vec::from_iter(ids.iter().filter_map(|id| reports::own_fault(core, *id)));
+    for defect in ReplicaDefect::FAULTS {
+        let count = faults.iter().filter(|fault| **fault == defect).count();
+        let unusable = &core.metrics.unusable;
+        unusable
+            .with_label_values(&[defect.as_str()])
+            .set(gauge(count));
+    }
 }
 
 /// A group that runs here.
@@ -267,8 +284,17 @@ pub(super) async fn move_leader(
 /// Hands the leadership of a group from this node to `to`.
 pub(super) async fn hand_over(core: &Core, group: GroupId, to: NodeId) -> Result<(), String> {
     let running = running(core, group).ok_or_else(|| format!("{group} does not run here"))?;
-    if running.view().leader != Some(core.node) {
+    let view = running.view();
+    if view.leader != Some(core.node) {
         return Err(format!("this node does not lead {group}"));
+    }
+    let survey = reports::survey(core, group, &view, LEADER_SURVEY_TIMEOUT).await;
+    // The transfer itself waits for a replica that is only slow.
+    if let Some(defect) = survey.defect(to).filter(|defect| defect.is_fault()) {
+        return Err(format!(
+            "the replica of {group} on that node {}",
+            defect.describe()
+        ));
     }
     let _paused = core.live.pause(group).await;
     let deadline = Instant::now() + HAND_OVER_TIMEOUT;

@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
-use super::{join, network_health, replicas, status, workers};
+use super::{join, network_health, replicas, reports, status, workers};
 use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
 
@@ -155,10 +155,27 @@ impl MembershipServer {
             (Request::MetadataHash { after }, Some(core)) => {
                 Ok(Response::MetadataHash(core.meta_group.hash_after(after)))
             }
-            (Request::Needed, Some(core)) => match core.before_leaving.get() {
-                Some(may_leave) => Ok(done_or_retry(may_leave().await)),
-                None => Ok(Response::Done),
-            },
+            (Request::Needed, Some(core)) => {
+                if core.handovers.is_complete(core.node).await {
+                    Ok(Response::Done)
+                } else {
+                    Ok(Response::RetryLater("its data is being copied".into()))
+                }
+            }
+            (Request::Handovers, Some(core)) => Ok(Response::Handovers(core.handovers.waiting())),
+            (
+                Request::Replicas {
+                    mut groups,
+                    patience,
+                },
+                Some(core),
+            ) => {
+                groups.truncate(limits::DATA_GROUPS_MAX + 1);
+                let patience = patience.min(reports::SURVEY_TIMEOUT);
+                Ok(Response::Replicas(
+                    reports::own(&core, &groups, patience).await,
+                ))
+            }
             (Request::Lead { group, to }, Some(core)) => {
                 Ok(done_or_retry(replicas::hand_over(&core, group, to).await))
             }

@@ -12,6 +12,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::core::Core;
+use super::handover::Handovers;
 use super::locations::LocationCache;
 use super::metrics::Metrics;
 use super::starts::Starts;
@@ -132,7 +133,8 @@ impl StartingNode {
             was_member: AtomicBool::new(false),
             must_rejoin: AtomicBool::new(false),
             confirmed_at: Mutex::new(Instant::now()),
-            before_leaving: OnceLock::new(),
+            handovers: Handovers::default(),
+            failed_starts: Mutex::default(),
             tasks: Mutex::default(),
             address_book: Mutex::default(),
             contact: Mutex::default(),

@@ -3,76 +3,156 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use orama_proto::api::{ClusterGroup, ClusterNode, ClusterStatus};
-use orama_proto::topology::Member;
+use orama_proto::api::{ClusterGroup, ClusterNode, ClusterStatus, ReplicaDefect, UnusableReplica};
+use orama_proto::topology::{Member, NodeState, Topology};
 use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
+use super::survey::Survey;
 use super::wire::{Request, Response};
-use super::{erasure, health, locations, network_health};
+use super::{erasure, handover, health, locations, network_health, reports};
 use orama_raft::GroupView;
 
 /// How long members may take to report their groups.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The groups that run here, `meta` first.
+/// The groups that run here or have failed to start, `meta` first.
 pub(super) fn local_views(core: &Core) -> Vec<(GroupId, GroupView)> {
     let groups = (1..=core.meta.topology().data_groups).map(GroupId);
-    let data = groups.filter_map(|g| Some((g, core.groups.get(g)?.view())));
+    let data = groups.filter_map(|id| match core.groups.get(id) {
+        Some(group) => Some((id, group.view())),
+        None if core.failed_starts.lock().contains(&id) => {
+            let view = GroupView {
+                stopped: true,
+                ..GroupView::default()
+            };
+            Some((id, view))
+        }
+        None => None,
+    });
     let meta = (GroupId::META, core.meta_group.view());
     std::iter::once(meta).chain(data).collect()
 }
 
-/// Collects each member's view of each group, and the members that did not respond.
-async fn gather(
-    core: &Core,
-    within: Duration,
-) -> (Vec<(NodeId, GroupId, GroupView)>, BTreeSet<NodeId>) {
+/// Each member's view of each group.
+pub(super) struct Views {
+    all: Vec<(NodeId, GroupId, GroupView)>,
+    /// The members that did not respond.
+    silent: BTreeSet<NodeId>,
+}
+
+/// Collects the views of all members.
+pub(super) async fn views(core: &Core, within: Duration) -> Views {
     let topology = core.meta.topology();
     let members = topology.nodes.keys().copied();
     let others: Vec<NodeId> = members.filter(|n| *n != core.node).collect();
     let linked = core.linked(&topology);
     let responses = others.iter().map(|node| async {
-        match linked.contains(node) {
-            true => core.call(*node, &Request::Views, within).await.ok(),
-            false => None,
+        if !linked.contains(node) {
+            return None;
         }
+        core.call(*node, &Request::Views, within).await.ok()
     });
     let responses = futures::future::join_all(responses).await;
     let mut silent = BTreeSet::new();
     let local_views = local_views(core).into_iter();
-    let mut views: Vec<_> = local_views.map(|(g, v)| (core.node, g, v)).collect();
+    let mut all: Vec<_> = local_views.map(|(g, v)| (core.node, g, v)).collect();
     for (node, response) in others.into_iter().zip(responses) {
         if let Some(Response::Views(peer_views)) = response {
-            views.extend(peer_views.into_iter().map(|(g, v)| (node, g, v)));
+            all.extend(peer_views.into_iter().map(|(g, v)| (node, g, v)));
         } else {
             silent.insert(node);
         }
     }
-    (views, silent)
+    Views { all, silent }
 }
 
-/// Picks the most reliable view of each group. A leader's own view is preferred, and then the highest term.
-fn best(views: Vec<(NodeId, GroupId, GroupView)>) -> BTreeMap<GroupId, (NodeId, GroupView)> {
-    let mut best: BTreeMap<GroupId, (NodeId, GroupView)> = BTreeMap::new();
-    let rank = |node: NodeId, v: &GroupView| (v.leader == Some(node), v.term, v.applied);
-    for (node, group, view) in views {
-        let current = best.get(&group);
-        if current.is_none_or(|(other, current)| rank(node, &view) > rank(*other, current)) {
-            best.insert(group, (node, view));
-        }
+impl Views {
+    /// The replicas that have stopped.
+    pub(super) fn stopped(&self) -> BTreeSet<(GroupId, NodeId)> {
+        let stopped = self.all.iter().filter(|(_, _, view)| view.stopped);
+        stopped.map(|(node, group, _)| (*group, *node)).collect()
     }
-    best
+
+    /// Picks the most reliable view of each group. A running replica is preferred, since a stopped one keeps its last
+    /// view for ever. Then comes a leader's own view, and then the highest term.
+    fn best(&self) -> BTreeMap<GroupId, (NodeId, GroupView)> {
+        let mut best: BTreeMap<GroupId, (NodeId, GroupView)> = BTreeMap::new();
+        let rank =
+            |node: NodeId, v: &GroupView| (!v.stopped, v.leader == Some(node), v.term, v.applied);
+        for (node, group, view) in &self.all {
+            let current = best.get(group);
+            if current.is_none_or(|(other, current)| rank(*node, view) > rank(*other, current)) {
+                best.insert(*group, (*node, view.clone()));
+            }
+        }
+        best
+    }
+
+    /// Data groups as their leaders see them.
+    pub(super) fn of_leaders(&self) -> BTreeMap<GroupId, GroupView> {
+        let best = self.best().into_iter();
+        let led = best.filter(|(group, (node, view))| {
+            *group != GroupId::META && view.leader == Some(*node) && !view.stopped
+        });
+        led.map(|(group, (_, view))| (group, view)).collect()
+    }
 }
 
 /// Data groups as their leaders see them.
 pub(super) async fn leaders(core: &Core, within: Duration) -> BTreeMap<GroupId, GroupView> {
-    let (views, _) = gather(core, within).await;
-    best(views)
-        .into_iter()
-        .filter(|(group, (node, view))| *group != GroupId::META && view.leader == Some(*node))
-        .map(|(group, (_, view))| (group, view))
-        .collect()
+    views(core, within).await.of_leaders()
+}
+
+/// The best view of each group with its survey, and the members that did not respond.
+async fn survey_groups(
+    core: &Core,
+    within: Duration,
+) -> (
+    BTreeMap<GroupId, GroupView>,
+    BTreeMap<GroupId, Survey>,
+    BTreeSet<NodeId>,
+) {
+    let views = views(core, within).await;
+    let best = views.best().into_iter();
+    let best = BTreeMap::from_iter(best.map(|(group, (_, view))| (group, view)));
+    let surveys = reports::survey_all(core, &best, within).await;
+    (best, surveys, views.silent)
+}
+
+/// What a leaving member waits for in its groups.
+fn waiting_in_groups(
+    core: &Core,
+    topology: &Topology,
+    node: NodeId,
+    views: &BTreeMap<GroupId, GroupView>,
+    surveys: &BTreeMap<GroupId, Survey>,
+) -> Vec<String> {
+    let mut waiting = Vec::new();
+    for ((group, view), survey) in views.iter().zip(surveys.values()) {
+        let is_member = view.voters.contains(&node) || view.learners.contains(&node);
+        if *group == GroupId::META || !is_member {
+            continue;
+        }
+        for reason in handover::waiting_in_group(core, topology, *group, view, survey) {
+            if !waiting.contains(&reason) {
+                waiting.push(reason);
+            }
+        }
+    }
+    waiting
+}
+
+fn unusable_replicas(view: &GroupView, survey: &Survey) -> Vec<UnusableReplica> {
+    let members = view.voters.union(&view.learners);
+    let unusable = members.filter_map(|node| {
+        Some(UnusableReplica {
+            node: node.to_string(),
+            defect: survey.defect(*node)?,
+            fenced: survey.fenced_on(*node).map(handover::describe).collect(),
+        })
+    });
+    unusable.collect()
 }
 
 /// The cluster's status as operators see it.
@@ -80,24 +160,30 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let within = deadline.saturating_duration_since(Instant::now());
     let within = within.min(REQUEST_TIMEOUT);
     let initial_topology = core.meta.topology();
-    let ((views, silent), mut healths, mut locations, mut overdue, network) = tokio::join!(
-        gather(core, within),
+    let (groups, mut handovers, mut healths, mut locations, mut overdue, network) = tokio::join!(
+        survey_groups(core, within),
+        handover::gather(core, &initial_topology, within),
         health::gather(core, within),
         locations::gather(core, &initial_topology, within),
         erasure::gather(core, &initial_topology, within),
         network_health::problems(core, &initial_topology, within)
     );
-    let mut best = best(views);
+    let (best, surveys, silent) = groups;
     let topology = core.meta.topology();
     let linked = core.linked_nodes(&topology);
     // The leader's view takes priority over this node's last known leader.
-    let meta = best
-        .get(&GroupId::META)
-        .map(|(_, v)| v.clone())
-        .unwrap_or_default();
+    let meta = best.get(&GroupId::META).cloned().unwrap_or_default();
     let mut describe = |m: &Member| {
         let health = healths.remove(&m.id).unwrap_or_default();
         let location = locations.remove(&m.id).unwrap_or_default();
+        let mut waiting_for = Vec::new();
+        if m.state == NodeState::Leaving {
+            if !linked.contains(&m.id) && !m.is_abandoned() {
+                waiting_for.push(format!("{name} to return and hand over its data, or a new `orama cluster leave {name}` to give up on it", name = m.name));
+            }
+            waiting_for.extend(waiting_in_groups(core, &topology, m.id, &best, &surveys));
+            waiting_for.extend(handovers.remove(&m.id).unwrap_or_default());
+        }
         ClusterNode {
             id: m.id.to_string(),
             name: m.name.clone(),
@@ -125,6 +211,8 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
             clock_ahead_ms: health.clock_ahead_ms,
             metadata_differ: health.metadata_differ,
             erasure_overdue: overdue.remove(&m.id).unwrap_or_default(),
+            waiting_for,
+            only_copy_of: Vec::new(),
         }
     };
     let mut nodes: Vec<ClusterNode> = topology.nodes.values().map(&mut describe).collect();
@@ -133,20 +221,27 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     workers.sort_by(|a, b| a.name.cmp(&b.name));
     let groups = (0..=topology.data_groups).map(GroupId);
     let groups = groups.map(|group| {
-        let mut view = best.remove(&group).map(|(_, v)| v).unwrap_or_default();
+        let mut view = best.get(&group).cloned().unwrap_or_default();
+        let survey = surveys.get(&group).cloned().unwrap_or_default();
         // Omit workers from the learners: they replicate the metadata, but no group depends on them.
         view.learners
             .retain(|node| !topology.workers.contains_key(node));
         let ids = |nodes: &BTreeSet<NodeId>| nodes.iter().map(NodeId::to_string).collect();
+        // Its followers name a stopped leader until they have elected another.
+        let leader = view
+            .leader
+            .filter(|node| survey.defect(*node) != Some(ReplicaDefect::Stopped));
         ClusterGroup {
             id: group.0,
             name: group.to_string(),
-            leader: view.leader.map(|n| n.to_string()),
+            leader: leader.map(|n| n.to_string()),
             term: view.term,
             last: view.last,
             applied: view.applied,
             voters: ids(&view.voters),
             learners: ids(&view.learners),
+            unusable: unusable_replicas(&view, &survey),
+            lost: survey.lost().iter().map(handover::describe).collect(),
         }
     });
     let name = |n: &NodeId| topology.nodes.get(n).map(|m| m.name.clone());

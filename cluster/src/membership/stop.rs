@@ -1,5 +1,6 @@
 //! Stops a node: hands over leadership, stops the groups, closes the links.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,7 @@ use orama_proto::topology::{NodeState, Release};
 use super::core::Core;
 use super::server::MembershipServer;
 use super::wire::Request;
-use super::{network_health, quorum, replicas};
+use super::{network_health, quorum, replicas, reports};
 
 pub(super) async fn shutdown(core: &Core, server: Option<&MembershipServer>) {
     core.stop_tasks().await;
@@ -39,6 +40,7 @@ async fn announce_shutdown(core: &Core) {
 /// Transfers leaderships to voters that have caught up, so that no request waits for an election.
 pub(super) async fn hand_over_all(core: &Core) {
     const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
+    const SURVEY_TIMEOUT: Duration = Duration::from_millis(400);
     let topology = core.meta.topology();
     let linked = core.linked(&topology);
     if linked.len() < 2 {
@@ -46,17 +48,29 @@ pub(super) async fn hand_over_all(core: &Core) {
     }
     let may_lead = network_health::may_lead(core, &topology);
     let ids = (0..=topology.data_groups).map(GroupId);
-    let transfers = ids.filter_map(|id| {
+    let running = ids.filter_map(|id| Some((id, replicas::running(core, id)?.view())));
+    let led = BTreeMap::from_iter(running.filter(|(_, view)| view.leader == Some(core.node)));
+    let surveys = reports::survey_all(core, &led, SURVEY_TIMEOUT).await;
+    let transfers = surveys.iter().filter_map(|(id, survey)| {
+        let id = *id;
         let group = replicas::running(core, id)?;
         let view = group.view();
         let successors = view.voters.iter().filter(|n| {
             **n != core.node && linked.contains(n) && view.caught_up(**n, quorum::MAX_LAG)
         });
-        let successor = successors.min_by_key(|n| {
+        // Any successor is better than an election, but a usable one is best.
+        let successor = *successors.min_by_key(|n| {
             let state = topology.nodes.get(n).map(|m| m.state);
-            (state != Some(NodeState::Active), !may_lead.contains(n), **n)
+            let defect = survey.defect(**n);
+            let fault = defect.filter(|defect| defect.is_fault());
+            (
+                fault,
+                state != Some(NodeState::Active),
+                defect,
+                !may_lead.contains(n),
+                **n,
+            )
         })?;
-        let successor = *successor;
         (view.leader == Some(core.node)).then_some(async move {
             let _paused = core.live.pause(id).await;
             let deadline = Instant::now() + HAND_OVER_TIMEOUT;

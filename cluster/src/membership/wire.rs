@@ -2,12 +2,15 @@
 //!
 //! [`Service::Membership`]: orama_mesh::Service::Membership
 
+use std::time::Duration;
+
 use orama_mesh::{Rpc, Service};
 use orama_proto::topology::{ClusterId, Location, Member};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
 use super::starts::Start;
+use super::survey::ReplicaReport;
 use orama_mesh::LinkStates;
 use orama_raft::GroupView;
 
@@ -73,7 +76,7 @@ pub(super) enum Request {
     Views,
     /// Requests that the group's leader hand over to another node.
     Lead { group: GroupId, to: NodeId },
-    /// Checks whether a leaving node's data is still needed.
+    /// Checks whether a leaving node has handed over its data. Only `Done` allows its removal.
     Needed,
     /// Requests the node's free disk space and time.
     Health,
@@ -92,6 +95,14 @@ pub(super) enum Request {
     ErasureOverdue,
     /// Requests the node's view of its links, and its Raft timing. Since release 0.2.17.
     Network,
+    /// Requests reports on the node's replicas of these groups. This and the next request exist since release 0.2.19.
+    Replicas {
+        groups: Vec<GroupId>,
+        /// How long a replica may wait for entries that it lacks.
+        patience: Duration,
+    },
+    /// Requests what the leaving members wait for, of the handovers that the node runs.
+    Handovers,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -128,6 +139,8 @@ pub(super) enum Response {
         links: LinkStates,
         raft_heartbeat_ms: u64,
     },
+    Replicas(Vec<(GroupId, ReplicaReport)>),
+    Handovers(Vec<(NodeId, Vec<String>)>),
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Reads of functions, namespaces, API keys, secrets and triggers from the catalog in local memory.
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use orama_proto::api::NamespaceInfo;
@@ -266,6 +266,18 @@ impl MetaStore {
             let mut functions = contents.functions.values();
             let uses_module = |v: &Arc<FunctionVersion>| v.blobs().any(|(cid, _)| cid == module);
             functions.any(|f| f.versions.values().any(uses_module))
+        })
+    }
+
+    /// The versions that refer to any of these blobs.
+    pub(crate) fn versions_with_blobs(
+        &self,
+        blobs: &BTreeSet<ContentId>,
+    ) -> Vec<Arc<FunctionVersion>> {
+        self.read(|catalog| {
+            let versions = all_versions(catalog);
+            let versions = versions.filter(|it| it.blobs().any(|(cid, _)| blobs.contains(&cid)));
+            versions.cloned().collect()
         })
     }
 

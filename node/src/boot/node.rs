@@ -169,7 +169,9 @@ async fn hand_over(
         tokio::time::sleep(drain_delay).await;
         loop {
             let deadline = Instant::now() + LEAVE_TIMEOUT;
-            let result = cluster.leave(&RequestId::random(), &node, deadline).await;
+            let result = cluster
+                .leave(&RequestId::random(), &node, false, deadline)
+                .await;
             if let Err(error) = result {
                 tracing::info!(%error, "this node will leave the cluster later");
             }

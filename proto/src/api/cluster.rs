@@ -101,6 +101,12 @@ pub struct ClusterNode {
     /// The node's stores that still hold deleted data after the erasure deadline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub erasure_overdue: Vec<String>,
+    /// What a leaving member waits for before it is removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub waiting_for: Vec<String>,
+    /// The data of which no other reachable member has a usable copy. Only for the member that `without` names.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub only_copy_of: Vec<String>,
 }
 
 /// A Raft group.
@@ -123,6 +129,74 @@ pub struct ClusterGroup {
     pub voters: Vec<String>,
     /// The ids of the learners in hexadecimal.
     pub learners: Vec<String>,
+    /// The voters and learners whose replicas are not usable.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unusable: Vec<UnusableReplica>,
+    /// The databases that no replica has or can rebuild.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<String>,
+}
+
+/// A replica that cannot stand in for another.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct UnusableReplica {
+    /// The node's id in hexadecimal.
+    pub node: String,
+    /// Why it is not usable.
+    pub defect: ReplicaDefect,
+    /// The databases that it has fenced.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fenced: Vec<String>,
+}
+
+/// Why a replica is not usable.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "snake_case")]
+pub enum ReplicaDefect {
+    /// It has not applied everything that the leader has, or cannot reach the leader.
+    CatchingUp,
+    /// Its node did not respond.
+    Unreachable,
+    /// One of its databases waits to be rebuilt.
+    Fenced,
+    /// Its node has too little disk space to accept entries.
+    DiskFull,
+    /// It has stopped after an error, or cannot start.
+    Stopped,
+}
+
+impl ReplicaDefect {
+    /// The defects of the replica itself, as opposed to a slow or silent node.
+    pub const FAULTS: [Self; 3] = [Self::Fenced, Self::DiskFull, Self::Stopped];
+
+    /// Whether this is one of [`Self::FAULTS`].
+    pub fn is_fault(self) -> bool {
+        Self::FAULTS.contains(&self)
+    }
+
+    /// The name in JSON and metrics.
+    pub fn as_str(self) -> &'static str {
+        match self {
+            Self::CatchingUp => "catching_up",
+            Self::Unreachable => "unreachable",
+            Self::Fenced => "fenced",
+            Self::DiskFull => "disk_full",
+            Self::Stopped => "stopped",
+        }
+    }
+
+    /// Completes a sentence about a replica.
+    pub fn describe(self) -> &'static str {
+        match self {
+            Self::CatchingUp => "is catching up",
+            Self::Unreachable => "does not respond",
+            Self::Fenced => "has a fenced database",
+            Self::DiskFull => "is out of disk space",
+            Self::Stopped => "has stopped",
+        }
+    }
 }
 
 /// The optional body of `POST /v1/admin/cluster/nodes/{node}/drain`.
@@ -132,6 +206,14 @@ pub struct DrainRequest {
     /// Whether to make the node active again.
     #[serde(default)]
     pub undo: bool,
+}
+
+/// The optional body of `POST /v1/admin/cluster/nodes/{node}/leave`.
+#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+pub struct LeaveRequest {
+    /// Whether to remove an unreachable node that may have the only copy of some data.
+    #[serde(default)]
+    pub accept_data_loss: bool,
 }
 
 /// The response to `POST /v1/admin/cluster/nodes/{node}/leave`.
@@ -148,6 +230,12 @@ pub struct LeaveResponse {
     /// The id of the responding node, which may be the node that is leaving.
     #[serde(default)]
     pub answered_by: String,
+    /// The data that the node should have had but lacks, and so cannot hand over.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacking: Vec<String>,
+    /// The data that only the unreachable node may have had.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost: Vec<String>,
 }
 
 /// The body of `POST /v1/admin/cluster/groups/{g}/transfer`.

@@ -3,7 +3,7 @@
 
 mod warnings;
 
-use crate::api::{ClusterGroup, ClusterNode, ClusterStatus};
+use crate::api::{ClusterGroup, ClusterNode, ClusterStatus, ReplicaDefect};
 use crate::limits::CLOCK_SKEW_MAX_MS;
 use crate::topology::Release;
 
@@ -37,6 +37,9 @@ pub fn short_id(id: &str) -> String {
 enum Cause {
     NoLeader,
     Unreachable(String),
+    Lost,
+    Stopped,
+    Fenced,
     AtRisk,
     Network,
     Timing,
@@ -70,6 +73,7 @@ impl Verdict {
         let responding = nodes.len() - unreachable.len();
         let mut problems = Vec::new();
         problems.extend(leaderless(status).map(|text| (text, Cause::NoLeader)));
+        problems.extend(lost(status).map(|text| (text, Cause::Lost)));
         if let Some(first) = unreachable.first() {
             let text = format!(
                 "{responding} of {} nodes respond: {} cannot be reached",
@@ -78,6 +82,8 @@ impl Verdict {
             );
             problems.push((text, Cause::Unreachable(first.name.clone())));
         }
+        problems.extend(stopped(status).map(|text| (text, Cause::Stopped)));
+        problems.extend(fenced(status).map(|text| (text, Cause::Fenced)));
         problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
         problems.extend(network(status).map(|text| (text, Cause::Network)));
         let full = nodes.iter().filter(|n| !has_disk_space(n));
@@ -100,9 +106,13 @@ impl Verdict {
             let text = format!("{} is draining", n.name);
             (text, Cause::Draining(n.name.clone()))
         }));
-        let leaving = nodes.iter().filter(|n| n.state == "leaving");
+        let leaving = nodes
+            .iter()
+            .filter(|n| n.state == "leaving" || !n.waiting_for.is_empty());
         notes.extend(leaving.map(|n| (leave_progress(status, n), Cause::Leaving)));
-        if unreachable.is_empty() && nodes.len() > 1 {
+        // This note is about the cluster's layout, not about a passing defect.
+        let is_all_usable = status.groups.iter().all(|group| group.unusable.is_empty());
+        if unreachable.is_empty() && is_all_usable && nodes.len() > 1 {
             let single_points_of_failure = nodes.iter().filter_map(|n| indispensable(status, n));
             notes.extend(single_points_of_failure.map(|text| (text, Cause::Indispensable)));
         }
@@ -146,6 +156,47 @@ impl Verdict {
     pub fn into_problem(self) -> Option<String> {
         self.problems.into_iter().next().map(|(text, _)| text)
     }
+}
+
+/// Why the replica of a group on the node with this id is not usable.
+pub fn defect(group: &ClusterGroup, id: &str) -> Option<ReplicaDefect> {
+    let replica = group.unusable.iter().find(|replica| replica.node == id);
+    replica.map(|replica| replica.defect)
+}
+
+fn lost(status: &ClusterStatus) -> Option<String> {
+    let lost = status.groups.iter().flat_map(|group| &group.lost);
+    let lost = list(lost.map(String::as_str));
+    (!lost.is_empty()).then(|| format!("no replica has or can rebuild {lost}"))
+}
+
+/// The nodes with stopped replicas.
+fn stopped(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    status.nodes.iter().filter_map(|node| {
+        let groups = groups_where(status, |group| {
+            defect(group, &node.id) == Some(ReplicaDefect::Stopped)
+        });
+        let name = &node.name;
+        match groups.len() {
+            0 => None,
+            1 => Some(format!("{name} has stopped its replica of {}", groups[0])),
+            _ => Some(format!(
+                "{name} has stopped its replicas of {}",
+                list(groups)
+            )),
+        }
+    })
+}
+
+/// The nodes with fenced databases.
+fn fenced(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    status.nodes.iter().filter_map(|node| {
+        let replicas = status.groups.iter().flat_map(|group| &group.unusable);
+        let replicas =
+            replicas.filter(|it| it.node == node.id && it.defect == ReplicaDefect::Fenced);
+        let databases = list(replicas.flat_map(|it| &it.fenced).map(String::as_str));
+        (!databases.is_empty()).then(|| format!("{} has fenced {databases}", node.name))
+    })
 }
 
 /// Unstable nodes, and the bad links between other nodes.
@@ -209,6 +260,7 @@ fn has_leader(status: &ClusterStatus, group: &ClusterGroup) -> bool {
     let responds = |id: &String| {
         let node = status.nodes.iter().find(|n| n.id == *id);
         node.is_none_or(|n| !is_unreachable(status, n))
+            && defect(group, id) != Some(ReplicaDefect::Stopped)
     };
     let responding = group.voters.iter().filter(|id| responds(id)).count();
     let has_quorum = 2 * responding > group.voters.len() || group.voters.is_empty();
@@ -250,17 +302,19 @@ fn clock_skew(status: &ClusterStatus) -> Option<String> {
     })
 }
 
-/// The groups that would have no write quorum without this node. Leadership is ignored: failover takes seconds.
+/// The groups whose usable voters are no quorum without this node. Leadership is ignored: failover takes seconds.
 pub fn groups_losing_quorum_without<'a>(
     status: &'a ClusterStatus,
     node: &ClusterNode,
 ) -> Vec<&'a str> {
-    let can_write = |id: &&String| {
-        let found = status.nodes.iter().find(|n| n.id == **id);
+    let can_write = |group: &ClusterGroup, id: &String| {
+        let found = status.nodes.iter().find(|n| n.id == *id);
         found.is_some_and(|n| n.id != node.id && !is_unreachable(status, n) && has_disk_space(n))
+            && defect(group, id).is_none()
     };
     groups_where(status, |g| {
-        !g.voters.is_empty() && 2 * g.voters.iter().filter(can_write).count() <= g.voters.len()
+        let usable = g.voters.iter().filter(|id| can_write(g, id)).count();
+        !g.voters.is_empty() && 2 * usable <= g.voters.len()
     })
 }
 
@@ -283,12 +337,14 @@ fn indispensable(status: &ClusterStatus, node: &ClusterNode) -> Option<String> {
 
 /// Groups that would lose quorum if one more node failed.
 fn at_risk(status: &ClusterStatus) -> Option<String> {
-    let alive = |id: &&String| {
-        let node = status.nodes.iter().find(|n| n.id == **id);
+    let is_alive = |group: &ClusterGroup, id: &String| {
+        let node = status.nodes.iter().find(|n| n.id == *id);
         node.is_some_and(|n| !is_unreachable(status, n))
+            && !defect(group, id).is_some_and(ReplicaDefect::is_fault)
     };
     let vulnerable = groups_where(status, |g| {
-        let (voters, alive) = (g.voters.len(), g.voters.iter().filter(alive).count());
+        let voters = g.voters.len();
+        let alive = g.voters.iter().filter(|id| is_alive(g, id)).count();
         has_leader(status, g) && voters > 1 && alive < voters && alive <= voters / 2 + 1
     });
     match vulnerable.len() {
@@ -318,7 +374,7 @@ fn list<'a>(items: impl IntoIterator<Item = &'a str>) -> String {
     }
 }
 
-/// The groups that a leaving node still belongs to.
+/// The groups that a leaving node still belongs to, and what it waits for.
 pub fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
     let group_names = groups_where(status, |g| {
         g.voters.contains(&node.id) || g.learners.contains(&node.id)
@@ -328,7 +384,7 @@ pub fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
         .iter()
         .filter(|g| g.leader.as_deref().map(|id| node_name(status, id)) == Some(node.name.clone()))
         .count();
-    match group_names.len() {
+    let progress = match group_names.len() {
         0 => format!("{} no longer holds any group", node.name),
         n => format!(
             "{} is {}: it still holds {n} group(s) ({}) and leads {leader_count}",
@@ -336,7 +392,12 @@ pub fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
             node.state,
             list(group_names)
         ),
+    };
+    if node.waiting_for.is_empty() {
+        return progress;
     }
+    let waiting_for = list(node.waiting_for.iter().map(String::as_str));
+    format!("{progress}; it waits for {waiting_for}")
 }
 
 #[cfg(test)]

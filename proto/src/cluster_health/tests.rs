@@ -1,6 +1,7 @@
 //! The verdict begins with the worst problem.
 
 use crate::Timestamp;
+use crate::api::UnusableReplica;
 use crate::load::LoadReport;
 
 use super::*;
@@ -20,6 +21,8 @@ fn node(n: u8, state: &str) -> ClusterNode {
         clock_ahead_ms: None,
         metadata_differ: false,
         erasure_overdue: Vec::new(),
+        waiting_for: Vec::new(),
+        only_copy_of: Vec::new(),
     }
 }
 
@@ -33,6 +36,8 @@ fn group(id: u32, leader: Option<u8>) -> ClusterGroup {
         applied: 10,
         voters: (1..=3).map(|n| format!("000000000000000{n}")).collect(),
         learners: Vec::new(),
+        unusable: Vec::new(),
+        lost: Vec::new(),
     }
 }
 
@@ -142,6 +147,59 @@ fn leaving_node_lists_its_remaining_groups() {
     assert_eq!(
         leave_progress(&status, &status.nodes[2]),
         "n3 no longer holds any group"
+    );
+}
+
+#[test]
+fn leaving_node_says_what_it_waits_for() {
+    let mut status = three_nodes();
+    status.nodes[2].state = "leaving".into();
+    status.nodes[2].waiting_for = vec!["n1 to catch up with data-1".into()];
+    let progress = leave_progress(&status, &status.nodes[2]);
+    assert!(
+        progress.ends_with("; it waits for n1 to catch up with data-1"),
+        "{progress}"
+    );
+}
+
+#[test]
+fn an_unusable_replica_does_not_count_towards_the_quorum() {
+    let with_defect = |defect| {
+        let mut status = three_nodes();
+        status.groups[2].unusable.push(UnusableReplica {
+            node: status.nodes[1].id.clone(),
+            defect,
+            fenced: vec!["the database of shop".into()],
+        });
+        assert_eq!(
+            groups_losing_quorum_without(&status, &status.nodes[0]),
+            ["data-2"]
+        );
+        assert!(groups_losing_quorum_without(&status, &status.nodes[1]).is_empty());
+        lines(&status)
+    };
+    let at_risk = "Also: group data-2 cannot lose another node.";
+    assert_eq!(
+        with_defect(ReplicaDefect::Stopped),
+        ["PROBLEM: n2 has stopped its replica of data-2.", at_risk]
+    );
+    assert_eq!(
+        with_defect(ReplicaDefect::Fenced),
+        ["PROBLEM: n2 has fenced the database of shop.", at_risk]
+    );
+    assert_eq!(
+        with_defect(ReplicaDefect::CatchingUp),
+        lines(&three_nodes())
+    );
+}
+
+#[test]
+fn a_lost_database_is_a_problem() {
+    let mut status = three_nodes();
+    status.groups[1].lost = vec!["the database of shop".into()];
+    assert_eq!(
+        lines(&status),
+        ["PROBLEM: no replica has or can rebuild the database of shop."]
     );
 }
 

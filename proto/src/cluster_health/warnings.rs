@@ -90,6 +90,9 @@ fn code(cause: &Cause) -> &'static str {
     match cause {
         Cause::NoLeader => "NO_LEADER",
         Cause::Unreachable(_) => "NODE_UNREACHABLE",
+        Cause::Lost => "DATABASE_LOST",
+        Cause::Stopped => "REPLICA_STOPPED",
+        Cause::Fenced => "DATABASE_FENCED",
         Cause::AtRisk => "QUORUM_AT_RISK",
         Cause::Network => "NETWORK",
         Cause::Timing => "HEARTBEAT_MISMATCH",
@@ -115,6 +118,18 @@ fn remedy(cause: &Cause) -> (&'static str, Option<String>) {
         Cause::Unreachable(name) => (
             "Start the node again, or check its network. Only if it will not come back, remove it.",
             orama(&format!("cluster leave {name} --force")),
+        ),
+        Cause::Lost => (
+            "The nodes' logs say why. Restore the namespace from a backup.",
+            orama("restore DIRECTORY"),
+        ),
+        Cause::Stopped => (
+            "The node's log says why. Free disk space or repair the disk, and then restart the node.",
+            None,
+        ),
+        Cause::Fenced => (
+            "The node rebuilds it by itself. If that takes long, its log says what it needs. This waits for it.",
+            orama("cluster status --wait"),
         ),
         Cause::AtRisk => (
             "Do not stop or upgrade another node until the missing ones are back or replaced. This waits for that.",

@@ -190,9 +190,13 @@ impl RestoreFiles<'_> {
 
     /// The database of each past copy that is kept.
     pub fn owners(&self) -> io::Result<Vec<DatabaseId>> {
+        Ok(self.list()?.into_iter().map(|(id, ..)| id).collect())
+    }
+
+    /// Each past copy that is kept, with its database and the index of the entry that used it.
+    pub fn list(&self) -> io::Result<Vec<(DatabaseId, RestoreFile, Option<u64>)>> {
         let names = layout::names(&self.databases.dir.join(DIR))?;
-        let parsed = names.iter().filter_map(|name| parse(name));
-        Ok(parsed.map(|(id, ..)| id).collect())
+        Ok(names.iter().filter_map(|name| parse(name)).collect())
     }
 
     /// The past copies that can be deleted. The caller guarantees that no replay starts before the entry `snapshot`,

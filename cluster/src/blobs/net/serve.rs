@@ -50,7 +50,7 @@ impl Inner {
         }))
     }
 
-    async fn ensure_stored(
+    pub(super) async fn ensure_stored(
         self: &Arc<Self>,
         cid: ContentId,
         bytes: u64,

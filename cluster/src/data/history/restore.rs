@@ -106,13 +106,19 @@ impl Restores<'_> {
         holders.push(self.groups.0.node);
         // Require the copy on a quorum, from which other replicas can rebuild, and on the leader, which reports the
         // outcome.
-        let view = replica.group.view();
-        let voters = view.voters.iter().filter(|voter| holders.contains(voter));
-        let has_leader = view.leader.is_some_and(|leader| holders.contains(&leader));
-        if voters.count() * 2 <= view.voters.len() || !has_leader {
-            return Err(DataError::Unavailable(group));
-        }
+        let check_holders = || {
+            let view = replica.group.view();
+            let voters = view.voters.iter().filter(|voter| holders.contains(voter));
+            let has_leader = view.leader.is_some_and(|leader| holders.contains(&leader));
+            if voters.count() * 2 <= view.voters.len() || !has_leader {
+                return Err(DataError::Unavailable(group));
+            }
+            Ok(())
+        };
+        check_holders()?;
         self.keep_restore_file(replica, id, file, copy).await?;
+        // The voters may have changed meanwhile. From now on, the kept copy holds back this replica's removal.
+        check_holders()?;
 
         let tables = tables.to_vec();
         let transaction = SqlTransaction {

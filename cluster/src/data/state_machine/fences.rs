@@ -33,6 +33,22 @@ impl DataStateMachine {
     /// Records that a fenced database was rebuilt.
     pub(in crate::data) fn mark_repaired(&self, id: &DatabaseId) {
         self.awaiting_repair.lock().remove(id);
+        self.unrecoverable.lock().remove(id);
+    }
+
+    /// Records that this node's own copies and log do not suffice to rebuild a fenced database.
+    pub(in crate::data) fn mark_unrecoverable(&self, id: &DatabaseId) {
+        if self.is_fenced(id) {
+            self.unrecoverable.lock().insert(id.clone());
+        }
+    }
+
+    /// The databases that wait to be rebuilt, and those of them that need another replica's copy.
+    pub(in crate::data) fn fences(&self) -> (BTreeSet<DatabaseId>, BTreeSet<DatabaseId>) {
+        let fenced = self.awaiting_repair.lock().clone();
+        let mut unrecoverable = self.unrecoverable.lock();
+        unrecoverable.retain(|id| fenced.contains(id));
+        (fenced, unrecoverable.clone())
     }
 
     /// Whether a database waits to be rebuilt.

@@ -14,7 +14,10 @@ async fn a_standalone_node_forms_a_single_node_cluster() {
     assert_eq!((topology.nodes.len(), topology.groups.len()), (1, 4));
     assert!(topology.groups.values().all(|p| p.formed));
     registers_agree(&[&node], "one").await;
-    let rejected = node.leave(&rid(), "solo", soon(1)).await.unwrap_err();
+    let rejected = node
+        .leave(&rid(), "solo", false, soon(1))
+        .await
+        .unwrap_err();
     assert!(
         matches!(rejected, OperationError::Rejected(_)),
         "{rejected}"
@@ -96,7 +99,7 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
     result.unwrap();
 
     // The leader removes itself, and then a member removes another member.
-    nodes[0].leave(&rid(), "a", soon(30)).await.unwrap();
+    nodes[0].leave(&rid(), "a", false, soon(30)).await.unwrap();
     let mut removed = nodes[0].removed();
     tokio::time::timeout(Duration::from_secs(20), removed.wait_for(|r| *r))
         .await
@@ -104,7 +107,7 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
         .unwrap();
     let departed = nodes.remove(0);
     departed.shutdown().await;
-    nodes[0].leave(&rid(), "e", soon(30)).await.unwrap();
+    nodes[0].leave(&rid(), "e", false, soon(30)).await.unwrap();
     until("three members", || nodes[0].topology().nodes.len() == 3).await;
     let last = nodes.pop().unwrap();
     last.shutdown().await;

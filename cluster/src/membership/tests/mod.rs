@@ -6,6 +6,7 @@ mod workers;
 
 use std::collections::BTreeSet;
 use std::net::TcpListener;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::{GroupId, NodeId, RequestId};
@@ -13,9 +14,10 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use super::start::{NodeFiles, start_in};
+use super::stored::{Copies, NodeData, NodeStore};
 use super::{Cluster, ClusterError, ClusterOptions, LinkOptions, OperationError};
 use crate::data::Expect;
-use orama_mesh::{ClusterSecrets, NodeKey};
+use orama_mesh::{BoxFuture, ClusterSecrets, NodeKey};
 use orama_raft::Paths;
 
 /// The directory, identity and port of a test node, which persist across its restarts.
@@ -24,6 +26,18 @@ pub(crate) struct TestNode {
     key: NodeKey,
     name: String,
     port: u16,
+}
+
+/// These nodes have no modules and no files.
+struct EmptyStore;
+
+impl NodeStore for EmptyStore {
+    fn hand_over(&self, _: NodeId) -> BoxFuture<'static, Vec<String>> {
+        Box::pin(async { Vec::new() })
+    }
+    fn copies(&self, _: NodeId, _: Instant) -> BoxFuture<'static, Copies> {
+        Box::pin(async { Copies::default() })
+    }
 }
 
 /// A free port that no other test in this process has used.
@@ -94,9 +108,13 @@ impl TestNode {
         }
         let registry = prometheus::Registry::new();
         let start = start_in(files, options, &registry);
-        tokio::time::timeout(Duration::from_secs(240), start)
+        let cluster = tokio::time::timeout(Duration::from_secs(240), start)
             .await
-            .unwrap_or_else(|_| panic!("{} does not start", self.name))
+            .unwrap_or_else(|_| panic!("{} does not start", self.name))?;
+        for kind in NodeData::ALL {
+            cluster.register_store(kind, Arc::new(EmptyStore));
+        }
+        Ok(cluster)
     }
     pub(crate) async fn join(&self, seeds: &[&TestNode]) -> Cluster {
         self.start(self.options(seeds, 0)).await.unwrap()

@@ -108,7 +108,7 @@ pub enum ClusterCommand {
             value_parser = duration_up_to_a_day,
         )]
         wait: Option<Duration>,
-        /// Only check whether this node can be stopped safely; exits with 1 if a group would lose its write quorum
+        /// Only check whether this node can be stopped safely; exits with 1 if a group would lose its write quorum, or the node has the only copy of some data
         #[arg(long, value_name = "NODE", conflicts_with = "wait")]
         without: Option<String>,
     },
@@ -133,6 +133,9 @@ pub enum ClusterCommand {
         /// Skip the confirmation prompt
         #[arg(long, short = 'f', visible_alias = "yes")]
         force: bool,
+        /// Remove an unreachable node even if it may have the only copy of some data
+        #[arg(long)]
+        accept_data_loss: bool,
     },
     /// Raise the number of data groups, for new namespaces; this cannot be undone
     DataGroups {

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use orama_proto::api::{ClusterNode, ClusterStatus, LeaveResponse};
+use orama_proto::api::{ClusterNode, ClusterStatus, LeaveRequest, LeaveResponse};
 use orama_proto::cluster_health::leave_progress;
 
 use crate::App;
@@ -31,18 +31,30 @@ const TIMINGS: Timings = Timings {
     total_timeout: Duration::from_secs(1800),
 };
 
-pub(super) async fn run(app: &mut App, client: &Client, node: &str, force: bool) -> Result<()> {
+pub(super) async fn run(
+    app: &mut App,
+    client: &Client,
+    node: &str,
+    force: bool,
+    accept_data_loss: bool,
+) -> Result<()> {
     let question = format!(
         "Permanently remove node {node:?} from the cluster? Its groups move to other nodes, and its data directory \
          cannot be reused."
     );
     prompt::confirm(app, force, &question).await?;
-    leave(app, client, node, &TIMINGS).await
+    leave(app, client, node, accept_data_loss, &TIMINGS).await
 }
 
-async fn leave(app: &mut App, client: &Client, node: &str, timings: &Timings) -> Result<()> {
+async fn leave(
+    app: &mut App,
+    client: &Client,
+    node: &str,
+    accept_data_loss: bool,
+    timings: &Timings,
+) -> Result<()> {
     let path = ["admin", "cluster", "nodes", node, "leave"];
-    let body = serde_json::json!({});
+    let body = LeaveRequest { accept_data_loss };
     let leave = client.post_within(&path, &body, RESPONSE_TIMEOUT);
     tokio::pin!(leave);
     let mut watch = Watch::new(node, timings);
@@ -58,12 +70,22 @@ async fn leave(app: &mut App, client: &Client, node: &str, timings: &Timings) ->
         Ok(response) => response,
         // The node that served the request was itself leaving, and has now stopped.
         Err(CliError::Unreachable { .. }) if watch.is_gateway && watch.leaving => {
-            return report_stopped(app, node, None);
+            return report_stopped(app, &watch, None);
         }
         Err(error) => return Err(error),
     };
     // A node of another version may respond without an id.
     if let Ok(parsed) = response.parse::<LeaveResponse>() {
+        for data in &parsed.lacking {
+            app.out.progress(format_args!(
+                "Warning: {node} lacks {data}, and cannot hand it over."
+            ));
+        }
+        for data in &parsed.lost {
+            app.out.progress(format_args!(
+                "Warning: no other reachable member has {data}."
+            ));
+        }
         watch.record_response(parsed);
     }
     // 202 means that the removal is still in progress, so poll until it finishes.
@@ -74,7 +96,7 @@ async fn leave(app: &mut App, client: &Client, node: &str, timings: &Timings) ->
                 Observation::StillMember => {}
                 Observation::Removed => break,
                 Observation::Unresponsive if watch.is_gateway => {
-                    return report_stopped(app, node, Some(&response));
+                    return report_stopped(app, &watch, Some(&response));
                 }
                 Observation::Unresponsive => {
                     return Err(CliError::Failed(format!(
@@ -96,8 +118,15 @@ async fn leave(app: &mut App, client: &Client, node: &str, timings: &Timings) ->
 }
 
 /// Reports that the leaving node, which also served the request, stopped responding. This is how a successful removal
-/// ends.
-fn report_stopped(app: &mut App, node: &str, response: Option<&Response>) -> Result<()> {
+/// ends, unless the node was still handing over its data.
+fn report_stopped(app: &mut App, watch: &Watch<'_>, response: Option<&Response>) -> Result<()> {
+    let node = watch.name_or_id;
+    if watch.is_waiting {
+        return Err(CliError::Failed(format!(
+            "node {node:?} stopped responding while it was handing over its data. Keep its data directory, and check \
+             with `orama --api-url URL cluster status` on another node whether it has left"
+        )));
+    }
     app.out.progress(format_args!(
         "Node {node:?} served this request and has stopped responding. To confirm that it has left, run \
          `orama --api-url URL cluster status` against another node."
@@ -120,6 +149,8 @@ struct Watch<'a> {
     is_gateway: bool,
     /// Whether the cluster's status has shown the node as leaving.
     leaving: bool,
+    /// Whether the last status showed that its data was not handed over yet.
+    is_waiting: bool,
     timings: &'a Timings,
     last_line: String,
     /// When the gateway stopped responding.
@@ -142,6 +173,7 @@ impl<'a> Watch<'a> {
             id: None,
             is_gateway: false,
             leaving: false,
+            is_waiting: false,
             timings,
             last_line: String::new(),
             unresponsive_since: None,
@@ -168,6 +200,7 @@ impl<'a> Watch<'a> {
                 self.id = Some(node.id.clone());
                 self.is_gateway = node.name == status.answered_by;
                 self.leaving = node.state == "leaving";
+                self.is_waiting = !node.waiting_for.is_empty();
                 leave_progress(&status, node)
             }
             // The gateway may be the leaving node itself, or briefly unreachable.

@@ -28,6 +28,8 @@ fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
         clock_ahead_ms: None,
         metadata_differ: false,
         erasure_overdue: Vec::new(),
+        waiting_for: Vec::new(),
+        only_copy_of: Vec::new(),
     };
     ClusterStatus {
         answered_by: answered_by.into(),
@@ -42,6 +44,7 @@ fn response(id: &str, answered_by: &str) -> String {
         id: id.into(),
         gone: false,
         answered_by: answered_by.into(),
+        ..LeaveResponse::default()
     })
     .unwrap()
 }
@@ -63,7 +66,7 @@ async fn run_leave(
     };
     let url = reqwest::Url::parse(&server.url).unwrap();
     let client = Client::new(url, None).unwrap();
-    leave(&mut app, &client, node, &QUICK).await
+    leave(&mut app, &client, node, false, &QUICK).await
 }
 
 /// Enough responses that the server does not stop during a test.

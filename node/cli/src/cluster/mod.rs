@@ -6,7 +6,7 @@ mod view;
 mod wait;
 
 use orama_proto::api::{ClusterStatus, DataGroupsRequest, TransferRequest};
-use orama_proto::cluster_health::{Verdict, groups_losing_quorum_without};
+use orama_proto::cluster_health::{Verdict, groups_losing_quorum_without, node_name};
 use reqwest::Method;
 
 use super::App;
@@ -32,7 +32,10 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<()> {
             without: Some(node),
             ..
         } => {
-            let (response, status) = read_status(&client).await?;
+            let response = client
+                .get(&STATUS_PATH, &[("without", node.as_str())])
+                .await?;
+            let status = response.parse()?;
             check_safe_to_stop(app, &response, &status, &node)
         }
         ClusterCommand::Status { wait, .. } => {
@@ -49,7 +52,11 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<()> {
             let response = client.post(&path, &body).await?;
             print_confirmation(app, &response, format!("Node {node:?}: done."))
         }
-        ClusterCommand::Leave { node, force } => leave::run(app, &client, &node, force).await,
+        ClusterCommand::Leave {
+            node,
+            force,
+            accept_data_loss,
+        } => leave::run(app, &client, &node, force, accept_data_loss).await,
         ClusterCommand::DataGroups { count } => {
             let path = ["admin", "cluster", "data-groups"];
             let body = DataGroupsRequest { count };
@@ -67,7 +74,7 @@ pub async fn run(app: &mut App, command: ClusterCommand) -> Result<()> {
     }
 }
 
-/// Reports whether every group keeps its quorum without this node.
+/// Reports whether every group keeps its quorum, and all data a usable copy, without this node.
 fn check_safe_to_stop(
     app: &mut App,
     response: &Response,
@@ -81,14 +88,38 @@ fn check_safe_to_stop(
     let node = found.ok_or_else(|| CliError::Failed(format!("there is no node {name_or_id:?}")))?;
     let groups_without_quorum = groups_losing_quorum_without(status, node);
     let name = &node.name;
-    if groups_without_quorum.is_empty() {
-        let text = format!("{name} may be stopped: every group keeps its quorum without it.");
-        return print_confirmation(app, response, text);
+    if !groups_without_quorum.is_empty() {
+        return Err(CliError::Unhealthy(format!(
+            "{name} may not be stopped now: {} would have no write quorum until it is back{}",
+            groups_without_quorum.join(", "),
+            unusable_replicas(status, &groups_without_quorum, &node.id)
+        )));
     }
-    Err(CliError::Unhealthy(format!(
-        "{name} may not be stopped now: {} would have no write quorum until it is back",
-        groups_without_quorum.join(", ")
-    )))
+    if !node.only_copy_of.is_empty() {
+        return Err(CliError::Unhealthy(format!(
+            "{name} may not be stopped now: no other reachable member has {}",
+            node.only_copy_of.join(", ")
+        )));
+    }
+    let text = format!("{name} may be stopped: every group keeps its quorum without it.");
+    print_confirmation(app, response, text)
+}
+
+/// Explains which replicas of these groups cannot stand in for the node `id`.
+fn unusable_replicas(status: &ClusterStatus, groups: &[&str], id: &str) -> String {
+    let mut text = String::new();
+    for group in status
+        .groups
+        .iter()
+        .filter(|group| groups.contains(&group.name.as_str()))
+    {
+        for replica in group.unusable.iter().filter(|replica| replica.node != id) {
+            let node = node_name(status, &replica.node);
+            let defect = replica.defect.describe();
+            text.push_str(&format!("; {} on {node} {defect}", group.name));
+        }
+    }
+    text
 }
 
 /// Reads the cluster's status.

@@ -1,7 +1,7 @@
 //! Shows the cluster as tables, with names instead of ids, and problems in capitals.
 
-use orama_proto::api::{ClusterNode, ClusterStatus};
-use orama_proto::cluster_health::{is_unreachable, node_name, short_id};
+use orama_proto::api::{ClusterGroup, ClusterNode, ClusterStatus};
+use orama_proto::cluster_health::{defect, is_unreachable, node_name, short_id};
 
 use crate::table::Table;
 
@@ -69,8 +69,11 @@ pub(super) fn groups(status: &ClusterStatus) -> Table {
         "VOTERS",
         "LEARNERS",
     ]);
-    let names = |ids: &[String]| -> String {
-        let mut names: Vec<String> = ids.iter().map(|id| marked_name(status, id)).collect();
+    let names = |group: &ClusterGroup, ids: &[String]| -> String {
+        let mut names: Vec<String> = ids
+            .iter()
+            .map(|id| marked_name(status, group, id))
+            .collect();
         names.sort_unstable();
         or_dash(names.join(" "))
     };
@@ -83,24 +86,28 @@ pub(super) fn groups(status: &ClusterStatus) -> Table {
         table.row([
             group.name.clone(),
             match &group.leader {
-                Some(id) => marked_name(status, id),
+                Some(id) => marked_name(status, group, id),
                 None => "NONE".into(),
             },
             group.term.to_string(),
             progress,
-            names(&group.voters),
-            names(&group.learners),
+            names(group, &group.voters),
+            names(group, &group.learners),
         ]);
     }
     table
 }
 
-/// A node's name, marked when the node does not respond.
-fn marked_name(status: &ClusterStatus, id: &str) -> String {
+/// A node's name, marked when the node does not respond or its replica is not usable.
+fn marked_name(status: &ClusterStatus, group: &ClusterGroup, id: &str) -> String {
     let node = status.nodes.iter().find(|n| n.id == id);
     let is_down = node.is_some_and(|n| is_unreachable(status, n));
-    let mark = if is_down { "(!)" } else { "" };
-    format!("{}{mark}", node_name(status, id))
+    let name = node_name(status, id);
+    match defect(group, id) {
+        _ if is_down => format!("{name}(!)"),
+        Some(defect) => format!("{name}({})", defect.as_str()),
+        None => name,
+    }
 }
 
 /// The line below the tables, which names the reporting node.

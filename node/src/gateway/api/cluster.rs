@@ -6,7 +6,7 @@ use actix_web::http::StatusCode;
 use orama_actors::reports::audit::AuditScope;
 use orama_cluster::membership::Departure;
 use orama_proto::api::{
-    DataGroupsRequest, DrainRequest, LeaveResponse, RegisterValue, TransferRequest,
+    DataGroupsRequest, DrainRequest, LeaveRequest, LeaveResponse, RegisterValue, TransferRequest,
 };
 use orama_proto::limits::{DATA_GROUPS_MAX, JSON_BODY_MAX_BYTES};
 use orama_proto::{ApiError, GroupId, NodeId};
@@ -19,8 +19,12 @@ use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
 impl Api {
-    pub(super) async fn cluster_status(&self) -> HttpResult {
-        respond::ok(&self.platform.admin().cluster_status().await)
+    pub(super) async fn cluster_status(&self, call: &Call) -> HttpResult {
+        let admin = self.platform.admin();
+        match path::query(call.request.query_string(), "without")? {
+            Some(node) => respond::ok(&admin.cluster_status_without(&node).await?),
+            None => respond::ok(&admin.cluster_status().await),
+        }
     }
 
     pub(super) async fn drain_node(&self, mut call: Call) -> HttpResult {
@@ -42,10 +46,20 @@ impl Api {
         })
     }
 
-    pub(super) async fn remove_node(&self, call: &Call) -> HttpResult {
+    pub(super) async fn remove_node(&self, mut call: Call) -> HttpResult {
+        let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
+        let request = if body.is_empty() {
+            LeaveRequest::default()
+        } else {
+            parse_json("leave", &body)?
+        };
+        if request.accept_data_loss {
+            AuditScope::describe(|record| record.detail("accept_data_loss", "true"));
+        }
         let node = call.capture(0);
         let admin = self.platform.admin();
-        let departure = admin.remove_member(&call.request_id, node).await?;
+        let removal = admin.remove_member(&call.request_id, node, request.accept_data_loss);
+        let departure = removal.await?;
         let answered_by = self.platform.cluster().node_id();
         let (status, body) = leave_response(node, departure, answered_by);
         respond::json(status, &body)
@@ -157,6 +171,8 @@ fn leave_response(
         id: departure.id.to_string(),
         gone: departure.has_left,
         answered_by: answered_by.to_string(),
+        lacking: departure.lacking,
+        lost: departure.lost,
     };
     (status, body)
 }
@@ -225,6 +241,8 @@ mod tests {
             let departure = Departure {
                 id: NodeId(7),
                 has_left,
+                lacking: Vec::new(),
+                lost: Vec::new(),
             };
             leave_response("n1", departure, NodeId(9))
         };

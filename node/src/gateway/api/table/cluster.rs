@@ -4,8 +4,8 @@ use orama_proto::api::database::DatabaseList;
 use orama_proto::api::node::ConsoleLink;
 use orama_proto::api::warnings::WarningList;
 use orama_proto::api::{
-    ActorList, ClusterStatus, DataGroupsRequest, DrainRequest, LeaveResponse, MasterKeyStatus,
-    Message, RegisterValue, TransferRequest,
+    ActorList, ClusterStatus, DataGroupsRequest, DrainRequest, LeaveRequest, LeaveResponse,
+    MasterKeyStatus, Message, RegisterValue, TransferRequest,
 };
 
 use super::*;
@@ -30,7 +30,8 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("Warnings", handler!(|api, _| api.warnings().await))
         .returns("Lists the cluster's problems, with advice and commands that fix them.", &[(200, json::<WarningList>)]),
     on(GET, "/v1/admin/cluster", Admin, Audit::Read, LimitClass::Standard)
-        .calls("ClusterStatus", handler!(|api, _| api.cluster_status().await))
+        .calls("ClusterStatus", handler!(|api, call| api.cluster_status(&call).await))
+        .with(&[query("without", "A member's name or id. Its `only_copy_of` then lists the data that no other member has.")])
         .returns("Returns the cluster's members and Raft groups.", &[(200, json::<ClusterStatus>)]),
     on(POST, "/v1/admin/cluster/nodes/{node}/drain", Admin, Audit::Change("node.drain"), LimitClass::Standard)
         .calls("DrainNode", handler!(|api, call| api.drain_node(call).await))
@@ -38,9 +39,10 @@ pub(super) const ROUTES: &[Route] = &[
         .takes(json::<DrainRequest>)
         .returns("Drains a node: moves work and Raft leadership to other nodes.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/cluster/nodes/{node}/leave", Admin, Audit::Change("node.leave"), LimitClass::Standard)
-        .calls("RemoveNode", handler!(|api, call| api.remove_node(&call).await))
+        .calls("RemoveNode", handler!(|api, call| api.remove_node(call).await))
+        .takes(json::<LeaveRequest>)
         .returns(
-            "Removes a node from the cluster. Returns 202 while its data is still being moved.",
+            "Removes a node from the cluster. Returns 202 while its data is still being moved, and 409 if it is unreachable and may have the only copy of some data.",
             &[(200, json::<LeaveResponse>), (202, json::<LeaveResponse>)],
         ),
     on(PUT, "/v1/admin/cluster/data-groups", Admin, Audit::Change("group.add"), LimitClass::Standard)

@@ -1,0 +1,233 @@
+//! Tells whether a leaving member's files have been handed over, and finds the files that depend on one member.
+//! `replication.rs` makes the copies.
+
+use std::collections::{BTreeSet, HashMap};
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use orama_cluster::membership::stored::{Copies, NodeStore};
+use orama_cluster::mesh::BoxFuture;
+use orama_proto::file::FileId;
+use orama_proto::sql::DatabaseId;
+use orama_proto::{GroupId, NodeId, RequestId};
+use parking_lot::Mutex;
+use serde::Deserialize;
+
+use super::record::{nodes, number, text};
+use super::replication::{FILES_IN_SET, FileSet, SETS};
+use super::{Inner, StorageError};
+use crate::database::SqlCaller;
+use crate::metadata::NamespaceFlag;
+
+const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
+/// A round ends when it has found this many namespaces to wait for.
+const WAITING_MAX: usize = 5;
+/// The number of files that one query returns.
+const PAGE: u64 = 500;
+/// The number of results of verifications that are remembered.
+const VERIFIED_MAX: usize = 100_000;
+
+#[derive(Deserialize)]
+struct Row {
+    cid: String,
+}
+
+/// The [`NodeStore`] of stored files.
+#[derive(Clone)]
+pub(super) struct FileHandover {
+    storage: Weak<Inner>,
+    /// Whether this node's copy of a file is intact, so that no round reads it again.
+    verified: Arc<Mutex<HashMap<(DatabaseId, FileId), bool>>>,
+}
+
+impl NodeStore for FileHandover {
+    fn hand_over(&self, node: NodeId) -> BoxFuture<'static, Vec<String>> {
+        let handover = self.clone();
+        Box::pin(async move {
+            let waiting = handover.round(node).await;
+            waiting.unwrap_or_else(|| vec!["a check of its stored files".to_owned()])
+        })
+    }
+
+    fn copies(&self, node: NodeId, deadline: Instant) -> BoxFuture<'static, Copies> {
+        let storage = self.storage.upgrade();
+        Box::pin(async move {
+            let located = async { Some(storage?.locate_files(node).await) };
+            let copies = tokio::time::timeout_at(deadline.into(), located).await;
+            copies.ok().flatten().unwrap_or_else(|| Copies {
+                only_there: vec!["stored files that could not be checked".to_owned()],
+                lacking: Vec::new(),
+            })
+        })
+    }
+}
+
+impl FileHandover {
+    pub(super) fn new(storage: Weak<Inner>) -> Self {
+        Self {
+            storage,
+            verified: Arc::default(),
+        }
+    }
+
+    /// Returns what `node` still waits for, or `None` if that is unknown.
+    async fn round(&self, node: NodeId) -> Option<Vec<String>> {
+        let storage = self.storage.upgrade()?;
+        let meta = storage.cluster.meta();
+        meta.confirm(Instant::now() + CONFIRM_TIMEOUT).await.ok()?;
+        let mut waiting = Vec::new();
+        for database in storage.databases_with_files() {
+            let namespace = &database.namespace;
+            match self.pending(&storage, &database, node).await {
+                Ok(0) => {}
+                Ok(count) => waiting.push(format!(
+                    "{count} stored file(s) of {namespace} to be copied"
+                )),
+                Err(error) => waiting.push(format!(
+                    "a check of the stored files of {namespace} ({error})"
+                )),
+            }
+            if waiting.len() >= WAITING_MAX {
+                break;
+            }
+        }
+        Some(waiting)
+    }
+
+    /// The number of files that are recorded on `node`, or 0 if it lacks them all.
+    async fn pending(
+        &self,
+        storage: &Inner,
+        database: &DatabaseId,
+        node: NodeId,
+    ) -> Result<u64, StorageError> {
+        let sets = storage.sets_on(database, node).await?;
+        let count = sets.iter().map(|set| set.files).sum();
+        if node != storage.cluster.node_id() {
+            return Ok(count);
+        }
+        for set in &sets {
+            let mut page = storage.files_after(database, set, None).await?;
+            while !page.is_empty() {
+                for id in &page {
+                    if self.is_intact(storage, database, *id).await? {
+                        return Ok(count);
+                    }
+                }
+                page = storage.files_after(database, set, page.last()).await?;
+            }
+        }
+        Ok(0)
+    }
+
+    async fn is_intact(
+        &self,
+        storage: &Inner,
+        database: &DatabaseId,
+        id: FileId,
+    ) -> Result<bool, StorageError> {
+        let key = (database.clone(), id);
+        if let Some(is_intact) = self.verified.lock().get(&key) {
+            return Ok(*is_intact);
+        }
+        let is_intact = storage.files.has_intact_copy(database, id).await?;
+        if !is_intact {
+            tracing::warn!(%database, file = %id, "this node cannot hand over a file, because its copy is missing or damaged");
+        }
+        let mut verified = self.verified.lock();
+        if verified.len() >= VERIFIED_MAX {
+            verified.clear();
+        }
+        verified.insert(key, is_intact);
+        Ok(is_intact)
+    }
+}
+
+impl Inner {
+    fn databases_with_files(&self) -> Vec<DatabaseId> {
+        let groups = (1..=self.cluster.topology().data_groups).map(GroupId);
+        NamespaceFlag::FILES.databases(self.cluster.meta(), &groups.collect())
+    }
+
+    /// The sets of files whose records name `node` as a holder.
+    async fn sets_on(
+        &self,
+        database: &DatabaseId,
+        node: NodeId,
+    ) -> Result<Vec<FileSet>, StorageError> {
+        let request_id = RequestId::random();
+        let caller = SqlCaller::new(&database.namespace, &request_id);
+        let mut sets: Vec<FileSet> = self.rows(caller, SETS, Vec::new()).await?;
+        sets.retain(|set| nodes(&set.holders).contains(&node));
+        Ok(sets)
+    }
+
+    /// One page of the files in a set.
+    async fn files_after(
+        &self,
+        database: &DatabaseId,
+        set: &FileSet,
+        after: Option<&FileId>,
+    ) -> Result<Vec<FileId>, StorageError> {
+        let request_id = RequestId::random();
+        let caller = SqlCaller::new(&database.namespace, &request_id);
+        let after = after.map(FileId::to_string).unwrap_or_default();
+        let args = vec![text(&set.holders), text(&after), number(PAGE)];
+        let rows: Vec<Row> = self.rows(caller, FILES_IN_SET, args).await?;
+        Ok(rows
+            .iter()
+            .filter_map(|row| FileId::parse(&row.cid).ok())
+            .collect())
+    }
+
+    async fn locate_files(&self, node: NodeId) -> Copies {
+        let mut reachable =
+            BTreeSet::from_iter(self.cluster.linked().iter().map(|member| member.id));
+        reachable.insert(self.cluster.node_id());
+        let mut copies = Copies::default();
+        for database in self.databases_with_files() {
+            let namespace = &database.namespace;
+            let Ok((only_there, lacking)) =
+                self.count_sole_copies(&database, node, &reachable).await
+            else {
+                let unchecked =
+                    format!("the stored files of {namespace}, which could not be checked");
+                copies.only_there.push(unchecked);
+                continue;
+            };
+            let describe =
+                |count: u64| (count > 0).then(|| format!("{count} stored file(s) of {namespace}"));
+            copies.only_there.extend(describe(only_there));
+            copies.lacking.extend(describe(lacking));
+        }
+        copies
+    }
+
+    /// Of the files whose records name no reachable holder but `node`: how many it may have, and how many it lacks.
+    async fn count_sole_copies(
+        &self,
+        database: &DatabaseId,
+        node: NodeId,
+        reachable: &BTreeSet<NodeId>,
+    ) -> Result<(u64, u64), StorageError> {
+        let mut sets = self.sets_on(database, node).await?;
+        sets.retain(|set| {
+            let mut others = nodes(&set.holders)
+                .into_iter()
+                .filter(|holder| *holder != node);
+            !others.any(|holder| reachable.contains(&holder))
+        });
+        let count: u64 = sets.iter().map(|set| set.files).sum();
+        if !reachable.contains(&node) {
+            return Ok((count, 0));
+        }
+        // Each file takes a request, so only a set's first page is looked at. The node's log names all that it lacks.
+        let mut lacking = 0;
+        for set in &sets {
+            for id in self.files_after(database, set, None).await? {
+                lacking += u64::from(self.files.read(database, id, vec![node]).await.is_err());
+            }
+        }
+        Ok((count.saturating_sub(lacking), lacking))
+    }
+}

@@ -1,0 +1,80 @@
+//! Lists what a replica lacks and which restore copies it keeps, so that membership can tell whether it is usable.
+
+use std::collections::BTreeSet;
+use std::time::Instant;
+
+use orama_proto::sql::DatabaseId;
+use orama_proto::{GroupId, NodeId};
+use serde::{Deserialize, Serialize};
+
+use super::DataGroups;
+use super::wire::{self, Request, Response};
+
+/// The contents of a replica. Members exchange it, so its fields and their order are a wire format.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Inventory {
+    /// The databases that wait to be rebuilt.
+    pub(crate) fenced: BTreeSet<DatabaseId>,
+    /// Those of them that the replica has failed to rebuild from its own copies and log.
+    pub(crate) unrecoverable: BTreeSet<DatabaseId>,
+    pub(crate) restore_copies: Vec<RestoreCopy>,
+}
+
+/// A past copy of a database, without which a restore entry cannot be applied.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RestoreCopy {
+    pub(crate) database: DatabaseId,
+    /// The file's checksum.
+    pub(crate) sum: u128,
+    /// The entry that used it. `None` while that entry may still come.
+    pub(crate) used_by: Option<u64>,
+}
+
+impl DataGroups {
+    /// The contents of the local replica. `None` while its databases are closed or cannot be listed.
+    pub(crate) async fn inventory(&self, group: GroupId) -> Option<Inventory> {
+        let machine = self.running_replica(group)?.machine;
+        let databases = machine.databases()?;
+        let listed = tokio::task::spawn_blocking(move || databases.restore_files().list());
+        let listed = listed.await.ok()?.ok()?.into_iter();
+        let restore_copies = listed.map(|(database, file, used_by)| RestoreCopy {
+            database,
+            sum: file.sum,
+            used_by,
+        });
+        let (fenced, unrecoverable) = machine.fences();
+        Some(Inventory {
+            fenced,
+            unrecoverable,
+            restore_copies: restore_copies.collect(),
+        })
+    }
+
+    /// The databases of the local replica that wait to be rebuilt.
+    pub(crate) fn fenced(&self, group: GroupId) -> BTreeSet<DatabaseId> {
+        let replica = self.running_replica(group);
+        replica
+            .map(|replica| replica.machine.fences().0)
+            .unwrap_or_default()
+    }
+
+    /// The contents of a replica on a release before 0.2.19, which tells only its fenced databases. `None` if it does
+    /// not respond.
+    pub(crate) async fn inventory_of_older(
+        &self,
+        node: NodeId,
+        group: GroupId,
+        deadline: Instant,
+    ) -> Option<Inventory> {
+        let body = wire::encode(&Request::Databases { group }).ok()?;
+        let Response::Databases(databases) = self.call_node(node, body, deadline).await.ok()?
+        else {
+            return None;
+        };
+        let fenced = databases.into_iter().filter(|it| it.fenced.is_some());
+        Some(Inventory {
+            fenced: fenced.map(|it| it.database).collect(),
+            ..Inventory::default()
+        })
+    }
+}

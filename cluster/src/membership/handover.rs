@@ -1,0 +1,219 @@
+//! Hands over a leaving member's data, says what it waits for, and finds what depends on a member.
+//!
+//! A leaving member runs its own handover of [`NodeData`]. The leader of `meta` does that for a member of a release
+//! before 0.2.19. Replicas are handed over by their groups' leaders (`replicas.rs`).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use orama_proto::api::ReplicaDefect;
+use orama_proto::sql::DatabaseId;
+use orama_proto::topology::{Member, NodeState, Release, Topology};
+use orama_proto::{GroupId, NodeId};
+use orama_raft::GroupView;
+use parking_lot::Mutex;
+
+use super::core::Core;
+use super::stored::{Copies, NodeData, NodeStore, ReplicaData};
+use super::survey::Survey;
+use super::wire::{Request, Response};
+use super::{reports, status};
+
+/// The pause between two rounds of a handover.
+const ROUND_INTERVAL: Duration = Duration::from_millis(500);
+/// How long the last check before a member's removal may take.
+const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
+/// How long it may take to find what depends on a member.
+const INSPECTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The stores of this node, and the handovers that it runs.
+#[derive(Default)]
+pub(super) struct Handovers {
+    stores: Mutex<BTreeMap<NodeData, Arc<dyn NodeStore>>>,
+    /// What each leaving member waited for in the last round.
+    waiting: Mutex<BTreeMap<NodeId, Vec<String>>>,
+}
+
+impl Handovers {
+    pub(super) fn register(&self, kind: NodeData, store: Arc<dyn NodeStore>) {
+        self.stores.lock().insert(kind, store);
+    }
+
+    pub(super) fn waiting(&self) -> Vec<(NodeId, Vec<String>)> {
+        self.waiting.lock().clone().into_iter().collect()
+    }
+
+    fn store(&self, kind: NodeData) -> Option<Arc<dyn NodeStore>> {
+        self.stores.lock().get(&kind).cloned()
+    }
+
+    /// Runs one round, and returns what the member still waits for.
+    async fn round(&self, node: NodeId) -> Vec<String> {
+        let kinds = NodeData::ALL.map(|kind| async move {
+            match self.store(kind) {
+                Some(store) => store.hand_over(node).await,
+                None => vec![format!("a check of its {}", kind.describe())],
+            }
+        });
+        join_all(kinds).await.concat()
+    }
+
+    /// Whether a member's handover is complete. The last round may have missed a deploy or an upload, so a complete
+    /// handover is checked once more.
+    pub(super) async fn is_complete(&self, node: NodeId) -> bool {
+        let was_complete = self.waiting.lock().get(&node).is_some_and(Vec::is_empty);
+        was_complete && self.round(node).await.is_empty()
+    }
+}
+
+fn runs_own_handover(member: &Member) -> bool {
+    Release::from_version(&member.version) >= Release::HANDOVER
+}
+
+/// Runs as long as the node.
+pub(super) async fn run(core: Arc<Core>) {
+    loop {
+        let topology = core.meta.topology();
+        let leads = core.meta_group.leader() == Some(core.node);
+        let leaving = topology.nodes.values().filter(|member| {
+            let is_ours = member.id == core.node || (leads && !runs_own_handover(member));
+            is_ours
+                && member.state == NodeState::Leaving
+                && !core.is_abandoned(&topology, member.id)
+        });
+        let rounds =
+            leaving.map(|member| async { (member.id, core.handovers.round(member.id).await) });
+        let waiting = join_all(rounds).await;
+        *core.handovers.waiting.lock() = waiting.into_iter().collect();
+        tokio::time::sleep(ROUND_INTERVAL).await;
+    }
+}
+
+/// Whether a leaving member that holds no replica may be removed. It must agree itself, unless it was abandoned: a
+/// member that does not respond may have the last copy of something.
+pub(super) async fn may_remove(core: &Core, topology: &Topology, node: NodeId) -> bool {
+    if core.is_abandoned(topology, node) {
+        return true;
+    }
+    let check = async {
+        let is_older = topology
+            .nodes
+            .get(&node)
+            .is_some_and(|it| !runs_own_handover(it));
+        if node == core.node {
+            return core.handovers.is_complete(node).await;
+        }
+        if is_older && !core.handovers.is_complete(node).await {
+            return false;
+        }
+        let response = core.call(node, &Request::Needed, FINAL_CHECK_TIMEOUT).await;
+        matches!(response, Ok(Response::Done))
+    };
+    let checked = tokio::time::timeout(FINAL_CHECK_TIMEOUT, check).await;
+    checked.unwrap_or(false)
+}
+
+/// What each leaving member waits for outside its groups, from the nodes that run the handovers.
+pub(super) async fn gather(
+    core: &Core,
+    topology: &Topology,
+    within: Duration,
+) -> BTreeMap<NodeId, Vec<String>> {
+    let mut waiting = BTreeMap::from_iter(core.handovers.waiting());
+    if topology
+        .nodes
+        .values()
+        .any(|member| member.state == NodeState::Leaving)
+    {
+        let others = core.linked_with(topology, Release::HANDOVER);
+        for response in core.call_all(&others, &Request::Handovers, within).await {
+            if let Ok(Response::Handovers(handovers)) = response {
+                waiting.extend(handovers);
+            }
+        }
+    }
+    waiting
+}
+
+/// What the new holders of a data group lack before an outgoing replica may be removed.
+pub(super) fn waiting_in_group(
+    core: &Core,
+    topology: &Topology,
+    group: GroupId,
+    view: &GroupView,
+    survey: &Survey,
+) -> Vec<String> {
+    if view.leader.is_none() {
+        return vec![format!("{group} to have a leader")];
+    }
+    let holders = reports::holders(core, topology, group);
+    let members = reports::members(core, topology, view);
+    let waiting = holders.iter().filter_map(|holder| {
+        let name = &topology.nodes.get(holder)?.name;
+        Some(match (survey.missing(*holder, &holders)?, survey.defect(*holder)) {
+            _ if !members.contains(holder) => format!("{name} to join {group}"),
+            (_, Some(ReplicaDefect::Unreachable)) => format!("{name} to respond"),
+            (_, Some(ReplicaDefect::Stopped)) => format!("{name} to run its stopped replica of {group} again"),
+            (_, Some(ReplicaDefect::DiskFull)) => format!("{name} to have free disk space"),
+            (_, Some(ReplicaDefect::Fenced)) => {
+                let databases = Vec::from_iter(survey.fenced_on(*holder).map(describe));
+                format!("{name} to rebuild {}", databases.join(", "))
+            }
+            (ReplicaData::Databases, _) => format!("{name} to catch up with {group}"),
+            (ReplicaData::RestoreCopies, _) => {
+                format!("{name} to take a snapshot of {group} after a restore, or the restore's copy to expire")
+            }
+            (ReplicaData::Cache, _) => format!("{name} to receive the cache of {group}"),
+        })
+    });
+    waiting.collect()
+}
+
+/// Names a database for operators.
+pub(super) fn describe(database: &DatabaseId) -> String {
+    if database.is_platform() {
+        "the platform's database".to_owned()
+    } else {
+        format!("the database of {}", database.namespace)
+    }
+}
+
+/// Finds what only a member has, and what it lacks, of every kind of stored data.
+pub(super) async fn copies(core: &Core, node: NodeId) -> Copies {
+    let deadline = Instant::now() + INSPECTION_TIMEOUT;
+    let stores = NodeData::ALL.map(|kind| async move {
+        match core.handovers.store(kind) {
+            Some(store) => store.copies(node, deadline).await,
+            None => Copies {
+                only_there: vec![format!("{} that cannot be checked yet", kind.describe())],
+                lacking: Vec::new(),
+            },
+        }
+    });
+    let (mut all, of_stores) = tokio::join!(copies_in_groups(core, node), join_all(stores));
+    for copies in of_stores {
+        all.only_there.extend(copies.only_there);
+        all.lacking.extend(copies.lacking);
+    }
+    all
+}
+
+async fn copies_in_groups(core: &Core, node: NodeId) -> Copies {
+    let mut views = status::leaders(core, reports::SURVEY_TIMEOUT).await;
+    views.retain(|_, view| view.voters.contains(&node) || view.learners.contains(&node));
+    let mut only_there = BTreeSet::new();
+    let mut lacking = BTreeSet::new();
+    for survey in reports::survey_all(core, &views, reports::SURVEY_TIMEOUT)
+        .await
+        .values()
+    {
+        only_there.extend(survey.only_on(node));
+        lacking.extend(survey.fenced_on(node).chain(survey.lost()).cloned());
+    }
+    Copies {
+        only_there: only_there.iter().map(describe).collect(),
+        lacking: lacking.iter().map(describe).collect(),
+    }
+}
