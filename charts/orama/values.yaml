@@ -2,7 +2,8 @@
 
 # Number of members (nodes that store data). 1 is a complete platform, and 3 or more tolerate the loss of a node. 0
 # stops all pods and keeps their data, for example to back up the volumes. Scaling up restarts no pod. On a
-# scale-down, the removed pods first move their data to the other members, which may take a while.
+# scale-down, the removed pods first move their data to the other members, which may take a while. A pod that is
+# killed before it has finished stays a member: keep its volume, and scale up again.
 replicas: 1
 
 cluster:

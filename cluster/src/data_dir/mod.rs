@@ -7,6 +7,7 @@
 //! starts       the start counters of this node and its peers (see `membership`)
 //! erased-raft  the deletions that are erased from log and snapshots (see `membership`)
 //! worker       marks a worker's directory, which has no data and is reset at each start
+//! leaving      a Kubernetes scale-down has begun the node's departure, which may be unfinished
 //! left         the node has left its cluster permanently, and other nodes have its data
 //! erased       the deletions of namespaces that are erased here (see `membership`)
 //! recovered    the node was recovered from quorum loss (see `recovery_marker`)
@@ -38,6 +39,8 @@ const FORMAT: u32 = 3;
 const SMALL_FILE_MAX: u64 = 256;
 /// The file with the node's key.
 const KEY_FILE: &str = "node-key";
+/// The file that marks a node whose departure a scale-down has begun.
+const LEAVING_FILE: &str = "leaving";
 /// The file that marks a node that has left its cluster.
 const LEFT_FILE: &str = "left";
 /// The file that marks the directory of a worker.
@@ -119,6 +122,26 @@ impl DataDir {
         Self::lock_and_open(path, true)
     }
 
+    /// Records that a scale-down has begun the node's departure. The mark alone never causes data to be set aside.
+    pub fn mark_leaving(path: &Path) -> Result<(), DataDirError> {
+        write_atomically(path, LEAVING_FILE, "").map_err(|e| DataDirError::io(path, e))
+    }
+
+    /// Whether the directory has the mark of [`Self::mark_leaving`].
+    pub fn is_leaving(path: &Path) -> bool {
+        path.join(LEAVING_FILE).exists()
+    }
+
+    /// Durably removes the mark of [`Self::mark_leaving`], if there is one.
+    pub fn unmark_leaving(path: &Path) -> Result<(), DataDirError> {
+        let removed = match fs::remove_file(path.join(LEAVING_FILE)) {
+            Ok(()) => sync_dir(path),
+            Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
+            Err(e) => Err(e),
+        };
+        removed.map_err(|e| DataDirError::io(path, e))
+    }
+
     /// Records that the node has left its cluster, and that other nodes have its data.
     pub fn mark_left(path: &Path) -> Result<(), DataDirError> {
         write_atomically(path, LEFT_FILE, "").map_err(|e| DataDirError::io(path, e))
@@ -130,6 +153,8 @@ impl DataDir {
         if !path.join(LEFT_FILE).exists() {
             return Ok(());
         }
+        // After a forced deletion of a pod, its process may still be running.
+        let _lock = take_lock(path)?;
         let aside = path.with_added_extension("left");
         let io = |e| DataDirError::io(&aside, e);
         remove_dir(&aside).map_err(io)?;

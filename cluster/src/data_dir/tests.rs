@@ -196,3 +196,30 @@ fn a_directory_is_set_aside_only_after_its_node_has_left() {
     DataDir::remove_left(&path).unwrap();
     assert!(aside.exists());
 }
+
+#[test]
+fn the_mark_of_a_scale_down_lasts_until_it_is_removed() {
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("data");
+    let id = DataDir::open(&path).unwrap().node_id();
+    assert!(!DataDir::is_leaving(&path));
+    DataDir::mark_leaving(&path).unwrap();
+    DataDir::set_aside_if_left(&path).unwrap();
+    assert_eq!(DataDir::open(&path).unwrap().node_id(), id);
+    assert!(DataDir::is_leaving(&path));
+    for _ in 0..2 {
+        DataDir::unmark_leaving(&path).unwrap();
+        assert!(!DataDir::is_leaving(&path));
+    }
+}
+
+#[test]
+fn a_directory_in_use_is_not_set_aside() {
+    let temp = tempfile::tempdir().unwrap();
+    let path = temp.path().join("data");
+    let _running = DataDir::open(&path).unwrap();
+    DataDir::mark_left(&path).unwrap();
+    let error = DataDir::set_aside_if_left(&path).unwrap_err();
+    assert!(matches!(error, DataDirError::InUse { .. }), "{error:?}");
+    assert!(path.join(KEY_FILE).exists());
+}

@@ -5,9 +5,11 @@
 //! reverse order.
 
 mod dev;
+mod failure;
 mod node;
 mod pod_names;
 pub mod reexec;
+mod scale_down;
 mod signals;
 mod source_files;
 pub mod statefulset;

@@ -2,7 +2,7 @@
 //!
 //! A node of a cluster may look for its peers for a long time before it serves. Meanwhile `/livez` is true,
 //! `/readyz` says what the node waits for, and a signal stops it. A node that was removed from its cluster
-//! drains and stops by itself.
+//! drains and stops by itself, and a node whose log or metadata has failed exits at once.
 
 use std::convert::Infallible;
 use std::io::Write;
@@ -17,13 +17,16 @@ use orama_actors::outbound::TcpPorts;
 use orama_actors::runtime::Compiler;
 use orama_actors::secrets::MasterKeys;
 use orama_actors::{Platform, PlatformOptions};
-use orama_cluster::{BlobStore, Cluster, ClusterOptions, DataDir, HistoryOptions, JournalStore};
-use orama_proto::RequestId;
+use orama_cluster::{
+    BlobStore, Cluster, ClusterError, ClusterOptions, DataDir, HistoryOptions, JournalStore,
+};
 use orama_proto::topology::Location;
 use prometheus::Registry;
 use tokio::sync::watch;
 
-use super::signals::{StopSignal, StopSignals};
+use super::failure::{self, FailureWatch};
+use super::scale_down::Pod;
+use super::signals::{StopSignal, StopSignals, stop_now};
 use super::stop::{self, Parts, Reason, StopTimes};
 use super::watch::Watched;
 use super::{dev, pod_names, statefulset};
@@ -32,10 +35,9 @@ use crate::gateway::health::Health;
 use crate::gateway::{self, Gateway, GatewayOptions, NodeFacts, Reload, SignIn, Tls};
 use crate::metrics::{self, MetricsServer};
 
-/// How long each attempt to leave the cluster waits for completion.
-const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
-/// The delay between two attempts.
-const LEAVE_RETRY_DELAY: Duration = Duration::from_secs(2);
+/// How long a pod that is scaled down while it starts may still take to start, so that it can hand its data over.
+/// Without a limit, a pod that never finds its cluster would use its whole grace period.
+const START_AFTER_SCALE_DOWN_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The components of a started node.
 struct Running {
@@ -48,6 +50,7 @@ struct Running {
     gateway: Gateway,
     metrics: MetricsServer,
     health: Health,
+    failure: FailureWatch,
     /// Holds the lock until everything has stopped.
     _dir: DataDir,
     /// Removes the node's environment from the CLI when it is dropped.
@@ -62,14 +65,14 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
         drain: config.settings.drain_timeout,
     };
     let is_worker = config.settings.worker;
-    let data_dir = config.settings.data_dir.clone();
-    let statefulset = config.settings.statefulset.clone();
-    let running = tokio::select! {
-        running = start(config, watched) => running?,
-        signal = signals.next() => {
-            tracing::info!(%signal, "stopped before the node was ready");
-            return Ok(());
-        }
+    let statefulset = config.settings.statefulset.as_ref();
+    let pod = statefulset.map(|set| Pod::new(set, &config.node_name, &config.settings.data_dir));
+    let pod = pod.as_ref();
+    let starting = start(config, watched, pod);
+    let Some((running, was_scaled_down)) =
+        start_unless_stopped(starting, pod, &mut signals).await?
+    else {
+        return Ok(());
     };
     let Running {
         started_at,
@@ -79,6 +82,7 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
         gateway,
         metrics,
         health,
+        failure,
         _dir,
         development,
     } = running;
@@ -88,12 +92,21 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
         server,
         ..
     } = gateway;
+    let parts = Parts {
+        platform,
+        gateway: handle,
+        sockets,
+        metrics,
+        health,
+    };
+    let cluster = parts.platform.cluster();
     let mut server = actix::spawn(server);
     let becomes_ready = async {
+        let health = &parts.health;
         health.set_waiting("its data groups are initializing, electing a leader, or catching up");
-        platform.cluster().wait_until_usable().await;
+        cluster.wait_until_usable().await;
         health.set_waiting("it is loading function modules");
-        platform.deployer().warmed_up().await;
+        parts.platform.deployer().warmed_up().await;
         health.set_ready();
         announce(&announcement);
         tracing::info!(after = ?started_at.elapsed(), "ready");
@@ -102,47 +115,57 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
         }
         std::future::pending::<Infallible>().await
     };
-    let reason = tokio::select! {
-        never = becomes_ready => match never {},
-        signal = signals.next() => Reason::Signal(signal),
-        () = until_true(&mut removed) => Reason::Removed,
-        result = &mut server => {
-            let problem = match result {
-                Ok(Ok(())) => "it exited unexpectedly".to_owned(),
-                Ok(Err(error)) => error.to_string(),
-                Err(error) => error.to_string(),
+    let resumes_departure = async {
+        match pod {
+            Some(pod) => pod.resume_departure(cluster).await,
+            None => std::future::pending().await,
+        }
+    };
+    let runs_until_stopped = async {
+        let mut reason = Reason::Signal(StopSignal::Terminate);
+        if !was_scaled_down {
+            reason = tokio::select! {
+                // An obsolete mark of a scale-down is removed before the node reports ready.
+                biased;
+                never = resumes_departure => match never {},
+                signal = signals.next() => Reason::Signal(signal),
+                () = until_true(&mut removed) => Reason::Removed,
+                result = &mut server => {
+                    let problem = match result {
+                        Ok(Ok(())) => "it exited unexpectedly".to_owned(),
+                        Ok(Err(error)) => error.to_string(),
+                        Err(error) => error.to_string(),
+                    };
+                    anyhow::bail!("the gateway has stopped: {problem}");
+                }
+                never = becomes_ready => match never {},
             };
-            anyhow::bail!("the gateway has stopped: {problem}");
         }
-    };
-    let pod = platform.cluster().name().to_owned();
-    let is_scaled_down = match (&statefulset, reason) {
-        (Some(set), Reason::Signal(StopSignal::Terminate)) => {
-            statefulset::is_scaled_down(set, &pod).await
+        if let Some(pod) = pod
+            && reason == Reason::Signal(StopSignal::Terminate)
+            && (was_scaled_down || pod.begin_departure().await)
+        {
+            parts.health.set_draining();
+            reason = hand_over(pod, cluster, times.delay, &mut removed, &mut signals).await;
         }
-        _ => false,
+        stop::stop(&parts, reason, times, &mut signals).await;
+        anyhow::Ok(reason)
     };
-    let reason = match is_scaled_down {
-        true => {
-            health.set_draining();
-            hand_over(platform.cluster(), times.delay, &mut removed, &mut signals).await
-        }
-        false => reason,
+    let reason = tokio::select! {
+        biased;
+        () = failure.failed() => None,
+        reason = runs_until_stopped => Some(reason?),
     };
-    // Only a scale-down marks the data directory as left. A node that an operator removed must not rejoin
-    // automatically.
-    let has_handed_over = is_scaled_down && platform.cluster().has_left();
-    let parts = Parts {
-        platform,
-        gateway: handle,
-        sockets,
-        metrics,
-        health,
+    let Some(reason) = reason else {
+        failure::disconnect_clients(&parts).await;
+        drop(development);
+        // Returning would wait for threads that may be blocked on the disk.
+        stop_now()
     };
-    stop::stop(parts, reason, times, &mut signals).await;
-    if has_handed_over {
-        // The mark lets the pod start as a new node if a later scale-up reuses this volume.
-        DataDir::mark_left(&data_dir).map_err(without_source)?;
+    if let Some(pod) = pod
+        && cluster.has_left()
+    {
+        pod.finish_departure().map_err(without_source)?;
     }
     if is_worker && reason == Reason::Removed {
         // Exits with an error, so that the supervisor restarts the worker.
@@ -151,37 +174,72 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
     Ok(())
 }
 
-/// Leaves the cluster, and keeps serving peers while this node's replicas move. Returns when the node is no longer a
-/// member, or on another signal.
+/// Returns the started node and whether it was scaled down meanwhile, or `None` if a signal has stopped the start.
+async fn start_unless_stopped(
+    starting: impl Future<Output = anyhow::Result<Running>>,
+    pod: Option<&Pod>,
+    signals: &mut StopSignals,
+) -> anyhow::Result<Option<(Running, bool)>> {
+    let mut starting = std::pin::pin!(starting);
+    let mut signal = tokio::select! {
+        // The first poll opens the data directory, in which a scale-down is recorded.
+        biased;
+        running = &mut starting => return Ok(Some((running?, false))),
+        signal = signals.next() => signal,
+    };
+    if let Some(pod) = pod
+        && signal == StopSignal::Terminate
+        && pod.begin_departure().await
+    {
+        tokio::select! {
+            running = &mut starting => return Ok(Some((running?, true))),
+            second = signals.next() => signal = second,
+            () = tokio::time::sleep(START_AFTER_SCALE_DOWN_TIMEOUT) => {}
+        }
+        tracing::warn!(
+            "this node stops without a handover: if it has joined its cluster, it stays a member"
+        );
+    }
+    tracing::info!(%signal, "stopped before the node was ready");
+    Ok(None)
+}
+
+/// Leaves the cluster, and keeps serving peers while this node's data moves. Returns when the node is no longer a
+/// member, when the scale-down was reverted in time, or on another signal.
 async fn hand_over(
+    pod: &Pod,
     cluster: &Cluster,
     drain_delay: Duration,
     removed: &mut watch::Receiver<bool>,
     signals: &mut StopSignals,
 ) -> Reason {
-    tracing::info!(
-        "the StatefulSet has fewer replicas: this node hands its data over and leaves the cluster"
-    );
-    let node = cluster.node_id().to_string();
     let leaving = async {
         // Waits before leaving, because clients keep arriving during the drain delay. A node with little data would
         // otherwise leave too early to serve them.
         tokio::time::sleep(drain_delay).await;
-        loop {
-            let deadline = Instant::now() + LEAVE_TIMEOUT;
-            let result = cluster
-                .leave(&RequestId::random(), &node, false, deadline)
-                .await;
-            if let Err(error) = result {
-                tracing::info!(%error, "this node will leave the cluster later");
-            }
-            tokio::time::sleep(LEAVE_RETRY_DELAY).await;
-        }
+        pod.leave(cluster).await;
     };
     tokio::select! {
-        () = leaving => Reason::Removed,
+        () = leaving => Reason::Signal(StopSignal::Terminate),
         () = until_true(removed) => Reason::Removed,
         signal = signals.next() => Reason::Signal(signal),
+    }
+}
+
+/// Explains why the node cannot become a member, and completes the departure of a pod that was removed meanwhile.
+fn cluster_start_error(error: ClusterError, pod: Option<&Pod>, is_worker: bool) -> anyhow::Error {
+    match (&error, pod) {
+        (ClusterError::Removed, Some(pod)) => match pod.finish_departure() {
+            Ok(true) => anyhow::anyhow!(
+                "this node has left its cluster after a scale-down: its next start joins as a new member"
+            ),
+            Ok(false) => without_source(error),
+            Err(error) => without_source(error),
+        },
+        (ClusterError::Storage(_), _) if is_worker => {
+            anyhow::anyhow!("{error}; {}", failure::WORKER_ADVICE)
+        }
+        _ => without_source(error),
     }
 }
 
@@ -236,14 +294,18 @@ fn tcp_ports(config: &Config, metrics: &MetricsServer) -> TcpPorts {
     }
 }
 
-async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<Running> {
+async fn start(
+    mut config: Config,
+    watched: Option<Watched>,
+    pod: Option<&Pod>,
+) -> anyhow::Result<Running> {
     let started_at = Instant::now();
     let health = Health::starting();
     let registry = Registry::new();
     let settings = &config.settings;
     let tls_files = settings.tls_cert.clone().zip(settings.tls_key.clone());
     let tls = Tls::start(tls_files, &registry).map_err(without_source)?;
-    if config.settings.statefulset.is_some() {
+    if pod.is_some() {
         DataDir::set_aside_if_left(&config.settings.data_dir).map_err(without_source)?;
     }
     let dir = match config.settings.worker {
@@ -271,7 +333,8 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
     }
     let cluster = Cluster::start(&dir, options, &registry)
         .await
-        .map_err(without_source)?;
+        .map_err(|error| cluster_start_error(error, pod, config.settings.worker))?;
+    let failure = FailureWatch::start(cluster.clone(), health.clone());
     health.set_waiting("it is opening its storage");
     let topology = cluster.topology();
     let group_counts = [topology.hashed_groups(), topology.data_groups];
@@ -393,6 +456,7 @@ async fn start(mut config: Config, watched: Option<Watched>) -> anyhow::Result<R
         gateway,
         metrics,
         health,
+        failure,
         _dir: dir,
         development,
     })

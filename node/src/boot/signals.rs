@@ -42,7 +42,7 @@ impl StopSignals {
 pub(super) fn stop_now() -> ! {
     #[expect(
         clippy::disallowed_methods,
-        reason = "second stop signal; durable data is already on disk"
+        reason = "second stop signal or a failed disk; durable data is already on disk"
     )]
     std::process::exit(1)
 }

@@ -71,17 +71,17 @@ pub fn ordinal(statefulset: &str, pod: &str) -> Option<u64> {
     number.parse().ok()
 }
 
-/// Whether the StatefulSet has fewer replicas now, so that this pod does not come back.
-pub(super) async fn is_scaled_down(statefulset: &str, pod: &str) -> bool {
+/// Whether the StatefulSet has fewer replicas now, so that this pod does not come back. `None` if that is unknown.
+pub(super) async fn is_scaled_down(statefulset: &str, pod: &str) -> Option<bool> {
     let Some(ordinal) = ordinal(statefulset, pod) else {
         tracing::warn!(pod, statefulset, "this pod belongs to another StatefulSet");
-        return false;
+        return None;
     };
     match read(statefulset).await {
-        Ok(set) => set.excludes(ordinal),
+        Ok(set) => Some(set.excludes(ordinal)),
         Err(error) => {
-            tracing::warn!(%error, statefulset, "the StatefulSet cannot be read, so this node keeps its data");
-            false
+            tracing::warn!(%error, statefulset, "the StatefulSet cannot be read, so this node cannot detect a scale-down");
+            None
         }
     }
 }

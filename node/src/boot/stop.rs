@@ -55,7 +55,7 @@ pub(super) struct Parts {
 
 /// Shuts a running node down gracefully. Another signal ends the process immediately.
 pub(super) async fn stop(
-    parts: Parts,
+    parts: &Parts,
     reason: Reason,
     times: StopTimes,
     signals: &mut StopSignals,
@@ -88,7 +88,7 @@ pub(super) async fn stop(
         }
     }
     tokio::select! {
-        cut = drain(&parts, times.drain) => {
+        cut = drain(parts, times.drain) => {
             if cut > 0 {
                 tracing::warn!(cut, "invocations were cut off by the drain limit");
             }

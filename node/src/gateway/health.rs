@@ -1,4 +1,4 @@
-//! The node's readiness: starting, ready, draining or removed. The gateway and the metrics server share it.
+//! The node's readiness: starting, ready, draining, removed or failed. The gateway and the metrics server share it.
 
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
@@ -14,6 +14,7 @@ enum State {
     Ready,
     Draining,
     Removed,
+    Failed,
 }
 
 /// The readiness of a node, and the time of its start. Cheap to clone.
@@ -44,15 +45,28 @@ impl Health {
         }
     }
     pub fn set_ready(&self) {
-        *self.0.state.write() = State::Ready;
+        self.set(State::Ready);
     }
     /// The node is about to stop. This cannot be undone.
     pub fn set_draining(&self) {
-        *self.0.state.write() = State::Draining;
+        self.set(State::Draining);
     }
     /// The node was removed from its cluster and is about to stop. This cannot be undone.
     pub fn set_removed(&self) {
-        *self.0.state.write() = State::Removed;
+        self.set(State::Removed);
+    }
+    /// The node's log or metadata has failed, so it must serve nothing. This is final.
+    pub fn set_failed(&self) {
+        self.set(State::Failed);
+    }
+    pub fn has_failed(&self) -> bool {
+        self.state() == State::Failed
+    }
+    fn set(&self, new: State) {
+        let mut state = self.0.state.write();
+        if *state != State::Failed {
+            *state = new;
+        }
     }
     fn state(&self) -> State {
         *self.0.state.read()
@@ -74,7 +88,10 @@ impl Health {
     }
     /// Whether the node is about to stop.
     pub fn is_draining(&self) -> bool {
-        matches!(self.state(), State::Draining | State::Removed)
+        matches!(
+            self.state(),
+            State::Draining | State::Removed | State::Failed
+        )
     }
     /// The state as a word.
     pub fn label(&self) -> &'static str {
@@ -83,6 +100,7 @@ impl Health {
             State::Ready => "ok",
             State::Draining => "draining",
             State::Removed => "removed",
+            State::Failed => "failed",
         }
     }
     /// The state as a sentence, for probes that get a 503.
@@ -90,6 +108,7 @@ impl Health {
         match self.state() {
             State::Starting(reason) => format!("the node is starting: {reason}"),
             State::Removed => "the node was removed from its cluster and is shutting down".into(),
+            State::Failed => "the node's storage has failed, and it is shutting down".into(),
             State::Ready | State::Draining => format!("the node is {}", self.label()),
         }
     }
@@ -126,5 +145,15 @@ mod tests {
         health.set_removed();
         assert!(!health.is_ready() && health.is_draining());
         assert_eq!(health.label(), "removed");
+    }
+
+    #[test]
+    fn a_failure_is_final() {
+        let health = Health::starting();
+        health.set_failed();
+        health.set_ready();
+        health.set_draining();
+        health.set_removed();
+        assert!(health.has_failed() && health.is_draining() && !health.is_ready());
     }
 }

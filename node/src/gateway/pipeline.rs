@@ -186,6 +186,10 @@ impl<B: Backend> Pipeline<B> {
         };
         let mut response = if request.method() == Method::OPTIONS && !self.has_own_cors(&request) {
             respond::preflight(request.headers())
+        } else if self.health.has_failed() {
+            // Its metadata may still list revoked keys.
+            let error = ApiError::new(ErrorCode::ServiceUnavailable, self.health.description());
+            respond::error(error.after(1.0), &request_id)
         } else {
             let routed = self.route(request, body, client, &request_id, &mut matched);
             // A panic becomes an error response to this request, and does not affect others.

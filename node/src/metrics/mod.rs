@@ -117,6 +117,9 @@ impl State {
         match request.path() {
             "/metrics" => self.scrape(),
             "/tls/ask" => self.approve_host(request.query_string()),
+            "/livez" | "/readyz" | "/quorumz" if self.health.has_failed() => {
+                error_response(ErrorCode::ServiceUnavailable, self.health.description())
+            }
             "/livez" => {
                 self.probed.notify_one();
                 HttpResponse::Ok().json(serde_json::json!({"status": "ok"}))
@@ -210,6 +213,10 @@ mod tests {
         state.health.set_draining();
         assert_eq!((get(&state, "/livez"), get(&state, "/readyz")), (200, 503));
         assert_eq!(get(&state, "/other"), 404);
+        state.health.set_failed();
+        for probe in ["/livez", "/readyz", "/quorumz"] {
+            assert_eq!(get(&state, probe), 503, "{probe}");
+        }
     }
 
     #[test]
