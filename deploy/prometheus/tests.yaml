@@ -328,3 +328,89 @@ tests:
               description: >-
                 The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
                 and the nodes' logs. A tenant with 1,000 waiting changes gets 503 for further ones.
+  # Each defect raises one alert for its node, also where an older metric reports it too.
+  - interval: 1m
+    input_series:
+      - series: orama_cluster_replicas_unusable{instance="stopped",defect="stopped"}
+        values: 2x15
+      - series: orama_cluster_replicas_unusable{instance="restarted",defect="stopped"}
+        values: 1 0x14
+      - series: orama_cluster_replicas_unusable{instance="fenced",defect="stopped"}
+        values: 0x15
+      - series: orama_cluster_replicas_unusable{instance="fenced",defect="fenced"}
+        values: 1x15
+      - series: orama_sql_fenced{instance="fenced"}
+        values: 3x15
+      - series: orama_sql_fenced{instance="older"}
+        values: 1x15
+      - series: orama_cluster_replicas_unusable{instance="full",defect="disk_full"}
+        values: 5x15
+      - series: orama_disk_free_bytes{instance="full"}
+        values: 1000x15
+      - series: orama_cluster_replicas_unusable{instance="mount",defect="disk_full"}
+        values: 1x15
+      - series: orama_disk_free_bytes{instance="mount"}
+        values: 9000000000x15
+    alert_rule_test:
+      - alertname: OramaReplicaStopped
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: stopped}
+            exp_annotations:
+              summary: "Stopped replicas on stopped: 2"
+              description: >-
+                The groups tolerate one failure less, so do not stop another node. The node's log gives the reason. Free
+                disk space or repair the disk, and then restart the node.
+      - alertname: OramaDatabaseFenced
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: ticket, instance: fenced}
+            exp_annotations:
+              summary: "fenced cannot rebuild a fenced database"
+              description: >-
+                The other replicas serve the database. The node's log gives the reason, most likely a full disk or
+                no reachable replica. Meanwhile the node postpones the group's snapshots
+                (orama_sql_snapshots_put_off_seconds), and its Raft log grows.
+          - exp_labels: {severity: ticket, instance: older}
+            exp_annotations:
+              summary: "older cannot rebuild a fenced database"
+              description: >-
+                The other replicas serve the database. The node's log gives the reason, most likely a full disk or
+                no reachable replica. Meanwhile the node postpones the group's snapshots
+                (orama_sql_snapshots_put_off_seconds), and its Raft log grows.
+      - alertname: OramaDiskFilling
+        eval_time: 12m
+        exp_alerts:
+          - exp_labels: {severity: page, instance: full}
+            exp_annotations:
+              summary: "Low disk space on full"
+              description: >-
+                File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, including
+                deletes. Expand the disk, or delete files and databases before then.
+          - exp_labels: {severity: page, instance: mount}
+            exp_annotations:
+              summary: "Low disk space on mount"
+              description: >-
+                File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, including
+                deletes. Expand the disk, or delete files and databases before then.
+  # The member of the second cluster has left after 50 minutes.
+  - interval: 1m
+    input_series:
+      - series: orama_cluster_members{instance="1",cluster_id="a",state="leaving"}
+        values: 1x70
+      - series: orama_cluster_members{instance="2",cluster_id="a",state="leaving"}
+        values: 1x70
+      - series: orama_cluster_members{instance="3",cluster_id="b",state="leaving"}
+        values: 1x50 0x19
+    alert_rule_test:
+      - alertname: OramaLeaveStuck
+        eval_time: 55m
+      - alertname: OramaLeaveStuck
+        eval_time: 65m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a}
+            exp_annotations:
+              summary: "A member has been leaving for more than an hour"
+              description: >-
+                `orama cluster status` names it and what it waits for. If it was stopped before it had handed its data
+                over, start it again. On Kubernetes, scale the StatefulSet up until its pod exists.

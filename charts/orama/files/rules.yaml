@@ -71,6 +71,25 @@ groups:
           description: >-
             Most of its links flap or lose packets. The other nodes avoid it, but its own clients are affected.
             `orama cluster status` names the links.
+      # The gauge's other defects raise OramaDatabaseFenced and OramaDiskFilling.
+      - alert: OramaReplicaStopped
+        expr: max without (defect) (orama_cluster_replicas_unusable{defect="stopped"}) > 0
+        for: 2m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Stopped replicas on {{ $labels.instance }}: {{ $value }}"
+          description: >-
+            The groups tolerate one failure less, so do not stop another node. The node's log gives the reason. Free
+            disk space or repair the disk, and then restart the node.
+      - alert: OramaLeaveStuck
+        expr: max by (cluster_id) (orama_cluster_members{state="leaving"}) > 0
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: "A member has been leaving for more than an hour"
+          description: >-
+            `orama cluster status` names it and what it waits for. If it was stopped before it had handed its data
+            over, start it again. On Kubernetes, scale the StatefulSet up until its pod exists.
       - alert: OramaVotersEven
         expr: >-
           max by (cluster_id) ((orama_cluster_voters > 0 unless orama_cluster_voters % 2 == 1)
@@ -158,7 +177,9 @@ groups:
           description: >-
             Every write waits for a quorum to sync its log. At half a second per sync, leader elections start.
       - alert: OramaDiskFilling
-        expr: orama_disk_free_bytes < 1024 * 1024 * 1024
+        expr: >-
+          orama_disk_free_bytes < 1024 * 1024 * 1024
+          or max without (defect) (orama_cluster_replicas_unusable{defect="disk_full"}) > 0
         for: 5m
         labels: {severity: page}
         annotations:
@@ -204,8 +225,11 @@ groups:
             The replica was fenced, serves no more requests and is rebuilt automatically. Replication is
             deterministic, so the cause is silent disk corruption, an outside write to the file, or a bug.
             Keep the node's log.
+      # Nodes before 0.2.19 report only the second metric.
       - alert: OramaDatabaseFenced
-        expr: orama_sql_fenced > 0
+        expr: >-
+          max without (defect) (orama_cluster_replicas_unusable{defect="fenced"}) > 0
+          or orama_sql_fenced > 0
         for: 10m
         labels: {severity: ticket}
         annotations:

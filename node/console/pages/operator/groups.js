@@ -1,7 +1,16 @@
 // Raft groups: their leaders and replicas.
 import { badge, button, field, format, formDialog, h, header, select, table, text, toast } from "../../ui.js";
 import { REFRESH_MILLIS } from "./load.js";
-import { clusterStatus } from "./status.js";
+import { clusterStatus, unusableReplica } from "./status.js";
+
+/** @type {Record<string, string>} */
+const DEFECTS = {
+  catching_up: "is catching up",
+  unreachable: "does not respond",
+  fenced: "has a fenced database",
+  disk_full: "is out of disk space",
+  stopped: "has stopped",
+};
 
 /** @param {View} view */
 export default function groups(view) {
@@ -9,15 +18,38 @@ export default function groups(view) {
   let nodes = new Map();
   const nameOf = (/** @type {string} */ id) => nodes.get(id)?.name ?? id;
 
-  /** @param {string} id */
-  function replica(id, suffix = "") {
-    const isDown = nodes.get(id)?.state === "unreachable";
-    return [badge([text(nameOf(id)), suffix, isDown && " (unreachable)"], isDown ? "bad" : "neutral"), " "];
+  /**
+   * @param {Schemas["ClusterGroup"]} group
+   * @param {string} id
+   */
+  function replica(group, id, suffix = "") {
+    const defect = unusableReplica(group, id)?.defect;
+    const tone = defect === "catching_up" ? "warn" : "bad";
+    return [badge([text(nameOf(id)), suffix], defect ? tone : "neutral"), " "];
+  }
+
+  /** @param {Schemas["UnusableReplica"]} replica */
+  function describe({ node, defect, fenced = [] }) {
+    const databases = fenced.length > 0 && [": ", text(fenced.join(", "))];
+    return h("div.muted", text(nameOf(node)), ` ${DEFECTS[defect] ?? defect}`, databases);
   }
 
   /** @param {Schemas["ClusterGroup"]} group */
-  function transferButton({ name, leader, voters }) {
-    const candidates = voters.filter((id) => id !== leader && nodes.get(id)?.state === "active");
+  function replicas(group) {
+    const { voters, learners, unusable = [], lost = [] } = group;
+    return [
+      voters.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b))).map((id) => replica(group, id)),
+      learners.map((id) => replica(group, id, " (learner)")),
+      unusable.map(describe),
+      lost.length > 0 && h("div", badge("lost", "bad"), " No replica has or can rebuild ", text(lost.join(", "))),
+    ];
+  }
+
+  /** @param {Schemas["ClusterGroup"]} group */
+  function transferButton(group) {
+    const { name, leader, voters } = group;
+    const usable = voters.filter((id) => !unusableReplica(group, id));
+    const candidates = usable.filter((id) => id !== leader && nodes.get(id)?.state === "active");
     async function transfer() {
       const choice = select("node", Object.fromEntries(candidates.map((id) => [id, nameOf(id)])));
       const fields = field("New leader", choice, "Writes to the group wait during the transfer.");
@@ -48,13 +80,7 @@ export default function groups(view) {
         cell: ({ leader }) => (leader ? nameOf(leader) : badge("no leader", "bad")),
         sort: ({ leader }) => nameOf(leader ?? ""),
       },
-      {
-        title: "Replicas",
-        cell: ({ voters, learners }) => [
-          voters.toSorted((a, b) => nameOf(a).localeCompare(nameOf(b))).map((id) => replica(id)),
-          learners.map((id) => replica(id, " (learner)")),
-        ],
-      },
+      { title: "Replicas", cell: replicas },
       { title: "Term", class: "number optional", cell: ({ term }) => format.number(term) },
       {
         title: "Last entry",

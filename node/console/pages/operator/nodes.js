@@ -41,7 +41,14 @@ export default function nodes(view) {
         cell: ({ name, zone }) => [h("strong", text(name)), zone && h("span.muted", " ", text(zone))],
         sort: ({ name }) => name,
       },
-      { title: "State", cell: ({ state }) => badge(state, TONES[state] ?? "bad"), sort: ({ state }) => state },
+      {
+        title: "State",
+        cell: ({ state, waiting_for = [] }) => [
+          badge(state, TONES[state] ?? "bad"),
+          waiting_for.map((reason) => h("div.muted", "Waits for ", text(reason))),
+        ],
+        sort: ({ state }) => state,
+      },
       { title: "Role", class: "optional", cell: ({ role }) => (role === "worker" ? role : "member") },
       { title: "Leads", class: "number optional", cell: ({ leads }) => format.plural(leads, "group") },
       {

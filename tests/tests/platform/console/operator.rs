@@ -171,9 +171,10 @@ async fn operator_transfers_leadership_and_is_warned_about_a_lost_node() {
     page.until(state, json!("bad badge")).await;
     page.resize(390).await;
     page.check().await;
+    page.visit("groups").await;
+    page.sees("does not respond").await;
 
     cluster.kill(1);
-    page.visit("groups").await;
     let leaders =
         "[...new Set([...document.querySelectorAll('td:nth-child(2)')].map(one => one.innerText))]";
     page.until(leaders, json!(["no leader"])).await;
