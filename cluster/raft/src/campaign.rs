@@ -35,19 +35,21 @@ impl Group {
             .await
             .map_err(|e| self.stopped_at_start(e))?;
         if !voters.contains(&self.inner.shared.node.0) {
+            // This replica may become a voter later.
+            raft.runtime_config().elect(true);
             return Ok(());
         }
         // A sole voter needs no permission to vote.
         let is_sole_voter = voters.len() == 1;
         if !is_sole_voter && !*self.inner.shared.votes.borrow() {
-            raft.runtime_config().elect(false);
             tokio::spawn(campaign_later(
                 Arc::downgrade(&self.inner),
                 self.inner.shared.votes.subscribe(),
             ));
             return Ok(());
         }
-        // With pre-vote, peers that still have a leader reject the request, so that leader is not disrupted.
+        // With pre-vote, peers that still have a leader reject the request, so that leader is not disrupted. A former
+        // follower skips the pre-vote, because openraft renews its leader's lease at startup.
         raft.trigger()
             .elect(!is_sole_voter)
             .await
@@ -55,6 +57,8 @@ impl Group {
         if is_sole_voter {
             self.wait_until_ready(last_index, ready_timeout).await?;
         }
+        // Enabled last, because a sole voter's timer is due at once and would start a second election.
+        raft.runtime_config().elect(true);
         Ok(())
     }
 

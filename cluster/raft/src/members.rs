@@ -73,7 +73,11 @@ impl Group {
             last: status.last_log_index.unwrap_or(0),
             applied: dispatched.min(self.applied_index()),
             voters: members.voter_ids().map(NodeId).collect(),
-            learners: members.membership().learner_ids().map(NodeId).collect(),
+            learners: members
+                .membership()
+                .non_write_voter_ids()
+                .map(NodeId)
+                .collect(),
             changing: members.get_joint_config().len() > 1
                 || members.log_id() != committed.log_id(),
             matched: matched
@@ -155,6 +159,16 @@ impl Group {
         &self,
         change: impl Future<Output = Result<ClientWriteResponse<Types>, WriteError>>,
     ) -> Result<(), ProposeFault> {
+        // openraft rejects a change until a new leader has committed an entry of its own term.
+        let wait = self.inner.raft.wait(Some(VIEW_TIMEOUT));
+        let is_established = wait.metrics(
+            |status| {
+                let committed_term = status.cluster_committed.map(|at| at.leader_id.term);
+                status.state != ServerState::Leader || committed_term == Some(status.current_term)
+            },
+            "the leader has committed an entry",
+        );
+        let _ = is_established.await;
         match tokio::time::timeout(CHANGE_TIMEOUT, change).await {
             Ok(Ok(response)) => {
                 // The next change checks the view first, so wait until the view shows this change.
@@ -170,9 +184,10 @@ impl Group {
             Ok(Err(RaftError::APIError(error))) => Err(match error {
                 ClientWriteError::ForwardToLeader(_)
                 | ClientWriteError::PreconditionFailed(_)
-                | ClientWriteError::ChangeMembershipError(ChangeMembershipError::InProgress(_)) => {
-                    ProposeFault::NoLeader
-                }
+                | ClientWriteError::ChangeMembershipError(
+                    ChangeMembershipError::InProgress(_)
+                    | ChangeMembershipError::UncommittedLeaderLog(_),
+                ) => ProposeFault::NoLeader,
                 other => ProposeFault::Unknown(other.to_string()),
             }),
             Err(_) => Err(ProposeFault::Unknown(format!(

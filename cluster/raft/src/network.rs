@@ -13,7 +13,7 @@ use openraft::errors::{
 };
 use openraft::network::{Backoff, RPCOption, RPCTypes};
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
@@ -179,23 +179,23 @@ fn ballot(rpc: &VoteRequest<Types>) -> Ballot {
     Ballot {
         vote: VoteRecord::from(&rpc.vote),
         last: rpc.last_log_id.map(Into::into),
-        transfer: rpc.leadership_transfer,
+        transfer: rpc.leadership_transfer_from.is_some(),
     }
 }
 
-/// Converts as many entries as fit in one append request. Also returns whether all of them fit.
-fn take_batch(entries: &[super::types::RaftEntry]) -> (Vec<EntryRecord>, bool) {
+/// Converts as many entries as fit in one append request. openraft sends the others again.
+fn take_batch(entries: &[super::types::RaftEntry]) -> Vec<EntryRecord> {
     let mut total_bytes = 0;
     let mut out = Vec::with_capacity(entries.len());
     for entry in entries {
         let record = EntryRecord::from(entry);
         total_bytes += record.size();
         if !out.is_empty() && total_bytes > APPEND_MAX_BYTES {
-            return (out, false);
+            break;
         }
         out.push(record);
     }
-    (out, true)
+    out
 }
 
 impl RaftNetworkV2<Types> for Peer {
@@ -205,7 +205,7 @@ impl RaftNetworkV2<Types> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         let acks = Arc::clone(&self.network.acks);
         if acks.has_lost_entries(self.target) {
             let reason = format!(
@@ -214,7 +214,7 @@ impl RaftNetworkV2<Types> for Peer {
             );
             return Err(Unreachable::from_string(reason).into());
         }
-        let (entries, is_complete) = take_batch(&rpc.entries);
+        let entries = take_batch(&rpc.entries);
         let upto = entries.last().map(|e| e.at);
         let (lane, ttl) = match upto {
             None => (Lane::Heartbeat, option.hard_ttl()),
@@ -245,11 +245,14 @@ impl RaftNetworkV2<Types> for Peer {
             Appended::Higher(_) => {}
         }
         Ok(match appended {
-            Appended::All if is_complete => AppendEntriesResponse::Success,
-            Appended::All => AppendEntriesResponse::PartialSuccess(upto.map(Into::into)),
-            Appended::Upto(at) => AppendEntriesResponse::PartialSuccess(at.map(Into::into)),
-            Appended::Conflict => AppendEntriesResponse::Conflict,
-            Appended::Higher(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+            Appended::All => Ok(sent.upto.map(Into::into)),
+            Appended::Upto(at) => Ok(at.map(Into::into)),
+            // The wire format has no hint, so openraft finds the last common entry by binary search.
+            Appended::Conflict => Err(AppendError::Conflict {
+                log_id: rpc.prev_log_id.ok_or_else(|| self.unexpected())?,
+                hint: None,
+            }),
+            Appended::Higher(vote) => Err(AppendError::HigherVote(vote.into())),
         })
     }
 
@@ -329,9 +332,7 @@ mod tests {
             payload: EntryPayload::Normal(Command(vec![1; size])),
         };
         let many: Vec<_> = (0..9).map(|i| entry(i, 1 << 20)).collect();
-        let (batch, is_complete) = take_batch(&many);
-        assert!(!is_complete && batch.len() == 3, "{}", batch.len());
-        let (one, is_complete) = take_batch(&[entry(1, 2 * APPEND_MAX_BYTES)]);
-        assert!(is_complete && one.len() == 1);
+        assert_eq!(take_batch(&many).len(), 3);
+        assert_eq!(take_batch(&[entry(1, 2 * APPEND_MAX_BYTES)]).len(), 1);
     }
 }

@@ -11,7 +11,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use orama_proto::GroupId;
 
@@ -91,14 +91,6 @@ fn is_continuous(append: &Append) -> bool {
     })
 }
 
-fn ballot(ballot: Ballot) -> VoteRequest<Types> {
-    VoteRequest {
-        vote: ballot.vote.into(),
-        last_log_id: ballot.last.map(Into::into),
-        leadership_transfer: ballot.transfer,
-    }
-}
-
 fn vote_response(response: &VoteResponse<Types>) -> RaftResponse {
     RaftResponse::Vote {
         vote: VoteRecord::from(&response.vote),
@@ -108,6 +100,22 @@ fn vote_response(response: &VoteResponse<Types>) -> RaftResponse {
 }
 
 impl Group {
+    /// Converts a ballot. A leadership transfer overrides the lease of the leader that started it, but the wire format
+    /// does not name that leader. Its target campaigns in the next term, so a delayed ballot cannot override the lease
+    /// of a leader of a later term.
+    async fn vote_request(&self, ballot: Ballot) -> Result<VoteRequest<Types>, Declined> {
+        let mut request = VoteRequest::new(ballot.vote.into(), ballot.last.map(Into::into));
+        if ballot.transfer {
+            let term = RaftVote::from(ballot.vote).leader_id.term;
+            let own_vote = self.inner.raft.with_raft_state(|state| *state.vote_ref());
+            let own_vote = own_vote.await.map_err(declined)?;
+            if own_vote.leader_id.term.checked_add(1) == Some(term) {
+                request.leadership_transfer_from = Some(own_vote);
+            }
+        }
+        Ok(request)
+    }
+
     async fn serve_raft(&self, message: RaftRequest) -> Result<RaftResponse, Declined> {
         let raft = &self.inner.raft;
         if matches!(message, RaftRequest::Vote(_) | RaftRequest::PreVote(_))
@@ -120,11 +128,11 @@ impl Group {
         match message {
             RaftRequest::Append(append) => self.serve_append(append).await,
             RaftRequest::Vote(request) => {
-                let response = raft.vote(ballot(request)).await;
+                let response = raft.vote(self.vote_request(request).await?).await;
                 response.map(|a| vote_response(&a)).map_err(declined)
             }
             RaftRequest::PreVote(request) => {
-                let response = raft.pre_vote(ballot(request)).await;
+                let response = raft.pre_vote(self.vote_request(request).await?).await;
                 response.map(|a| vote_response(&a)).map_err(declined)
             }
             RaftRequest::Transfer(Transfer { from, to, last }) => {
@@ -180,14 +188,13 @@ impl Group {
         };
         let response = self.inner.raft.append_entries(request).await;
         let response = response.map_err(declined)?;
-        if !matches!(response, AppendEntriesResponse::HigherVote(_)) {
+        if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.inner.leader_contact.record(arrived_at, commit);
         }
         Ok(RaftResponse::Append(match response {
-            AppendEntriesResponse::Success => Appended::All,
-            AppendEntriesResponse::PartialSuccess(at) => Appended::Upto(at.map(Position::from)),
-            AppendEntriesResponse::Conflict => Appended::Conflict,
-            AppendEntriesResponse::HigherVote(vote) => Appended::Higher(VoteRecord::from(&vote)),
+            Ok(_) => Appended::All,
+            Err(AppendError::Conflict { .. }) => Appended::Conflict,
+            Err(AppendError::HigherVote(vote)) => Appended::Higher(VoteRecord::from(&vote)),
         }))
     }
 

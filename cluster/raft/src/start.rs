@@ -71,9 +71,11 @@ fn config(
         heartbeat_interval: millis(timing.heartbeat),
         election_timeout_min,
         election_timeout_max,
+        // `Group::campaign` enables elections, once this node may vote.
+        enable_elect: false,
         enable_pre_vote: Some(true),
-        // A restarted leader must be elected again, so that its first entry commits its whole log. With restored
-        // leadership, it could serve a state that lags behind the log.
+        // A restarted leader must be elected again, so that its first entry commits its whole log. openraft's
+        // own campaign at startup would skip the pre-vote and our permission to vote.
         enable_leader_restore: Some(false),
         // A leader without responses from a quorum pauses its heartbeats, so that the followers that still receive them
         // elect a new leader.

@@ -2,7 +2,7 @@
 //!
 //! One type configuration serves every group: a command and its reply are
 //! opaque bytes here, so the log and the network never depend on what a group
-//! replicates. openraft's types are never stored, because their layout may change between alpha releases. Our own
+//! replicates. openraft's types are never stored, because their layout may change between releases. Our own
 //! formats carry a version byte.
 
 use std::collections::BTreeSet;
@@ -54,11 +54,11 @@ pub use config::Types;
 pub type Leader = LeaderId<u64, u64>;
 pub type RaftLogId = LogId<Leader>;
 pub type RaftVote = openraft::Vote<Leader>;
-pub type RaftEntry = openraft::Entry<Leader, EntryPayload<Command, u64, ()>>;
-pub type RaftMembership = StoredMembership<Leader, u64, ()>;
+pub type RaftEntry = openraft::Entry<Leader, EntryPayload<Command, RaftMembers>>;
+pub type RaftMembership = StoredMembership<Leader, RaftMembers>;
 pub type RaftMembers = Membership<u64, ()>;
-pub type RaftSnapshotMeta = openraft::SnapshotMeta<Leader, u64, ()>;
-pub type RaftSnapshot<D> = openraft::Snapshot<Leader, u64, (), D>;
+pub type RaftSnapshotMeta = openraft::SnapshotMeta<Leader, RaftMembers>;
+pub type RaftSnapshot<D> = openraft::Snapshot<Leader, RaftMembers, D>;
 
 /// A log position: an entry's index, and the term and leader that appended it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, Display)]

@@ -7,6 +7,7 @@ mod divergence;
 mod fake_network;
 mod faults;
 mod file_machine;
+mod leases;
 mod mesh;
 mod replicas;
 mod single_node;
