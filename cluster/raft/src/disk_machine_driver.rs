@@ -73,6 +73,8 @@ pub(super) struct DiskMachineDriver {
 
 /// While a snapshot is being sent, new snapshots are postponed until this many command bytes have accumulated.
 const SENDING_BYTES: u64 = 4 << 30;
+/// How long an overdue snapshot waits after a start or a failed attempt.
+const RETRY_DELAY: Duration = Duration::from_secs(15 * 60);
 
 fn closed() -> io::Error {
     io::Error::new(io::ErrorKind::BrokenPipe, "the state is closed")
@@ -159,8 +161,21 @@ impl DiskMachineDriver {
             && self.disk_machine.is_snapshot_due(
                 entries,
                 bytes,
-                last_snapshot.at.elapsed().as_secs(),
+                self.snapshot_age(last_snapshot.at.elapsed()).as_secs(),
             )
+    }
+
+    /// The age that decides whether a snapshot is due. A restart or a failed attempt delays the next snapshot by only
+    /// [`RETRY_DELAY`], because a large state's whole interval might never pass between two restarts.
+    fn snapshot_age(&self, since_attempt: Duration) -> Duration {
+        if since_attempt < RETRY_DELAY {
+            return since_attempt;
+        }
+        let since_written = self.snapshots.newest().and_then(|newest| {
+            let written_at = newest.path.metadata().ok()?.modified().ok()?;
+            written_at.elapsed().ok()
+        });
+        since_attempt.max(since_written.unwrap_or_default())
     }
 
     /// Restarts the snapshot interval at this index, after a snapshot was started or postponed.

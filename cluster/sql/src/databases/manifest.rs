@@ -7,6 +7,7 @@ use orama_proto::record;
 use orama_proto::sql::DatabaseId;
 use serde::{Deserialize, Serialize};
 
+use super::Databases;
 use super::group_db::Saved;
 
 /// The version of the manifest's records.
@@ -110,6 +111,15 @@ impl Manifest {
             Entry::Saved(saved) => Some((id, saved)),
             Entry::Fenced { .. } => None,
         })
+    }
+}
+
+impl Databases {
+    /// The value that a register has in a snapshot.
+    pub fn saved_register<'a>(manifest: &'a [Pair], key: &str) -> Option<&'a str> {
+        let key = tagged(REGISTER, key.as_bytes());
+        let (_, value) = manifest.iter().find(|(it, _)| *it == key)?;
+        str::from_utf8(value).ok()
     }
 }
 
