@@ -6,6 +6,8 @@
 //! - [`Orama`]: the CLI in an isolated home directory.
 //! - [`documented`]: runs the commands in the documentation.
 //! - [`sql`]: a database client, SQL workloads, and replica comparison.
+//! - [`Acknowledged`]: stores data of every kind in a namespace, and verifies it later.
+//! - [`disk_faults`]: I/O errors in chosen directories of a node.
 //! - [`Subscriber`]: a WebSocket that subscribes to a topic.
 //! - [`Socket`]: a WebSocket to a function.
 //! - [`Upstream`]: a mock of an external HTTP server.
@@ -14,6 +16,7 @@
 //! - [`console`]: the web console in that browser.
 //! - [`raw`]: malformed and truncated HTTP requests.
 
+mod acknowledged;
 pub mod browser;
 mod check;
 pub mod cli;
@@ -22,6 +25,7 @@ pub mod clock;
 pub mod cluster;
 pub mod collector;
 pub mod console;
+pub mod disk_faults;
 pub mod documented;
 pub mod gate;
 pub mod guests;
@@ -35,7 +39,9 @@ mod socket;
 pub mod sql;
 mod subscriber;
 mod upstream;
+mod wait;
 
+pub use acknowledged::Acknowledged;
 pub use check::{await_record, await_records, expect_failure, expect_success};
 pub use cli::Orama;
 pub use client::{Deploy, Reply, Tenant, http_client};
@@ -47,6 +53,7 @@ pub use rng::Rng;
 pub use socket::Socket;
 pub use subscriber::{Subscriber, SubscriberEvent};
 pub use upstream::{RecordedRequest, Upstream};
+pub use wait::eventually;
 
 /// The timeout for a condition, such as an election or a compilation. It only catches hangs, so it is generous. It
 /// stays below five minutes, so that a test cannot rely on a node's periodic sweeps.

@@ -25,6 +25,10 @@ impl Rng {
     pub fn between(&mut self, low: u64, high: u64) -> u64 {
         low + self.below(high - low + 1)
     }
+    /// One of the items.
+    pub fn pick<T: Copy>(&mut self, items: &[T]) -> T {
+        items[self.below(items.len() as u64) as usize]
+    }
     /// Derives an independent generator.
     pub fn fork(&mut self) -> Self {
         Self(self.draw())

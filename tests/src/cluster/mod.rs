@@ -4,6 +4,7 @@
 //! Dropping a cluster kills its nodes, even if the test panics. If the test process is killed, the kernel kills them.
 
 mod chaos;
+mod departures;
 mod disk;
 mod faults;
 mod latency;

@@ -7,7 +7,9 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 /// The releases that `scripts/build-older-release` lists, oldest first.
-const RELEASES: [&str; 6] = ["0.1.0", "0.2.0", "0.2.3", "0.2.5", "0.2.9", "0.2.14"];
+const RELEASES: [&str; 7] = [
+    "0.1.0", "0.2.0", "0.2.3", "0.2.5", "0.2.9", "0.2.14", "0.2.18",
+];
 const PREVIOUS: &str = RELEASES[RELEASES.len() - 1];
 const THREE_NODES: Convergence = Convergence {
     members: 3,
