@@ -2,9 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use orama_cluster::DataError;
 use orama_proto::sql::SqlOutcome;
 use orama_proto::topology::Release;
-use orama_proto::{ApiError, Namespace, RequestId};
+use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
 use super::Admin;
 use crate::database::{api_error, write_failed};
@@ -30,6 +31,11 @@ impl Admin {
         match scrub.await.map_err(|_| internal())? {
             Ok(SqlOutcome::Committed(_)) => Ok(self.cluster.erasure().deadline()),
             Ok(SqlOutcome::RolledBack { error, .. }) => Err(api_error(&error)),
+            Err(DataError::Full(_)) => Err(ApiError::new(
+                ErrorCode::StorageQuotaExceeded,
+                "a replica lacks disk space for the scrub, which needs three times the size of the database; \
+                 nothing was changed",
+            )),
             Err(error) => Err(api_error(&write_failed(error))),
         }
     }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use rusqlite::{Connection as Sqlite, OpenFlags};
 
+use super::connection::PAGE_BYTES;
 use super::{Mark, file_swap, raw};
 
 /// The platform's statement that compacts a database. It is alone in its transaction, and every replica runs it at the
@@ -18,6 +19,18 @@ pub const COMPACT: &str = "VACUUM";
 const CACHE_KIB: i64 = 8192;
 /// How long to wait for a lock that another connection holds during recovery or while closing.
 pub(super) const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The size of a database without its free pages, which is about the size of its rewritten file. 0 if it cannot be
+/// read, because the rewrite then fails with a better error.
+pub(crate) fn used_bytes(path: &Path) -> u64 {
+    let used_pages = || {
+        let file = file_swap::open(path, OpenFlags::SQLITE_OPEN_READ_ONLY, BUSY_TIMEOUT)?;
+        let count = |pragma: &str| file.query_row(pragma, [], |row| row.get::<_, u32>(0));
+        let free = count("PRAGMA freelist_count")?;
+        count("PRAGMA page_count").map(|total| total.saturating_sub(free))
+    };
+    u64::from(used_pages().unwrap_or(0)) * PAGE_BYTES
+}
 
 /// Writes a database to a new file without its free pages.
 pub(super) fn write_compact(from: &Path, to: &Path) -> rusqlite::Result<()> {

@@ -1,10 +1,14 @@
 //! Directory and free space helpers for all of a node's files. Writes are rejected before the disk is completely
 //! full.
 
+mod reservations;
+
 use std::fs::{DirBuilder, File};
 use std::io::{self, ErrorKind};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
+
+pub use reservations::{Reservation, reserve, reserve_within};
 
 /// Writes are rejected when less than this is free. A write that hits a full disk stops its group until it is reopened,
 /// whereas a group that rejects writes resumes as soon as there is space. Half of the reserve is for the 16 MiB segment
@@ -14,6 +18,9 @@ pub const RESERVED_BYTES: u64 = orama_proto::cluster_health::DISK_RESERVED_BYTES
 /// Bulk data (blobs, compiled modules, the journal) leaves this much free: the reserve, and as much again for metadata
 /// changes. Functions can therefore still be deleted on a full disk.
 pub const BULK_RESERVED_BYTES: u64 = 2 * RESERVED_BYTES;
+
+/// A running rewrite is aborted when less than this is free, which is before other databases' writes are rejected.
+pub(crate) const REWRITE_ABORT_BYTES: u64 = RESERVED_BYTES + RESERVED_BYTES / 2;
 
 /// Whether `bytes` fit on the file system of `path` besides the reserve. True if the free space is unknown.
 pub fn has_room(path: &Path, bytes: u64) -> bool {
@@ -32,7 +39,7 @@ pub fn has_space_for_files(path: &Path, bytes: u64) -> bool {
 }
 
 /// The disk space that tenants' files and histories must leave free.
-pub(crate) fn reserve_for_files(path: &Path) -> u64 {
+pub fn reserve_for_files(path: &Path) -> u64 {
     let tenth = rustix::fs::statvfs(path).map_or(0, |s| s.f_blocks.saturating_mul(s.f_frsize) / 10);
     tenth.clamp(BULK_RESERVED_BYTES, 1 << 30)
 }

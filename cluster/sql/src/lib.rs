@@ -54,7 +54,7 @@ pub use restore::{Restore, RestoreError, RestoreFile, read_copy, restores};
 pub use scrub::{SCRUB, scrubs};
 pub use session_use::SessionUse;
 pub use write_limit::{explain_limit_failure, rewrite_limit};
-pub use writer::{Applied, Item, Mark};
+pub use writer::{Applied, Item, Mark, rewrites};
 
 use reader::Reader;
 use writer::Writer;

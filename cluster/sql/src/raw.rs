@@ -65,7 +65,7 @@ pub(super) use scratch::deny_scratch_memory;
 pub(super) use scratch::{Scratch, ScratchLimits, limit_scratch, scratch_on_disk};
 pub(super) use search::{TokenLists, begin_statement, observe_search};
 pub(super) use vfs::set_clock;
-pub(super) use writes::take_disk_full;
+pub(super) use writes::{SpaceGuard, take_disk_full};
 #[cfg(test)]
 pub(super) use writes::{fail_writes, stop_failing};
 

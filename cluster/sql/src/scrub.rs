@@ -58,6 +58,11 @@ fn delete_traces(file: &Path) -> rusqlite::Result<Option<SqlError>> {
         };
         match conn.execute(&statement, []) {
             Ok(_) => {}
+            // FTS5 may report a failed write with any code, and other replicas do not fail here.
+            Err(_) if raw::take_disk_full() => {
+                let full = ffi::Error::new(ffi::SQLITE_FULL);
+                return Err(rusqlite::Error::SqliteFailure(full, None));
+            }
             Err(error) if is_caused_by_data(&error) => {
                 let text =
                     format!("the full-text index {table} may still have deleted terms: {error}");

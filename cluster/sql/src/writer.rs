@@ -19,8 +19,9 @@ use orama_proto::sql::{OpDone, OpKind, SqlOutcome, SqlTransaction, Stamp};
 use self::entry::EntryResult;
 use super::compaction::{self, COMPACT};
 use super::connection::{Connection, Failure};
-use super::databases::{io_fault, sqlite_fault};
-use super::{EngineFault, effects, file_swap, restores, scrubs, statements};
+use super::databases::{io_fault, restore_file_bytes, sqlite_fault};
+use super::raw::SpaceGuard;
+use super::{EngineFault, disk, effects, file_swap, restores, scrubs, statements};
 
 /// A database's applied index and hash, as stored in its file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, serde::Serialize, serde::Deserialize)]
@@ -47,7 +48,7 @@ pub struct Item<'a> {
 impl Item<'_> {
     /// Whether applying it replaces the database's file.
     pub(crate) fn rewrites_file(&self) -> bool {
-        compacts(self.transaction) || restores(self.transaction) || scrubs(self.transaction)
+        rewrites(self.transaction)
     }
 }
 
@@ -167,15 +168,32 @@ impl Writer {
         // A compaction, a restore or a scrub shares its transaction with no other entry.
         while let Some(at) = items.iter().position(Item::rewrites_file) {
             self.run_batches(&items[..at], results)?;
-            let item = &items[at];
-            results.push(match restores(item.transaction) {
-                true => self.restore(item)?,
-                false if scrubs(item.transaction) => self.scrub(item)?,
-                false => self.compact(item)?,
-            });
+            results.push(self.rewrite(&items[at])?);
             items = &items[at + 1..];
         }
         self.run_batches(items, results)
+    }
+
+    /// Applies a compaction, a restore or a scrub. It fails with `Full` rather than use the disk space that other
+    /// rewrites have reserved, or that ordinary writes need.
+    fn rewrite(&mut self, item: &Item<'_>) -> Result<Applied, EngineFault> {
+        let used = compaction::used_bytes(&self.path);
+        let needed = if scrubs(item.transaction) {
+            2 * used
+        } else {
+            used.max(restore_file_bytes(&self.path, item))
+        };
+        let _reservation = disk::reserve(&self.path, needed, disk::BULK_RESERVED_BYTES)
+            .map_err(|error| io_fault(&self.path, &error))?;
+        // The estimate may be too low, and not everything that writes to the disk reserves space.
+        let _guard = SpaceGuard::new(disk::REWRITE_ABORT_BYTES);
+        if restores(item.transaction) {
+            self.restore(item)
+        } else if scrubs(item.transaction) {
+            self.scrub(item)
+        } else {
+            self.compact(item)
+        }
     }
 
     fn run_batches(
@@ -322,6 +340,11 @@ impl Writer {
     ) -> Result<(), EngineFault> {
         entry::internal(&self.conn, sql, params)
     }
+}
+
+/// Whether a transaction replaces the database's file: it is a compaction, a restore or a scrub.
+pub fn rewrites(transaction: &SqlTransaction) -> bool {
+    compacts(transaction) || restores(transaction) || scrubs(transaction)
 }
 
 /// Whether a transaction is the platform's order to compact the database.

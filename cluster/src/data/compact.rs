@@ -1,6 +1,7 @@
 //! Schedules compaction. A group's leader looks for databases with much free space and has all replicas rewrite
 //! them at the same log index.
 
+use std::cmp::Reverse;
 use std::collections::HashMap;
 use std::sync::Weak;
 use std::time::{Duration, Instant};
@@ -10,6 +11,7 @@ use orama_proto::{GroupId, RequestId, limits};
 use orama_sql::{COMPACT, disk};
 
 use super::command::Command;
+use super::rewrite_space::{COPIES, PAGE_BYTES};
 use super::{DataGroups, Inner};
 
 /// The minimum free space that justifies a compaction.
@@ -20,14 +22,13 @@ const FREE_RATIO: u64 = 4;
 const COOLDOWN_FACTOR: u32 = 100;
 /// How long a compaction may take.
 const TIMEOUT: Duration = Duration::from_secs(300);
-const PAGE_BYTES: u64 = 4096;
 
 pub(super) async fn run(inner: Weak<Inner>, interval: Duration) {
     let mut cooldowns = HashMap::<DatabaseId, Instant>::new();
     while let Some(groups) = DataGroups::next_round(&inner, interval).await {
         cooldowns.retain(|_, until| *until > Instant::now());
         for group in groups.led_groups() {
-            let Some(id) = groups.most_wasteful(group, &cooldowns).await else {
+            let Some(id) = groups.next_to_compact(group, &cooldowns).await else {
                 continue;
             };
             let began = Instant::now();
@@ -58,12 +59,28 @@ pub(super) fn maintenance_transaction(
 }
 
 impl DataGroups {
-    /// The database with the most free space of a group, if that is worth a compaction.
-    async fn most_wasteful(
+    /// The most wasteful database of a group that the replicas have the disk space to compact.
+    async fn next_to_compact(
         &self,
         group: GroupId,
         cooldowns: &HashMap<DatabaseId, Instant>,
     ) -> Option<DatabaseId> {
+        let wasteful = self.wasteful(group, cooldowns).await?;
+        for id in wasteful {
+            if self.check_rewrite_space(group, &id).await.is_ok() {
+                return Some(id);
+            }
+            tracing::info!(%group, database = %id, "a compaction is postponed because a replica lacks disk space");
+        }
+        None
+    }
+
+    /// The databases of a group that are worth a compaction, those with the most free space first.
+    async fn wasteful(
+        &self,
+        group: GroupId,
+        cooldowns: &HashMap<DatabaseId, Instant>,
+    ) -> Option<Vec<DatabaseId>> {
         if self.0.meta.topology().sql_rules() < SqlRules::LargeSorts {
             return None;
         }
@@ -78,13 +95,15 @@ impl DataGroups {
                 let (pages, free) = databases.pages(&info.id)?;
                 let used_bytes = (pages - free.min(pages)) * PAGE_BYTES;
                 let is_worthwhile = free * PAGE_BYTES >= FREE_BYTES && free * FREE_RATIO >= pages;
-                // One copy is written here, but replicas may have less space, and older releases write two.
-                (is_worthwhile && disk::has_space_for_files(&dir, 3 * used_bytes))
+                // A compaction is optional, so it must not use the reserve and thereby evict histories.
+                (is_worthwhile && disk::has_space_for_files(&dir, COPIES * used_bytes))
                     .then_some((free, info.id))
             });
-            candidates.max_by_key(|(free, _)| *free).map(|(_, id)| id)
+            let mut candidates: Vec<_> = candidates.collect();
+            candidates.sort_by_key(|(free, _)| Reverse(*free));
+            candidates.into_iter().map(|(_, id)| id).collect()
         };
-        tokio::task::spawn_blocking(find).await.ok().flatten()
+        tokio::task::spawn_blocking(find).await.ok()
     }
 
     async fn compact(&self, group: GroupId, id: &DatabaseId) {

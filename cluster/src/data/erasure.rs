@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use orama_proto::sql::{DatabaseId, SqlOutcome};
 use orama_proto::{GroupId, RequestId, limits};
@@ -12,12 +12,14 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::command::Command;
 use super::compact::maintenance_transaction;
-use super::{DataError, DataGroups, Expect, dropped};
+use super::{DataError, DataGroups, Expect, attempt_deadline, dropped};
 use crate::erasure::Deletions;
 
 /// The register that gets a new value after each scrub. Unlike the scrub's entry, it also reaches a replica that
 /// catches up from a snapshot.
-const SCRUBBED: &str = "scrubbed";
+pub(super) const SCRUBBED: &str = "scrubbed";
+/// The retry delay for a scrub that has waited too long for other scrubs.
+const SCRUB_RETRY_DELAY: Duration = Duration::from_secs(30);
 
 /// A command that changes nothing, because the register never has the expected value.
 fn no_op() -> io::Result<Vec<u8>> {
@@ -38,6 +40,10 @@ impl DataGroups {
         deadline: Instant,
     ) -> Result<SqlOutcome, DataError> {
         let group = self.group_of(database)?;
+        let turn_deadline = attempt_deadline(deadline, 2);
+        let turn = tokio::time::timeout_at(turn_deadline.into(), self.0.scrubbing.lock());
+        let _turn = turn.await.map_err(|_| DataError::Busy(SCRUB_RETRY_DELAY))?;
+        self.check_rewrite_space(group, database).await?;
         let steps = limits::SQL_INDEX_STEPS_MAX;
         let transaction = maintenance_transaction(database, request_id.clone(), SCRUB, steps);
         let written = self.execute(transaction, deadline).await;

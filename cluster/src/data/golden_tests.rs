@@ -311,7 +311,12 @@ fn golden_data_requests() {
         token: 1 << 100,
         bytes: 8192,
     };
+    let rewrite_space = Request::RewriteSpace {
+        group: GROUP,
+        database: database(),
+    };
     let requests = [
+        ("rewrite-space", rewrite_space),
         ("history", history),
         ("past-export", past(wire::PointInTimeOperation::Export)),
         (

@@ -25,6 +25,7 @@ mod rebuild;
 pub(crate) mod recovered;
 mod registers;
 mod repair;
+mod rewrite_space;
 mod scheduler;
 mod shape;
 mod sql;
@@ -106,7 +107,7 @@ pub enum DataError {
     /// as the leader, and nothing was proposed.
     #[error("the database is being rebuilt: {0}")]
     Fenced(String),
-    /// The disk is full on the leader.
+    /// The disk is full on the leader, or a replica lacks the space for a scrub.
     #[error("group {0}: the leader's disk is full")]
     Full(GroupId),
     /// Writes arrive faster than they are applied, or the database's or the leader's queue is full. Nothing was
@@ -224,6 +225,8 @@ struct Inner {
     copies: Copies,
     transfers: Transfers,
     past_cache: past::PastCache,
+    /// Held during a scrub that this node proposes, so that waiting scrubs occupy no apply threads.
+    scrubbing: tokio::sync::Mutex<()>,
     /// Notified when a database was fenced.
     fenced: Arc<Notify>,
     own_writes: OwnWrites,
@@ -275,6 +278,7 @@ impl DataGroups {
             copies: Copies::new(&options.dir, &metrics.reads_waiting),
             transfers: Transfers::new(metrics.clone()),
             past_cache: past::PastCache::default(),
+            scrubbing: tokio::sync::Mutex::default(),
             fenced: Arc::default(),
             own_writes: OwnWrites::default(),
             sql_time: SqlTime::default(),

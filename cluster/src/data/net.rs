@@ -170,6 +170,10 @@ impl DataGroups {
                     .fetch_restore_file(group, &database, file, from, copied)
                     .await
             }
+            Request::RewriteSpace { group, database } => {
+                self.check_rewrite_space_here(group, &database).await?;
+                Ok(Response::Done)
+            }
             Request::Hashes { group, of } if of.len() > COMPARED_MAX => Err(no_replica(group)),
             Request::Hashes { group, of } => {
                 let hashes = self.hashes_here(group, of).await;

@@ -1,17 +1,17 @@
 //! Rebuilds a fenced database from a copy and the log. The new file is built next to the old one, so its
-//! queue pauses only for the last few entries and the file swap. Everything here blocks.
+//! queue pauses only for the last few entries and the file swap. A database that only waits for disk space keeps its
+//! file, and needs only the log. Everything here blocks.
 
-use std::io;
+use std::io::{self, ErrorKind};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::{DatabaseId, SqlTransaction, Stamp};
 
-use super::apply::fault;
 use super::command::Command;
 use super::state_machine::{DataStateMachine, save_fault};
 use orama_raft::CommandLog;
-use orama_sql::{Databases, Exchanged, Item, Staged};
+use orama_sql::{Databases, EngineFault, Exchanged, Item, SaveFault, Staged, rewrites};
 
 /// How many entries are applied at once, and how many bytes of them.
 const BATCH_ENTRIES: usize = 256;
@@ -64,7 +64,7 @@ impl<'a> Rebuild<'a> {
         if after < to {
             log.commands(after, after + 1, &mut |_, _| Ok(()))?;
         }
-        let staged = databases.stage(id, copy).map_err(save_fault)?;
+        let staged = databases.stage(id, copy).map_err(rebuild_error)?;
         // Resume at the later index. Any entries between the copy's mark and `after` belong to other databases.
         let after = after.max(staged.mark().applied);
         Ok(Self {
@@ -89,26 +89,57 @@ impl<'a> Rebuild<'a> {
     /// Installs the new file. Returns `self` if a group checkpoint blocks that for longer than `within`.
     fn exchange(self, within: Duration) -> io::Result<Option<Self>> {
         let exchanged = self.databases.exchange(self.staged, within);
-        match exchanged.map_err(save_fault)? {
+        match exchanged.map_err(rebuild_error)? {
             Exchanged::Done => Ok(None),
             Exchanged::Busy(staged) => Ok(Some(Self { staged, ..self })),
         }
     }
 
     fn replay(&mut self, to: u64) -> io::Result<()> {
+        let replay = Replay {
+            log: self.log,
+            id: self.id,
+            until: self.until,
+        };
+        replay.run(self.after, to, &mut self.budget, |items| {
+            self.staged.apply(items).map(drop)
+        })
+    }
+}
+
+/// Reads one database's entries from the log.
+struct Replay<'a> {
+    log: &'a dyn CommandLog,
+    id: &'a DatabaseId,
+    /// The deadline of an immediate rebuild.
+    until: Option<Instant>,
+}
+
+impl Replay<'_> {
+    /// Passes the entries in `after + 1 ..= to` to `apply` in batches. Reads at most `budget` bytes of the log.
+    fn run(
+        &self,
+        after: u64,
+        to: u64,
+        budget: &mut usize,
+        mut apply: impl FnMut(&[Item<'_>]) -> Result<(), EngineFault>,
+    ) -> io::Result<()> {
         let mut batch = ReplayBatch::default();
         let batch_size = self.until.map_or(BATCH_ENTRIES, |_| IMMEDIATE_BATCH);
-        self.log.commands(self.after, to, &mut |index, bytes| {
-            self.budget = self.budget.checked_sub(bytes.len()).ok_or_else(|| {
+        self.log.commands(after, to, &mut |index, bytes| {
+            *budget = budget.checked_sub(bytes.len()).ok_or_else(|| {
                 io::Error::other("the log has too many bytes of entries to replay immediately")
             })?;
             let (command, stamp) = Command::decode(bytes).map_err(io::Error::other)?;
             match command {
                 Command::Transaction(transaction) if transaction.database == *self.id => {
+                    // A rewrite may lack disk space, so try it before reading more of the log.
+                    let is_rewrite = rewrites(&transaction);
                     batch.bytes += bytes.len();
                     batch.entries.push((index, stamp, transaction));
-                    if batch.entries.len() >= batch_size || batch.bytes >= BATCH_BYTES {
-                        batch.flush(&mut self.staged)?;
+                    if is_rewrite || batch.entries.len() >= batch_size || batch.bytes >= BATCH_BYTES
+                    {
+                        batch.flush(&mut apply)?;
                         if self.until.is_some_and(|until| Instant::now() > until) {
                             return Err(io::Error::other(
                                 "its entries take too long to replay immediately",
@@ -124,8 +155,70 @@ impl<'a> Rebuild<'a> {
             }
             Ok(())
         })?;
-        batch.flush(&mut self.staged)
+        batch.flush(&mut apply)
     }
+}
+
+/// Converts a fault to an error that [`is_permanent`] can classify.
+fn rebuild_error(fault: impl Into<SaveFault>) -> io::Error {
+    match fault.into() {
+        SaveFault::Engine(damage @ EngineFault::Damaged(_)) => {
+            io::Error::new(ErrorKind::InvalidData, damage)
+        }
+        other => save_fault(other),
+    }
+}
+
+/// Whether a rebuild failed because a copy or a log entry is missing or corrupt. Any other cause may pass, such as a
+/// full disk or a lack of file descriptors.
+pub(super) fn is_permanent(error: &io::Error) -> bool {
+    matches!(
+        error.kind(),
+        ErrorKind::NotFound | ErrorKind::InvalidData | ErrorKind::UnexpectedEof
+    )
+}
+
+/// Applies the entries that a database skipped for lack of disk space to its intact file, and lifts its fence.
+pub(super) fn resume(
+    machine: &DataStateMachine,
+    databases: &Databases,
+    id: &DatabaseId,
+) -> io::Result<()> {
+    let not_waiting = || io::Error::other("it no longer waits for disk space");
+    let closed = || io::Error::other("the log is not open");
+    let replay = Replay {
+        log: machine.log().ok_or_else(closed)?.as_ref(),
+        id,
+        until: None,
+    };
+    let first = databases.resume_at(id).ok_or_else(not_waiting)?;
+    let mut after = first.saturating_sub(1);
+    let mut budget = usize::MAX;
+    let mut catch_up = || -> io::Result<()> {
+        let to = machine.passed(id);
+        if after < to {
+            let apply = |items: &[Item<'_>]| databases.apply_skipped(id, items);
+            replay.run(after, to, &mut budget, apply)?;
+            after = to;
+        }
+        Ok(())
+    };
+    for _ in 0..ROUNDS_MAX {
+        let started = Instant::now();
+        catch_up()?;
+        if started.elapsed() <= LAST_ROUND {
+            break;
+        }
+    }
+    // The database skips no further entry from here on.
+    let _paused = machine.locks.lock(id);
+    catch_up()?;
+    let _replacing = machine.replacing.lock();
+    if !databases.resume(id) {
+        return Err(not_waiting());
+    }
+    machine.mark_repaired(id);
+    Ok(())
 }
 
 /// Rebuilds a fenced database from `copy` (or from scratch) and the log entries after `after`. On failure it stays
@@ -151,7 +244,7 @@ pub(super) fn in_background(
             }
         }
         // Sync most of the data before pausing writes.
-        rebuild.staged.seal().map_err(save_fault)?;
+        rebuild.staged.seal().map_err(rebuild_error)?;
         // Nothing is applied to this database from here on.
         let pause_guards = (machine.locks.lock(id), machine.replacing.lock());
         // A snapshot may have been installed meanwhile, or the database dropped.
@@ -161,7 +254,7 @@ pub(super) fn in_background(
         rebuild.catch_up(machine.passed(id))?;
         if must_reach_old_index && let Some(entry) = rebuild.staged.lacks() {
             let message = format!("the copy and the log do not have its entry {entry}");
-            return Err(io::Error::other(message));
+            return Err(io::Error::new(ErrorKind::NotFound, message));
         }
         // A group checkpoint may take seconds, so resume applying while waiting for it.
         let Some(blocked) = rebuild.exchange(Duration::ZERO)? else {
@@ -180,7 +273,7 @@ pub(super) fn in_background(
 }
 
 /// Tries this node's copies of a database, the newest first, then the whole log. Everything up to
-/// the entry `now` was applied, or skipped because it is fenced.
+/// the entry `now` was applied, or skipped because it is fenced. The error is permanent only if every attempt's was.
 fn try_each_copy(
     machine: &DataStateMachine,
     databases: &Databases,
@@ -188,7 +281,7 @@ fn try_each_copy(
     now: u64,
     mut attempt: impl FnMut(Option<&Path>, u64) -> io::Result<()>,
 ) -> io::Result<u64> {
-    let mut last_error = None;
+    let mut errors = Vec::new();
     for saved in machine.saved() {
         let result = databases.saved(&saved.pairs, id).and_then(|backup| {
             let path = backup.as_ref().map(|b| b.path.as_path());
@@ -196,7 +289,7 @@ fn try_each_copy(
         });
         match result {
             Ok(()) => return Ok(saved.at),
-            Err(error) => last_error = Some(error),
+            Err(error) => errors.push(error),
         }
     }
     // Next try the database's last backup, which suffices if no entries followed it. It may be in no retained snapshot,
@@ -205,15 +298,19 @@ fn try_each_copy(
         Ok(None) => {}
         Ok(Some(backup)) => match attempt(Some(&backup.path), now) {
             Ok(()) => return Ok(backup.mark.applied),
-            Err(error) => last_error = Some(error),
+            Err(error) => errors.push(error),
         },
-        Err(error) => last_error = Some(error),
+        Err(error) => errors.push(error),
     }
     // Finally replay from an empty database, which works if the log was never purged.
-    match attempt(None, 0) {
-        Ok(()) => Ok(0),
-        Err(error) => Err(last_error.unwrap_or(error)),
-    }
+    let Err(error) = attempt(None, 0) else {
+        return Ok(0);
+    };
+    // The last attempt's error says the least, because most logs have been purged.
+    errors.reverse();
+    errors.push(error);
+    let passing = errors.iter().position(|error| !is_permanent(error));
+    Err(errors.swap_remove(passing.unwrap_or(0)))
 }
 
 /// Rebuilds a fenced database from local backups and the log. Returns the index of the backup that was used.
@@ -270,7 +367,10 @@ struct ReplayBatch {
 }
 
 impl ReplayBatch {
-    fn flush(&mut self, staged: &mut Staged) -> io::Result<()> {
+    fn flush(
+        &mut self,
+        apply: &mut impl FnMut(&[Item<'_>]) -> Result<(), EngineFault>,
+    ) -> io::Result<()> {
         let entries = std::mem::take(&mut self.entries);
         self.bytes = 0;
         if entries.is_empty() {
@@ -285,6 +385,6 @@ impl ReplayBatch {
                 needs_reply: false,
             })
             .collect();
-        staged.apply(&items).map(drop).map_err(fault)
+        apply(&items).map_err(rebuild_error)
     }
 }

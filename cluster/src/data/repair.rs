@@ -1,7 +1,7 @@
 //! Rebuilds fenced databases from a copy and the log. The copy is this node's last backup if the other replicas agree
 //! with it, and otherwise comes from another replica.
 //!
-//! A node rebuilds one database at a time, and retries with exponential backoff.
+//! A node rebuilds one database at a time, and retries with exponential backoff, or as soon as disk space is freed.
 
 use std::collections::BTreeMap;
 use std::io::{self, Write};
@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
 use orama_proto::{GroupId, NodeId};
+use orama_sql::disk;
 use xxhash_rust::xxh3::Xxh3;
 
 use super::compare::{Verdict, judge};
@@ -20,6 +21,10 @@ use super::{DataGroups, Inner, rebuild};
 
 /// How often to look for fenced databases without a notification.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How often to look for freed disk space after a failed rebuild.
+const SPACE_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+/// A failed rebuild is retried early once the free disk space has grown by this much.
+const FREED_BYTES: u64 = 8 << 20;
 /// The first delay after a failed rebuild. It doubles with each attempt.
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(500);
 const RETRY_DELAY_MAX: Duration = Duration::from_secs(60);
@@ -43,10 +48,27 @@ enum CopyError {
     Failed(String),
 }
 
+/// How a fence was lifted.
+enum Repaired {
+    /// The database had only waited for disk space.
+    Resumed,
+    /// Its file was replaced. Carries the source of the copy, as a metric label.
+    RebuiltFrom(&'static str),
+}
+
 /// When a database is tried again.
 struct Retry {
     at: Instant,
     delay: Duration,
+    /// The free disk space at the last attempt, if that failed.
+    free_at_failure: Option<u64>,
+}
+
+impl Retry {
+    fn is_due(&self, now: Instant, free: Option<u64>) -> bool {
+        let change = self.free_at_failure.zip(free);
+        self.at <= now || change.is_some_and(|(then, now)| now.saturating_sub(then) >= FREED_BYTES)
+    }
 }
 
 /// The backoff continues if a database is fenced again within this time after a rebuild.
@@ -60,11 +82,23 @@ fn prune_retries(retries: &mut Retries, fenced: &[(GroupId, DatabaseId)], now: I
 }
 
 /// Records an attempt, and returns the delay before the next.
-fn schedule_retry(retries: &mut Retries, key: (GroupId, DatabaseId), now: Instant) -> Duration {
+fn schedule_retry(
+    retries: &mut Retries,
+    key: (GroupId, DatabaseId),
+    now: Instant,
+    free_at_failure: Option<u64>,
+) -> Duration {
     let previous = retries.get(&key);
     let delay = previous.map_or(RETRY_DELAY_FIRST, |a| (a.delay * 2).min(RETRY_DELAY_MAX));
     let at = now + delay;
-    retries.insert(key, Retry { at, delay });
+    retries.insert(
+        key,
+        Retry {
+            at,
+            delay,
+            free_at_failure,
+        },
+    );
     delay
 }
 
@@ -78,7 +112,12 @@ pub(super) async fn run(inner: Weak<Inner>) {
         let now = Instant::now();
         // Ignore past times, which may belong to databases that are healthy by now.
         let next = retries.values().map(|a| a.at).filter(|at| *at > now).min();
-        let next_check = now + CHECK_INTERVAL;
+        let has_failed = |retry: &Retry| retry.at > now && retry.free_at_failure.is_some();
+        let next_check = if retries.values().any(has_failed) {
+            now + SPACE_CHECK_INTERVAL
+        } else {
+            now + CHECK_INTERVAL
+        };
         let until = next.map_or(next_check, |at| at.min(next_check));
         tokio::select! {
             () = fenced.notified() => {}
@@ -89,21 +128,29 @@ pub(super) async fn run(inner: Weak<Inner>) {
         let fenced = groups.fenced_here().await;
         prune_retries(&mut retries, &fenced, Instant::now());
         for key in fenced {
-            if retries.get(&key).is_some_and(|a| a.at > Instant::now()) {
+            let free = disk::free_bytes(&groups.0.options.dir);
+            let retry = retries.get(&key);
+            if retry.is_some_and(|retry| !retry.is_due(Instant::now(), free)) {
                 continue;
             }
             let (group, id) = &key;
             // If it was fenced again soon after a rebuild, the local backup may be wrong too.
             let trust_local = !retries.contains_key(&key);
             match groups.repair(*group, id, trust_local).await {
-                Ok(from) => {
+                Ok(Repaired::Resumed) => {
+                    tracing::warn!(%group, database = %id, "a database that waited for disk space has caught up");
+                    retries.remove(&key);
+                }
+                Ok(Repaired::RebuiltFrom(from)) => {
                     groups.0.metrics.rebuilt(from);
                     tracing::warn!(%group, database = %id, from, "a database was rebuilt");
-                    schedule_retry(&mut retries, key, Instant::now());
+                    schedule_retry(&mut retries, key, Instant::now(), None);
                 }
                 Err(why) => {
                     groups.0.metrics.rebuilt("failed");
-                    let delay = schedule_retry(&mut retries, key.clone(), Instant::now());
+                    // Other work may have taken or released space during the attempt.
+                    let free = free.min(disk::free_bytes(&groups.0.options.dir));
+                    let delay = schedule_retry(&mut retries, key.clone(), Instant::now(), free);
                     tracing::warn!(%group, database = %id, why, pause = ?delay, "a database cannot be rebuilt yet");
                 }
             }
@@ -124,21 +171,26 @@ impl DataGroups {
         fenced.await.unwrap_or_default()
     }
 
-    /// Rebuilds a database and returns the source of the copy. The local backup is tried first if `trust_local` is set
-    /// or if there is no other replica.
+    /// Resumes or rebuilds a database. The local backup is tried first if `trust_local` is set or if there is no other
+    /// replica.
     async fn repair(
         &self,
         group: GroupId,
         id: &DatabaseId,
         trust_local: bool,
-    ) -> Result<&'static str, String> {
+    ) -> Result<Repaired, String> {
         let replica = self.replica(group).ok_or("this node has no replica")?;
         let machine = replica.machine;
+        // Another replica's copy would need at least as much space as the rewrite.
+        if machine.awaits_space(id) {
+            resume(machine, id.clone()).await?;
+            return Ok(Repaired::Resumed);
+        }
         let replicas = 1 + self.other_replicas(group).len();
         if replicas <= 1 || (trust_local && self.others_agree_with_saved(&machine, group, id).await)
         {
             match locally(Arc::clone(&machine), id.clone()).await {
-                Ok(()) => return Ok("local"),
+                Ok(()) => return Ok(Repaired::RebuiltFrom("local")),
                 Err(why) if replicas <= 1 => return Err(why),
                 Err(why) => {
                     tracing::info!(%group, database = %id, why, "cannot rebuild from local data; asking another replica");
@@ -155,7 +207,7 @@ impl DataGroups {
             match self.repair_from(&machine, node, group, id, applied).await {
                 Ok(()) => {
                     self.snapshot_after_repair(group);
-                    return Ok("replica");
+                    return Ok(Repaired::RebuiltFrom("replica"));
                 }
                 Err(CopyError::Fenced(why)) => {
                     fenced_peers += 1;
@@ -168,7 +220,8 @@ impl DataGroups {
             return Err(last_error);
         }
         // No replica is healthy, so use the local backup and the log. The next comparison verifies the result.
-        locally(machine, id.clone()).await.map(|()| "local")
+        locally(machine, id.clone()).await?;
+        Ok(Repaired::RebuiltFrom("local"))
     }
 
     /// This replica's snapshots and log may not lead to the copy that it was given, for example if it missed a restore.
@@ -252,17 +305,17 @@ impl DataGroups {
         node: NodeId,
         copied: &Copied,
     ) -> Result<TempCopy, String> {
-        if !self.0.copies.has_room(copied.bytes) {
-            return Err("not enough disk space for a copy".into());
-        }
+        let bytes = copied.bytes;
         let (fetch_deadline, groups) = (Instant::now() + FETCH_TIMEOUT, self.clone());
         let created = tokio::task::spawn_blocking(move || {
+            let dir = &groups.0.options.dir;
+            let reservation = disk::reserve(dir, bytes, disk::BULK_RESERVED_BYTES)?;
             let copy = groups.0.copies.new_file(None)?;
             let file = std::fs::File::create(copy.path())?;
-            Ok::<_, io::Error>((copy, file))
+            Ok::<_, io::Error>((reservation, copy, file))
         });
         let created = created.await.map_err(|e| e.to_string())?;
-        let (copy, mut file) = created.map_err(|e| e.to_string())?;
+        let (_reservation, copy, mut file) = created.map_err(|e| e.to_string())?;
         let (mut offset, mut sum) = (0, Xxh3::new());
         while offset < copied.bytes {
             if Instant::now() > fetch_deadline {
@@ -293,11 +346,27 @@ impl DataGroups {
     }
 }
 
+async fn resume(machine: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), String> {
+    let resumed = tokio::task::spawn_blocking(move || {
+        let databases = machine.databases().ok_or("the databases are closed")?;
+        let result = rebuild::resume(&machine, &databases, &id);
+        let result = result.or_else(|error| {
+            // Without its entries it needs a rebuild, like a damaged database.
+            if rebuild::is_permanent(&error) && machine.awaits_space(&id) {
+                machine.fence(&id, &error.to_string())?;
+            }
+            Err(error)
+        });
+        result.map_err(|e| e.to_string())
+    });
+    resumed.await.unwrap_or_else(|e| Err(e.to_string()))
+}
+
 async fn locally(machine: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), String> {
     let rebuilt = tokio::task::spawn_blocking(move || {
         let databases = machine.databases().ok_or("the databases are closed")?;
         let result = rebuild::locally(&machine, &databases, &id);
-        if matches!(&result, Err(error) if error.kind() != io::ErrorKind::StorageFull) {
+        if result.as_ref().is_err_and(rebuild::is_permanent) {
             machine.mark_unrecoverable(&id);
         }
         result.map(drop).map_err(|e| e.to_string())
@@ -326,7 +395,7 @@ mod tests {
         let (mut retries, mut now) = (Retries::new(), Instant::now());
         let mut previous = Duration::ZERO;
         for _ in 0..10 {
-            let delay = schedule_retry(&mut retries, key(1), now);
+            let delay = schedule_retry(&mut retries, key(1), now, None);
             assert!(delay > previous || delay == RETRY_DELAY_MAX);
             previous = delay;
             now += delay;
@@ -337,6 +406,22 @@ mod tests {
         assert_eq!(retries.len(), 1, "it may be fenced again at any moment");
         prune_retries(&mut retries, &[], now + BACKOFF_RESET);
         assert!(retries.is_empty());
-        assert_eq!(schedule_retry(&mut retries, key(1), now), RETRY_DELAY_FIRST);
+        assert_eq!(
+            schedule_retry(&mut retries, key(1), now, None),
+            RETRY_DELAY_FIRST
+        );
+    }
+
+    #[test]
+    fn freed_disk_space_ends_the_backoff() {
+        let now = Instant::now();
+        let retry = Retry {
+            at: now + RETRY_DELAY_MAX,
+            delay: RETRY_DELAY_MAX,
+            free_at_failure: Some(100),
+        };
+        assert!(!retry.is_due(now, Some(101)));
+        assert!(retry.is_due(now, Some(100 + FREED_BYTES)));
+        assert!(retry.is_due(retry.at, Some(0)));
     }
 }

@@ -111,7 +111,14 @@ impl DataGroups {
             replica.machine.is_fenced(&transaction.database)
                 && replica.group.leader() == Some(self.0.node)
         };
-        let fenced = || DataError::Fenced("no other replica can take over now".into());
+        let fenced = || {
+            let why = if replica.machine.awaits_space(&transaction.database) {
+                "it waits for disk space, and no other replica can take over now"
+            } else {
+                "no other replica can take over now"
+            };
+            DataError::Fenced(why.into())
+        };
         if is_fenced_leader() && replica.group.view().voters.len() == 1 {
             return Some(Err(fenced()));
         }

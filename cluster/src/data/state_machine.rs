@@ -324,7 +324,12 @@ impl DiskMachine for DataStateMachine {
     }
 
     fn is_snapshot_due(&self, entries: u64, bytes: u64, seconds: u64) -> bool {
-        self.snapshot_due(entries, bytes, seconds)
+        // A snapshot would let the log be purged of the entries that such a database has skipped.
+        let awaits_space = || {
+            let databases = self.databases();
+            databases.is_some_and(|databases| databases.check_none_awaits_space().is_err())
+        };
+        self.snapshot_due(entries, bytes, seconds) && !awaits_space()
     }
 
     fn save_bytes(&self) -> u64 {

@@ -120,6 +120,11 @@ pub(super) enum Request {
         token: u128,
         bytes: u64,
     },
+    /// Checks that the receiver has the disk space to compact or scrub a database. Since release 0.2.19.
+    RewriteSpace {
+        group: GroupId,
+        database: DatabaseId,
+    },
 }
 
 impl Request {

@@ -271,13 +271,17 @@ impl Cluster {
         deadline: Instant,
     ) -> Result<SqlOutcome, DataError> {
         let data = &self.core.data;
+        // Since this release, the replicas check their own space.
+        if self.core.meta.topology().members_support(Release::HANDOVER) {
+            return data.scrub(database, request_id, deadline).await;
+        }
         let group = data.group_of(database)?;
         let (copies, healths) = tokio::join!(
             data.databases(group, SPACE_TIMEOUT),
             health::gather(&self.core, SPACE_TIMEOUT)
         );
         // Check the free space first: a scrub briefly needs two extra copies on every replica, and a full disk would
-        // stop the group.
+        // stop the group on an older release.
         for copy in copies?.iter().filter(|it| it.database == *database) {
             let needed = copy.bytes.saturating_mul(3);
             let free = healths.get(&copy.node).and_then(|it| it.free_bytes);

@@ -10,6 +10,7 @@ mod http;
 mod large;
 mod lifecycle;
 mod maintenance;
+mod maintenance_space;
 mod many;
 mod migrations;
 mod read_sessions;

@@ -25,7 +25,8 @@ pub(super) enum WriterError {
 
 impl Databases {
     /// Applies entries to one database in order, and creates it if it is missing. A file that proves damaged is fenced,
-    /// and a fenced database skips the entries (the inner `Err`). After the outer `Err` the group must stop.
+    /// as is a database that lacks disk space for a rewrite. A fenced database skips the entries (the inner `Err`).
+    /// After the outer `Err` the group must stop.
     pub fn apply(
         &self,
         id: &DatabaseId,
@@ -69,7 +70,7 @@ impl Databases {
     ) -> Result<Vec<Applied>, WriterError> {
         let required = {
             let info = slot.info.lock();
-            info.incomplete().then_some(info.required)
+            (info.incomplete() && info.resume_at.is_none()).then_some(info.required)
         };
         // Fence the database if its rebuild left entries missing, because applying a later entry would hide the gap.
         if let Some(required) = required
@@ -77,7 +78,27 @@ impl Databases {
         {
             return Err(self.fence_slot(slot, work, "its rebuild did not end")?);
         }
-        let writer = self.writer(slot, work)?;
+        if let Some(why) = slot.fence() {
+            return Err(WriterError::Fenced(why));
+        }
+        match (self.write_items(slot, work, items), items.first()) {
+            (Err(WriterError::Fault(EngineFault::Full)), Some(first))
+                if items.iter().any(Item::rewrites_file) && slot.info.lock().named =>
+            {
+                Err(self.await_space(slot, first.index))
+            }
+            (result, _) => result,
+        }
+    }
+
+    /// Applies entries to a slot's file, regardless of a fence.
+    pub(super) fn write_items(
+        &self,
+        slot: &Arc<Slot>,
+        work: &mut Work,
+        items: &[Item<'_>],
+    ) -> Result<Vec<Applied>, WriterError> {
+        let writer = self.writer_ignoring_fence(slot, work)?;
         let applied = self.histories().apply_and_record(slot, writer, items);
         let mark = writer.mark();
         if items.iter().any(Item::rewrites_file) {
@@ -117,6 +138,14 @@ impl Databases {
         if let Some(why) = slot.fence() {
             return Err(WriterError::Fenced(why));
         }
+        self.writer_ignoring_fence(slot, work)
+    }
+
+    fn writer_ignoring_fence<'a>(
+        &self,
+        slot: &Arc<Slot>,
+        work: &'a mut Work,
+    ) -> Result<&'a mut Writer, WriterError> {
         if work.writer.is_none() {
             let named = slot.info.lock().named;
             let opened = match named {
@@ -236,7 +265,10 @@ impl Databases {
         self.handles.close(work);
         let is_newly_fenced = self.table.change(slot, |info| {
             info.verified = true;
-            let is_newly_fenced = info.fenced.is_none();
+            let is_newly_fenced = info.damage().is_none();
+            if info.resume_at.take().is_some() {
+                info.required = info.required.max(info.missed);
+            }
             // Its replacement must reach at least the same index.
             info.required = info.required.max(info.mark.applied);
             info.fenced = Some(why.into());

@@ -8,11 +8,12 @@ use std::sync::Arc;
 use orama_proto::sql::DatabaseId;
 
 use super::super::EngineFault;
+use super::awaiting_space::check_not_waiting;
 use super::group_db::{Durable, Saved};
 use super::manifest::{Entry, Manifest, Pair, Pairs};
 use super::slot::Slot;
 use super::{Backup, Databases, SaveFault, files, layout, points};
-use crate::disk::{has_room, remove_file, sync_dir};
+use crate::disk::{self, has_room, remove_file, sync_dir};
 
 /// Serial numbers of backups. Its lock is held while backups are made and deleted.
 pub(super) struct Backups {
@@ -130,6 +131,8 @@ impl Databases {
         new_backups: &mut Vec<(Arc<Slot>, Saved)>,
     ) -> Result<Outcome, SaveFault> {
         if let Err(why) = self.ready_to_save(slot)? {
+            // A snapshot must not omit an intact database.
+            check_not_waiting(slot)?;
             let required = slot.info.lock().reached();
             return Ok(Outcome::Entry(Entry::Fenced { required, why }));
         }
@@ -209,6 +212,8 @@ impl Databases {
     }
 
     fn copy(&self, slot: &Slot, to: &Path, durable: bool) -> Result<Backup, SaveFault> {
+        let bytes = slot.info.lock().bytes;
+        let _reservation = disk::reserve(&self.dir, bytes, disk::RESERVED_BYTES)?;
         let _timed = self.metrics.backup_seconds.start_timer();
         let copied = self.handles.open_with_retry(|| {
             match files::copy_database(&slot.path, to, durable) {

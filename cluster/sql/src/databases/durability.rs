@@ -27,10 +27,11 @@ const PARALLEL_SYNCS: usize = 4;
 
 impl Databases {
     /// Checkpoints everything written since the last floor, then records the new floor. Writes continue meanwhile. All
-    /// entries up to `floor.index` must be applied before the call.
+    /// entries up to `floor.index` must be applied before the call. Fails while a database waits for disk space.
     pub fn raise_floor(&self, floor: &Floor) -> Result<(), SaveFault> {
         let _floor = self.floor.lock();
         self.check_open()?;
+        self.check_none_awaits_space()?;
         let _timed = self.metrics.harden_seconds.start_timer();
         self.sync_dirty(|state| state.set_floor(Some(floor)))?;
         Ok(())
@@ -49,8 +50,11 @@ impl Databases {
             .and_then(|()| {
                 for slot in &slots {
                     self.table.change(slot, |info| {
-                        info.hardened |= info.fenced.is_none() && info.safe.applied > 0;
-                        info.required = info.required.max(info.missed);
+                        info.hardened |= info.damage().is_none() && info.safe.applied > 0;
+                        // A database that waits for disk space gets its skipped entries from the replay.
+                        if info.resume_at.is_none() {
+                            info.required = info.required.max(info.missed);
+                        }
                     });
                 }
                 points::reached("files synced");
@@ -88,7 +92,7 @@ impl Databases {
     fn sync_slot(&self, slot: &Arc<Slot>) -> Result<(), EngineFault> {
         let mark = {
             let info = slot.info.lock();
-            if info.retired || info.fenced.is_some() {
+            if info.retired || info.damage().is_some() {
                 return Ok(());
             }
             info.mark
@@ -166,7 +170,7 @@ impl Databases {
         for slot in self.table.dirty() {
             let is_long = {
                 let info = slot.info.lock();
-                !info.retired && info.fenced.is_none() && info.log_bytes >= LOG_BYTES
+                !info.retired && info.damage().is_none() && info.log_bytes >= LOG_BYTES
             };
             if is_long {
                 self.truncate_long_log(&slot)?;

@@ -12,6 +12,7 @@
 //! ```
 
 mod apply;
+mod awaiting_space;
 mod backups;
 mod durability;
 mod erasure;
@@ -56,7 +57,7 @@ pub use self::metrics::Metrics;
 use self::readers::Readers;
 pub use self::replace::{Exchanged, Staged};
 pub use self::restores::RestoreFiles;
-pub(crate) use self::restores::{claim_restore_file, scrub_version};
+pub(crate) use self::restores::{claim_restore_file, restore_file_bytes, scrub_version};
 use self::slot::{Info, Slot};
 use self::table::{Registers, Table};
 use self::template::Template;

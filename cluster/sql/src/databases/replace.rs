@@ -131,10 +131,9 @@ impl Databases {
         };
         if let Some(copy) = copy {
             let bytes = fs::metadata(copy)?.len();
-            if !disk::leaves_free(&dir, bytes, disk::BULK_RESERVED_BYTES) {
-                return Err(EngineFault::Full.into());
-            }
+            let reservation = disk::reserve(&dir, bytes, disk::BULK_RESERVED_BYTES)?;
             files::copy_file(copy, &staged.path)?;
+            drop(reservation);
             let writer = Writer::open(&staged.path, true)?;
             staged.mark = writer.mark();
             staged.writer = Some(Box::new(writer));

@@ -16,9 +16,10 @@ use parking_lot::MutexGuard;
 
 use super::backups::Backups;
 use super::{Databases, files, io_error, layout, points};
-use crate::disk::{has_space_for_files, make_dir, sync_dir};
-use crate::restore::{RestoreError, RestoreFile, merge};
-use crate::{EngineFault, raw};
+use crate::compaction::used_bytes;
+use crate::disk::{self, has_space_for_files, make_dir, sync_dir};
+use crate::restore::{Restore, RestoreError, RestoreFile, merge, restores};
+use crate::{EngineFault, Item, raw};
 
 const DIR: &str = "restores";
 /// An entry that was stamped just before its copy expired has this long to be committed.
@@ -54,6 +55,25 @@ pub(crate) fn scrub_version(database: &Path) -> Result<u32, EngineFault> {
     version.map_err(|error| files::fault(&error))
 }
 
+/// The directory of the past copies for the live or staged file `database`.
+fn dir_for(database: &Path) -> PathBuf {
+    database.parent().unwrap_or(database).with_file_name(DIR)
+}
+
+/// The used bytes of the past copy that an entry restores. 0 if it is no restore, or if the copy is missing.
+pub(crate) fn restore_file_bytes(database: &Path, item: &Item<'_>) -> u64 {
+    let transaction = item.transaction;
+    let op = transaction.ops.first().filter(|_| restores(transaction));
+    let Some(restore) = op.and_then(Restore::from_op) else {
+        return 0;
+    };
+    let name = name_of(&transaction.database, restore.file);
+    let names = [format!("{name}.{}", item.index), name];
+    let paths = names.map(|name| dir_for(database).join(name));
+    let existing = paths.iter().find(|path| path.exists());
+    existing.map_or(0, |path| used_bytes(path))
+}
+
 /// Finds and verifies the copy for the entry `index` of the live or staged file `database`. Without the copy this
 /// replica cannot follow the others, so the database counts as damaged.
 pub(crate) fn claim_restore_file(
@@ -62,7 +82,7 @@ pub(crate) fn claim_restore_file(
     file: RestoreFile,
     index: u64,
 ) -> Result<PathBuf, EngineFault> {
-    let dir = database.parent().unwrap_or(database).with_file_name(DIR);
+    let dir = dir_for(database);
     let name = name_of(id, file);
     let claimed_path = dir.join(format!("{name}.{index}"));
     let renamed = match fs::rename(dir.join(name), &claimed_path) {
@@ -115,8 +135,8 @@ impl RestoreFiles<'_> {
         2 * (files::sizes(past).0 + self.databases.bytes_of(id))
     }
 
-    /// Checks disk space in advance, because a full disk while applying would stop the group. If space is scarce, the
-    /// returned guard keeps snapshots from taking it.
+    /// Checks disk space in advance, because the database is unavailable while its entry waits for space. If space is
+    /// scarce, the returned guard keeps snapshots from taking it.
     fn reserve(&self, id: &DatabaseId, past: &Path) -> io::Result<Option<MutexGuard<'_, Backups>>> {
         if has_space_for_files(&self.databases.dir, self.worst_case_bytes(id, past)) {
             return Ok(None);
@@ -161,6 +181,9 @@ impl RestoreFiles<'_> {
         let slot = self.databases.table.get(id).ok_or_else(never_written)?;
         let fault = |error| files::io_fault(past, &error);
         let _reserved = self.reserve(id, past).map_err(fault)?;
+        let needed = used_bytes(&slot.path).max(used_bytes(past));
+        let _reservation = disk::reserve(past, needed, disk::BULK_RESERVED_BYTES).map_err(fault)?;
+        let _guard = raw::SpaceGuard::new(disk::REWRITE_ABORT_BYTES);
         let merged = merge(&slot.path, past, tables, quota, SqlRules::NEWEST, scratch);
         if slot.retired() {
             return Err(EngineFault::Io("the database was dropped or replaced".into()).into());

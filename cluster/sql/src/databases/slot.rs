@@ -74,6 +74,9 @@ pub(super) struct Info {
     /// Whether pages from before a scrub may remain, in a replaced file or behind an older release's write-ahead log.
     pub(super) may_have_scrubbed_pages: bool,
     pub(super) fenced: Option<Box<str>>,
+    /// Set while it is fenced only because a rewrite lacks disk space: the entry at which applying continues. Such a
+    /// fence is not stored.
+    pub(super) resume_at: Option<u64>,
     pub(super) saved: Option<Box<Saved>>,
     pub(super) recent: VecDeque<(u64, u128)>,
     /// Recent boundaries (see [`BOUNDARY`]), each with the database's hash at that index.
@@ -139,9 +142,14 @@ impl Info {
             hash: self.safe.hash,
             required: self.required,
             bytes: self.bytes,
-            fenced: self.fenced.as_deref().map(str::to_owned),
+            fenced: self.damage().map(str::to_owned),
             saved: self.saved.as_deref().cloned(),
         }
+    }
+
+    /// Why its file must be replaced. `None` for an intact file, even if it is fenced for lack of disk space.
+    pub(super) fn damage(&self) -> Option<&str> {
+        self.fenced.as_deref().filter(|_| self.resume_at.is_none())
     }
 
     /// The entry that the file must have reached when it is opened.

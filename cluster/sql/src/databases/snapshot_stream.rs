@@ -237,9 +237,7 @@ impl Databases {
         body: &mut HashingReader<'_>,
     ) -> io::Result<()> {
         let path = self.backup_path(id, saved);
-        if !disk::leaves_free(&self.dir, saved.bytes, disk::BULK_RESERVED_BYTES) {
-            return Err(ErrorKind::StorageFull.into());
-        }
+        let _reservation = disk::reserve(&self.dir, saved.bytes, disk::BULK_RESERVED_BYTES)?;
         remove_file(&path)?;
         let mut file = File::create_new(&path)?;
         let sum = body.copy(saved.bytes, &mut file)?;

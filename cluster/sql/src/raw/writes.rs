@@ -2,6 +2,7 @@
 
 use std::cell::Cell;
 use std::ffi::{c_int, c_void};
+use std::os::fd::BorrowedFd;
 use std::sync::OnceLock;
 
 use rusqlite::ffi;
@@ -16,6 +17,42 @@ static ORIGINAL: OnceLock<Pwrite> = OnceLock::new();
 
 thread_local! {
     static DISK_FULL: Cell<bool> = const { Cell::new(false) };
+    /// While a [`SpaceGuard`] exists: the bytes to keep free, and the bytes written since the last check.
+    static GUARDED: Cell<Option<(u64, usize)>> = const { Cell::new(None) };
+}
+
+/// A guarded thread checks the free space whenever it has written this many bytes.
+const SPACE_CHECK_BYTES: usize = 1 << 20;
+
+/// While it exists, SQLite's writes on this thread fail as on a full disk if too little space is free.
+pub(crate) struct SpaceGuard(());
+
+impl SpaceGuard {
+    pub(crate) fn new(keep_free: u64) -> Self {
+        DISK_FULL.set(false);
+        GUARDED.set(Some((keep_free, 0)));
+        Self(())
+    }
+}
+
+impl Drop for SpaceGuard {
+    fn drop(&mut self) {
+        GUARDED.set(None);
+    }
+}
+
+/// Counts a write, and returns whether this thread's [`SpaceGuard`] forbids it.
+fn is_forbidden(file: BorrowedFd<'_>, bytes: usize) -> bool {
+    let Some((keep_free, unchecked)) = GUARDED.get() else {
+        return false;
+    };
+    if unchecked + bytes < SPACE_CHECK_BYTES {
+        GUARDED.set(Some((keep_free, unchecked + bytes)));
+        return false;
+    }
+    GUARDED.set(Some((keep_free, 0)));
+    let stat = rustix::fs::fstatvfs(file);
+    stat.is_ok_and(|stat| stat.f_bavail.saturating_mul(stat.f_frsize) < keep_free)
 }
 
 /// Whether a write on this thread hit a full disk since the last call. A full disk stops the replica, whereas a full
@@ -60,6 +97,12 @@ unsafe extern "C" fn pwrite(fd: c_int, from: *const c_void, bytes: usize, at: i6
     if let Some(result) = failing::fail(fd) {
         detect_disk_full(result);
         return result;
+    }
+    // SAFETY: SQLite writes only to open files, and keeps this one open during the call.
+    if is_forbidden(unsafe { BorrowedFd::borrow_raw(fd) }, bytes) {
+        // SQLite takes a write without progress for a full disk.
+        note_disk_full();
+        return 0;
     }
     let Some(original) = ORIGINAL.get() else {
         return -1;

@@ -8,6 +8,7 @@ use orama_proto::sql::SqlOutcome;
 use super::{Applied, Item, Writer, advance_mark};
 use crate::EngineFault;
 use crate::databases::sqlite_fault;
+use crate::disk::sidecar;
 use crate::scrub::write_scrubbed;
 
 impl Writer {
@@ -19,6 +20,7 @@ impl Writer {
         let remove = || {
             for file in [&draft, &scrubbed] {
                 let _ = std::fs::remove_file(file);
+                let _ = std::fs::remove_file(sidecar(file, "-journal"));
             }
         };
         remove();

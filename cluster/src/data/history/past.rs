@@ -140,10 +140,14 @@ impl Histories<'_> {
         let (groups, id, slot) = (self.groups.clone(), database.clone(), Arc::clone(slot));
         let build = move |databases: &Databases| {
             let _slot = slot;
+            let dir = &groups.0.options.dir;
+            let bytes = databases.bytes_of(&id);
             // Require space for two copies, as an export needs. Using the disk reserve would evict histories.
-            if !disk::has_space_for_files(&groups.0.options.dir, 2 * databases.bytes_of(&id)) {
+            if !disk::has_space_for_files(dir, 2 * bytes) {
                 return Err(io::ErrorKind::StorageFull.into());
             }
+            let keep_free = disk::reserve_for_files(dir);
+            let _reservation = disk::reserve(dir, bytes, keep_free)?;
             let copy = groups.0.copies.new_file(None)?;
             let histories = databases.histories();
             match histories.write_past(&id, at, copy.path(), &cancelled) {

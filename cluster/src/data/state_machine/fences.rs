@@ -56,6 +56,12 @@ impl DataStateMachine {
         self.awaiting_repair.lock().contains(id)
     }
 
+    /// Whether a database is intact, and fenced only until there is disk space to rewrite it.
+    pub(in crate::data) fn awaits_space(&self, id: &DatabaseId) -> bool {
+        let databases = self.databases();
+        databases.is_some_and(|databases| databases.resume_at(id).is_some())
+    }
+
     /// How many databases wait to be rebuilt.
     pub(in crate::data) fn fenced_count(&self) -> usize {
         self.awaiting_repair.lock().len()
@@ -89,6 +95,10 @@ impl DataStateMachine {
         index: u64,
     ) -> bool {
         if self.awaiting_repair.lock().contains(id) {
+            return false;
+        }
+        if self.awaits_space(id) {
+            self.queue_repair(id);
             return false;
         }
         tracing::error!(group = %self.group, database = %id, why, "a database is damaged; rebuilding it");

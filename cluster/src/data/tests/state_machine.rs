@@ -1,5 +1,7 @@
 //! The state machine alone: batches, replay, damage, with a log in memory.
 
+mod disk_space;
+mod disk_writes;
 mod fenced;
 mod queues;
 
@@ -39,7 +41,10 @@ impl CommandLog for Log {
         each: &mut dyn FnMut(u64, &[u8]) -> io::Result<()>,
     ) -> io::Result<()> {
         if after < *self.1.lock() {
-            return Err(io::Error::other("the log begins later"));
+            return Err(io::Error::new(
+                io::ErrorKind::NotFound,
+                "the log begins later",
+            ));
         }
         let log = self.0.lock().clone();
         for (index, command) in log.range(after + 1..=to) {
@@ -63,13 +68,17 @@ impl Fixture {
 
     /// Snapshots are postponed only while this many bytes are free.
     fn open_with_min_free(dir: &Path, log: &Log, postpone_min_free: u64) -> Self {
-        let registry = prometheus::Registry::new();
-        let metrics = Metrics::register(&registry).unwrap();
         let options = StateMachineOptions {
             snapshot_entries: 100,
             postpone_min_free,
             databases: DatabasesOptions::default(),
         };
+        Self::open_with(dir, log, options)
+    }
+
+    fn open_with(dir: &Path, log: &Log, options: StateMachineOptions) -> Self {
+        let registry = prometheus::Registry::new();
+        let metrics = Metrics::register(&registry).unwrap();
         let machine = DataStateMachine::new(
             GroupId(1),
             dir.join("00000001"),

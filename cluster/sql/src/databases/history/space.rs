@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 
 use orama_proto::Timestamp;
 use parking_lot::Mutex;
@@ -29,8 +28,6 @@ pub(in crate::databases) struct Space {
     /// By the group's directory.
     groups: Mutex<BTreeMap<PathBuf, Usage>>,
     exceeded_since: Mutex<Option<Timestamp>>,
-    /// The size of the base copies that are being written.
-    copying: AtomicU64,
     /// Has one more reference for each base copy that waits to be written.
     pub(super) pins: Arc<()>,
     #[cfg(test)]
@@ -52,20 +49,18 @@ impl Space {
         bytes < self.spare(dir)
     }
 
-    /// Runs `write` if its bytes fit beside those of the other copies in progress.
+    /// Runs `write` if its bytes fit beside those of the node's other copies and rewrites.
     pub(super) fn copy<T>(
         &self,
         dir: &Path,
         bytes: u64,
         write: impl FnOnce() -> io::Result<T>,
     ) -> io::Result<T> {
-        let bytes_in_progress = self.copying.fetch_add(bytes, Ordering::Relaxed);
-        let written = match self.fits(dir, bytes_in_progress + bytes) {
-            true => write(),
-            false => Err(no_space()),
-        };
-        self.copying.fetch_sub(bytes, Ordering::Relaxed);
-        written
+        let _reservation = disk::reserve(dir, bytes, disk::reserve_for_files(dir))?;
+        if !self.fits(dir, bytes) {
+            return Err(no_space());
+        }
+        write()
     }
 
     /// Records a group's usage, and returns whether its largest history must shrink. Histories may use half of the

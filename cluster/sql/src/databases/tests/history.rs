@@ -112,7 +112,11 @@ impl Fixture {
                 needs_reply: false,
             })
             .collect();
-        self.databases.apply(&self.id, &items)?.unwrap();
+        let applied = self.databases.apply(&self.id, &items)?;
+        if self.databases.resume_at(&self.id).is_some() {
+            return Err(EngineFault::Full);
+        }
+        applied.unwrap();
         Ok(())
     }
 
@@ -508,9 +512,10 @@ fn a_restore_is_finished_after_a_kill_or_a_full_disk() {
         assert_eq!(applied, Err(EngineFault::Full), "after {writes} writes");
         // A write can also fail after the swap, when the new file is opened.
         let live = fixture.databases.table.get(&fixture.id).unwrap();
-        let contents = fixture.now();
-        let applied = files::begin_read(&live.path).unwrap().1.applied;
-        assert!([(2, "0:0.0:"), (3, "1:1.0:a")].contains(&(applied, contents.as_str())));
+        let (file, mark) = files::begin_read(&live.path).unwrap();
+        let contents: String = file.query_row(CONTENTS, [], |row| row.get(0)).unwrap();
+        drop(file);
+        assert!([(2, "0:0.0:"), (3, "1:1.0:a")].contains(&(mark.applied, contents.as_str())));
         assert_recovers(&mut fixture, at);
     }
 }

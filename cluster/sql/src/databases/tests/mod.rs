@@ -1,5 +1,6 @@
 //! A group's files under crashes, power loss, corruption, file swaps and load.
 
+mod awaiting_space;
 mod bounds;
 mod damage;
 mod file_swap;
