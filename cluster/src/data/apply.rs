@@ -178,6 +178,10 @@ impl<'a> Batch<'a> {
             started = Instant::now();
             applied = self.databases.apply(id, &items).map_err(fault)?;
         }
+        if applied.is_err() {
+            // The entry may have fenced a database that was just rebuilt, as a restore without its copy does.
+            machine.queue_repair(id);
+        }
         locked.passed(last.index);
         drop(locked);
         match applied {

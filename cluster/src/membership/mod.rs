@@ -160,9 +160,12 @@ pub enum ClusterError {
     NotReady(Duration),
     #[error(transparent)]
     Mesh(#[from] orama_mesh::MeshError),
-    /// The cluster rejects this node: its name is in use, it was removed, or its version is incompatible.
+    /// The cluster rejects this node: its name is in use, or its version is incompatible.
     #[error("the cluster refuses this node: {0}")]
     Rejected(String),
+    /// The cluster has confirmed that this node is no longer a member.
+    #[error("the cluster refuses this node: {}", core::REMOVED)]
+    Removed,
     /// The settings are invalid, or conflict with the data directory.
     #[error("{0}")]
     Settings(String),

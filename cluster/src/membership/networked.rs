@@ -9,7 +9,7 @@ use orama_proto::topology::ClusterId;
 use tokio::sync::watch;
 
 use super::bootstrap::{self, BootstrapChoice};
-use super::core::Core;
+use super::core::{Core, REMOVED};
 use super::seed_search::SeedSearch;
 use super::server::{self, MembershipServer, State};
 use super::start::{StartingNode, random_cluster_id, storage};
@@ -205,8 +205,10 @@ async fn wait_until_member(
         let topology = core.meta.topology();
         let is_member = topology.knows(core.node);
         core.watch_membership(&topology);
-        if let Some(why) = core.expelled.get() {
-            return Err(ClusterError::Rejected((*why).to_owned()));
+        match core.expelled.get() {
+            Some(&REMOVED) => return Err(ClusterError::Removed),
+            Some(why) => return Err(ClusterError::Rejected((*why).to_owned())),
+            None => {}
         }
         if let Some(divergence) = core.meta_group.divergence() {
             return Err(storage(divergence));

@@ -63,6 +63,8 @@ pub const DATA_DIRECTORY: &[(&str, Fate)] = &[
         "databases/*/group.db",
         Fate::Replica(ReplicaData::Databases),
     ),
+    ("databases/*/group.db.new", Fate::Local),
+    ("databases/*/group.db.damaged", Fate::Local),
     ("databases/*/live", Fate::Replica(ReplicaData::Databases)),
     ("databases/*/backups", Fate::Raft),
     (
@@ -87,6 +89,8 @@ pub const DATA_DIRECTORY: &[(&str, Fate)] = &[
     ("erased", Fate::Local),
     ("erased-raft", Fate::Local),
     ("recovered", Fate::Local),
+    ("leaving", Fate::Local),
+    ("left", Fate::Local),
 ];
 
 /// Who has the data of one kind, with regard to one member. Each item is a phrase for the operator, such as

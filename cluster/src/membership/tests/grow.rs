@@ -119,7 +119,7 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
     // A node that has left cannot return with its old disk.
     let rejoin = sites[0].start(sites[0].options(&[&sites[1]], 0)).await;
     assert!(
-        matches!(rejoin, Err(ClusterError::Rejected(_))),
+        matches!(rejoin, Err(ClusterError::Removed)),
         "{:?}",
         rejoin.err()
     );
