@@ -33,8 +33,8 @@ impl Admin {
             Ok(SqlOutcome::RolledBack { error, .. }) => Err(api_error(&error)),
             Err(DataError::Full(_)) => Err(ApiError::new(
                 ErrorCode::StorageQuotaExceeded,
-                "a replica lacks disk space for the scrub, which needs three times the size of the database; \
-                 nothing was changed",
+                "a replica lacks disk space for the scrub, which needs three times the size of the database plus \
+                 64 MiB; nothing was changed",
             )),
             Err(error) => Err(api_error(&write_failed(error))),
         }

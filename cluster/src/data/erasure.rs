@@ -71,9 +71,19 @@ impl DataGroups {
         ids.filter(|id| self.is_orphan(id)).collect()
     }
 
-    /// Takes a snapshot of all that is applied, and so without the data that was deleted so far. Returns the index for
-    /// [`Self::erase_through`].
-    pub(crate) async fn take_snapshot(&self, group: GroupId, deadline: Instant) -> io::Result<u64> {
+    /// Takes a snapshot that includes the entry `index`, unless there is one.
+    pub(crate) async fn snapshot_through(
+        &self,
+        group: GroupId,
+        index: u64,
+        deadline: Instant,
+    ) -> io::Result<()> {
+        let (raft, _) = self.running_here(group)?;
+        raft.snapshot_through(index, &no_op()?, deadline).await
+    }
+
+    /// Takes a snapshot without the data that was deleted so far. Returns the index for [`Self::erase_through`].
+    pub(crate) async fn begin_erasure(&self, group: GroupId, deadline: Instant) -> io::Result<u64> {
         let (raft, databases) = self.running_here(group)?;
         // Use the latest index instead of the drop's, because rejected writes after the drop also have values in the
         // log.

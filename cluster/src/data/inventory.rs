@@ -17,6 +17,8 @@ pub(crate) struct Inventory {
     pub(crate) fenced: BTreeSet<DatabaseId>,
     /// Those of them that the replica has failed to rebuild from its own copies and log.
     pub(crate) unrecoverable: BTreeSet<DatabaseId>,
+    /// Those of them that are intact, and wait for disk space.
+    pub(crate) awaiting_space: BTreeSet<DatabaseId>,
     pub(crate) restore_copies: Vec<RestoreCopy>,
 }
 
@@ -43,8 +45,11 @@ impl DataGroups {
             used_by,
         });
         let (fenced, unrecoverable) = machine.fences();
+        let mut awaiting_space = fenced.clone();
+        awaiting_space.retain(|id| machine.awaits_space(id));
         Some(Inventory {
             fenced,
+            awaiting_space,
             unrecoverable,
             restore_copies: restore_copies.collect(),
         })

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_proto::topology::{NodeState, Topology};
+use orama_proto::topology::{Member, NodeState, Topology};
 use orama_proto::{GroupId, NodeId, limits};
 use serde_bytes::ByteBuf;
 
@@ -367,13 +367,16 @@ impl DataGroups {
         nodes
     }
 
-    /// The other replicas that have a say about a database's contents: the placed ones, and connected outgoing ones.
+    /// The other replicas that have a say about a database's contents: the placed ones that were not abandoned, and connected
+    /// outgoing ones.
     pub(super) fn other_replicas(&self, group: GroupId) -> Vec<NodeId> {
         let topology = self.0.meta.topology();
         let replicas = topology.groups.get(&group).map(|p| p.replicas.clone());
         let mut nodes = replicas.unwrap_or_default();
         nodes.extend(self.outgoing_peers(group, &topology, &nodes));
-        nodes.retain(|node| *node != self.0.node);
+        let is_abandoned =
+            |node: &NodeId| topology.nodes.get(node).is_some_and(Member::is_abandoned);
+        nodes.retain(|node| *node != self.0.node && !is_abandoned(node));
         nodes
     }
 

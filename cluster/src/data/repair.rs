@@ -36,9 +36,6 @@ const FETCH_TIMEOUT: Duration = Duration::from_secs(1800);
 /// How long one chunk of a copy may take.
 const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// How long the snapshot after a rebuild may take.
-const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(600);
-
 /// Why another replica gave no copy.
 #[derive(derive_more::From)]
 enum CopyError {
@@ -206,7 +203,6 @@ impl DataGroups {
         for node in nodes {
             match self.repair_from(&machine, node, group, id, applied).await {
                 Ok(()) => {
-                    self.snapshot_after_repair(group);
                     return Ok(Repaired::RebuiltFrom("replica"));
                 }
                 Err(CopyError::Fenced(why)) => {
@@ -222,18 +218,6 @@ impl DataGroups {
         // No replica is healthy, so use the local backup and the log. The next comparison verifies the result.
         locally(machine, id.clone()).await?;
         Ok(Repaired::RebuiltFrom("local"))
-    }
-
-    /// This replica's snapshots and log may not lead to the copy that it was given, for example if it missed a restore.
-    /// A new snapshot lets it rebuild the database by itself from now on.
-    fn snapshot_after_repair(&self, group: GroupId) {
-        let groups = self.clone();
-        tokio::spawn(async move {
-            let deadline = Instant::now() + SNAPSHOT_TIMEOUT;
-            if let Err(error) = groups.take_snapshot(group, deadline).await {
-                tracing::debug!(%group, %error, "no snapshot was taken after a rebuild");
-            }
-        });
     }
 
     /// Whether a quorum confirms the hash of this node's last backup.

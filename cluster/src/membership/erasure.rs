@@ -219,7 +219,7 @@ impl Eraser {
                 group.snapshot_through(index, &no_op, deadline).await?;
                 Ok(index)
             }
-            Some(_) => core.data.take_snapshot(id, deadline).await,
+            Some(_) => core.data.begin_erasure(id, deadline).await,
             None if core.groups.files_of(id).exists() => Err(io::Error::other(format!(
                 "{} is left from a replica that was removed: delete it",
                 core.groups.files_of(id).display()

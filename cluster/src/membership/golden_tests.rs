@@ -84,6 +84,13 @@ fn golden_membership_messages() {
             },
         ),
         ("handovers", Request::Handovers),
+        (
+            "snapshot",
+            Request::Snapshot {
+                group: GroupId(5),
+                through: 300,
+            },
+        ),
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {
@@ -153,6 +160,7 @@ fn golden_membership_messages() {
             inventory: Inventory {
                 fenced: BTreeSet::from([database.clone()]),
                 unrecoverable: BTreeSet::new(),
+                awaiting_space: BTreeSet::new(),
                 restore_copies: vec![RestoreCopy {
                     database: database.clone(),
                     sum: 0x1234,

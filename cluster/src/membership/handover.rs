@@ -137,6 +137,45 @@ pub(super) async fn gather(
     waiting
 }
 
+/// Asks for a snapshot on each holder that got a restored database without the restore's copy. Until then it could not
+/// rebuild the database by itself.
+pub(super) async fn request_snapshots(
+    core: &Core,
+    group: GroupId,
+    holders: &BTreeSet<NodeId>,
+    survey: &Survey,
+) {
+    let requests = holders.iter().filter_map(|holder| {
+        let through = survey.snapshot_needed(*holder, holders)?;
+        Some(async move {
+            if *holder == core.node {
+                return start_snapshot(core, group, through);
+            }
+            // The next round asks again.
+            let _ = core
+                .call(
+                    *holder,
+                    &Request::Snapshot { group, through },
+                    reports::SURVEY_TIMEOUT,
+                )
+                .await;
+        })
+    });
+    join_all(requests).await;
+}
+
+/// Starts a snapshot that includes the entry `through`, unless one exists or is being taken.
+pub(super) fn start_snapshot(core: &Core, group: GroupId, through: u64) {
+    let data = core.data.clone();
+    tokio::spawn(async move {
+        // The snapshot continues after the deadline, which only ends this task.
+        let deadline = Instant::now() + ROUND_INTERVAL;
+        if let Err(error) = data.snapshot_through(group, through, deadline).await {
+            tracing::debug!(%group, %error, "the snapshot for a handover is not finished");
+        }
+    });
+}
+
 /// What the new holders of a data group lack before an outgoing replica may be removed.
 pub(super) fn waiting_in_group(
     core: &Core,
@@ -158,8 +197,8 @@ pub(super) fn waiting_in_group(
             (_, Some(ReplicaDefect::Stopped)) => format!("{name} to run its stopped replica of {group} again"),
             (_, Some(ReplicaDefect::DiskFull)) => format!("{name} to have free disk space"),
             (_, Some(ReplicaDefect::Fenced)) => {
-                let databases = Vec::from_iter(survey.fenced_on(*holder).map(describe));
-                format!("{name} to rebuild {}", databases.join(", "))
+                let databases = describe_fenced(survey, *holder);
+                format!("{name} to rebuild {}", databases.join(" and "))
             }
             (ReplicaData::Databases, _) => format!("{name} to catch up with {group}"),
             (ReplicaData::RestoreCopies, _) => {
@@ -178,6 +217,18 @@ pub(super) fn describe(database: &DatabaseId) -> String {
     } else {
         format!("the database of {}", database.namespace)
     }
+}
+
+/// Names the databases that are fenced on a node.
+pub(super) fn describe_fenced(survey: &Survey, node: NodeId) -> Vec<String> {
+    let described = survey.fenced_on(node).map(|database| {
+        if survey.awaits_space(node, database) {
+            format!("{} (it needs more disk space)", describe(database))
+        } else {
+            describe(database)
+        }
+    });
+    described.collect()
 }
 
 /// Finds what only a member has, and what it lacks, of every kind of stored data.

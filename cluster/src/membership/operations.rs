@@ -77,7 +77,7 @@ async fn abandon(
     }
 }
 
-/// Why a member must stay, or `None` if it may leave. `voters` covers `meta` and the data groups that have a leader.
+/// Why a member must stay, or `None` if it may leave. `voters` covers `meta` and the data groups that a member reports.
 pub(super) fn reason_to_stay(
     topology: &Topology,
     voters: &BTreeMap<GroupId, BTreeSet<NodeId>>,
@@ -98,7 +98,10 @@ pub(super) fn reason_to_stay(
         return Some("too few voters of meta can be reached".into());
     }
     for (group, placement) in &topology.groups {
-        if !placement.replicas.contains(&node) {
+        let votes = voters
+            .get(group)
+            .is_some_and(|voters| voters.contains(&node));
+        if !placement.replicas.contains(&node) && !votes {
             continue;
         }
         // Use the actual voters if they are known, because not all replicas vote: a group of two has one voter.
@@ -156,16 +159,22 @@ impl Cluster {
         let topology = confirmed(core).await?;
         let member = find(&topology, node)?;
         let id = member.id;
-        if member.state != NodeState::Leaving {
-            let views = status::leaders(core, CONFIRM_TIMEOUT).await.into_iter();
-            let mut voters = BTreeMap::from_iter(views.map(|(group, view)| (group, view.voters)));
+        let is_reachable = core.linked(&topology).contains(&id);
+        // A member that died while it was leaving may still be needed for a quorum.
+        if member.state != NodeState::Leaving || !(is_reachable || member.is_abandoned()) {
+            let views = status::views(core, CONFIRM_TIMEOUT)
+                .await
+                .best()
+                .into_iter();
+            let mut voters =
+                BTreeMap::from_iter(views.map(|(group, (_, view))| (group, view.voters)));
+            voters.retain(|_, voters| !voters.is_empty());
             voters.insert(GroupId::META, core.meta_group.view().voters);
             if let Some(why) = reason_to_stay(&topology, &voters, &core.linked(&topology), id) {
                 let why = format!("{} cannot leave: {why}", member.name);
                 return Err(OperationError::Rejected(why));
             }
         }
-        let is_reachable = core.linked(&topology).contains(&id);
         let copies = handover::copies(core, id).await;
         let lost = if is_reachable {
             Vec::new()
@@ -373,6 +382,9 @@ mod tests {
         );
         let no_leader = BTreeMap::from([(GroupId::META, set(&[1]))]);
         assert!(reason_to_stay(&two, &no_leader, &set(&[1]), NodeId(2)).is_some());
+        let outgoing = voters(&[1], &[2]);
+        let why = reason_to_stay(&topology(2, &[1]), &outgoing, &set(&[1]), NodeId(2));
+        assert!(why.unwrap().contains("data-1"), "its only voter is dead");
         let mut drained = topology(2, &[1]);
         drained.nodes.get_mut(&NodeId(2)).unwrap().state = NodeState::Draining;
         let why = reason_to_stay(&drained, &one, &set(&[1, 2]), NodeId(1));

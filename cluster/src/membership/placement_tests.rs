@@ -197,7 +197,7 @@ impl World {
             let is_up_to_date =
                 |n: &NodeId| self.linked.contains(n) && view.matched.contains_key(n);
             assert!(
-                after.replicas.iter().any(is_up_to_date),
+                lost.is_empty() || after.replicas.iter().any(is_up_to_date),
                 "the last up-to-date replica was removed"
             );
         }

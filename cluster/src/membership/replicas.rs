@@ -13,7 +13,7 @@ use super::core::Core;
 use super::locations::Locations;
 use super::quorum::{MembershipPlanner, Step};
 use super::wire::{Request, Response};
-use super::{controller, network_health, reports, status};
+use super::{controller, handover, network_health, reports, status};
 use crate::meta::ProposeError;
 use orama_raft::{Group, OpenFault, StartMode};
 
@@ -189,8 +189,9 @@ async fn reconcile_members(core: &Core) -> bool {
         let mut step = plan(&presumed, true)?;
         if !matches!(step, Step::AddLearner(_)) {
             let survey = reports::survey(core, *id, &view, reports::SURVEY_TIMEOUT).await;
-            let may_release = survey.may_release(&reports::holders(core, &topology, *id));
-            step = plan(&survey.usable(), may_release)?;
+            let holders = reports::holders(core, &topology, *id);
+            handover::request_snapshots(core, *id, &holders, &survey).await;
+            step = plan(&survey.usable(), survey.may_release(&holders))?;
         }
         let is_outdated = core.meta.topology().groups.get(id) != Some(placement);
         Some(!is_outdated && controller::take_step(core, *id, &group, step).await)

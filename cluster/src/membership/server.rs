@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
-use super::{join, network_health, replicas, reports, status, workers};
+use super::{handover, join, network_health, replicas, reports, status, workers};
 use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
 
@@ -161,6 +161,10 @@ impl MembershipServer {
                 } else {
                     Ok(Response::RetryLater("its data is being copied".into()))
                 }
+            }
+            (Request::Snapshot { group, through }, Some(core)) => {
+                handover::start_snapshot(&core, group, through);
+                Ok(Response::Done)
             }
             (Request::Handovers, Some(core)) => Ok(Response::Handovers(core.handovers.waiting())),
             (

@@ -76,7 +76,7 @@ impl Views {
 
     /// Picks the most reliable view of each group. A running replica is preferred, since a stopped one keeps its last
     /// view for ever. Then comes a leader's own view, and then the highest term.
-    fn best(&self) -> BTreeMap<GroupId, (NodeId, GroupView)> {
+    pub(super) fn best(&self) -> BTreeMap<GroupId, (NodeId, GroupView)> {
         let mut best: BTreeMap<GroupId, (NodeId, GroupView)> = BTreeMap::new();
         let rank =
             |node: NodeId, v: &GroupView| (!v.stopped, v.leader == Some(node), v.term, v.applied);
@@ -149,7 +149,7 @@ fn unusable_replicas(view: &GroupView, survey: &Survey) -> Vec<UnusableReplica> 
         Some(UnusableReplica {
             node: node.to_string(),
             defect: survey.defect(*node)?,
-            fenced: survey.fenced_on(*node).map(handover::describe).collect(),
+            fenced: handover::describe_fenced(survey, *node),
         })
     });
     unusable.collect()

@@ -97,6 +97,12 @@ impl Survey {
         report.flat_map(|report| report.inventory.fenced.difference(&self.lost))
     }
 
+    /// Whether a database is fenced on a node only for lack of disk space.
+    pub(super) fn awaits_space(&self, node: NodeId, database: &DatabaseId) -> bool {
+        let report = self.reports.get(&node);
+        report.is_some_and(|report| report.inventory.awaiting_space.contains(database))
+    }
+
     /// Why a node's replica is not usable. A usable replica responds, runs, has disk space, has no fenced database, and
     /// has applied every committed entry, or at least as many as the leader.
     pub(super) fn defect(&self, node: NodeId) -> Option<ReplicaDefect> {
@@ -154,22 +160,42 @@ impl Survey {
         complete.count() * 2 > holders.len()
     }
 
+    /// The entry that `holder` must include in a snapshot, because it lacks the copy for that restore.
+    pub(super) fn snapshot_needed(
+        &self,
+        holder: NodeId,
+        holders: &BTreeSet<NodeId>,
+    ) -> Option<u64> {
+        let report = self
+            .reports
+            .get(&holder)
+            .filter(|_| self.defect(holder).is_none())?;
+        let uncovered = self
+            .outgoing_copies(holders)
+            .filter(|copy| !report.covers(copy));
+        uncovered.filter_map(|copy| copy.used_by).max()
+    }
+
+    /// The restore copies on nodes other than `holders`.
+    fn outgoing_copies(&self, holders: &BTreeSet<NodeId>) -> impl Iterator<Item = &RestoreCopy> {
+        let outgoing = self
+            .reports
+            .iter()
+            .filter(|(node, _)| !holders.contains(node));
+        let copies = outgoing.flat_map(|(_, report)| &report.inventory.restore_copies);
+        // A lost database postpones snapshots for good, so only restores that may still come are waited for.
+        copies.filter(|copy| copy.used_by.is_none() || self.lost.is_empty())
+    }
+
     fn has(&self, holder: NodeId, kind: ReplicaData, holders: &BTreeSet<NodeId>) -> bool {
         let Some(report) = self.reports.get(&holder) else {
             return false;
         };
         match kind {
             ReplicaData::Databases => self.defect(holder).is_none(),
-            ReplicaData::RestoreCopies => {
-                let outgoing = self
-                    .reports
-                    .iter()
-                    .filter(|(node, _)| !holders.contains(node));
-                let mut copies = outgoing.flat_map(|(_, report)| &report.inventory.restore_copies);
-                // A lost database postpones snapshots for good, so only restores that may still come are waited for.
-                let is_moot = |copy: &RestoreCopy| copy.used_by.is_some() && !self.lost.is_empty();
-                copies.all(|copy| report.covers(copy) || is_moot(copy))
-            }
+            ReplicaData::RestoreCopies => self
+                .outgoing_copies(holders)
+                .all(|copy| report.covers(copy)),
             ReplicaData::Cache => self
                 .leader()
                 .is_some_and(|it| !it.without_cache.contains(&holder)),

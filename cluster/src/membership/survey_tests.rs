@@ -96,7 +96,12 @@ fn a_holder_needs_each_restore_copy_or_a_snapshot_after_its_entry() {
                 .extend(has_copy.then_some(copy));
             holder.snapshot = snapshot;
         });
-        survey.missing(NodeId(2), &set(&[2]))
+        let missing = survey.missing(NodeId(2), &set(&[2]));
+        assert_eq!(
+            survey.snapshot_needed(NodeId(2), &set(&[2])),
+            missing.and(used_by)
+        );
+        missing
     };
     assert_eq!(missing(Some(7), false, 6), Some(ReplicaData::RestoreCopies));
     assert_eq!(missing(None, false, 10), Some(ReplicaData::RestoreCopies));
@@ -132,7 +137,7 @@ fn reports() -> impl Strategy<Value = ReplicaReport> {
             inventory: Inventory {
                 unrecoverable: unrecoverable.map(|(id, _)| id.clone()).collect(),
                 fenced: fences.into_keys().collect(),
-                restore_copies: Vec::new(),
+                ..Inventory::default()
             },
             ..ReplicaReport::new(progress)
         }

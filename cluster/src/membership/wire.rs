@@ -95,7 +95,7 @@ pub(super) enum Request {
     ErasureOverdue,
     /// Requests the node's view of its links, and its Raft timing. Since release 0.2.17.
     Network,
-    /// Requests reports on the node's replicas of these groups. This and the next request exist since release 0.2.19.
+    /// Requests reports on the node's replicas of these groups. This and the next two requests exist since release 0.2.19.
     Replicas {
         groups: Vec<GroupId>,
         /// How long a replica may wait for entries that it lacks.
@@ -103,6 +103,8 @@ pub(super) enum Request {
     },
     /// Requests what the leaving members wait for, of the handovers that the node runs.
     Handovers,
+    /// Requests a snapshot of the node's replica that includes this entry. It is taken in the background.
+    Snapshot { group: GroupId, through: u64 },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -84,11 +84,11 @@ impl Verdict {
         }
         problems.extend(stopped(status).map(|text| (text, Cause::Stopped)));
         problems.extend(fenced(status).map(|text| (text, Cause::Fenced)));
-        problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
-        problems.extend(network(status).map(|text| (text, Cause::Network)));
         let full = nodes.iter().filter(|n| !has_disk_space(n));
         let full = full.map(|n| format!("{} is out of disk space and rejects writes", n.name));
         problems.extend(full.map(|text| (text, Cause::Disk)));
+        problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
+        problems.extend(network(status).map(|text| (text, Cause::Network)));
         let diverged = nodes.iter().filter(|n| n.metadata_differ);
         problems.extend(diverged.map(|n| {
             let text = format!(
@@ -384,20 +384,25 @@ pub fn leave_progress(status: &ClusterStatus, node: &ClusterNode) -> String {
         .iter()
         .filter(|g| g.leader.as_deref().map(|id| node_name(status, id)) == Some(node.name.clone()))
         .count();
+    let state = match node.state.as_str() {
+        "unreachable" if !node.waiting_for.is_empty() => "leaving and unreachable",
+        state => state,
+    };
     let progress = match group_names.len() {
         0 => format!("{} no longer holds any group", node.name),
         n => format!(
-            "{} is {}: it still holds {n} group(s) ({}) and leads {leader_count}",
+            "{} is {state}: it still holds {n} group(s) ({}) and leads {leader_count}",
             node.name,
-            node.state,
             list(group_names)
         ),
     };
     if node.waiting_for.is_empty() {
         return progress;
     }
-    let waiting_for = list(node.waiting_for.iter().map(String::as_str));
-    format!("{progress}; it waits for {waiting_for}")
+    format!(
+        "{progress}. Waiting for {}",
+        node.waiting_for.join("; for ")
+    )
 }
 
 #[cfg(test)]

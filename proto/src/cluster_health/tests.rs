@@ -157,7 +157,7 @@ fn leaving_node_says_what_it_waits_for() {
     status.nodes[2].waiting_for = vec!["n1 to catch up with data-1".into()];
     let progress = leave_progress(&status, &status.nodes[2]);
     assert!(
-        progress.ends_with("; it waits for n1 to catch up with data-1"),
+        progress.ends_with(". Waiting for n1 to catch up with data-1"),
         "{progress}"
     );
 }

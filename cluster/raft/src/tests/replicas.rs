@@ -1,7 +1,5 @@
 //! Tests of healthy replicas: writes, reads, membership changes, leadership transfers and restarts.
 
-use openraft::async_runtime::watch::WatchReceiver;
-
 use super::*;
 use crate::log::RaftLog;
 
@@ -186,36 +184,17 @@ async fn leader_completes_an_interrupted_membership_change() {
     let net = Arc::<FakeNetwork>::default();
     let nodes = cluster(&net, 3, 1000).await;
     let leader = &nodes[0].group;
-    let is_joint = || {
-        let members = leader.inner.raft.metrics();
-        let members = members.borrow_watched();
-        members.membership_config.get_joint_config().len() > 1
-    };
-    let mut should_shrink = true;
-    // The caller drives both steps of a joint consensus, so cancel it between them.
-    while !is_joint() {
-        let voters = (1..=if should_shrink { 2 } else { 3 })
-            .map(NodeId)
-            .collect();
-        should_shrink = !should_shrink;
-        let group = leader.clone();
-        let change = tokio::spawn(async move { group.set_voters(voters).await });
-        while !is_joint() && !change.is_finished() {
-            tokio::task::yield_now().await;
-        }
-        change.abort();
-        let _ = change.await;
-        // A second step that was already submitted still completes.
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
+    // The caller drives both steps of a joint consensus. This is what remains if it dies between them.
+    let voters = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([1, 2])];
+    let joint = crate::types::RaftMembers::new_with_defaults(voters, []);
+    let raft = &leader.inner.raft;
+    let appended = raft.append_membership(joint, openraft::EntryPayload::Blank, []);
+    appended.await.unwrap();
     until("the membership change completes", || {
-        !leader.view().changing
+        let view = leader.view();
+        !view.changing && view.voters.len() == 2
     })
     .await;
-    assert_eq!(
-        leader.view().voters.len(),
-        if should_shrink { 3 } else { 2 }
-    );
     leader
         .set_voters((1..=3).map(NodeId).collect())
         .await

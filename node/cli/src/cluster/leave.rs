@@ -38,6 +38,10 @@ pub(super) async fn run(
     force: bool,
     accept_data_loss: bool,
 ) -> Result<()> {
+    app.out.progress(format_args!(
+        "The invocation logs and the point-in-time history of {node:?} are not handed over. Other replicas keep their \
+         own history."
+    ));
     let question = format!(
         "Permanently remove node {node:?} from the cluster? Its groups move to other nodes, and its data directory \
          cannot be reused."

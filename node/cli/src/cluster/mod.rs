@@ -5,6 +5,8 @@ mod leave;
 mod view;
 mod wait;
 
+use std::collections::BTreeSet;
+
 use orama_proto::api::{ClusterStatus, DataGroupsRequest, TransferRequest};
 use orama_proto::cluster_health::{Verdict, groups_losing_quorum_without, node_name};
 use reqwest::Method;
@@ -107,19 +109,20 @@ fn check_safe_to_stop(
 
 /// Explains which replicas of these groups cannot stand in for the node `id`.
 fn unusable_replicas(status: &ClusterStatus, groups: &[&str], id: &str) -> String {
-    let mut text = String::new();
-    for group in status
+    let groups = status
         .groups
         .iter()
-        .filter(|group| groups.contains(&group.name.as_str()))
-    {
-        for replica in group.unusable.iter().filter(|replica| replica.node != id) {
-            let node = node_name(status, &replica.node);
-            let defect = replica.defect.describe();
-            text.push_str(&format!("; {} on {node} {defect}", group.name));
-        }
-    }
-    text
+        .filter(|group| groups.contains(&group.name.as_str()));
+    let replicas = groups
+        .flat_map(|group| &group.unusable)
+        .filter(|replica| replica.node != id);
+    let defects = BTreeSet::from_iter(
+        replicas.map(|replica| (node_name(status, &replica.node), replica.defect)),
+    );
+    let causes = defects
+        .iter()
+        .map(|(node, defect)| format!("; a replica on {node} {}", defect.describe()));
+    causes.collect()
 }
 
 /// Reads the cluster's status.
