@@ -5,16 +5,18 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use orama_cluster::membership::stored::{Copies, NodeStore};
+use futures::{StreamExt, stream};
+use orama_cluster::membership::stored::{Copies, Inspection, NodeStore};
 use orama_cluster::mesh::BoxFuture;
 use orama_proto::file::FileId;
 use orama_proto::sql::DatabaseId;
+use orama_proto::topology::NodeState;
 use orama_proto::{GroupId, NodeId, RequestId};
 use parking_lot::Mutex;
 use serde::Deserialize;
 
 use super::record::{nodes, number, text};
-use super::replication::{FILES_IN_SET, FileSet, SETS};
+use super::replication::{COPY_CONCURRENCY, FILES_IN_SET, FileSet, SETS};
 use super::{Inner, StorageError};
 use crate::database::SqlCaller;
 use crate::metadata::NamespaceFlag;
@@ -49,11 +51,11 @@ impl NodeStore for FileHandover {
         })
     }
 
-    fn copies(&self, node: NodeId, deadline: Instant) -> BoxFuture<'static, Copies> {
+    fn copies(&self, node: NodeId, limits: Inspection) -> BoxFuture<'static, Copies> {
         let storage = self.storage.upgrade();
         Box::pin(async move {
-            let located = async { Some(storage?.locate_files(node).await) };
-            let copies = tokio::time::timeout_at(deadline.into(), located).await;
+            let located = async { Some(storage?.locate_files(node, limits.verify_until).await) };
+            let copies = tokio::time::timeout_at(limits.deadline.into(), located).await;
             copies.ok().flatten().unwrap_or_else(|| Copies {
                 only_there: vec!["stored files that could not be checked".to_owned()],
                 lacking: Vec::new(),
@@ -79,10 +81,14 @@ impl FileHandover {
         for database in storage.databases_with_files() {
             let namespace = &database.namespace;
             match self.pending(&storage, &database, node).await {
-                Ok(0) => {}
-                Ok(count) => waiting.push(format!(
-                    "{count} stored file(s) of {namespace} to be copied"
-                )),
+                Ok(sets) if sets.is_empty() => {}
+                Ok(sets) => {
+                    let count: u64 = sets.iter().map(|set| set.files).sum();
+                    let targets = storage.members_lacking(&sets);
+                    waiting.push(format!("{count} stored file(s) of {namespace} to be copied or verified (by {targets})"));
+                }
+                // The files cannot be read without their records anyway.
+                Err(_) if storage.cluster.is_lost(&database).await => {}
                 Err(error) => waiting.push(format!(
                     "a check of the stored files of {namespace} ({error})"
                 )),
@@ -94,30 +100,29 @@ impl FileHandover {
         Some(waiting)
     }
 
-    /// The number of files that are recorded on `node`, or 0 if it lacks them all.
+    /// The sets of files that are recorded on `node`, or none if it lacks all their files.
     async fn pending(
         &self,
         storage: &Inner,
         database: &DatabaseId,
         node: NodeId,
-    ) -> Result<u64, StorageError> {
+    ) -> Result<Vec<FileSet>, StorageError> {
         let sets = storage.sets_on(database, node).await?;
-        let count = sets.iter().map(|set| set.files).sum();
         if node != storage.cluster.node_id() {
-            return Ok(count);
+            return Ok(sets);
         }
         for set in &sets {
             let mut page = storage.files_after(database, set, None).await?;
             while !page.is_empty() {
                 for id in &page {
                     if self.is_intact(storage, database, *id).await? {
-                        return Ok(count);
+                        return Ok(sets);
                     }
                 }
                 page = storage.files_after(database, set, page.last()).await?;
             }
         }
-        Ok(0)
+        Ok(Vec::new())
     }
 
     async fn is_intact(
@@ -147,6 +152,20 @@ impl Inner {
     fn databases_with_files(&self) -> Vec<DatabaseId> {
         let groups = (1..=self.cluster.topology().data_groups).map(GroupId);
         NamespaceFlag::FILES.databases(self.cluster.meta(), &groups.collect())
+    }
+
+    /// Names the staying members that may have to take a copy, or else all that stay.
+    fn members_lacking(&self, sets: &[FileSet]) -> String {
+        let topology = self.cluster.topology();
+        let staying = topology
+            .nodes
+            .values()
+            .filter(|member| member.state != NodeState::Leaving);
+        let lacks = |id| sets.iter().any(|set| !nodes(&set.holders).contains(&id));
+        let has_target = staying.clone().any(|member| lacks(member.id));
+        let named = staying.filter(|member| !has_target || lacks(member.id));
+        let names = BTreeSet::from_iter(named.map(|member| member.name.as_str()));
+        Vec::from_iter(names).join(", ")
     }
 
     /// The sets of files whose records name `node` as a holder.
@@ -180,16 +199,20 @@ impl Inner {
             .collect())
     }
 
-    async fn locate_files(&self, node: NodeId) -> Copies {
+    async fn locate_files(&self, node: NodeId, verify_until: Instant) -> Copies {
         let mut reachable =
             BTreeSet::from_iter(self.cluster.linked().iter().map(|member| member.id));
         reachable.insert(self.cluster.node_id());
         let mut copies = Copies::default();
         for database in self.databases_with_files() {
             let namespace = &database.namespace;
-            let Ok((only_there, lacking)) =
-                self.count_sole_copies(&database, node, &reachable).await
+            let Ok((only_there, lacking)) = self
+                .count_sole_copies(&database, node, &reachable, verify_until)
+                .await
             else {
+                if self.cluster.is_lost(&database).await {
+                    continue;
+                }
                 let unchecked =
                     format!("the stored files of {namespace}, which could not be checked");
                 copies.only_there.push(unchecked);
@@ -203,31 +226,65 @@ impl Inner {
         copies
     }
 
-    /// Of the files whose records name no reachable holder but `node`: how many it may have, and how many it lacks.
+    /// Of the files that no reachable holder but `node` has: how many it may have, and how many it lacks.
     async fn count_sole_copies(
         &self,
         database: &DatabaseId,
         node: NodeId,
         reachable: &BTreeSet<NodeId>,
+        verify_until: Instant,
     ) -> Result<(u64, u64), StorageError> {
-        let mut sets = self.sets_on(database, node).await?;
-        sets.retain(|set| {
-            let mut others = nodes(&set.holders)
-                .into_iter()
-                .filter(|holder| *holder != node);
-            !others.any(|holder| reachable.contains(&holder))
-        });
-        let count: u64 = sets.iter().map(|set| set.files).sum();
-        if !reachable.contains(&node) {
-            return Ok((count, 0));
-        }
-        // Each file takes a request, so only a set's first page is looked at. The node's log names all that it lacks.
+        let mut count = 0;
         let mut lacking = 0;
-        for set in &sets {
-            for id in self.files_after(database, set, None).await? {
+        for set in self.sets_on(database, node).await? {
+            let mut others = nodes(&set.holders);
+            others.retain(|holder| *holder != node && reachable.contains(holder));
+            let sole = if others.is_empty() {
+                count += set.files;
+                // Each file takes a request, so only one page is looked at. The node's log names all that it lacks.
+                self.files_after(database, &set, None).await?
+            } else {
+                let mut damaged = Vec::new();
+                if Instant::now() < verify_until {
+                    let search = self.find_damaged(database, &set, node, &others, &mut damaged);
+                    let searched = tokio::time::timeout_at(verify_until.into(), search).await;
+                    searched.unwrap_or(Ok(()))?;
+                }
+                count += damaged.len() as u64;
+                damaged
+            };
+            for id in sole.into_iter().filter(|_| reachable.contains(&node)) {
                 lacking += u64::from(self.files.read(database, id, vec![node]).await.is_err());
             }
         }
         Ok((count.saturating_sub(lacking), lacking))
+    }
+
+    /// Collects the files of a set of which none of `others` has an intact copy, or can get one from `node`.
+    async fn find_damaged(
+        &self,
+        database: &DatabaseId,
+        set: &FileSet,
+        node: NodeId,
+        others: &[NodeId],
+        damaged: &mut Vec<FileId>,
+    ) -> Result<(), StorageError> {
+        let mut page = self.files_after(database, set, None).await?;
+        while !page.is_empty() {
+            let checks = stream::iter(page.clone()).map(|id| async move {
+                for other in others {
+                    if self.files.copy_to(*other, database, id, node).await.is_ok() {
+                        return None;
+                    }
+                }
+                Some(id)
+            });
+            let mut checks = checks.buffer_unordered(COPY_CONCURRENCY);
+            while let Some(checked) = checks.next().await {
+                damaged.extend(checked);
+            }
+            page = self.files_after(database, set, page.last()).await?;
+        }
+        Ok(())
     }
 }

@@ -306,10 +306,14 @@ impl Inner {
     /// Copies a file to one more node, and returns that node.
     async fn add_copy(&self, id: FileId, job: &CopyJob<'_>) -> Option<NodeId> {
         let nodes = job.nodes;
-        let writable = nodes.writable.iter().copied();
-        let targets = writable.filter(|node| !job.current.contains(node));
+        // A draining member is the last resort, and only so that another can leave.
+        let mut candidates = &nodes.writable - &job.current.iter().copied().collect();
+        if candidates.is_empty() && job.has_leaving_holder {
+            candidates = &nodes.staying & &nodes.readable;
+            candidates.retain(|node| !job.current.contains(node));
+        }
         let is_slow = |node| !self.cluster.is_healthy(node);
-        let targets = by_preference(id, targets, job.healthy, &nodes.locations, is_slow);
+        let targets = by_preference(id, candidates, job.healthy, &nodes.locations, is_slow);
         for to in Vec::from_iter(targets.take(NODES_TRIED_MAX)) {
             if self
                 .copy_from_any(job.database, id, job.current, to, nodes)

@@ -40,6 +40,9 @@ const START_CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a link must last before its node no longer counts as unreachable for `replace_after`.
 const STEADY_LINK: Duration = Duration::from_secs(10);
 
+/// A replica's failure is remembered for this multiple of `replace_after`, which is an hour by default.
+const FAILURE_MEMORY_FACTOR: u32 = 12;
+
 /// The reason why a removed node must stop.
 pub(super) const REMOVED: &str =
     "it was removed from the cluster; to rejoin it needs an empty data directory";
@@ -80,8 +83,8 @@ pub(super) struct Core {
     /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
     pub(super) confirmed_at: Mutex<Instant>,
     pub(super) handovers: Handovers,
-    /// The groups whose replicas failed to start here.
-    pub(super) failed_starts: Mutex<BTreeSet<GroupId>>,
+    /// When each replica that does not run here last failed to start, or was deleted after it had stopped.
+    pub(super) failed_replicas: Mutex<BTreeMap<GroupId, Instant>>,
     pub(super) tasks: Mutex<Vec<JoinHandle<()>>>,
     /// Addresses that peers reported, with at most one entry per member.
     pub(super) address_book: Mutex<BTreeMap<NodeId, Vec<String>>>,
@@ -231,6 +234,17 @@ impl Core {
         nodes
             .filter(|node| !linked.contains(node) && is_overdue(node))
             .collect()
+    }
+
+    /// Whether a replica that does not run here has failed recently. It is then reported as stopped, so that rebalancing
+    /// does not move it straight back to a bad disk.
+    pub(super) fn has_failed(&self, group: GroupId) -> bool {
+        let memory = self
+            .options
+            .replace_after
+            .saturating_mul(FAILURE_MEMORY_FACTOR);
+        let failed = self.failed_replicas.lock();
+        failed.get(&group).is_some_and(|at| at.elapsed() < memory)
     }
 
     /// Whether nothing waits for a node's data: it is no member, or an operator removed it while it was unreachable.

@@ -1,7 +1,8 @@
 //! Hands over a leaving member's data, says what it waits for, and finds what depends on a member.
 //!
-//! A leaving member runs its own handover of [`NodeData`]. The leader of `meta` does that for a member of a release
-//! before 0.2.19. Replicas are handed over by their groups' leaders (`replicas.rs`).
+//! A leaving member runs the handover of its [`NodeData`], because only it knows which files it lacks. The leader of
+//! `meta` runs it too, because the member may have a full disk and stale metadata, or a release before 0.2.19. Replicas
+//! are handed over by their groups' leaders (`replicas.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,16 +17,18 @@ use orama_raft::GroupView;
 use parking_lot::Mutex;
 
 use super::core::Core;
-use super::stored::{Copies, NodeData, NodeStore, ReplicaData};
+use super::stored::{Copies, Inspection, NodeData, NodeStore, ReplicaData};
 use super::survey::Survey;
 use super::wire::{Request, Response};
-use super::{reports, status};
+use super::{Cluster, reports, status};
 
 /// The pause between two rounds of a handover.
 const ROUND_INTERVAL: Duration = Duration::from_millis(500);
 /// How long the last check before a member's removal may take.
 const FINAL_CHECK_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long it may take to find what depends on a member.
+/// For how long other members' copies are verified before a member is given up or stopped.
+pub(super) const VERIFY_TIME: Duration = Duration::from_secs(5);
+/// How long it may take to find what depends on a member, besides that.
 const INSPECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The stores of this node, and the handovers that it runs.
@@ -78,7 +81,7 @@ pub(super) async fn run(core: Arc<Core>) {
         let topology = core.meta.topology();
         let leads = core.meta_group.leader() == Some(core.node);
         let leaving = topology.nodes.values().filter(|member| {
-            let is_ours = member.id == core.node || (leads && !runs_own_handover(member));
+            let is_ours = member.id == core.node || leads;
             is_ours
                 && member.state == NodeState::Leaving
                 && !core.is_abandoned(&topology, member.id)
@@ -91,7 +94,7 @@ pub(super) async fn run(core: Arc<Core>) {
     }
 }
 
-/// Whether a leaving member that holds no replica may be removed. It must agree itself, unless it was abandoned: a
+/// Whether a leaving member that holds no replica may be removed. It must respond, unless it was abandoned: a
 /// member that does not respond may have the last copy of something.
 pub(super) async fn may_remove(core: &Core, topology: &Topology, node: NodeId) -> bool {
     if core.is_abandoned(topology, node) {
@@ -105,11 +108,12 @@ pub(super) async fn may_remove(core: &Core, topology: &Topology, node: NodeId) -
         if node == core.node {
             return core.handovers.is_complete(node).await;
         }
-        if is_older && !core.handovers.is_complete(node).await {
-            return false;
+        match core.call(node, &Request::Needed, FINAL_CHECK_TIMEOUT).await {
+            // An older release checks only its files.
+            Ok(Response::Done) => !is_older || core.handovers.is_complete(node).await,
+            Ok(Response::RetryLater(_)) => !is_older && core.handovers.is_complete(node).await,
+            _ => false,
         }
-        let response = core.call(node, &Request::Needed, FINAL_CHECK_TIMEOUT).await;
-        matches!(response, Ok(Response::Done))
     };
     let checked = tokio::time::timeout(FINAL_CHECK_TIMEOUT, check).await;
     checked.unwrap_or(false)
@@ -121,20 +125,48 @@ pub(super) async fn gather(
     topology: &Topology,
     within: Duration,
 ) -> BTreeMap<NodeId, Vec<String>> {
-    let mut waiting = BTreeMap::from_iter(core.handovers.waiting());
     if topology
         .nodes
         .values()
-        .any(|member| member.state == NodeState::Leaving)
+        .all(|member| member.state != NodeState::Leaving)
     {
-        let others = core.linked_with(topology, Release::HANDOVER);
-        for response in core.call_all(&others, &Request::Handovers, within).await {
-            if let Ok(Response::Handovers(handovers)) = response {
-                waiting.extend(handovers);
+        return BTreeMap::new();
+    }
+    let others = core.linked_with(topology, Release::HANDOVER);
+    let responses = core.call_all(&others, &Request::Handovers, within).await;
+    let mut reports = vec![(core.node, core.handovers.waiting())];
+    for (from, response) in others.into_iter().zip(responses) {
+        if let Ok(Response::Handovers(handovers)) = response {
+            reports.push((from, handovers));
+        }
+    }
+    let mut waiting = BTreeMap::<NodeId, Vec<String>>::new();
+    for (from, handovers) in reports {
+        for (node, reasons) in handovers {
+            // Either report suffices if it is empty. Otherwise the leader's is better, because its metadata is current.
+            let known = waiting.entry(node).or_insert_with(|| reasons.clone());
+            if reasons.is_empty() || (from != node && !known.is_empty()) {
+                *known = reasons;
             }
         }
     }
     waiting
+}
+
+/// The members that must become usable before they can take over a leaving member's vote in `meta`.
+pub(super) fn waiting_in_meta(topology: &Topology, survey: &Survey) -> Vec<String> {
+    let staying = topology
+        .nodes
+        .values()
+        .filter(|member| member.state != NodeState::Leaving);
+    let waiting = staying.filter_map(|Member { id, name, .. }| {
+        Some(match survey.defect(*id)? {
+            ReplicaDefect::Unreachable => format!("{name} to respond"),
+            ReplicaDefect::DiskFull => format!("{name} to have free disk space"),
+            _ => format!("{name} to catch up with meta"),
+        })
+    });
+    waiting.collect()
 }
 
 /// Asks for a snapshot on each holder that got a restored database without the restore's copy. Until then it could not
@@ -176,16 +208,23 @@ pub(super) fn start_snapshot(core: &Core, group: GroupId, through: u64) {
     });
 }
 
-/// What the new holders of a data group lack before an outgoing replica may be removed.
+/// What a data group lacks before it can do without `node`. Only its leader can confirm that it does not count on it.
 pub(super) fn waiting_in_group(
     core: &Core,
     topology: &Topology,
+    node: NodeId,
     group: GroupId,
     view: &GroupView,
     survey: &Survey,
 ) -> Vec<String> {
-    if view.leader.is_none() {
+    if view
+        .leader
+        .is_none_or(|leader| survey.defect(leader) == Some(ReplicaDefect::Unreachable))
+    {
         return vec![format!("{group} to have a leader")];
+    }
+    if !view.voters.contains(&node) && !view.learners.contains(&node) {
+        return Vec::new();
     }
     let holders = reports::holders(core, topology, group);
     let members = reports::members(core, topology, view);
@@ -232,11 +271,15 @@ pub(super) fn describe_fenced(survey: &Survey, node: NodeId) -> Vec<String> {
 }
 
 /// Finds what only a member has, and what it lacks, of every kind of stored data.
-pub(super) async fn copies(core: &Core, node: NodeId) -> Copies {
-    let deadline = Instant::now() + INSPECTION_TIMEOUT;
+/// Other members' copies are verified for up to `verify_for`.
+pub(super) async fn copies(core: &Core, node: NodeId, verify_for: Duration) -> Copies {
+    let limits = Inspection {
+        verify_until: Instant::now() + verify_for,
+        deadline: Instant::now() + verify_for + INSPECTION_TIMEOUT,
+    };
     let stores = NodeData::ALL.map(|kind| async move {
         match core.handovers.store(kind) {
-            Some(store) => store.copies(node, deadline).await,
+            Some(store) => store.copies(node, limits).await,
             None => Copies {
                 only_there: vec![format!("{} that cannot be checked yet", kind.describe())],
                 lacking: Vec::new(),
@@ -249,6 +292,24 @@ pub(super) async fn copies(core: &Core, node: NodeId) -> Copies {
         all.lacking.extend(copies.lacking);
     }
     all
+}
+
+impl Cluster {
+    /// Whether no replica has this database or can rebuild it.
+    pub async fn is_lost(&self, database: &DatabaseId) -> bool {
+        let core = &*self.core;
+        let Ok(group) = core.data.group_of(database) else {
+            return false;
+        };
+        let Some(view) = status::leaders(core, reports::SURVEY_TIMEOUT)
+            .await
+            .remove(&group)
+        else {
+            return false;
+        };
+        let survey = reports::survey(core, group, &view, reports::SURVEY_TIMEOUT).await;
+        survey.lost().contains(database)
+    }
 }
 
 async fn copies_in_groups(core: &Core, node: NodeId) -> Copies {

@@ -138,7 +138,7 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
         Err(response) => return response,
     };
     if let Some(old) = replaces {
-        let lost = handover::copies(core, old).await.only_there;
+        let lost = handover::copies(core, old, Duration::ZERO).await.only_there;
         if !lost.is_empty() {
             tracing::warn!(node = %old, name = member.name, ?lost, "a member is replaced by a node with an empty disk, and no other reachable member has some of its data");
         }

@@ -175,7 +175,13 @@ impl Cluster {
                 return Err(OperationError::Rejected(why));
             }
         }
-        let copies = handover::copies(core, id).await;
+        // A reachable member's handover verifies every copy.
+        let verify_for = if is_reachable {
+            Duration::ZERO
+        } else {
+            handover::VERIFY_TIME
+        };
+        let copies = handover::copies(core, id, verify_for).await;
         let lost = if is_reachable {
             Vec::new()
         } else {
@@ -233,7 +239,12 @@ impl Cluster {
         node: &str,
     ) -> Result<(NodeId, Vec<String>), OperationError> {
         let id = find(&self.topology(), node)?.id;
-        Ok((id, handover::copies(&self.core, id).await.only_there))
+        Ok((
+            id,
+            handover::copies(&self.core, id, handover::VERIFY_TIME)
+                .await
+                .only_there,
+        ))
     }
 
     /// Raises the number of data groups. Returns whether the new groups are ready for namespaces by the deadline. If

@@ -35,7 +35,7 @@ pub(super) struct ClusterView<'a> {
     pub(super) gone: &'a BTreeSet<NodeId>,
     /// The replicas that are not usable, in the groups that were surveyed.
     pub(super) unusable: &'a BTreeSet<(GroupId, NodeId)>,
-    /// The replicas that have stopped. Their nodes get no further replicas.
+    /// The replicas that have stopped. Their nodes get further replicas only if no other member can take them.
     pub(super) stopped: &'a BTreeSet<(GroupId, NodeId)>,
     /// The replicas that have been stopped for so long that they are replaced.
     pub(super) failed: &'a BTreeSet<(GroupId, NodeId)>,
@@ -100,12 +100,14 @@ impl ClusterView<'_> {
 
     /// Whether the node may get further replicas.
     fn eligible(&self, node: NodeId) -> bool {
-        self.state(node) == Some(NodeState::Active)
-            && self.linked.contains(&node)
-            && self
-                .stopped
-                .iter()
-                .all(|(_, stopped_on)| *stopped_on != node)
+        self.state(node) == Some(NodeState::Active) && self.linked.contains(&node)
+    }
+
+    /// Whether a replica has stopped on the node recently, so that its disk may be bad.
+    fn is_suspect(&self, node: NodeId) -> bool {
+        self.stopped
+            .iter()
+            .any(|(_, stopped_on)| *stopped_on == node)
     }
 
     fn grow(&self) -> Option<Action> {
@@ -168,7 +170,8 @@ impl ClusterView<'_> {
     }
 
     /// The best member for a new replica, which may replace `in_place_of`. It shares the fewest zones and machines with
-    /// the remaining replicas, and then has the fewest replicas. Members with an unknown location come last.
+    /// the remaining replicas, and then has the fewest replicas. Suspect members, and those with an
+    /// unknown location, come last.
     fn best_candidate(&self, replicas: &[NodeId], in_place_of: Option<NodeId>) -> Option<NodeId> {
         let staying = || replicas.iter().filter(|n| Some(**n) != in_place_of);
         let counts = self.counts().into_iter();
@@ -177,7 +180,7 @@ impl ClusterView<'_> {
             .min_by_key(|(node, count)| {
                 let is_unknown = !self.locations.contains_key(node);
                 let crowding = crowding(self.locations, *node, staying());
-                (is_unknown, crowding, *count, *node)
+                (self.is_suspect(*node), is_unknown, crowding, *count, *node)
             })
             .map(|(node, _)| node)
     }
@@ -296,7 +299,8 @@ impl ClusterView<'_> {
         }
         let is_located = |node: &NodeId| self.locations.contains_key(node);
         let mut counts = self.counts();
-        counts.retain(|node, _| self.eligible(*node) && is_located(node));
+        counts
+            .retain(|node, _| self.eligible(*node) && is_located(node) && !self.is_suspect(*node));
         let mut moves = Vec::new();
         for (group, current) in groups {
             if !current.replicas.iter().all(is_located) {

@@ -332,7 +332,7 @@ fn a_dead_node_is_replaced_once_a_spare_exists() {
 }
 
 #[test]
-fn a_replica_that_stays_stopped_is_replaced_and_its_node_gets_no_other() {
+fn a_replica_that_stays_stopped_is_replaced_and_its_node_is_the_last_resort() {
     let mut world = World::new(4, 1);
     world.settle();
     let replicas = |world: &World| world.topology.groups[&GroupId(1)].replicas.clone();
@@ -341,6 +341,9 @@ fn a_replica_that_stays_stopped_is_replaced_and_its_node_gets_no_other() {
     world.settle();
     assert_eq!(replicas(&world).len(), 3);
     assert!(!replicas(&world).contains(&stopped));
+    world.state(replicas(&world)[0].0, NodeState::Leaving);
+    world.settle();
+    assert_eq!(replicas(&world).len(), 3);
 }
 
 #[test]

@@ -80,10 +80,10 @@ pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
         };
         match result {
             Ok(()) => {
-                core.failed_starts.lock().remove(&group);
+                core.failed_replicas.lock().remove(&group);
             }
             Err(error) => {
-                core.failed_starts.lock().insert(group);
+                core.failed_replicas.lock().insert(group, Instant::now());
                 tracing::error!(%group, %error, "a replica cannot be started");
             }
         }
@@ -225,6 +225,13 @@ async fn drop_replicas(core: &Core) -> bool {
         });
         if !is_removed || !is_placed_elsewhere(&topology, group) {
             continue;
+        }
+        if core
+            .groups
+            .get(group)
+            .is_some_and(|running| running.is_stopped())
+        {
+            core.failed_replicas.lock().insert(group, Instant::now());
         }
         match core.data.remove(group).await {
             Ok(()) => {

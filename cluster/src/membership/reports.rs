@@ -93,7 +93,7 @@ pub(super) fn own_fault(core: &Core, id: GroupId) -> Option<ReplicaDefect> {
 }
 
 fn not_running(core: &Core, id: GroupId) -> ReplicaReport {
-    if core.failed_starts.lock().contains(&id) {
+    if core.has_failed(id) {
         ReplicaReport::new(Progress::Stopped)
     } else {
         ReplicaReport::new(Progress::Behind)

@@ -134,7 +134,7 @@ impl StartingNode {
             must_rejoin: AtomicBool::new(false),
             confirmed_at: Mutex::new(Instant::now()),
             handovers: Handovers::default(),
-            failed_starts: Mutex::default(),
+            failed_replicas: Mutex::default(),
             tasks: Mutex::default(),
             address_book: Mutex::default(),
             contact: Mutex::default(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
-use orama_proto::api::{ClusterGroup, ClusterNode, ClusterStatus, ReplicaDefect, UnusableReplica};
+use orama_proto::api::{ClusterGroup, ClusterNode, ClusterStatus, UnusableReplica};
 use orama_proto::topology::{Member, NodeState, Topology};
 use orama_proto::{GroupId, NodeId};
 
@@ -16,12 +16,12 @@ use orama_raft::GroupView;
 /// How long members may take to report their groups.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The groups that run here or have failed to start, `meta` first.
+/// The groups that run here or have failed recently, `meta` first.
 pub(super) fn local_views(core: &Core) -> Vec<(GroupId, GroupView)> {
     let groups = (1..=core.meta.topology().data_groups).map(GroupId);
     let data = groups.filter_map(|id| match core.groups.get(id) {
         Some(group) => Some((id, group.view())),
-        None if core.failed_starts.lock().contains(&id) => {
+        None if core.has_failed(id) => {
             let view = GroupView {
                 stopped: true,
                 ..GroupView::default()
@@ -114,8 +114,19 @@ async fn survey_groups(
     BTreeSet<NodeId>,
 ) {
     let views = views(core, within).await;
-    let best = views.best().into_iter();
-    let best = BTreeMap::from_iter(best.map(|(group, (_, view))| (group, view)));
+    let stopped = views.stopped();
+    let mut best = BTreeMap::new();
+    for (group, (_, mut view)) in views.best() {
+        // Followers name a stopped leader until they have elected another.
+        view.leader = view
+            .leader
+            .filter(|leader| !stopped.contains(&(group, *leader)));
+        best.insert(group, view);
+    }
+    // No member that responded has a replica of the other groups.
+    for group in core.meta.topology().groups.keys() {
+        best.entry(*group).or_default();
+    }
     let surveys = reports::survey_all(core, &best, within).await;
     (best, surveys, views.silent)
 }
@@ -130,11 +141,14 @@ fn waiting_in_groups(
 ) -> Vec<String> {
     let mut waiting = Vec::new();
     for ((group, view), survey) in views.iter().zip(surveys.values()) {
-        let is_member = view.voters.contains(&node) || view.learners.contains(&node);
-        if *group == GroupId::META || !is_member {
-            continue;
-        }
-        for reason in handover::waiting_in_group(core, topology, *group, view, survey) {
+        let reasons = if *group != GroupId::META {
+            handover::waiting_in_group(core, topology, node, *group, view, survey)
+        } else if view.voters.contains(&node) {
+            handover::waiting_in_meta(topology, survey)
+        } else {
+            Vec::new()
+        };
+        for reason in reasons {
             if !waiting.contains(&reason) {
                 waiting.push(reason);
             }
@@ -227,14 +241,10 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
         view.learners
             .retain(|node| !topology.workers.contains_key(node));
         let ids = |nodes: &BTreeSet<NodeId>| nodes.iter().map(NodeId::to_string).collect();
-        // Its followers name a stopped leader until they have elected another.
-        let leader = view
-            .leader
-            .filter(|node| survey.defect(*node) != Some(ReplicaDefect::Stopped));
         ClusterGroup {
             id: group.0,
             name: group.to_string(),
-            leader: leader.map(|n| n.to_string()),
+            leader: view.leader.map(|n| n.to_string()),
             term: view.term,
             last: view.last,
             applied: view.applied,

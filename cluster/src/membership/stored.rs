@@ -104,6 +104,15 @@ pub struct Copies {
     pub lacking: Vec<String>,
 }
 
+/// The time limits for finding [`Copies`].
+#[derive(Debug, Clone, Copy)]
+pub struct Inspection {
+    /// Until then, another member's copy counts only once it is verified. Afterwards, a file's presence or its record is
+    /// trusted, because verifying everything can take hours.
+    pub verify_until: Instant,
+    pub deadline: Instant,
+}
+
 /// The store of one kind of [`NodeData`]. Its methods work on any member, about any member.
 pub trait NodeStore: Send + Sync + 'static {
     /// Copies the data of a leaving member to its new holders, for a few seconds at most. Returns what the member must
@@ -111,6 +120,6 @@ pub trait NodeStore: Send + Sync + 'static {
     /// back, but a copy that cannot be checked does.
     fn hand_over(&self, node: NodeId) -> BoxFuture<'static, Vec<String>>;
 
-    /// Finds what depends on a member. Changes nothing.
-    fn copies(&self, node: NodeId, deadline: Instant) -> BoxFuture<'static, Copies>;
+    /// Finds what depends on a member. A verification may repair a copy.
+    fn copies(&self, node: NodeId, limits: Inspection) -> BoxFuture<'static, Copies>;
 }

@@ -17,7 +17,7 @@ use super::Inner;
 use super::fetch::FETCH_CONCURRENCY;
 use super::peers::send_request;
 use crate::membership::Cluster;
-use crate::membership::stored::{Copies, NodeStore};
+use crate::membership::stored::{Copies, Inspection, NodeStore};
 
 /// For how long one round starts new transfers.
 const ROUND_TIME: Duration = Duration::from_secs(3);
@@ -53,10 +53,14 @@ impl NodeStore for BlobHandover {
         })
     }
 
-    fn copies(&self, node: NodeId, deadline: Instant) -> BoxFuture<'static, Copies> {
+    fn copies(&self, node: NodeId, limits: Inspection) -> BoxFuture<'static, Copies> {
         let handover = self.clone();
         Box::pin(async move {
-            let copies = tokio::time::timeout_at(deadline.into(), handover.locate_all(node)).await;
+            let copies = tokio::time::timeout_at(
+                limits.deadline.into(),
+                handover.locate_all(node, limits.verify_until),
+            )
+            .await;
             copies.ok().flatten().unwrap_or_else(|| Copies {
                 only_there: vec!["modules and static assets that could not be checked".to_owned()],
                 lacking: Vec::new(),
@@ -142,18 +146,9 @@ impl BlobHandover {
         needed: usize,
     ) {
         let unconfirmed = candidates - &self.holders(cid, candidates);
-        let requests = unconfirmed.into_iter().map(|holder| async move {
-            let response = if holder == net.peers.me() {
-                net.ensure_stored(cid, 0, from).await.ok()
-            } else {
-                let request = BlobRequest::Hold { cid, bytes: 0 };
-                let deadline = Instant::now() + CALL_TIMEOUT;
-                send_request(net.peers.as_ref(), holder, &request, deadline)
-                    .await
-                    .ok()
-            };
-            matches!(response, Some(BlobResponse::Held)).then_some(holder)
-        });
+        let requests = unconfirmed
+            .into_iter()
+            .map(|holder| async move { net.hold(holder, cid, from).await.then_some(holder) });
         let mut responses = FuturesUnordered::from_iter(requests);
         while self.holders(cid, candidates).len() < needed
             && let Some(holder) = responses.next().await
@@ -162,7 +157,7 @@ impl BlobHandover {
         }
     }
 
-    async fn locate_all(&self, node: NodeId) -> Option<Copies> {
+    async fn locate_all(&self, node: NodeId, verify_until: Instant) -> Option<Copies> {
         let net = self.net.upgrade()?;
         let cluster = self.cluster.upgrade()?;
         let mut others = net.peers.linked();
@@ -174,7 +169,7 @@ impl BlobHandover {
         let lookups = stream::iter(cluster.meta().referenced_blobs()).map(|cid| {
             let net = &net;
             let others = &others;
-            async move { (cid, net.locate(cid, node, others).await) }
+            async move { (cid, net.locate(cid, node, others, verify_until).await) }
         });
         let located: Vec<_> = lookups.buffer_unordered(LOOKUP_CONCURRENCY).collect().await;
         let mut only_there = BTreeSet::new();
@@ -210,6 +205,20 @@ fn describe(cluster: &Cluster, blobs: &BTreeSet<ContentId>) -> Option<String> {
 }
 
 impl Inner {
+    /// Has `holder` verify its copy of a blob or fetch one, and returns whether it holds the blob now.
+    async fn hold(self: &Arc<Self>, holder: NodeId, cid: ContentId, from: NodeId) -> bool {
+        let response = if holder == self.peers.me() {
+            self.ensure_stored(cid, 0, from).await.ok()
+        } else {
+            let request = BlobRequest::Hold { cid, bytes: 0 };
+            let deadline = Instant::now() + CALL_TIMEOUT;
+            send_request(self.peers.as_ref(), holder, &request, deadline)
+                .await
+                .ok()
+        };
+        matches!(response, Some(BlobResponse::Held))
+    }
+
     /// Whether a node has a blob's file. `None` if it does not respond.
     async fn has(&self, node: NodeId, cid: ContentId) -> Option<bool> {
         if node == self.peers.me() {
@@ -226,9 +235,18 @@ impl Inner {
         Some(matches!(response.ok()?, BlobResponse::Present { .. }))
     }
 
-    async fn locate(&self, cid: ContentId, node: NodeId, others: &[NodeId]) -> Whereabouts {
+    async fn locate(
+        self: &Arc<Self>,
+        cid: ContentId,
+        node: NodeId,
+        others: &[NodeId],
+        verify_until: Instant,
+    ) -> Whereabouts {
         for other in others {
-            if self.has(*other, cid).await == Some(true) {
+            if self.has(*other, cid).await != Some(true) {
+                continue;
+            }
+            if Instant::now() >= verify_until || self.hold(*other, cid, node).await {
                 return Whereabouts::Elsewhere;
             }
         }

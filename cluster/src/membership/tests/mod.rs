@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tempfile::TempDir;
 
 use super::start::{NodeFiles, start_in};
-use super::stored::{Copies, NodeData, NodeStore};
+use super::stored::{Copies, Inspection, NodeData, NodeStore};
 use super::{Cluster, ClusterError, ClusterOptions, LinkOptions, OperationError};
 use crate::data::Expect;
 use orama_mesh::{BoxFuture, ClusterSecrets, NodeKey};
@@ -35,7 +35,7 @@ impl NodeStore for EmptyStore {
     fn hand_over(&self, _: NodeId) -> BoxFuture<'static, Vec<String>> {
         Box::pin(async { Vec::new() })
     }
-    fn copies(&self, _: NodeId, _: Instant) -> BoxFuture<'static, Copies> {
+    fn copies(&self, _: NodeId, _: Inspection) -> BoxFuture<'static, Copies> {
         Box::pin(async { Copies::default() })
     }
 }

@@ -173,7 +173,9 @@ async fn leave_polls_until_the_node_is_removed() {
     outcome.result.unwrap();
     assert_eq!(
         outcome.err,
-        "n2 is leaving: it still holds 2 group(s) (meta and data-1) and leads 0\n"
+        "The invocation logs and the point-in-time history of \"n2\" are not handed over. Other replicas keep their \
+         own history.\n\
+         n2 is leaving: it still holds 2 group(s) (meta and data-1) and leads 0\n"
     );
     assert_eq!(outcome.out, "Node \"n2\" has left the cluster.\n");
 }

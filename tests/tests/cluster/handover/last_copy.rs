@@ -6,7 +6,7 @@ use orama_tests::disk_faults::{Area, DiskFaults};
 use orama_tests::{Acknowledged, eventually};
 use serde_json::json;
 
-use super::{THREE_NODES, add_held_back};
+use super::{THREE_NODES, add_held_back, find_copy};
 
 /// Three members, of which only the first has a module and a file of `shop`.
 async fn with_only_copies_on_the_founder(faults: &DiskFaults) -> (Cluster, Acknowledged) {
@@ -80,4 +80,38 @@ async fn removing_a_dead_member_needs_consent_only_if_data_would_be_lost() {
     let lost = response.lost.join(", ");
     assert!(lost.contains("module") && lost.contains("file"), "{lost}");
     shop.write().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn damaged_copies_do_not_stand_in_for_those_of_a_dead_member() {
+    let mut cluster = Cluster::start(3, Default::default()).await;
+    cluster.converged(THREE_NODES).await;
+    cluster.allow_error("corrupt");
+    cluster.allow_error("damaged");
+    let mut shop = Acknowledged::create(cluster.node(0), "shop").await;
+    let module = shop.deploy("site").await.wasm_cid;
+    let file = shop.upload().await;
+    let mut copies = Vec::new();
+    for i in 0..2 {
+        for cid in [&module, &file] {
+            let find = async || {
+                find_copy(cluster.node(i).data_dir(), cid).ok_or_else(|| format!("no {cid}"))
+            };
+            copies.push(eventually(find).await);
+        }
+    }
+    cluster.kill(2);
+    cluster.await_unreachable(0, 2).await;
+    shop.write().await;
+    for copy in copies {
+        let mut bytes = std::fs::read(&copy).unwrap();
+        *bytes.last_mut().unwrap() ^= 1;
+        std::fs::write(copy, bytes).unwrap();
+    }
+
+    let rejected = cluster.begin_leave(0, 2).await.unwrap().unwrap();
+    rejected.expect_error(
+        ErrorCode::Conflict,
+        &["shop/site@1", "1 stored file(s) of shop"],
+    );
 }

@@ -5,6 +5,7 @@
 mod data_directory;
 mod last_copy;
 mod leaving;
+mod obstacles;
 mod older_release;
 
 use std::path::{Path, PathBuf};
