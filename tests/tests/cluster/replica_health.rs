@@ -98,7 +98,7 @@ async fn assert_only_n2_may_stop(cluster: &Cluster, problem: &str, defect: &str)
     for other in [0, 2] {
         eventually(async || {
             let refusal = cluster.status_without(0, other).await.expect_code(1).stderr;
-            let is_explained = refusal.contains(&format!("data-1 on n2 {defect}"));
+            let is_explained = refusal.contains(&format!("a replica on n2 {defect}"));
             is_explained.then_some(()).ok_or(refusal)
         })
         .await;

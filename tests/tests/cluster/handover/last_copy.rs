@@ -105,7 +105,7 @@ async fn damaged_copies_do_not_stand_in_for_those_of_a_dead_member() {
     shop.write().await;
     for copy in copies {
         let mut bytes = std::fs::read(&copy).unwrap();
-        *bytes.last_mut().unwrap() ^= 1;
+        bytes[0] ^= 1;
         std::fs::write(copy, bytes).unwrap();
     }
 

@@ -99,7 +99,7 @@ async fn leave_shows_that_it_waits_for_the_modules_and_assets_of_all_versions() 
     let shows_modules = async {
         while let Some(line) = progress.next_line().await.unwrap() {
             println!("{line}");
-            if line.contains("waits for") && line.contains("module") {
+            if line.contains("Waiting for") && line.contains("module") {
                 return true;
             }
         }
@@ -108,7 +108,7 @@ async fn leave_shows_that_it_waits_for_the_modules_and_assets_of_all_versions() 
     let shows_modules = tokio::time::timeout(PATIENCE, shows_modules).await;
     assert_eq!(shows_modules, Ok(true), "leave must wait for the modules");
     let status = operator.run(&["cluster", "status"]).await.stdout;
-    assert!(status.contains("waits for"), "{status}");
+    assert!(status.contains("Waiting for"), "{status}");
 
     faults.heal_all();
     cluster.await_left(new, 0).await;

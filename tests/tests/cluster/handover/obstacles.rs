@@ -26,6 +26,7 @@ async fn a_member_with_a_full_disk_can_leave() {
         .await
         .expect(200);
     // From now on it accepts no entry, so it never learns that it is leaving.
+    cluster.node(2).allow_error("the disk is full");
     cluster.disk(2).fill(20);
     shop.write().await;
 
