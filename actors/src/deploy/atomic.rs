@@ -2,14 +2,14 @@
 //!
 //! Their modules are uploaded first, one per request, so that no request is larger than a single deploy.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use orama_proto::command::MetaCommand;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
 use orama_proto::trigger::TriggerSource;
-use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, RequestId};
+use orama_proto::{ApiError, ContentId, ErrorCode, FunctionName, Namespace, RequestId};
 use subtle::ConstantTimeEq;
 
 use super::prepare::Preparation;
@@ -73,6 +73,7 @@ impl Deployer {
         let (mut names, mut preparations) = (BTreeSet::new(), Vec::new());
         let (mut expected, mut versions, mut unchanged) = (Vec::new(), Vec::new(), Vec::new());
         let mut site = None;
+        let mut consumers = BTreeMap::new();
         for Publication {
             mut function,
             module,
@@ -100,6 +101,7 @@ impl Deployer {
                 unchanged.push(equivalent);
                 continue;
             }
+            claim_queues(&mut consumers, &function)?;
             preparations.push(Preparation::new(module.cid, &name, &function.spec));
             let command = self.version_command(namespace, principal, function, module.cid);
             let command = command.await.map_err(|mut error| {
@@ -195,4 +197,22 @@ impl Deployer {
         self.new_version(namespace, principal, function, module, bytes)
             .await
     }
+}
+
+/// Adds a function's queues to `consumers`, which has the consumer of each queue in the same deploy.
+fn claim_queues(
+    consumers: &mut BTreeMap<String, FunctionName>,
+    function: &FunctionSettings,
+) -> Result<(), ApiError> {
+    let name = &function.name;
+    for consumer in &function.spec.options.queue_consumers {
+        let queue = &consumer.queue;
+        if let Some(other) = consumers.insert(queue.clone(), name.clone()) {
+            let message = format!(
+                "{other} and {name} both consume queue {queue:?}, which can have only one consumer"
+            );
+            return Err(ApiError::new(ErrorCode::Conflict, message));
+        }
+    }
+    Ok(())
 }

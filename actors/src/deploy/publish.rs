@@ -189,6 +189,7 @@ impl Deployer {
             ..
         } = function;
         self.check_top_level(namespace, &spec, &wasm_cid)?;
+        self.check_queue_handler(&spec, &wasm_cid)?;
         let queue = self.events.queue();
         queue.check_consumers(namespace, &name, &spec.options.queue_consumers)?;
         let mut origin = self.origin(namespace, &name, principal, &triggers);
@@ -208,6 +209,9 @@ impl Deployer {
         }
         let allowed = self.meta.check_deploy(namespace, &name, &spec);
         allowed.map_err(|rejection| errors::propose(rejection.into()))?;
+        if canary.is_some() {
+            queue.check_canary_consumers(namespace, &spec.options.queue_consumers)?;
+        }
         let options = spec.options.text().to_owned();
         let command = MetaCommand::DeployFunction {
             namespace: namespace.clone(),

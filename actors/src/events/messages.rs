@@ -10,16 +10,20 @@ use serde_json::json;
 use super::options::check_name;
 use super::queue::Queue;
 use super::queue::event::caller_text;
-use super::queue::statements::{integer, text};
+use super::queue::statements::{integer, is_full, text};
 use crate::database::platform_op;
 use crate::hostfn::CallerContext;
 
+const UNDELIVERABLE: &str = "too many events wait or are dead letters, and the queue has no enabled consumer: \
+    deploy or enable one, then retry or discard the dead letters";
+
 /// Adds the messages in `?4`, each with its id, body and delay. Without a delay, a message has the source `batching`:
-/// it is due after the batch timeout `?5`, but may join an earlier batch.
+/// it is due after the batch timeout `?5`, but may join an earlier batch. If `?8` is 1, the function's dead
+/// letters count toward the size limit `?7`.
 const ADD: &str = "INSERT INTO _orama_events \
     (event, function, version, kind, source, topic, depth, calls, caller, at, due, attempts, input) \
     SELECT CASE WHEN NOT EXISTS (SELECT 1 FROM _orama_event_counts WHERE function = ?1 \
-    AND (waiting >= ?6 OR waiting_bytes >= ?7)) THEN value ->> 0 END, ?1, 0, 'queue', iif(value ->> 2, '', 'batching'), \
+    AND (waiting >= ?6 OR waiting_bytes + dead_bytes * ?8 >= ?7)) THEN value ->> 0 END, ?1, 0, 'queue', iif(value ->> 2, '', 'batching'), \
     ?2, 0, 0, ?3, now, now + iif(value ->> 2, value ->> 2, ?5) * 1000000, 0, CAST(value ->> 1 AS BLOB) \
     FROM (SELECT CAST(unixepoch('now', 'subsec') * 1000000 AS INTEGER) AS now), json_each(?4)";
 
@@ -73,6 +77,23 @@ impl Queue {
         Ok(())
     }
 
+    /// Rejects a canary that declares a queue without a consumer. Only stable versions get messages, so the messages
+    /// that the canary sends would become dead letters.
+    pub(crate) fn check_canary_consumers(
+        &self,
+        namespace: &Namespace,
+        consumers: &[QueueConsumer],
+    ) -> Result<(), ApiError> {
+        let mut queues = consumers.iter().map(|it| &it.queue);
+        let Some(queue) = queues.find(|queue| self.consumer(namespace, queue).is_none()) else {
+            return Ok(());
+        };
+        let message = format!(
+            "a canary cannot add the consumer of queue {queue:?}, because only stable versions get messages: deploy the consumer without a canary first"
+        );
+        Err(ApiError::new(ErrorCode::Conflict, message))
+    }
+
     /// Stores all messages or none. Each has a body and a delay in seconds.
     pub(super) async fn send(
         &self,
@@ -93,6 +114,10 @@ impl Queue {
         // Without a consumer, the sender keeps the messages. The dispatcher looks again when they are due.
         let sender = &context.function.name;
         let consumer = self.consumer(namespace, queue);
+        // Such messages become dead letters, so the sender is rejected once those have no more room.
+        let is_undeliverable = consumer.as_ref().is_none_or(|(name, _)| {
+            self.meta.resolve(namespace, name, None).is_none() && !self.is_paused(namespace, name)
+        });
         let (function, settings) = consumer.unwrap_or((sender.clone(), QueueConsumer::default()));
         let rows = messages.iter();
         let rows = rows.map(|(body, delay)| json!([id.cause(Some(sender)).as_str(), body, delay]));
@@ -107,9 +132,16 @@ impl Queue {
             timeout.clone(),
             integer(EVENTS_WAITING_MAX),
             integer(self.max_bytes(namespace)),
+            integer(is_undeliverable.into()),
         ];
         let release = platform_op(RELEASE_FULL_BATCH, vec![function, queue, timeout, size]);
         let written = self.change(namespace, id, vec![platform_op(ADD, args), release]);
-        written.await.map(drop).map_err(|e| self.rejected(&e))
+        written.await.map(drop).map_err(|cause| {
+            let mut error = self.rejected(&cause);
+            if is_undeliverable && is_full(&cause) {
+                error.message = UNDELIVERABLE.to_owned();
+            }
+            error
+        })
     }
 }

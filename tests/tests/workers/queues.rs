@@ -1,5 +1,8 @@
 //! Queues, and `LIMIT` in writes: the guarantees that a comparison with Miniflare cannot show.
 
+mod consumers;
+
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use orama_tests::cli::CliOutput;
@@ -27,6 +30,17 @@ async fn await_value(expected: Value, read: impl AsyncFn() -> Value) {
     }
 }
 
+fn write_project(dir: &Path, name: &str, consumers: Value) {
+    let config = json!({
+        "name": name, "main": "index.js", "workers_dev": false, "vars": {"LABEL": name},
+        "d1_databases": [{"binding": "DB", "database_name": "shop"}],
+        "queues": {"producers": [{"binding": "JOBS", "queue": "jobs"}], "consumers": consumers},
+    });
+    std::fs::create_dir_all(dir).unwrap();
+    std::fs::write(dir.join("wrangler.json"), config.to_string()).unwrap();
+    std::fs::copy(WORKER, dir.join("index.js")).unwrap();
+}
+
 impl Shop {
     async fn on(node: &Node) -> Self {
         let shop = Self(node.tenant("shop").await);
@@ -39,13 +53,7 @@ impl Shop {
 
     async fn deploy(&self, name: &str, consumers: Value) -> CliOutput {
         let dir = tempfile::tempdir().unwrap();
-        let config = json!({
-            "name": name, "main": "index.js", "workers_dev": false, "vars": {"LABEL": name},
-            "d1_databases": [{"binding": "DB", "database_name": "shop"}],
-            "queues": {"producers": [{"binding": "JOBS", "queue": "jobs"}], "consumers": consumers},
-        });
-        std::fs::write(dir.path().join("wrangler.json"), config.to_string()).unwrap();
-        std::fs::copy(WORKER, dir.path().join("index.js")).unwrap();
+        write_project(dir.path(), name, consumers);
         Orama::for_tenant(&self.0)
             .run_in(dir.path(), &["function", "deploy"])
             .await

@@ -17,7 +17,7 @@ use orama_proto::{ApiError, ErrorCode, RequestId, Timestamp, Topic};
 use serde_json::json;
 
 use super::Dispatcher;
-use super::state::HandledEvent;
+use super::state::{HandledEvent, NewDeadLetter};
 use crate::database::{Headroom, check_epoch, is_superseded};
 use crate::events::invocations::results::{drop_output, record_result};
 use crate::events::publish::Publisher;
@@ -85,7 +85,7 @@ impl Dispatcher {
         for ended in &handled {
             let (event, result) = (&ended.event, &ended.result);
             if event.kind == Trigger::Queue {
-                ops.extend(self.batch_outcome(database, ended, now).await);
+                ops.extend(self.batch_outcome(database, ended, now, &mut dead).await);
                 continue;
             }
             if event.is_cancelled() {
@@ -123,7 +123,7 @@ impl Dispatcher {
                 }
                 NextStep::Dead(error) => {
                     ops.extend(make_dead_letter(event, attempts, now, &error));
-                    dead.push((event.clone(), attempts, error));
+                    dead.push(NewDeadLetter::new(event, attempts, error));
                 }
             }
         }
@@ -139,9 +139,8 @@ impl Dispatcher {
         }
         drop(handled);
         dead.retain(|_| self.queue.exists(database));
-        for (event, attempts, error) in dead {
-            self.announce_dead_letter(database, &event, attempts, &error, now)
-                .await;
+        for letter in &dead {
+            self.announce_dead_letter(database, letter, now).await;
         }
     }
 
@@ -259,11 +258,14 @@ impl Dispatcher {
     async fn announce_dead_letter(
         &self,
         database: &DatabaseId,
-        event: &Event,
-        attempts: u32,
-        error: &str,
+        letter: &NewDeadLetter,
         now: Timestamp,
     ) {
+        let NewDeadLetter {
+            event,
+            attempts,
+            error,
+        } = letter;
         let namespace = &database.namespace;
         let version = (event.version > 0).then_some(event.version);
         let Some(function) = self.meta.function(namespace, &event.function, version) else {

@@ -16,7 +16,7 @@ use super::batches::NO_CONSUMER;
 use super::concurrency::Running;
 use super::state::{DatabaseServer, HandledEvent};
 use super::throttle::Throttles;
-use crate::events::queue::due::{DueQuery, FunctionEvents};
+use crate::events::queue::due::{DueQuery, Expiry, FunctionEvents};
 use crate::events::queue::event::Event;
 use crate::events::time::after;
 
@@ -93,16 +93,18 @@ impl Dispatcher {
             {
                 wake_times.push(Some(after(now, RETRY_DELAY)));
             }
-            if let Some((due, reason)) = expiry_cutoff(backlog, is_held, max_bytes, now) {
-                let error = ApiError::new(ErrorCode::Conflict, reason);
+            if let Some(expiry) = expiry_of(backlog, is_held, max_bytes, now) {
                 let events = self.queue.oldest(
                     namespace,
                     &backlog.function,
-                    due,
+                    expiry,
                     in_flight,
                     EXPIRY_BATCH_MAX,
                 );
-                let expired = |event| HandledEvent::expired(event, error.clone(), self);
+                let expired = |event: Event| {
+                    let error = report_expiry(expiry, backlog);
+                    HandledEvent::expired(event, error, self)
+                };
                 result
                     .expired
                     .extend(events.await?.into_iter().map(expired));
@@ -222,31 +224,38 @@ impl Dispatcher {
     }
 }
 
-/// If events of a function must expire, returns the latest due time to expire and the reason. A function that is merely
-/// slow keeps a full queue, and publishers are rejected instead.
-fn expiry_cutoff(
+/// Whether events of a function must expire. A function that is merely slow keeps a full queue, and publishers are
+/// rejected instead.
+fn expiry_of(
     backlog: &FunctionEvents,
     is_held: bool,
     max_bytes: u64,
     now: Timestamp,
-) -> Option<(Timestamp, String)> {
+) -> Option<Expiry> {
     let max_age = EVENTS_WAITING_DAYS * 24 * 3600 * 1_000_000;
     let cutoff = now.0.saturating_sub(max_age);
     if backlog.oldest.is_some_and(|oldest| oldest < cutoff) {
-        let reason = format!("it waited for {EVENTS_WAITING_DAYS} days");
-        return Some((Timestamp(cutoff), reason));
+        return Some(Expiry::TooOld(Timestamp(cutoff)));
     }
     // Start expiring at 90% of the limit, so that publishers are not rejected in the meantime.
     let is_full =
         backlog.waiting > EVENTS_WAITING_MAX / 10 * 9 || backlog.waiting_bytes > max_bytes / 10 * 9;
-    (is_held && is_full).then(|| {
-        static LIMITER: LogLimiter = LogLimiter::new();
-        if LIMITER.due() {
-            tracing::warn!(function = %backlog.function, waiting = backlog.waiting, "too many events wait for a function that is disabled or keeps failing: the oldest become dead letters");
+    (is_held && is_full).then_some(Expiry::Full(now))
+}
+
+/// Returns the error of an event that expires, and warns of a full queue.
+fn report_expiry(expiry: Expiry, backlog: &FunctionEvents) -> ApiError {
+    let reason = match expiry {
+        Expiry::TooOld(_) => format!("it waited for {EVENTS_WAITING_DAYS} days"),
+        Expiry::Full(_) => {
+            static LIMITER: LogLimiter = LogLimiter::new();
+            if LIMITER.due() {
+                tracing::warn!(function = %backlog.function, waiting = backlog.waiting, "too many events wait for a function that is disabled or keeps failing: the oldest become dead letters");
+            }
+            "too many events waited for the function, which was disabled or kept failing".to_owned()
         }
-        let reason = "too many events waited for the function, which was disabled or kept failing";
-        (now, reason.to_owned())
-    })
+    };
+    ApiError::new(ErrorCode::Conflict, reason)
 }
 
 #[cfg(test)]
@@ -267,17 +276,20 @@ mod tests {
                 oldest: Some(now.0 - days * DAY),
                 next: None,
             };
-            expiry_cutoff(&backlog, is_held, 1_000, now).map(|(due, _)| due)
+            expiry_of(&backlog, is_held, 1_000, now)
         };
         for is_held in [false, true] {
             assert_eq!(cutoff(1, 1, 29, is_held), None);
             let old = Timestamp(now.0 - EVENTS_WAITING_DAYS * DAY);
-            assert_eq!(cutoff(1, 1, 31, is_held), Some(old));
+            assert_eq!(cutoff(1, 1, 31, is_held), Some(Expiry::TooOld(old)));
         }
         // A function that is merely slow keeps its events.
         assert_eq!(cutoff(EVENTS_WAITING_MAX, 1_000, 1, false), None);
-        assert_eq!(cutoff(EVENTS_WAITING_MAX, 1, 1, true), Some(now));
-        assert_eq!(cutoff(1, 901, 1, true), Some(now));
+        assert_eq!(
+            cutoff(EVENTS_WAITING_MAX, 1, 1, true),
+            Some(Expiry::Full(now))
+        );
+        assert_eq!(cutoff(1, 901, 1, true), Some(Expiry::Full(now)));
         assert_eq!(cutoff(1, 900, 1, true), None);
     }
 }

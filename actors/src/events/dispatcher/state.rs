@@ -10,6 +10,9 @@ use super::Dispatcher;
 use crate::events::queue::event::Event;
 use crate::invoke::InvokeOutput;
 
+/// The bytes that `_orama_event_counts` adds for each row.
+const ROW_OVERHEAD: usize = 256;
+
 /// A database that this node serves.
 #[derive(Default)]
 pub(super) struct DatabaseServer {
@@ -45,6 +48,31 @@ impl HandledEvent {
             was_tried: false,
             _pending: PendingResult::new(dispatcher),
         }
+    }
+}
+
+/// An event that is being recorded as a dead letter, and is announced afterwards.
+pub(super) struct NewDeadLetter {
+    pub(super) event: Event,
+    pub(super) attempts: u32,
+    pub(super) error: String,
+}
+
+impl NewDeadLetter {
+    pub(super) fn new(event: &Event, attempts: u32, error: String) -> Self {
+        let mut event = event.clone();
+        // Each message of a batch is a dead letter of its own.
+        event.batch = Vec::new();
+        Self {
+            event,
+            attempts,
+            error,
+        }
+    }
+
+    /// What it adds to the size of its function's dead letters.
+    pub(super) fn bytes(&self) -> u64 {
+        (self.event.input.len() + self.error.len() + ROW_OVERHEAD) as u64
     }
 }
 

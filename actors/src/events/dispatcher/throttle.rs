@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
+use orama_proto::invocation::Trigger;
 use orama_proto::limits::EVENTS_RETURNING_PER_SEC;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Timestamp};
 
@@ -131,7 +132,7 @@ impl Throttles {
     }
 
     /// Records an event's result, and returns whether it counts as an attempt. A failure does not count if concurrent
-    /// events have already shown that the function is failing.
+    /// events have already shown that the function is failing, except for a named queue, whose `max_retries` is exact.
     pub(super) fn ended(
         &mut self,
         event: &Event,
@@ -145,7 +146,7 @@ impl Throttles {
         match result {
             Some(Ok(_)) => self.succeeded(&event.function, now),
             Some(Err(error)) if failure_codes.contains(&error.code) => {
-                return self.failed(event, now);
+                return self.failed(event, now) || event.kind == Trigger::Queue;
             }
             // The function did not run.
             _ => {}
@@ -186,7 +187,6 @@ impl Throttles {
 mod tests {
     use super::*;
     use crate::events::queue::event::tests::event;
-    use orama_proto::invocation::Trigger;
 
     const SECOND: u64 = 1_000_000;
 
@@ -265,6 +265,19 @@ mod tests {
         throttles.ended(&event_with_id(17), Some(&success()), now);
         let held = throttles.held(now, unchanged);
         assert!(held.waiting.is_empty() && held.probing.is_empty());
+    }
+
+    #[test]
+    fn every_failure_of_a_queue_message_counts_as_an_attempt() {
+        let mut throttles = Throttles::default();
+        for id in 1..=12 {
+            let message = Event {
+                kind: Trigger::Queue,
+                ..event_with_id(id)
+            };
+            assert!(throttles.ended(&message, Some(&failed()), Timestamp(SECOND)));
+        }
+        assert!(throttles.is_failing(&event_with_id(1).function));
     }
 
     #[test]

@@ -315,6 +315,22 @@ impl Queue {
             .await
     }
 
+    /// How many more bytes of dead letters a function can have before its oldest are deleted.
+    pub(crate) async fn dead_letter_room(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+    ) -> Result<u64, SqlError> {
+        #[derive(Deserialize)]
+        struct Used {
+            dead_bytes: u64,
+        }
+        let sql = "SELECT dead_bytes FROM _orama_event_counts WHERE function = ?1";
+        let query = self.rows::<Used>(namespace, sql, vec![text(function.as_str())]);
+        let used = query.await?.pop().map_or(0, |used| used.dead_bytes);
+        Ok(self.max_bytes(namespace).saturating_sub(used))
+    }
+
     /// Deletes about `bytes` of a function's oldest dead letters, and returns their count.
     pub(crate) async fn drop_dead_letters(
         &self,
