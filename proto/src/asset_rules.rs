@@ -1,37 +1,32 @@
 //! The `_headers` and `_redirects` files of static assets, in the syntax that Netlify and Cloudflare share.
 //!
-//! Rules and file lookups both use the decoded path, so percent-encoding a URL cannot bypass a file's header rules.
+//! Rules and file lookups both decode the path, so percent-encoding a URL cannot bypass a file's rules.
+
+mod pattern;
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use percent_encoding::{
-    AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode,
-};
+use percent_encoding::{CONTROLS, percent_decode_str, utf8_percent_encode};
 
 use crate::asset_archive::{self, AssetArchiveError};
-use crate::limits::{ASSET_RULES_MAX, ASSET_RULES_MAX_BYTES};
+use crate::limits::{ASSET_RULES_MAX, ASSET_RULES_MAX_BYTES, KIB};
+use pattern::{Pattern, RequestPath, leading_name};
+
+pub use pattern::Dialect;
 
 const HEADERS: &str = "_headers";
 const REDIRECTS: &str = "_redirects";
 /// The paths of the rule files in an archive.
 pub const FILES: [&str; 2] = [HEADERS, REDIRECTS];
 
-/// The name under which a target refers to the text that `*` matched.
-const SPLAT: &str = "splat";
-/// Most placeholders in a target. Each one can add the whole request path to the response.
+/// Most placeholders in a target or a header value. Each one can add the whole request path to the response.
 const PLACEHOLDERS_MAX: usize = 16;
-/// Roughly the memory of a parsed rule, without its texts.
+/// Once a response has this many bytes of header values with placeholders, further ones are left out.
+const FILLED_MAX_BYTES: usize = 64 * KIB;
+/// Roughly the memory of a parsed rule or of one of its placeholders, without the texts.
 const RULE_BYTES: usize = 256;
-/// The characters of a matched text that are escaped in a target.
-const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
-    .remove(b'-')
-    .remove(b'.')
-    .remove(b'_')
-    .remove(b'~')
-    .remove(b'@')
-    .remove(b'/');
 /// Headers that rules may not change: they describe the connection or the body's bytes, or carry the request id.
 const RESERVED: &[&str] = &[
     "connection",
@@ -47,8 +42,6 @@ const RESERVED: &[&str] = &[
 ];
 
 type Files = BTreeMap<String, Range<usize>>;
-/// The texts that the placeholders of a pattern matched, by name.
-type Captures<'a> = Vec<(&'a str, &'a str)>;
 /// Why a line is rejected.
 type Problem = &'static str;
 
@@ -75,8 +68,15 @@ pub enum Action {
 struct HeaderRule {
     /// `None` if it is unsupported, so that its headers do not join the rule before it.
     pattern: Option<Pattern>,
-    /// Lower-case names. A header without a value is removed.
-    headers: Vec<(String, Option<String>)>,
+    /// The names are in lower case.
+    headers: Vec<(String, HeaderValue)>,
+}
+
+#[derive(Debug)]
+enum HeaderValue {
+    Removed,
+    Literal(String),
+    WithPlaceholders(String),
 }
 
 #[derive(Debug)]
@@ -90,15 +90,6 @@ struct RedirectRule {
     forced: bool,
     /// Whether Cloudflare ignores the rule. Many projects have `/* /index.html 200`, which would hide all their files.
     is_netlify_only: bool,
-}
-
-#[derive(Debug, Clone)]
-struct Pattern {
-    /// The whole segments before a `*`, each after a slash. A placeholder starts with a colon.
-    segments: String,
-    /// If the pattern has a `*`: the literal text before it in its segment, and all text after it.
-    splat: Option<(String, String)>,
-    slashes: usize,
 }
 
 /// Checks an archive and its rule files.
@@ -143,7 +134,7 @@ impl AssetRules {
                     problem,
                 };
                 rules.skipped.extend(result.err().map(error));
-                rules.memory += RULE_BYTES + text.len();
+                rules.memory += RULE_BYTES * (1 + text.matches(':').count()) + 2 * text.len();
             }
         }
         Ok(rules)
@@ -159,32 +150,70 @@ impl AssetRules {
         self.memory
     }
 
-    /// The headers of all rules that match a decoded path, in order. A header without a value is to be removed.
-    /// With `is_exact`, a trailing slash matters.
-    pub fn headers<'a>(
-        &'a self,
-        path: &'a str,
-        is_exact: bool,
-    ) -> impl Iterator<Item = &'a (String, Option<String>)> {
-        let rules = self.headers.iter();
-        let matches = move |pattern: &Pattern| pattern.matches(path, is_exact);
-        let matching = rules.filter(move |rule| rule.pattern.as_ref().is_some_and(matches));
-        matching.flat_map(|rule| &rule.headers)
+    /// The headers of all rules that match a percent-encoded path, in order. A header without a value is to be removed.
+    pub fn headers(&self, path: &str, dialect: Dialect) -> Vec<(&str, Option<Cow<'_, str>>)> {
+        let mut headers = Vec::new();
+        if self.headers.is_empty() {
+            return headers;
+        }
+        let plain = with_plain_slashes(path);
+        let plain = plain.as_deref().map(RequestPath::new);
+        let path = RequestPath::new(path);
+        let mut filled_bytes = 0;
+        for rule in &self.headers {
+            let Some(pattern) = &rule.pattern else {
+                continue;
+            };
+            let captures = pattern.captures(&path, dialect);
+            let Some(captures) = captures.or_else(|| pattern.captures(plain.as_ref()?, dialect))
+            else {
+                continue;
+            };
+            for (name, value) in &rule.headers {
+                let value = match value {
+                    HeaderValue::Removed => None,
+                    HeaderValue::Literal(text) => Some(Cow::Borrowed(text.as_str())),
+                    HeaderValue::WithPlaceholders(_) if filled_bytes > FILLED_MAX_BYTES => continue,
+                    HeaderValue::WithPlaceholders(text) => {
+                        let filled = captures.fill(text);
+                        filled_bytes += filled.len();
+                        Some(Cow::Owned(filled))
+                    }
+                };
+                headers.push((name.as_str(), value));
+            }
+        }
+        headers
     }
 
-    /// The effect of the first redirect rule that applies to a decoded path.
+    /// The effect of the first redirect rule that applies to a percent-encoded path.
     pub fn action(&self, path: &str, query: &str, has_file: bool) -> Option<Action> {
-        let rules = self.redirects.iter();
-        let mut rules = rules.filter(|rule| rule.forced || !has_file);
-        rules.find_map(|rule| rule.action(path, query))
+        let find = |path: &str| {
+            self.first_action(path, query, Dialect::Native, |rule| {
+                rule.forced || !has_file
+            })
+        };
+        find(path).or_else(|| find(&with_plain_slashes(path)?))
     }
 
-    /// Like [`Self::action`], by Cloudflare's rules: a file does not take precedence, and a trailing slash matters.
+    /// Like [`Self::action`], by Cloudflare's rules: a file does not take precedence, and `%2F` is never a separator.
     pub fn cloudflare_action(&self, path: &str, query: &str) -> Option<Action> {
-        let rules = self.redirects.iter();
-        let mut rules =
-            rules.filter(|rule| !rule.is_netlify_only && rule.pattern.matches(path, true));
-        rules.find_map(|rule| rule.action(path, query))
+        self.first_action(path, query, Dialect::Wrangler, |rule| !rule.is_netlify_only)
+    }
+
+    fn first_action(
+        &self,
+        path: &str,
+        query: &str,
+        dialect: Dialect,
+        applies: impl Fn(&RedirectRule) -> bool,
+    ) -> Option<Action> {
+        if self.redirects.is_empty() {
+            return None;
+        }
+        let path = RequestPath::new(path);
+        let mut rules = self.redirects.iter().filter(|rule| applies(rule));
+        rules.find_map(|rule| rule.action(&path, query, dialect))
     }
 
     fn add_header_line(&mut self, line: &str) -> Result<(), Problem> {
@@ -216,12 +245,14 @@ impl AssetRules {
         }
         let rule = self.headers.last_mut();
         let rule = rule.ok_or("a path must come before the first header")?;
-        if let Some(pattern) = &rule.pattern
-            && placeholders(value.unwrap_or_default()).any(|name| pattern.defines(name))
-        {
-            return Err("placeholders in header values are not supported");
-        }
-        rule.headers.push((name, value.map(str::to_owned)));
+        let uses = |text| rule.pattern.as_ref().map_or(0, |it| it.uses_in(text));
+        let value = match value.map(|text| (text.to_owned(), uses(text))) {
+            None => HeaderValue::Removed,
+            Some((text, 0)) => HeaderValue::Literal(text),
+            Some((text, 1..=PLACEHOLDERS_MAX)) => HeaderValue::WithPlaceholders(text),
+            Some(_) => return Err("the value has too many placeholders"),
+        };
+        rule.headers.push((name, value));
         Ok(())
     }
 }
@@ -244,8 +275,7 @@ impl RedirectRule {
             Ok(status @ (200 | 301..=303 | 307 | 308 | 404)) => status,
             _ => return Err("the status must be 200, 301, 302, 303, 307, 308 or 404"),
         };
-        let used = placeholders(target).filter(|name| pattern.defines(name));
-        if used.count() > PLACEHOLDERS_MAX {
+        if pattern.uses_in(target) > PLACEHOLDERS_MAX {
             return Err("the target has too many placeholders");
         }
         if matches!(status, 200 | 404) {
@@ -270,98 +300,40 @@ impl RedirectRule {
         })
     }
 
-    fn action(&self, path: &str, query: &str) -> Option<Action> {
-        let target = fill(&self.target, &self.pattern.captures(path)?);
-        let (origin, status) = (&self.origin, self.status);
+    fn action(&self, path: &RequestPath<'_>, query: &str, dialect: Dialect) -> Option<Action> {
+        let filled = self.pattern.captures(path, dialect)?.fill(&self.target);
+        let origin = &self.origin;
+        let status = self.status;
+        let (new_path, rest) = filled.split_at(filled.find(['?', '#']).unwrap_or(filled.len()));
         // Collapses leading slashes, because browsers treat `//name` as another host.
-        let target = format!("/{}", target.trim_start_matches('/'));
+        let mut new_path = format!("/{}", new_path.trim_start_matches('/'));
+        while dialect == Dialect::Wrangler && origin.is_empty() && new_path.contains("//") {
+            new_path = new_path.replace("//", "/");
+        }
+        let target = format!("{new_path}{rest}");
         let (target, fragment) = target.split_at(target.find('#').unwrap_or(target.len()));
-        let new_path = decoded(target.split('?').next().unwrap_or_default());
+        let new_path = decoded(&new_path);
         if matches!(status, 200 | 404) {
             let path = new_path.into_owned();
             return Some(Action::Rewrite { status, path });
         }
         // Avoids a redirect loop: a rule such as `/help /help/` also matches its own target.
-        if origin.is_empty() && new_path == path {
+        if origin.is_empty() && new_path == decoded(path.encoded) {
             return None;
         }
-        let location = match query.is_empty() || target.contains('?') {
-            true => format!("{origin}{target}{fragment}"),
-            false => format!("{origin}{target}?{query}{fragment}"),
+        let location = if query.is_empty() || target.contains('?') {
+            format!("{origin}{target}{fragment}")
+        } else {
+            format!("{origin}{target}?{query}{fragment}")
         };
         Some(Action::Redirect { status, location })
     }
 }
 
-impl Pattern {
-    fn parse(text: &str) -> Result<Self, Problem> {
-        if !text.starts_with('/') || text.contains([' ', '\t', '?', '#']) {
-            return Err(
-                "expected a path such as /blog/*; hosts and query parameters cannot be matched",
-            );
-        }
-        let (segments, splat) = match text.split_once('*') {
-            None => (text.trim_end_matches('/'), None),
-            Some((start, after)) => {
-                let (segments, before) = start.rsplit_once('/').unwrap_or_default();
-                if after.contains('*') || after.contains("/:") || before.starts_with(':') {
-                    return Err("a path may have one `*`, after all its placeholders");
-                }
-                let around = (decoded(before).into_owned(), decoded(after).into_owned());
-                (segments, Some(around))
-            }
-        };
-        let mut names = segments
-            .split('/')
-            .filter_map(|segment| segment.strip_prefix(':'));
-        if names.any(|name| name.is_empty() || leading_name(name) != name) {
-            return Err("a placeholder must be a whole segment, such as /:name");
-        }
-        let segments = decoded(segments).into_owned();
-        Ok(Self {
-            segments,
-            splat,
-            slashes: text.matches('/').count(),
-        })
-    }
-
-    fn matches(&self, path: &str, is_exact: bool) -> bool {
-        let has_slashes =
-            |count| count == self.slashes || count > self.slashes && self.splat.is_some();
-        self.captures(path).is_some()
-            && (!is_exact || has_slashes(path.matches('/').take(self.slashes + 1).count()))
-    }
-
-    fn defines(&self, name: &str) -> bool {
-        let mut segments = self.segments.split('/');
-        (name == SPLAT && self.splat.is_some())
-            || segments.any(|segment| segment.strip_prefix(':') == Some(name))
-    }
-
-    /// Matches a path, with or without a trailing slash.
-    fn captures<'a>(&'a self, mut path: &'a str) -> Option<Captures<'a>> {
-        let mut captures = Vec::new();
-        for segment in self.segments.split('/').skip(1) {
-            path = path.strip_prefix('/')?;
-            path = match segment.strip_prefix(':') {
-                None => path.strip_prefix(segment)?,
-                Some(name) => {
-                    let (value, rest) = path.split_at(path.find('/').unwrap_or(path.len()));
-                    captures.push((name, (!value.is_empty()).then_some(value)?));
-                    rest
-                }
-            };
-        }
-        if !path.is_empty() {
-            path = path.strip_prefix('/')?;
-        }
-        let Some((before, after)) = &self.splat else {
-            return path.is_empty().then_some(captures);
-        };
-        let splat = path.strip_prefix(before.as_str())?;
-        captures.push((SPLAT, splat.strip_suffix(after.as_str())?));
-        Some(captures)
-    }
+/// The path with `%2F` as a separator, if it has one. A file lookup reads it that way.
+pub fn with_plain_slashes(path: &str) -> Option<String> {
+    let has_encoded_slash = path.contains("%2F") || path.contains("%2f");
+    has_encoded_slash.then(|| path.replace("%2F", "/").replace("%2f", "/"))
 }
 
 fn is_url(text: &str) -> bool {
@@ -376,39 +348,11 @@ fn split_origin(target: &str) -> Result<(&str, &str), Problem> {
     let url = target.split_once("://").filter(|_| is_url(target));
     let (_, rest) = url.ok_or("the target must be a path or an http(s) URL")?;
     let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
-    if host.is_empty() || !host.is_ascii() || placeholders(host).next().is_some() {
+    let mut names = host.split(':').skip(1).map(leading_name);
+    if host.is_empty() || !host.is_ascii() || names.any(|name| !name.is_empty()) {
         return Err("the target's host must be an ASCII name without placeholders");
     }
     Ok(target.split_at(target.len() - rest.len() + host.len()))
-}
-
-/// The placeholder name at the start of a text, or empty.
-fn leading_name(text: &str) -> &str {
-    let mut words = text.split(|c: char| !c.is_ascii_alphanumeric() && c != '_');
-    let first = words.next();
-    let name = first.filter(|word| word.starts_with(|c: char| c.is_ascii_alphabetic()));
-    name.unwrap_or_default()
-}
-
-/// The names that follow a colon.
-fn placeholders(text: &str) -> impl Iterator<Item = &str> {
-    let names = text.split(':').skip(1).map(leading_name);
-    names.filter(|name| !name.is_empty())
-}
-
-/// Replaces the placeholders of a target. Other colons stay.
-fn fill(target: &str, captures: &[(&str, &str)]) -> String {
-    let mut parts = target.split(':');
-    let mut filled = parts.next().unwrap_or_default().to_owned();
-    for part in parts {
-        let (name, rest) = part.split_at(leading_name(part).len());
-        match captures.iter().find(|(known, _)| *known == name) {
-            Some((_, value)) => filled.extend(utf8_percent_encode(value, ESCAPED)),
-            None => filled.extend([":", name]),
-        }
-        filled.push_str(rest);
-    }
-    filled
 }
 
 fn decoded(text: &str) -> Cow<'_, str> {

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use orama_proto::asset_rules::Dialect;
 use orama_proto::limits::KIB;
 use orama_proto::topology::Release;
 use serde_json::json;
@@ -59,10 +60,10 @@ async fn fetch(
         query,
     };
     let mut headers = BTreeMap::<String, Vec<String>>::new();
-    for (name, value) in assets.rules.headers(&decode(path), true) {
-        let values = headers.entry(name.clone()).or_default();
+    for (name, value) in assets.rules.headers(path, Dialect::Wrangler) {
+        let values = headers.entry(name.to_owned()).or_default();
         match value {
-            Some(value) => values.push(value.clone()),
+            Some(value) => values.push(value.into_owned()),
             None => values.clear(),
         }
     }

@@ -92,14 +92,19 @@ impl<'a> AssetRequest<'a> {
     fn find(&self, with_fallback: bool) -> Option<AssetResponse<'a>> {
         let is_pages = self.routing.pages_project;
         let requested = decode(self.path);
-        let (mut path, is_rewritten) =
-            match self.assets.rules.cloudflare_action(&requested, self.query) {
-                Some(Action::Redirect { status, location }) => {
-                    return Some(AssetResponse::Redirect(status, location));
-                }
-                Some(Action::Rewrite { path, .. }) => (path, true),
-                None => (requested.clone(), false),
-            };
+        let action_at = |path: &str| self.assets.rules.cloudflare_action(path, self.query);
+        let mut action = action_at(self.path);
+        // Only Pages serves a file under a URL with `%2F`, which must not bypass the file's rule.
+        if is_pages && action.is_none() {
+            action = asset_rules::with_plain_slashes(self.path).and_then(|path| action_at(&path));
+        }
+        let (mut path, is_rewritten) = match action {
+            Some(Action::Redirect { status, location }) => {
+                return Some(AssetResponse::Redirect(status, location));
+            }
+            Some(Action::Rewrite { path, .. }) => (path, true),
+            None => (requested.clone(), false),
+        };
         // This also keeps redirects on the site, because browsers treat `//name` as another host.
         while !is_pages && path.contains("//") {
             path = path.replace("//", "/");

@@ -28,6 +28,8 @@ fn the_first_matching_redirect_applies() {
         /f%C3%BCr /über/Help:Index\n\
         /old/* /:splat 301!\n\
         /*.php https://example.com\n\
+        /@:user /users/:user_\n\
+        /Help:Index /help\n\
         /app/* /app/ 200\n";
     let rules = read(REDIRECTS, text).unwrap();
     for (url, expected) in [
@@ -37,7 +39,12 @@ fn the_first_matching_redirect_applies() {
         ("/home/x", ""),
         ("/help?a=1", "302 /help/?a=1#top"),
         ("/help/", ""),
-        ("/blog/1&2/a b?x=1", "302 /posts/a%20b?year=1%262"),
+        ("/blog/1&2/a b?x=1", "302 /posts/a%20b?year=1&2"),
+        ("/blog/1/a%2Fb%2b", "302 /posts/a%2Fb%2b?year=1"),
+        ("/%68ome", "301 /"),
+        ("/@ada/", "302 /users/ada_"),
+        ("/Help:Index", "302 /help"),
+        ("/Help:Other", ""),
         ("/blog/a/b/c", "308 https://blog.example:8443/a/b/c"),
         ("/blog", "308 https://blog.example:8443/"),
         ("/blogs", ""),
@@ -50,11 +57,13 @@ fn the_first_matching_redirect_applies() {
     }
     assert_eq!(effect(&rules, "/home", true), "");
     assert_eq!(effect(&rules, "/old/a", true), "301 /a");
+    assert_eq!(effect(&rules, "/old%2Fa", true), "301 /a");
 }
 
 #[test]
 fn unsupported_lines_are_rejected_with_their_number() {
     let many = format!("/* /{}", ":splat".repeat(PLACEHOLDERS_MAX + 1));
+    let many_in_header = format!("X-A: {}", ":splat".repeat(PLACEHOLDERS_MAX + 1));
     for (file, line, words) in [
         (REDIRECTS, "/a", "SOURCE TARGET"),
         (REDIRECTS, "/a /b 302 Country=us", "conditions"),
@@ -65,12 +74,11 @@ fn unsupported_lines_are_rejected_with_their_number() {
         (REDIRECTS, "/a/* /functions/:splat 200", "static asset"),
         (REDIRECTS, "/a/* https://b.example:splat", "host"),
         (REDIRECTS, "/*/* /b", "one `*`"),
-        (REDIRECTS, "/:name.html /b", "whole segment"),
         (REDIRECTS, many.as_str(), "too many"),
         (HEADERS, "X-A", "Name: value"),
         (HEADERS, "X A: b", "name"),
         (HEADERS, "X-A: \0", "control"),
-        (HEADERS, "X-A: :splat", "placeholders"),
+        (HEADERS, many_in_header.as_str(), "too many"),
         (HEADERS, "Content-Length: 1", "platform"),
         (HEADERS, "Basic-Auth: ada:secret", "password"),
         (HEADERS, "https://a.example/*", "hosts"),
@@ -96,7 +104,66 @@ fn rule_files_have_limits() {
     }
 }
 
+#[test]
+fn header_rules_match_every_encoding_and_fill_their_values() {
+    let rules = read(HEADERS, "/a/:name.txt\n X-A: <:name> :other").unwrap();
+    for (path, value) in [
+        ("/a/b%2Fc.txt", "<b%2Fc> :other"),
+        ("/%61%2fb.txt", "<b> :other"),
+    ] {
+        let expected = [("x-a", Some(Cow::Borrowed(value)))];
+        assert_eq!(rules.headers(path, Dialect::Wrangler), expected);
+    }
+    let rules = read(HEADERS, &format!("/*{}", "\n X-A: :splat".repeat(100))).unwrap();
+    let path = format!("/{}", "a".repeat(FILLED_MAX_BYTES));
+    assert_eq!(rules.headers(&path, Dialect::Native).len(), 2);
+}
+
+/// The texts that a greedy regular expression would capture, each followed by a comma.
+fn backtrack(tokens: &[&str], path: &str) -> Option<String> {
+    let Some((&token, tokens)) = tokens.split_first() else {
+        return path.is_empty().then(String::new);
+    };
+    let lengths = match token {
+        "*" => 0..=path.len(),
+        ":" => 1..=path.find('/').unwrap_or(path.len()),
+        literal => return backtrack(tokens, path.strip_prefix(literal)?),
+    };
+    lengths.rev().find_map(|length| {
+        let (value, rest) = path.split_at(length);
+        Some(format!("{value},{}", backtrack(tokens, rest)?))
+    })
+}
+
 proptest! {
+    #[test]
+    fn wildcards_capture_like_a_regular_expression(
+        tokens in prop::collection::vec(prop::sample::select(vec!["/", "-", ".", ":", ":", "*"]), 0..6),
+        paths in prop::collection::vec("[/.a-]{0,7}", 50),
+    ) {
+        let mut source = "/".to_owned();
+        let mut target = String::new();
+        for (index, token) in tokens.iter().enumerate() {
+            source.push_str(token);
+            match *token {
+                ":" => {
+                    source.push_str(&format!("p{index}"));
+                    target.push_str(&format!(":p{index},"));
+                }
+                "*" => target.push_str(":splat,"),
+                _ => {}
+            }
+        }
+        if let Ok(pattern) = Pattern::parse(&source) {
+            for path in paths {
+                let whole = format!("/{path}");
+                let captures = pattern.captures(&RequestPath::new(&whole), Dialect::Wrangler);
+                let filled = captures.map(|captures| captures.fill(&target));
+                prop_assert_eq!(filled, backtrack(&tokens, &path), "{} {}", &source, &whole);
+            }
+        }
+    }
+
     #[test]
     fn a_redirect_to_a_path_stays_on_the_site(
         target in "/(:splat|[/a:é?#%]){0,4}",
@@ -110,12 +177,12 @@ proptest! {
     }
 
     #[test]
-    fn arbitrary_rules_do_not_panic(text in "(/|/|:a|[*é%!#: \n]|https://| 200){0,12}", path in "/[/aé%]{0,4}") {
+    fn arbitrary_rules_do_not_panic(text in "(/|/|:a|[*é%!#: \n]|https://| 200){0,12}", path in "/([/aé%]|%2F|%C3){0,4}") {
         for file in FILES {
             let rules = read(file, &text).unwrap_or_default();
             rules.action(&path, "", false);
             rules.cloudflare_action(&path, "");
-            prop_assert!(rules.headers(&path, false).all(|(name, _)| !name.is_empty()));
+            prop_assert!(rules.headers(&path, Dialect::Native).iter().all(|(name, _)| !name.is_empty()));
         }
     }
 }

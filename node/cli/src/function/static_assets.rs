@@ -64,7 +64,7 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
     };
     let (mut files, mut remaining) = (BTreeMap::new(), ASSETS_MAX_BYTES as u64);
     if dir.is_dir() {
-        let ignored = ignored(&dir, &hidden)?;
+        let ignored = Ignored::read(&dir, &hidden)?;
         collect(&dir, "", &ignored, &mut files, &mut remaining)?;
     }
     if files
@@ -116,28 +116,60 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
     Ok(Some(archive.into()))
 }
 
-/// The patterns of `.assetsignore`, and after them `hidden`, which it therefore cannot undo.
-fn ignored(dir: &Path, hidden: &[&str]) -> Result<Gitignore> {
-    let (path, mut patterns) = (dir.join(IGNORE_FILE), GitignoreBuilder::new(dir));
-    let invalid = |error: ignore::Error| CliError::in_file(&path, error);
-    if path.exists() {
-        let bytes = file_bytes(&path, ASSETS_MAX_BYTES)?;
-        let text = crate::text::decode(&bytes).map_err(|error| CliError::in_file(&path, error))?;
-        for line in text.split(['\r', '\n']) {
-            patterns.add_line(None, line).map_err(invalid)?;
+/// The files that are not published.
+struct Ignored {
+    /// The patterns of `.assetsignore`, in lower case. The matcher's own option ignores the case only in ASCII.
+    listed: Gitignore,
+    /// The CLI's own patterns, which `.assetsignore` cannot undo.
+    hidden: Gitignore,
+}
+
+impl Ignored {
+    fn read(dir: &Path, hidden_patterns: &[&str]) -> Result<Self> {
+        let path = dir.join(IGNORE_FILE);
+        let invalid = |error: ignore::Error| CliError::in_file(&path, error);
+        let mut listed = GitignoreBuilder::new(".");
+        if path.exists() {
+            let bytes = file_bytes(&path, ASSETS_MAX_BYTES)?;
+            let text =
+                crate::text::decode(&bytes).map_err(|error| CliError::in_file(&path, error))?;
+            for line in lower_case(&text).split(['\r', '\n']) {
+                listed.add_line(None, line).map_err(invalid)?;
+                // Braces are alternatives here and plain characters in Wrangler, so both readings apply.
+                if line.contains('{') && !line.contains('\\') {
+                    let plain = line.replace('{', "\\{").replace('}', "\\}");
+                    listed.add_line(None, &plain).map_err(invalid)?;
+                }
+            }
         }
+        let mut hidden = GitignoreBuilder::new(".");
+        for pattern in hidden_patterns {
+            hidden.add_line(None, pattern).map_err(invalid)?;
+        }
+        Ok(Self {
+            listed: listed.build().map_err(invalid)?,
+            hidden: hidden.build().map_err(invalid)?,
+        })
     }
-    for name in hidden {
-        patterns.add_line(None, name).map_err(invalid)?;
+
+    /// `name` is relative to the directory of the assets.
+    fn contains(&self, name: &str, is_dir: bool) -> bool {
+        let hidden = self.hidden.matched(name, is_dir);
+        let listed = self.listed.matched(lower_case(name), is_dir);
+        hidden.or(listed).is_ignore()
     }
-    patterns.build().map_err(invalid)
+}
+
+/// Unlike `str::to_lowercase`, this converts a letter the same way wherever it is in a word.
+fn lower_case(text: &str) -> String {
+    text.chars().flat_map(char::to_lowercase).collect()
 }
 
 /// Reads a directory recursively. Fails if its files exceed `remaining` bytes.
 fn collect(
     dir: &Path,
     prefix: &str,
-    ignored: &Gitignore,
+    ignored: &Ignored,
     files: &mut BTreeMap<String, Vec<u8>>,
     remaining: &mut u64,
 ) -> Result<()> {
@@ -151,10 +183,10 @@ fn collect(
         let metadata = entry
             .metadata()
             .map_err(CliError::file("cannot read", &path))?;
-        if ignored.matched(&path, metadata.is_dir()).is_ignore() {
+        let name = format!("{prefix}{name}");
+        if ignored.contains(&name, metadata.is_dir()) {
             continue;
         }
-        let name = format!("{prefix}{name}");
         if metadata.is_dir() {
             collect(&path, &format!("{name}/"), ignored, files, remaining)?;
         } else if metadata.is_file() {
@@ -198,6 +230,7 @@ mod tests {
         for name in [
             "_worker.js/index.js",
             "a/b.map",
+            "a/c.MAP",
             "a/keep.map",
             "a/top.txt",
             "top.txt",
@@ -206,7 +239,8 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, "").unwrap();
         }
-        let (ignored, mut files) = (ignored(dir.path(), &[]).unwrap(), BTreeMap::new());
+        let ignored = Ignored::read(dir.path(), &[]).unwrap();
+        let mut files = BTreeMap::new();
         collect(dir.path(), "", &ignored, &mut files, &mut 1).unwrap();
         assert_eq!(Vec::from_iter(files.keys()), ["a/keep.map", "a/top.txt"]);
     }

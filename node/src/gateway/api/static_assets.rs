@@ -19,7 +19,7 @@ use orama_actors::assets::{Asset, Assets, cache_control};
 use orama_actors::media_type;
 use orama_proto::ApiError;
 use orama_proto::asset_routing::AssetRouting;
-use orama_proto::asset_rules::{self, Action, AssetRules};
+use orama_proto::asset_rules::{self, Action, AssetRules, Dialect};
 use orama_proto::function::FunctionVersion;
 use orama_proto::limits::KIB;
 
@@ -91,7 +91,7 @@ impl Site {
         let (asset, folder) = (self.file(&site_path), self.file(&format!("{site_path}/")));
         let has_file = asset.or(folder).is_some();
         let rules = self.rules();
-        match rules.and_then(|rules| rules.action(&site_path, query, has_file)) {
+        match rules.and_then(|rules| rules.action(own_path(call), query, has_file)) {
             Some(Action::Redirect { status, location }) => {
                 return redirect(call, status, &location);
             }
@@ -232,13 +232,15 @@ impl Site {
             set(response, X_FRAME_OPTIONS, "SAMEORIGIN");
         }
         let Some(rules) = self.rules() else { return };
-        let site_path = own_path(call);
-        let site_path = path::decode(site_path, false).unwrap_or(site_path.into());
+        let dialect = match self.routing() {
+            Some(_) => Dialect::Wrangler,
+            None => Dialect::Native,
+        };
         // Caches need the platform's `Vary`, so a rule only adds to it.
         let mut replaced = vec![VARY];
-        for (name, value) in rules.headers(&site_path, self.routing().is_some()) {
+        for (name, value) in rules.headers(own_path(call), dialect) {
             // Names and values were checked by the deploy.
-            let Ok(name) = HeaderName::try_from(name.as_str()) else {
+            let Ok(name) = HeaderName::try_from(name) else {
                 continue;
             };
             if value.is_none() || !replaced.contains(&name) {

@@ -28,6 +28,10 @@ const REDIRECTS = `/old /a 301
 /away/* https://other.example/:splat 303
 /alias /a.css 200
 /gone /a.css 404
+/~:user /users/:user 301
+/u/@:user /users/:user_old?name=:user 301
+/v:major.:minor/* /docs/:minor/:major/:splat
+/files/*/:name.:type /:type/:name/:splat 307
 /this line is not valid
 /* /index.html 200`;
 const HEADERS = `/*
@@ -38,7 +42,22 @@ https://:name.pages.dev/*
   X-Rule: folder
   Cache-Control: max-age=60
 /c
-  ! X-Rule`;
+  ! X-Rule
+/u/@:user
+  X-Rule: user :user
+/files/*/:name.pdf
+  X-Rule: :name in :splat`;
+const CAPTURED = ["ada", "a%2Fb", "a%2fb%20c", "a+b&c=d,e:f", "%C3%A9", "100%25", "a.b.c", "a/b", "a//b", ""];
+/** Requests for the rules with placeholders, and for files that `.assetsignore` may exclude. */
+const FIXED_PATHS = CAPTURED.flatMap((text) => [
+  `/~${text}`,
+  `/u/@${text}`,
+  `/v1.2.3/${text}`,
+  `/files/x/${text}/${text}.pdf`,
+  `/old/${text}`,
+]);
+const PRIVATE = ["/Drafts/plan.txt", "/Salaries.XLSX", "/Plan-B.txt", "/ÜBER.txt", "/{x}.txt", "/notes/Top.txt"];
+FIXED_PATHS.push(...PRIVATE.map(encodeURI));
 
 /** Writes a project, and returns Miniflare's options for it. @param {number} index */
 function writeSite(index) {
@@ -51,11 +70,12 @@ function writeSite(index) {
     "index.js": WORKER,
     "dist/_redirects": REDIRECTS,
     "dist/_headers": HEADERS,
-    "dist/.assetsignore": "b.css\n_headers\n_redirects",
+    "dist/.assetsignore": "b.css\n_headers\n_redirects\ndrafts/\n*.xlsx\nplan-*\n!PLAN-b.*\nüber.*\n{x}.txt\n/TOP.txt",
   };
   const names = PAGES.flatMap((page) => [`${page}.html`, `${page}/index.html`, `${page}.css`]);
   const chosen = [...names, "/404.html", "/a/404.html"].filter(() => below(2));
-  for (const name of [...chosen, "/a.css", ...(below(5) ? ["/index.html"] : [])]) files[`dist${name}`] = name;
+  for (const name of [...chosen, ...PRIVATE, "/a.css", ...(below(5) ? ["/index.html"] : [])])
+    files[`dist${name}`] = name;
   const dir = resolve(`site-${index}`);
   for (const [name, content] of Object.entries(files)) {
     mkdirSync(dirname(`${dir}/${name}`), { recursive: true });
@@ -104,7 +124,8 @@ for (let index = 0; index < Number(sites); index++) {
   const miniflare = new Miniflare({ ...options, host: "127.0.0.1", cf: false, telemetry: { enabled: false } });
   try {
     const servers = [(await miniflare.ready).origin, process.env.ORAMA_API_URL];
-    for (const request of Array.from({ length: 150 }, generateRequest)) {
+    const fixed = index === 0 ? FIXED_PATHS.map((path) => ({ path })) : [];
+    for (const request of [...fixed, ...Array.from({ length: 150 }, generateRequest)]) {
       const [expected, actual] = await Promise.all(servers.map((server) => observe(server, request)));
       if (actual === expected) continue;
       process.exitCode = 1;
