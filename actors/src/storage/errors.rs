@@ -11,7 +11,9 @@ use crate::errors::{disk_full, internal, propose, unavailable};
 pub fn api_error(error: StorageError) -> ApiError {
     let text = error.to_string();
     match error {
-        StorageError::NotFound(_) | StorageError::VersionGone => ApiError::not_found(text),
+        StorageError::NotFound(_) | StorageError::VersionGone | StorageError::UploadGone => {
+            ApiError::not_found(text)
+        }
         StorageError::TooLarge => ApiError::new(ErrorCode::PayloadTooLarge, text),
         StorageError::Quota { .. } | StorageError::Churn(_) => {
             ApiError::new(ErrorCode::StorageQuotaExceeded, text)

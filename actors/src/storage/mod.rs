@@ -39,6 +39,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 pub use errors::api_error;
 
 use crate::database::{Sql, SqlCaller};
+use crate::keyed_semaphore::KeyedSemaphore;
 use crate::last_uses::LastUses;
 use crate::metadata::NamespaceFlag;
 use handover::FileHandover;
@@ -51,6 +52,8 @@ pub use record::FileRecord;
 
 /// The maximum number of concurrent uploads on a node.
 const UPLOADS_MAX: usize = 64;
+/// How many of them one namespace may have.
+const UPLOADS_PER_NAMESPACE: usize = UPLOADS_MAX / 2;
 /// How long an upload waits for a slot.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -73,6 +76,9 @@ pub enum StorageError {
     Churn(u64),
     #[error("the object was replaced or deleted more than an hour ago, or has no such range")]
     VersionGone,
+    /// A part arrived after its upload ended. Applications match on this message of Cloudflare.
+    #[error("uploadPart: The specified multipart upload does not exist. (10024)")]
+    UploadGone,
     #[error("the namespace is being restored")]
     Restoring,
     /// A name, a key or an option is invalid.
@@ -82,7 +88,9 @@ pub enum StorageError {
     #[error("{0}")]
     Address(&'static str),
     /// Too many uploads are in progress.
-    #[error("this node takes {UPLOADS_MAX} uploads at once")]
+    #[error(
+        "this node takes {UPLOADS_MAX} uploads at once, and {UPLOADS_PER_NAMESPACE} of one namespace"
+    )]
     Busy,
     /// Some nodes have an older release, which lacks the feature.
     #[error("a node of the cluster runs an older release; this works once all are upgraded")]
@@ -112,6 +120,7 @@ struct Inner {
     max_bytes: u64,
     metrics: Metrics,
     uploads: Arc<Semaphore>,
+    upload_shares: KeyedSemaphore<Namespace>,
     uses: Arc<LastUses>,
     signer: Signer,
 }
@@ -133,6 +142,7 @@ impl Storage {
             max_bytes,
             metrics: Metrics::register(registry)?,
             uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
+            upload_shares: KeyedSemaphore::new(UPLOADS_PER_NAMESPACE),
             uses,
             signer,
         })))
@@ -159,7 +169,7 @@ impl Storage {
     ) -> Result<Upload, StorageError> {
         let inner = &self.0;
         inner.require(Release::LIVE)?;
-        let slot = inner.upload_slot().await?;
+        let slot = inner.upload_slot(caller.namespace).await?;
         let used = inner.used(caller).await?;
         let limit = inner.quota(caller.namespace);
         let upload = Upload {
@@ -232,6 +242,12 @@ fn check_name(name: &str) -> Result<(), StorageError> {
     }
 }
 
+/// One of the node's upload slots, within the share of a namespace.
+struct UploadSlot {
+    _share: OwnedSemaphorePermit,
+    _node: OwnedSemaphorePermit,
+}
+
 /// An upload in progress. Dropped before its end, it leaves nothing behind.
 pub struct Upload {
     storage: Storage,
@@ -239,7 +255,7 @@ pub struct Upload {
     limit: u64,
     /// Bytes that the namespace may still store.
     remaining_quota: u64,
-    _slot: OwnedSemaphorePermit,
+    _slot: UploadSlot,
 }
 
 impl Upload {
@@ -286,10 +302,17 @@ impl Inner {
         is_supported.then_some(()).ok_or(StorageError::OlderRelease)
     }
 
-    async fn upload_slot(&self) -> Result<OwnedSemaphorePermit, StorageError> {
-        let slot = Arc::clone(&self.uploads).acquire_owned();
-        let slot = tokio::time::timeout(SLOT_TIMEOUT, slot).await;
-        slot.ok().and_then(Result::ok).ok_or(StorageError::Busy)
+    async fn upload_slot(&self, namespace: &Namespace) -> Result<UploadSlot, StorageError> {
+        let acquire = async {
+            // The share comes first, so that a namespace's excess does not queue ahead of other namespaces.
+            let share = self.upload_shares.for_key(namespace).acquire_owned();
+            Some(UploadSlot {
+                _share: share.await.ok()?,
+                _node: Arc::clone(&self.uploads).acquire_owned().await.ok()?,
+            })
+        };
+        let slot = tokio::time::timeout(SLOT_TIMEOUT, acquire).await;
+        slot.ok().flatten().ok_or(StorageError::Busy)
     }
 
     async fn set_flag(

@@ -111,14 +111,14 @@ const ACTORS: &str = "
     errors: runtime
     hostfn: runtime
     metadata: errors
-    instrumentation: errors last_uses metadata
+    instrumentation: errors keyed_semaphore last_uses metadata
     admission: instrumentation runtime
     assets: budget errors hostfn keyed_semaphore media_type runtime
     database: errors hostfn instrumentation runtime
     outbound: hostfn instrumentation keyed_semaphore runtime
     cache: database errors hostfn runtime
     secrets: errors hostfn last_uses metadata runtime
-    storage: database errors hostfn last_uses media_type metadata runtime
+    storage: database errors hostfn keyed_semaphore last_uses media_type metadata runtime
     invoke: admission budget errors hostfn instrumentation keyed_semaphore outbound runtime secrets
     push: database errors hostfn metadata outbound runtime secrets
     sockets: budget admission cache database errors hostfn instrumentation runtime

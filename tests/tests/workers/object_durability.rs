@@ -1,6 +1,7 @@
 //! The guarantees of the object store behind KV and R2: listing, quotas, expiry and isolation.
 
 mod failures;
+mod uploads;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -322,6 +323,8 @@ async fn worker_writes_are_atomic_and_abandoned_uploads_expire() {
         ("broken", json!(["broken", null])),
         ("multipart", json!([1, [1, 2, 2]])),
         ("abandon", json!(1)),
+        ("late", json!(["(10024)", "(10024)"])),
+        ("reused", json!([["TypeError"], "value", "value"])),
         ("many", json!([true, 300, 0])),
     ] {
         assert_eq!(run_case(&shop, case).await, expected, "{case}");

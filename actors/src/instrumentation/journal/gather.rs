@@ -25,6 +25,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::Journal;
 use super::pages::{merge, read, trim, undecodable, write, write_older};
+use crate::keyed_semaphore::KeyedSemaphore;
 
 /// How long a member may take to respond.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -49,6 +50,8 @@ const SEARCH_TIME: Duration = Duration::from_millis(200);
 pub(crate) struct Gather {
     journal: Journal,
     store: JournalStore,
+    /// A namespace's searches wait here, so that they do not queue ahead of other namespaces for the node's permits.
+    namespace_permits: KeyedSemaphore<Namespace>,
     query_permits: Semaphore,
     response_permits: Semaphore,
     search_permit: Semaphore,
@@ -59,6 +62,7 @@ impl Gather {
         Self {
             journal,
             store,
+            namespace_permits: KeyedSemaphore::new(CONCURRENT_QUERIES / 2),
             query_permits: Semaphore::new(CONCURRENT_QUERIES),
             response_permits: Semaphore::new(CONCURRENT_RESPONSES),
             search_permit: Semaphore::new(1),
@@ -83,6 +87,8 @@ impl Gather {
         mut query: JournalQuery,
     ) -> Result<(SearchPage, Vec<String>), JournalError> {
         query.limit = query.limit.min(LOGS_MAX);
+        let share = self.namespace_permits.for_key(&query.namespace);
+        let _share_permit = share.acquire().await;
         if cluster.is_worker() {
             // A worker sends its records to a member, which is queried below.
             self.journal.flush(FLUSH_TIMEOUT).await;

@@ -3,6 +3,7 @@
 
 pub(super) mod host;
 mod list;
+mod metadata;
 mod multipart;
 mod read;
 mod write;

@@ -25,6 +25,8 @@ pub(super) const CHECK_PARTS: &str = "UPDATE _orama_objects_freed SET bytes = NU
     WHERE store = ?1 AND key > ?2 || '/' AND key < ?2 || '0' AND version IN (SELECT atom FROM json_each(?4)))";
 const RELINK: &str = "UPDATE _orama_object_parts SET version = ?1, start = part.atom \
     FROM json_each(?2) AS part WHERE version = part.key";
+const EXPIRE_WITH_UPLOAD: &str = "UPDATE _orama_objects \
+    SET expires = (SELECT expires FROM _orama_objects WHERE store = ?1 AND key = ?2) WHERE store = ?1 AND key = ?3";
 
 /// Joins the parts of an upload into an object.
 #[derive(Deserialize)]
@@ -52,6 +54,27 @@ fn upload_args(store: &str, upload: &str) -> Result<Vec<SqlValue>, StorageError>
 
 fn delete_upload(args: &[SqlValue]) -> [SqlOp; 2] {
     [DELETE, DELETE_PARTS].map(|sql| platform_op(sql, args.to_vec()))
+}
+
+impl PutObject {
+    /// The upload of which this write is a part.
+    pub(super) fn upload(&self) -> Option<&str> {
+        let (upload, _) = self.key.split_once('/')?;
+        self.store.starts_with(UPLOADS).then_some(upload)
+    }
+
+    /// The statements that keep a part from outliving its upload, which may end while the part is in flight.
+    pub(super) fn part_ops(&self, now: u64) -> Vec<SqlOp> {
+        let Some(upload) = self.upload() else {
+            return Vec::new();
+        };
+        let check = vec![text(&self.store), text(upload), number(now), text("[]")];
+        let expire = vec![text(&self.store), text(upload), text(&self.key)];
+        vec![
+            platform_op(CHECK_PARTS, check),
+            platform_op(EXPIRE_WITH_UPLOAD, expire),
+        ]
+    }
 }
 
 impl Inner {

@@ -14,7 +14,6 @@ use orama_proto::limits::{
 use orama_proto::sql::{SqlCode, SqlOp, SqlOutcome, SqlValue};
 use ring::digest;
 use serde::Deserialize;
-use tokio::sync::OwnedSemaphorePermit;
 use uuid::Uuid;
 
 use super::multipart::CHECK_PARTS;
@@ -22,7 +21,7 @@ use super::{DELETE, UPLOADS, check_length, key_args, now_millis};
 use crate::database::{Headroom, SqlCaller, platform_op};
 use crate::metadata::NamespaceFlag;
 use crate::storage::record::{DATABASE_TIMEOUT, number, text};
-use crate::storage::{FileRecord, Inner, Storage, StorageError};
+use crate::storage::{FileRecord, Inner, Storage, StorageError, UploadSlot};
 
 /// The random bytes at the end of every part. They give it a content id of its own, so that no file is ever shared.
 const SALT_BYTES: u64 = 16;
@@ -69,7 +68,21 @@ pub struct Condition {
 #[derive(Deserialize)]
 pub struct Checksum {
     algorithm: String,
-    hex: String,
+    pub(super) hex: String,
+}
+
+impl Checksum {
+    /// The algorithm, or `None` for MD5, which every write computes.
+    pub(super) fn sha(&self) -> Result<Option<&'static digest::Algorithm>, StorageError> {
+        match self.algorithm.as_str() {
+            "md5" => Ok(None),
+            "sha1" => Ok(Some(&digest::SHA1_FOR_LEGACY_USE_ONLY)),
+            "sha256" => Ok(Some(&digest::SHA256)),
+            "sha384" => Ok(Some(&digest::SHA384)),
+            "sha512" => Ok(Some(&digest::SHA512)),
+            _ => Err(StorageError::Invalid("unknown checksum algorithm".into())),
+        }
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -145,7 +158,7 @@ pub struct ObjectWriter<'a> {
     inline: Vec<u8>,
     /// The file that holds larger content, and the bytes that the quota leaves for it.
     file: Option<(Writer, u64)>,
-    slot: Option<OwnedSemaphorePermit>,
+    slot: Option<UploadSlot>,
 }
 
 impl Storage {
@@ -156,14 +169,7 @@ impl Storage {
         put: PutObject,
     ) -> Result<ObjectWriter<'a>, StorageError> {
         self.0.check_writable(caller.namespace)?;
-        let sha = match put.checksum.as_ref().map(|sum| sum.algorithm.as_str()) {
-            None | Some("md5") => None,
-            Some("sha1") => Some(&digest::SHA1_FOR_LEGACY_USE_ONLY),
-            Some("sha256") => Some(&digest::SHA256),
-            Some("sha384") => Some(&digest::SHA384),
-            Some("sha512") => Some(&digest::SHA512),
-            Some(_) => return Err(StorageError::Invalid("unknown checksum algorithm".into())),
-        };
+        let sha = put.checksum.as_ref().map_or(Ok(None), Checksum::sha)?;
         Ok(ObjectWriter {
             inner: &self.0,
             caller,
@@ -182,7 +188,7 @@ impl ObjectWriter<'_> {
     /// Takes one of the node's upload slots if the content is in a file. Otherwise [`Self::finish`] takes it.
     pub async fn take_slot(&mut self) -> Result<(), StorageError> {
         if self.file.is_some() && self.slot.is_none() {
-            self.slot = Some(self.inner.upload_slot().await?);
+            self.slot = Some(self.inner.upload_slot(self.caller.namespace).await?);
         }
         Ok(())
     }
@@ -246,6 +252,7 @@ impl ObjectWriter<'_> {
             }
         }
         let mut ops = self.put.ops(&info, self.inline)?;
+        ops.extend(self.put.part_ops(info.uploaded));
         inner.set_flag(NamespaceFlag::FILES, caller).await?;
         if let Some((mut file, _)) = self.file {
             inner.set_flag(NamespaceFlag::OBJECT_PARTS, caller).await?;
@@ -263,7 +270,11 @@ impl ObjectWriter<'_> {
             ]);
             inner.metrics.uploaded.inc_by(bytes);
         }
-        Ok(inner.commit_object(caller, ops).await?.then_some(info))
+        let is_stored = inner.commit_object(caller, ops).await?;
+        if !is_stored && self.put.upload().is_some() {
+            return Err(StorageError::UploadGone);
+        }
+        Ok(is_stored.then_some(info))
     }
 }
 

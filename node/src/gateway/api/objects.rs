@@ -88,6 +88,7 @@ impl Api {
             expires: path::number(call.request.query_string(), "expires")?,
             ..PutObject::default()
         };
+        put.check_metadata().map_err(api_error)?;
         let writer = storage.put_object(caller(call, &namespace), put);
         let mut writer = writer.map_err(api_error)?;
         let (started, mut received) = (Instant::now(), 0);

@@ -3,7 +3,7 @@ import { host } from "orama:native";
 import { eachChunk } from "../body.js";
 import { bytesOf, concat, decode, encode } from "../bytes.js";
 import { Operation } from "../operations.js";
-import { ReadableStream, sized, streamOf } from "../streams/readable.js";
+import { ReadableStream, sized, stateOf, streamOf } from "../streams/readable.js";
 
 const CHUNK_BYTES = 512 * 1024;
 /** The most that one call can carry. */
@@ -77,6 +77,9 @@ export async function upload(request, value, checkSize) {
     checkSize?.(bytes.length);
     if (bytes.length <= CALL_MAX_BYTES) return call(request, bytes);
     value = [bytes];
+  } else if (value.locked || stateOf(value).isDisturbed) {
+    // Otherwise a retry would replace the value with the unread rest of the stream.
+    throw new TypeError("The stream is locked or has already been read. A retry needs a new stream.");
   }
   const pending = [];
   let [size, sent] = [0, 0];

@@ -56,6 +56,49 @@ const cases = {
     const upload = await bucket.createMultipartUpload("abandoned");
     return (await upload.uploadPart(1, filled(1000, 1))).partNumber;
   },
+  async late(bucket) {
+    const errors = [];
+    for (const end of ["abort", "complete"]) {
+      const upload = await bucket.createMultipartUpload("late");
+      const first = await upload.uploadPart(1, "first");
+      // The stream is read only after `uploadPart` has found the upload.
+      async function pull(stream) {
+        await upload[end]([first]);
+        stream.enqueue(filled(1000, 1));
+        stream.close();
+      }
+      const part = upload.uploadPart(2, new ReadableStream({ pull }, { highWaterMark: 0 }));
+      errors.push(await part.catch((error) => error.message.slice(-7)));
+    }
+    await bucket.delete("late");
+    return errors;
+  },
+  async reused(bucket, kv) {
+    const upload = await bucket.createMultipartUpload("reused");
+    const writes = [
+      (value) => bucket.put("reused", value),
+      (value) => kv.put("reused", value),
+      (value) => upload.uploadPart(1, value),
+    ];
+    const errors = new Set();
+    for (const write of writes) {
+      const streams = Array.from({ length: 4 }, () => new Response("value").body);
+      await write(streams[0]);
+      streams[1].getReader();
+      await streams[2].cancel();
+      const reader = streams[3].getReader();
+      await reader.read();
+      reader.releaseLock();
+      const response = new Response("value");
+      await response.text();
+      for (const stream of [...streams, response.body]) errors.add(await write(stream).catch((error) => error.name));
+    }
+    const stored = new Response("value", { headers: { "cache-control": "max-age=60" } });
+    await bucket.put("reused", stored.body);
+    errors.add(await caches.default.put("https://shop.example/", stored).catch((error) => error.name));
+    await upload.abort();
+    return [[...errors], await (await bucket.get("reused")).text(), await kv.get("reused")];
+  },
   async many(bucket) {
     const keys = Array.from({ length: 1000 }, (_, n) => `${n}`.padStart(1024, "k"));
     const customMetadata = { text: "m".repeat(8000) };
@@ -83,5 +126,5 @@ const cases = {
 };
 
 export default {
-  fetch: async (request, env) => Response.json(await cases[await request.text()](env.BUCKET)),
+  fetch: async (request, env) => Response.json(await cases[await request.text()](env.BUCKET, env.KV)),
 };

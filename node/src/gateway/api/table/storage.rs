@@ -66,7 +66,7 @@ pub(super) const ROUTES: &[Route] = &[
         .with(&[
             STORE,
             KEY,
-            query("metadata", "The metadata as the binding encodes it, up to 16 KiB."),
+            query("metadata", "JSON of up to 16 KiB. For R2, an object with `httpMetadata` and `customMetadata`."),
             query("expires", "When the key expires, in Unix milliseconds."),
         ])
         .takes(content)

@@ -1,0 +1,47 @@
+//! Checks that the bindings in `sdk/js/runtime/bindings/` can read metadata that they did not write. One unreadable
+//! entry would make their `list` throw.
+
+use std::collections::BTreeMap;
+
+use data_encoding::HEXLOWER_PERMISSIVE;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+
+use super::PutObject;
+use super::write::Checksum;
+use crate::storage::StorageError;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct R2Metadata {
+    #[serde(rename = "httpMetadata")]
+    _http: BTreeMap<String, String>,
+    #[serde(rename = "customMetadata")]
+    _custom: BTreeMap<String, IgnoredAny>,
+    checksum: Option<Checksum>,
+}
+
+impl PutObject {
+    /// Rejects metadata that is not in the format of the store's binding.
+    pub fn check_metadata(&self) -> Result<(), StorageError> {
+        let invalid = |rule: &str, error| StorageError::Invalid(format!("{rule}: {error}"));
+        if self.metadata.is_empty() {
+            return Ok(());
+        }
+        if self.store.starts_with("kv:") {
+            let parsed = serde_json::from_str::<IgnoredAny>(&self.metadata);
+            parsed.map_err(|error| invalid("KV metadata must be JSON", error))?;
+            return Ok(());
+        }
+        let rule = "R2 metadata must be a JSON object, in which httpMetadata and customMetadata are objects";
+        let parsed = serde_json::from_str::<R2Metadata>(&self.metadata);
+        if let Some(checksum) = parsed.map_err(|error| invalid(rule, error))?.checksum {
+            checksum.sha()?;
+            if HEXLOWER_PERMISSIVE.decode(checksum.hex.as_bytes()).is_err() {
+                let rule = "the checksum in R2 metadata must be hexadecimal";
+                return Err(StorageError::Invalid(rule.into()));
+            }
+        }
+        Ok(())
+    }
+}
