@@ -452,6 +452,17 @@ pub fn quote_identifier(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
+/// Whether a statement, without leading comments and its semicolon, is `PRAGMA optimize`, with or without a mask.
+pub fn is_optimize_pragma(statement: &str) -> bool {
+    let (keyword, rest) = statement.split_at_checked(6).unwrap_or_default();
+    let name = rest.split(['=', '(', '-', '/']).next().unwrap_or_default();
+    let (schema, name) = name.split_once('.').unwrap_or(("main", name));
+    keyword.eq_ignore_ascii_case("pragma")
+        && rest.starts_with(char::is_whitespace)
+        && schema.trim().eq_ignore_ascii_case("main")
+        && name.trim().eq_ignore_ascii_case("optimize")
+}
+
 #[cfg(test)]
 mod tests {
     use super::SqlRules;

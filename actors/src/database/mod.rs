@@ -11,6 +11,7 @@ mod fence;
 pub(crate) mod host;
 mod json;
 mod metrics;
+mod optimize;
 mod platform_tables;
 mod session;
 mod statements;
@@ -185,6 +186,7 @@ impl Sql {
         let span = Span::sql(caller.request_id, caller.namespace, statements);
         let mut has_limit = false;
         for op in ops.iter_mut().filter(|op| op.kind != OpKind::Own) {
+            optimize::rewrite(&mut op.sql);
             has_limit |= rewrite_limit(&mut op.sql)?;
         }
         let session_uses = self.prepare_writes(caller, &mut ops)?;
@@ -274,6 +276,7 @@ impl Sql {
     ) -> Result<QueryResponse, SqlError> {
         check::statements(queries.iter().map(|query| (&*query.sql, &*query.args)))?;
         for query in &mut queries {
+            optimize::rewrite(&mut query.sql);
             // A write that begins with WITH is first tried as a read, and must not fail with a syntax error.
             rewrite_limit(&mut query.sql)?;
         }

@@ -1,5 +1,6 @@
 //! The command-line grammar: all commands, flags and help texts.
 
+mod changes;
 mod db;
 mod function;
 mod operator;
@@ -166,7 +167,7 @@ pub enum Command {
     ///
     /// Existing namespaces are left unchanged. Restored namespaces stay paused until you run `orama namespace resume`.
     Restore(RestoreArgs),
-    /// Manage environments (named gateway URLs)
+    /// Manage environments (a gateway and a namespace under a name)
     #[command(subcommand, arg_required_else_help = true)]
     Env(EnvCommand),
     /// Log in to a gateway, issue tokens and configure end-user authentication
@@ -251,7 +252,7 @@ pub enum PubsubCommand {
 /// `orama env …`
 #[derive(Debug, Subcommand)]
 pub enum EnvCommand {
-    /// Add an environment, or change its URL
+    /// Add an environment, or change its URL; --namespace sets its namespace, as the first login otherwise does
     Add {
         /// The environment name
         name: String,
@@ -319,7 +320,7 @@ pub enum AuthCommand {
     /// Accept JWTs from OIDC providers such as Auth0, Keycloak, Supabase or Google
     #[command(subcommand, arg_required_else_help = true)]
     Issuers(IssuersCommand),
-    /// Remove the stored credentials for the gateway; with --namespace, only that namespace's key
+    /// Remove the stored credentials for the gateway, except other environments' keys; with --namespace, only that key
     Logout,
 }
 

@@ -9,10 +9,11 @@ use super::args::AuthCommand;
 use super::auth_providers;
 use super::client::Client;
 use super::credentials::{Credentials, Default as DefaultKey};
+use super::environments::Environments;
 use super::error::{CliError, Result};
 use super::output::short_time;
 use super::prompt;
-use super::target::Token;
+use super::target::{Target, Token};
 
 pub async fn run(app: &mut App, command: AuthCommand) -> Result<()> {
     match command {
@@ -79,6 +80,7 @@ async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<()> {
             "--namespace is {wanted:?} and the credential belongs to {namespace:?}"
         )));
     }
+    remember_namespace(app, &target, &namespace)?;
     Credentials::update(&app.home, |store| {
         store.set_key(&url, &namespace, &token, DefaultKey::Yes);
     })?;
@@ -90,8 +92,31 @@ async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<()> {
     app.out.body_or_line(&response, text)
 }
 
+/// Gives the environment the namespace of its first login. No later login changes it.
+fn remember_namespace(app: &App, target: &Target, namespace: &str) -> Result<()> {
+    let Some(name) = &target.environment else {
+        return Ok(());
+    };
+    Environments::update(&app.home, |all| {
+        match all.require(name)?.namespace.clone() {
+            None => {
+                all.set_namespace(name, namespace);
+                Ok(())
+            }
+            Some(own) if own == namespace || target.named_namespace().is_some() => Ok(()),
+            Some(own) => Err(CliError::Usage(format!(
+                "environment {name:?} uses namespace {own:?}, and the credential belongs to {namespace:?}; add \
+             `--namespace {namespace}` to store it as a further key, or first change the environment with \
+             `orama env add {name} {} --namespace {namespace}`",
+                target.key()
+            ))),
+        }
+    })
+}
+
 async fn whoami(app: &mut App) -> Result<()> {
     let target = app.target()?;
+    target.check_namespace_is_chosen()?;
     // Without any other credential, the admin token is used.
     let token = target
         .require_credential()
@@ -131,8 +156,17 @@ async fn whoami(app: &mut App) -> Result<()> {
 fn logout(app: &mut App) -> Result<()> {
     let target = app.target()?;
     let url = target.key();
-    let removed = Credentials::update(&app.home, |store| {
-        store.forget(&url, target.named_namespace())
+    let environments = Environments::load(&app.home)?;
+    // Logging out of one environment leaves the gateway's other environments logged in.
+    let mut kept = Vec::new();
+    if let Some(name) = &target.environment {
+        let own = environments.require(name)?.namespace.as_deref();
+        kept = environments.namespaces_at(&url);
+        kept.retain(|namespace| Some(*namespace) != own);
+    }
+    let removed = Credentials::update(&app.home, |store| match target.named_namespace() {
+        Some(namespace) => store.forget(&url, Some(namespace)),
+        None => store.forget_except(&url, &kept),
     })?;
     if app.vars.token.is_some() {
         app.out

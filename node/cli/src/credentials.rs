@@ -1,21 +1,21 @@
 //! Stored API keys and admin tokens: `credentials.json`, mode 0600. A credential belongs to the URL for which it was
 //! stored and is never sent to another one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 
-use super::environments::{base_url, normalized_url};
+use super::environments::{base_url, normalized_url, spellings};
 use super::error::Result;
 use super::files::Home;
 
 const FILE: &str = "credentials.json";
 const VERSION: &str = "2.0";
 
-/// Whether a stored key is used when no namespace is named.
+/// Whether a stored key is used when neither a flag nor an environment names a namespace.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Default {
     /// The key becomes the default.
@@ -114,17 +114,19 @@ impl Credentials {
             .find_map(|gateway| gateway.admin_token.as_deref())
     }
 
-    /// The stored entries of a gateway. `localhost` and `127.0.0.1` are treated as the same host.
+    /// The namespaces that have a key for a gateway.
+    pub fn namespaces(&self, url: &str) -> BTreeSet<&str> {
+        let keys = self
+            .entries_for(url)
+            .flat_map(|gateway| &gateway.credentials);
+        let usable = keys.filter(|c| !c.api_key.is_empty());
+        usable.map(|c| c.namespace.as_str()).collect()
+    }
+
+    /// The stored entries of a gateway, under any spelling of its URL.
     fn entries_for(&self, url: &str) -> impl Iterator<Item = &Gateway> {
-        const NAMES: [&str; 2] = ["http://localhost:", "http://127.0.0.1:"];
-        let port = |name: &&str| url.strip_prefix(*name);
-        let other = NAMES
-            .iter()
-            .find_map(port)
-            .map(|port| NAMES.map(|name| format!("{name}{port}")));
-        let others = other.into_iter().flatten().filter(|other| other != url);
-        let urls: Vec<String> = std::iter::once(url.to_owned()).chain(others).collect();
-        urls.into_iter().filter_map(|url| self.gateways.get(&url))
+        let urls = spellings(url).into_iter();
+        urls.filter_map(|url| self.gateways.get(&url))
     }
 
     /// Stores an API key, and replaces an earlier one of the same namespace.
@@ -149,6 +151,20 @@ impl Credentials {
 
     pub fn set_admin_token(&mut self, url: &str, token: &str) {
         self.gateways.entry(url.to_owned()).or_default().admin_token = Some(token.to_owned());
+    }
+
+    /// Removes the gateway's credentials, except the keys of these namespaces. Returns how many.
+    pub fn forget_except(&mut self, url: &str, kept: &[&str]) -> usize {
+        let Some(gateway) = self.gateways.get_mut(url).filter(|_| !kept.is_empty()) else {
+            return self.forget(url, None);
+        };
+        let mut removed = usize::from(gateway.admin_token.take().is_some());
+        for key in gateway.credentials.clone() {
+            if !kept.contains(&key.namespace.as_str()) {
+                removed += self.forget(url, Some(&key.namespace));
+            }
+        }
+        removed
     }
 
     /// Removes one namespace's key, or all credentials for the gateway. Returns how many.

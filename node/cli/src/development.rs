@@ -114,6 +114,7 @@ async fn register_in(
     };
     let active = Environments::update(&home, |all| {
         all.add(&environment, &url, "a node on this machine")?;
+        all.set_namespace(&environment, namespace);
         if !is_local_taken {
             all.activate(&environment)?;
         }

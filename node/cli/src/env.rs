@@ -1,11 +1,12 @@
 //! `orama env …`: adds, selects, lists and removes environments.
 
+use orama_proto::Namespace;
 use serde_json::json;
 
 use super::App;
 use super::args::EnvCommand;
 use super::environments::{Environment, Environments};
-use super::error::Result;
+use super::error::{CliError, Result};
 use super::table::Table;
 
 pub fn run(app: &mut App, command: EnvCommand) -> Result<()> {
@@ -16,7 +17,12 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<()> {
             description,
         } => {
             let is_new = Environments::update(&app.home, |environments| {
-                environments.add(&name, &url, &description)
+                let is_new = environments.add(&name, &url, &description)?;
+                if let Some(namespace) = &app.global.namespace {
+                    Namespace::parse(namespace).map_err(|e| CliError::Usage(e.to_string()))?;
+                    environments.set_namespace(&name, namespace);
+                }
+                Ok(is_new)
             })?;
             let environments = Environments::load(&app.home)?;
             if app.out.json() {
@@ -45,12 +51,13 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<()> {
                     .out
                     .value(&json!({"count": list.len(), "environments": list}));
             }
-            let mut table = Table::new(&["ACTIVE", "NAME", "URL", "DESCRIPTION"]);
+            let mut table = Table::new(&["ACTIVE", "NAME", "URL", "NAMESPACE", "DESCRIPTION"]);
             for entry in environments.all() {
                 table.row([
                     if entry.is_active { "*" } else { "" }.to_owned(),
                     entry.name.clone(),
                     entry.gateway_url.clone(),
+                    entry.namespace.clone().unwrap_or_default(),
                     entry.description.clone(),
                 ]);
             }
@@ -72,12 +79,16 @@ fn current(app: &mut App, switched: bool) -> Result<()> {
         return app.out.value(&json!({
             "name": target.environment,
             "gateway_url": target.key(),
+            "namespace": target.namespace().ok(),
             "source": target.source,
         }));
     }
     let url = target.key();
     match &target.environment {
-        Some(name) => app.out.line(format!("{name}  {url}")),
+        Some(name) => match target.namespace() {
+            Ok(namespace) => app.out.line(format!("{name}  {url}  {namespace}")),
+            Err(_) => app.out.line(format!("{name}  {url}")),
+        },
         None => {
             if switched {
                 app.out.warn(format_args!(
@@ -94,6 +105,7 @@ fn to_json(entry: &Environment) -> serde_json::Value {
     json!({
         "name": entry.name,
         "gateway_url": entry.gateway_url,
+        "namespace": entry.namespace,
         "description": entry.description,
         "is_active": entry.is_active,
     })

@@ -1,4 +1,4 @@
-//! Environments (named gateway URLs), stored in `environments.json`.
+//! Environments (a gateway URL and a namespace under a name), stored in `environments.json`.
 
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
@@ -17,6 +17,9 @@ const LOCAL_URL: &str = "http://localhost:6001";
 pub struct Environment {
     pub name: String,
     pub gateway_url: String,
+    /// Set by the first login, and changed only by `orama env add`. Releases before 0.2.19 did not store it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
     #[serde(default)]
     pub description: String,
     /// Whether it is the active environment, which commands use.
@@ -104,6 +107,19 @@ impl Environments {
         Ok(false)
     }
 
+    pub fn set_namespace(&mut self, name: &str, namespace: &str) {
+        if let Some(environment) = self.environments.iter_mut().find(|e| e.name == name) {
+            environment.namespace = Some(namespace.to_owned());
+        }
+    }
+
+    /// The namespaces that the environments of a gateway use.
+    pub fn namespaces_at(&self, url: &str) -> Vec<&str> {
+        let urls = spellings(url);
+        let at_gateway = self.all().iter().filter(|e| urls.contains(&e.gateway_url));
+        at_gateway.filter_map(|e| e.namespace.as_deref()).collect()
+    }
+
     pub fn activate(&mut self, name: &str) -> Result<()> {
         self.require(name)?;
         self.active_environment = name.to_owned();
@@ -133,6 +149,7 @@ fn entry(name: &str, url: &str, description: &str) -> Environment {
     Environment {
         name: name.to_owned(),
         gateway_url: url.to_owned(),
+        namespace: None,
         description: description.to_owned(),
         is_active: false,
         other: Map::new(),
@@ -187,6 +204,20 @@ pub fn base_url(text: &str) -> Result<Url> {
 /// default port, no slash at the end.
 pub fn normalized_url(url: &Url) -> String {
     url.as_str().trim_end_matches('/').to_owned()
+}
+
+/// A normalised URL, followed by its alias if it has one: `localhost` and `127.0.0.1` are the same host.
+pub fn spellings(url: &str) -> Vec<String> {
+    const NAME: &str = "http://localhost:";
+    const ADDRESS: &str = "http://127.0.0.1:";
+    let mut urls = vec![url.to_owned()];
+    for (prefix, alias) in [(NAME, ADDRESS), (ADDRESS, NAME)] {
+        urls.extend(
+            url.strip_prefix(prefix)
+                .map(|port| format!("{alias}{port}")),
+        );
+    }
+    urls
 }
 
 #[cfg(test)]

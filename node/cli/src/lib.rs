@@ -175,6 +175,13 @@ fn run_blocking(global: GlobalArgs, command: Command, out: &mut Output) -> Resul
 /// Runs a command. If a credential is missing and the local node is not running, reports the latter, because a new user
 /// has to start a node first.
 async fn run(app: &mut App, command: Command) -> Result<()> {
+    if command.changes_data() {
+        let target = app.target()?;
+        target.check_namespace_is_chosen()?;
+        if let Some(line) = target.announcement() {
+            app.out.progress(line);
+        }
+    }
     let variable = command.credential_variable();
     let mut result = dispatch(app, command).await;
     if let Some(variable) = variable.filter(|name| app.vars.has_credential(name)) {

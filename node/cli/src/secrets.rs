@@ -39,7 +39,7 @@ pub async fn run(app: &mut App, command: SecretsCommand) -> Result<()> {
             let text = format!("Secret \"{name}\" set successfully.");
             app.out.body_or_line(&response, text)
         }
-        SecretsCommand::Import { file, overwrite } => import::run(app, &file, overwrite).await,
+        SecretsCommand::Import { file, overwrite } => import::run(app, file, overwrite).await,
         SecretsCommand::List { used } => {
             let client = app.client()?;
             let query: &[_] = if used { &[("used", "1")] } else { &[] };

@@ -2,14 +2,16 @@
 //! sent to the wrong gateway.
 //!
 //! URL: `--api-url`, `--env`, ORAMA_API_URL or ORAMA_GATEWAY_URL, the active environment. Credential: ORAMA_TOKEN, else
-//! the one that is stored for that URL.
+//! the one that is stored for that URL and namespace. Namespace: `--namespace`, the environment's, the last login's.
+
+use std::collections::BTreeSet;
 
 use reqwest::Url;
 use zeroize::Zeroizing;
 
 use super::args::GlobalArgs;
 use super::credentials::{Credentials, namespace_of};
-use super::environments::{Environments, base_url, normalized_url};
+use super::environments::{Environments, LOCAL, base_url, normalized_url};
 use super::error::{CliError, Result};
 use super::files::Home;
 
@@ -82,7 +84,12 @@ pub struct Target {
     namespace: Option<String>,
     token: Option<Token>,
     admin_token: Option<Token>,
+    /// The namespace of the credential or of the environment.
     stored_namespace: Option<String>,
+    /// Why no stored key was chosen. Commands that need only the admin token still work.
+    ambiguity: Option<String>,
+    /// Whether the user may have another namespace in mind.
+    is_mistakable: bool,
 }
 
 impl Target {
@@ -94,33 +101,69 @@ impl Target {
         let key = normalized_url(&url);
         let stored = Credentials::load(home)?;
         let namespace = global.namespace.clone();
-        let credential = stored.key(&key, namespace.as_deref());
-        let token = match &vars.token {
-            Some(token) => {
-                if let (Some(wanted), Some(claimed)) = (&namespace, namespace_of(token))
-                    && *wanted != claimed
-                {
-                    return Err(CliError::Usage(format!(
-                        "--namespace is {wanted:?} and ORAMA_TOKEN belongs to {claimed:?}"
-                    )));
-                }
-                Some(token.clone())
+        let entry = environment
+            .as_deref()
+            .and_then(|name| environments.find(name));
+        let remembered = entry.and_then(|entry| entry.namespace.as_deref());
+        let wanted = namespace.as_deref().or(remembered);
+        let logins = stored.namespaces(&key);
+        let mut ambiguity = None;
+        let (token, stored_namespace) = if let Some(token) = &vars.token {
+            let claimed = namespace_of(token);
+            if let Some(claimed) = &claimed {
+                check_token(global, remembered, claimed)?;
             }
-            None => credential.map(|c| Zeroizing::new(c.api_key().to_owned())),
+            (Some(token.clone()), claimed)
+        } else if let (Some(entry), None) = (entry, wanted)
+            && is_ambiguous(&logins, &environments.namespaces_at(&key))
+        {
+            let name = &entry.name;
+            let logins = Vec::from_iter(logins.iter().copied()).join(", ");
+            ambiguity = Some(format!(
+                "environment {name:?} has no namespace yet, and {key} has logins for: {logins}; choose one with \
+                 `orama env add {name} {key} --namespace NAME`, or run `orama auth login --env {name}`"
+            ));
+            (None, None)
+        } else {
+            let credential = stored.key(&key, wanted);
+            let token = credential.map(|c| Token::new(c.api_key().to_owned()));
+            let owner = wanted.or(credential.map(|c| c.namespace.as_str()));
+            (token, owner.map(str::to_owned))
         };
+        let used = stored_namespace.as_deref();
+        let mut known = logins.iter().copied().chain(remembered);
+        let is_mistakable = known.any(|other| Some(other) != used)
+            || environment.as_deref().is_some_and(|name| name != LOCAL);
         let stored_admin_token = || Some(Token::new(stored.admin_token(&key)?.to_owned()));
         Ok(Self {
             source,
             environment,
-            stored_namespace: match &vars.token {
-                Some(token) => namespace_of(token),
-                None => credential.map(|c| c.namespace.clone()),
-            },
+            stored_namespace,
             admin_token: vars.admin_token.clone().or_else(stored_admin_token),
             namespace,
             token,
             url,
+            ambiguity,
+            is_mistakable,
         })
+    }
+
+    /// Fails if the environment has no namespace, and using a stored key would be a guess.
+    pub fn check_namespace_is_chosen(&self) -> Result<()> {
+        match &self.ambiguity {
+            Some(problem) => Err(CliError::Usage(problem.clone())),
+            None => Ok(()),
+        }
+    }
+
+    /// The line that precedes a change of data. There is none if the CLI knows of no other target.
+    pub fn announcement(&self) -> Option<String> {
+        let namespace = self.namespace().ok().filter(|_| self.is_mistakable)?;
+        let mut line = format!("Namespace {namespace:?} at {}", self.key());
+        if let Some(environment) = &self.environment {
+            line += &format!(" (environment {environment})");
+        }
+        Some(line)
     }
 
     /// The normalised URL under which credentials are stored.
@@ -146,6 +189,7 @@ impl Target {
     /// # Errors
     /// When neither the flag nor the credential names a namespace.
     pub fn namespace(&self) -> Result<&str> {
+        self.check_namespace_is_chosen()?;
         self.namespace
             .as_deref()
             .or(self.stored_namespace.as_deref())
@@ -159,9 +203,10 @@ impl Target {
 
     /// The credential of a namespace, or an error.
     pub fn require_credential(&self) -> Result<Token> {
+        self.check_namespace_is_chosen()?;
         self.token.clone().ok_or_else(|| {
             let url = self.key();
-            CliError::NoCredential(match &self.namespace {
+            CliError::NoCredential(match self.namespace().ok() {
                 Some(name) => format!("no credential for namespace {name:?} is stored for {url}"),
                 None => format!("no credential is stored for {url}"),
             })
@@ -174,6 +219,27 @@ impl Target {
             .clone()
             .ok_or_else(|| CliError::Operator(self.key()))
     }
+}
+
+/// Whether an environment without a namespace would have to guess: there are several logins, or the only one belongs
+/// to another environment.
+fn is_ambiguous(logins: &BTreeSet<&str>, of_environments: &[&str]) -> bool {
+    logins.len() > 1 || of_environments.iter().any(|taken| logins.contains(taken))
+}
+
+/// Fails if a flag asks for another namespace than the one of ORAMA_TOKEN.
+fn check_token(global: &GlobalArgs, remembered: Option<&str>, claimed: &str) -> Result<()> {
+    let (subject, wanted) = match (&global.namespace, &global.environment, remembered) {
+        (Some(wanted), _, _) => ("--namespace".to_owned(), wanted.as_str()),
+        (None, Some(name), Some(wanted)) => (format!("the namespace of --env {name}"), wanted),
+        _ => return Ok(()),
+    };
+    if wanted == claimed {
+        return Ok(());
+    }
+    Err(CliError::Usage(format!(
+        "{subject} is {wanted:?} and ORAMA_TOKEN belongs to {claimed:?}"
+    )))
 }
 
 fn choose_url(

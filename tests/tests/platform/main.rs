@@ -10,6 +10,7 @@ mod console_port;
 mod crash;
 mod damage;
 mod development;
+mod environments;
 mod limits;
 mod memory;
 mod metering;

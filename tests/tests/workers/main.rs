@@ -1,9 +1,12 @@
 //! Black-box tests of Wrangler projects: their configuration, bindings and runtime APIs.
 
 mod assets;
+mod cache_scopes;
 mod caches;
+mod declarations;
 mod frameworks;
 mod kv_and_r2;
+mod migrations;
 mod miniflare;
 mod object_durability;
 mod projects;

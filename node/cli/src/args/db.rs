@@ -57,7 +57,7 @@ pub enum DbCommand {
     ///
     /// Migrations are the files NAME.sql or NAME/migration.sql, applied in name order. Each is applied atomically and
     /// exactly once, even when several pipelines run this command concurrently. Applied migrations are recorded in the
-    /// table orama_migrations.
+    /// table orama_migrations. In a Wrangler project, the files are chosen and ordered as Wrangler does it.
     Migrate(MigrateArgs),
     /// Show the statements with the highest total time since the nodes started, including those run by functions
     Slow {
@@ -238,6 +238,9 @@ pub struct ImportArgs {
     /// The CSV delimiter, such as ';' or tab [default: detected]
     #[arg(long, value_name = "CHARACTER", value_parser = separator, requires = "table")]
     pub separator: Option<char>,
+    /// Ignore the first N lines of a CSV file, such as a title above the header
+    #[arg(long, value_name = "N", requires = "table")]
+    pub skip_lines: Option<usize>,
     /// Commit rows to an existing table in short transactions, so that other writers wait less; the import is then not
     /// atomic. Always on for more than 500,000 CSV rows. With --replace, the table is dropped first
     #[arg(long, alias = "in-parts", requires = "table")]
@@ -248,6 +251,9 @@ pub struct ImportArgs {
     /// Column types for a new table, such as zip=TEXT: TEXT, INTEGER, REAL, BOOLEAN or BLOB
     #[arg(long, value_name = "COLUMN=TYPE", value_delimiter = ',', value_parser = column_type, requires = "table")]
     pub types: Vec<ColumnType>,
+    /// Whether another command made the file, so that the user cannot resume its import.
+    #[arg(skip)]
+    pub is_temporary: bool,
 }
 
 /// A column type from `--types`.
@@ -280,6 +286,9 @@ pub struct MigrateArgs {
     /// List the pending migrations without applying them
     #[arg(long)]
     pub dry_run: bool,
+    /// Let migrations drop or empty tables with rows, although the database has no record of earlier migrations
+    #[arg(long)]
+    pub allow_data_loss: bool,
 }
 
 fn separator(text: &str) -> Result<char, String> {

@@ -208,6 +208,9 @@ pub struct DeployAllArgs {
     /// Skip the builds and deploy each existing function.wasm
     #[arg(long)]
     pub no_build: bool,
+    /// Let migrations drop or empty tables with rows, although the database has no record of earlier migrations
+    #[arg(long)]
+    pub allow_data_loss: bool,
     /// Set by `orama dev`, which deploys while files are being edited
     #[arg(long, hide = true)]
     pub dev: bool,
@@ -415,9 +418,8 @@ pub enum SecretsCommand {
     },
     /// Set the secrets of a dotenv file, such as Wrangler's .dev.vars
     Import {
-        /// A file of NAME=VALUE lines
-        #[arg(default_value = ".dev.vars")]
-        file: PathBuf,
+        /// A file of NAME=VALUE lines [default: Wrangler's choice: .dev.vars.ENV, else .dev.vars, else the .env files]
+        file: Option<PathBuf>,
         /// Also replace the secrets that are set already
         #[arg(long)]
         overwrite: bool,

@@ -62,6 +62,8 @@ pub(super) async fn run(app: &mut App, args: CopyArgs, interrupt: &mut Interrupt
             from.name
         )));
     }
+    app.out
+        .progress(format_args!("From namespace {} to {}", from.name, to.name));
     let existing: Vec<SchemaObject> = query_rows(&to.client, LIST_OBJECTS, &[]).await?;
     if !existing.is_empty() {
         let question = format!(
@@ -84,9 +86,14 @@ pub(super) async fn run(app: &mut App, args: CopyArgs, interrupt: &mut Interrupt
     let import = ImportArgs {
         file: copy.0.clone(),
         from: 1,
+        is_temporary: true,
         ..ImportArgs::default()
     };
-    import::run(app, &to.client, import, interrupt).await
+    let imported = import::run(app, &to.client, import, interrupt).await;
+    imported.map_err(|error| match error {
+        CliError::StdoutClosed => error,
+        error => error.and("the copy is incomplete: run the command again"),
+    })
 }
 
 /// Drops a table or a view, even if foreign keys refer to it.

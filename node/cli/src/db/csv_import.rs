@@ -47,6 +47,7 @@ pub(super) async fn run(
         separator: args.separator,
         null: args.null.clone(),
         from: args.from,
+        skip_lines: args.skip_lines.unwrap_or(0),
     };
     progress::reading(app, &args.file);
     let parsed = blocking(move || {

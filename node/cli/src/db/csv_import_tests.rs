@@ -106,6 +106,35 @@ fn malformed_csv_error_names_the_line() {
 }
 
 #[test]
+fn title_lines_are_skipped_and_line_numbers_stay() {
+    for title in [
+        "Sales\n\n",
+        "Sales;;\r\n;;\r\n",
+        "Sales, costs, tax, total\rof 2026\r",
+        "\"An open quote\nx\n",
+        "sep=;\nSales\n",
+    ] {
+        let text = format!("{title}a;b\n1;2\n");
+        let error = csv(&text).unwrap_err().to_string();
+        let names_flag = error.contains("--skip-lines");
+        assert!(names_flag || title.starts_with('"'), "{title:?}: {error}");
+        let skipping = |skip_lines| {
+            let options = CsvOptions {
+                skip_lines,
+                ..CsvOptions::default()
+            };
+            CsvFile::parse(text.clone().into_bytes(), options)
+        };
+        let file = skipping(2).unwrap();
+        let columns = file.infer_columns(&[]).unwrap();
+        let rows: Vec<_> = file.rows(&columns).map(Result::unwrap).collect();
+        let values = [1, 2].map(orama_proto::sql::SqlValue::Integer);
+        assert_eq!(rows, [(4, values.to_vec())], "{title:?}");
+        assert_eq!(skipping(usize::MAX).unwrap_err(), CsvError::Empty);
+    }
+}
+
+#[test]
 fn types_flag_overrides_inferred_types() {
     let text = "id,zip,amount\n1,1010,NA\n2,2020,1.5\n";
     let types = |pairs: &[(&str, &str)]| -> Vec<ColumnType> {

@@ -59,10 +59,11 @@ pub(super) async fn run(
             if args.separator.is_some()
                 || (args.chunked && !args.replace)
                 || args.null.is_some()
+                || args.skip_lines.is_some()
                 || !args.types.is_empty() =>
         {
             return Err(CliError::Usage(
-                "--separator, --null, --types and --chunked without --replace are only for CSV files".into(),
+                "--separator, --skip-lines, --null, --types and --chunked without --replace are only for CSV files".into(),
             ));
         }
         (None, Err(error)) => {
@@ -103,6 +104,7 @@ pub(super) async fn run(
     }
     let mut import = Import::new(client, &TRANSACTION, summary);
     import.from = args.from;
+    import.can_resume = !args.is_temporary;
     import.send_all(app, &args.file, source, interrupt).await?;
     if import.skipped_foreign_keys {
         check_foreign_keys(app, client).await;
@@ -110,7 +112,8 @@ pub(super) async fn run(
     report(app, summary, import.statements, import.transactions, false)
 }
 
-/// Imports a whole file through `endpoint` instead of the tenant's transaction endpoint.
+/// Imports a whole file through `endpoint` instead of the tenant's transaction endpoint. The caller adds its own advice
+/// to errors.
 pub(crate) async fn import_through(
     app: &mut App,
     client: &Client,
@@ -120,6 +123,7 @@ pub(crate) async fn import_through(
     let path = file.to_owned();
     let (source, summary) = blocking(move || open_and_check(&path, None, None)).await??;
     let mut import = Import::new(client, endpoint, summary);
+    import.can_resume = false;
     import
         .send_all(app, file, source, &mut Interrupt::Elsewhere)
         .await
@@ -213,6 +217,8 @@ struct Import<'a> {
     skipped_foreign_keys: bool,
     /// Whether to stop after the current transaction.
     is_interrupted: bool,
+    /// Whether the user has the file, and can resume with `--from`.
+    can_resume: bool,
 }
 
 impl<'a> Import<'a> {
@@ -227,6 +233,7 @@ impl<'a> Import<'a> {
             last: None,
             skipped_foreign_keys: false,
             is_interrupted: false,
+            can_resume: true,
         }
     }
 
@@ -314,6 +321,9 @@ impl<'a> Import<'a> {
         let (Some(first), Some(last)) = (positions.first(), positions.last()) else {
             return error;
         };
+        if !self.can_resume {
+            return error;
+        }
         let is_rolled_back = matches!(&error, CliError::Api(failure) if failure.changed_nothing());
         let resume_advice = self.resume_advice();
         let outcome = if is_rolled_back {
@@ -358,6 +368,9 @@ impl<'a> Import<'a> {
     }
 
     fn resume_advice(&self) -> String {
+        if !self.can_resume {
+            return String::new();
+        }
         let summary = self.committed_summary();
         match self.last {
             None => summary,

@@ -3,15 +3,22 @@
 //! Each file runs as one transaction, which also records the file in the table `orama_migrations`. A migration is
 //! therefore applied atomically and exactly once, even with concurrent runs.
 
+mod data_loss;
+mod files;
+mod glob;
+
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use encoding_rs::UTF_8;
-use orama_proto::sql::{OpKind, SqlOp, SqlValue};
+use orama_proto::sql::{OpKind, SqlOp, SqlValue, quote_identifier};
 use ring::digest::{SHA256, digest};
 use serde::Deserialize;
 use serde_json::json;
 
+use self::data_loss::Tracker;
+pub(crate) use self::files::{D1Rules, Migrations};
+use self::files::{Migration, NESTED_FILE};
 use super::import::{
     Batch, StatementPosition, blocking, read_transaction, read_transaction_verbatim,
 };
@@ -27,10 +34,8 @@ use crate::text::into_text;
 const CREATE_TABLE: &str = "CREATE TABLE IF NOT EXISTS orama_migrations(name TEXT PRIMARY KEY, digest TEXT NOT NULL, applied_at TEXT NOT NULL DEFAULT CURRENT_TIMESTAMP)";
 const LIST_APPLIED: &str = "SELECT name, digest FROM orama_migrations";
 const NO_TABLE: &str = "no such table: orama_migrations";
-/// The suffix of down migrations, which are ignored.
-const DOWN_SUFFIX: &str = ".down.sql";
-/// The file name that tools with one directory per migration use.
-const NESTED_FILE_NAME: &str = "migration.sql";
+const LIST_TABLES: &str =
+    "SELECT lower(name) AS name FROM sqlite_schema WHERE type IN ('table', 'view')";
 
 /// The tables in which Wrangler, Drizzle and Prisma record migrations, and the queries for their names or hashes.
 const OTHER_TOOLS: [(&str, &str); 3] = [
@@ -45,12 +50,6 @@ const OTHER_TOOLS: [(&str, &str); 3] = [
     ),
 ];
 
-/// A migration file.
-struct Migration {
-    name: String,
-    path: PathBuf,
-}
-
 impl Migration {
     /// Whether another tool has recorded its name, its path or the hash of its text.
     fn is_recorded_in(&self, records: &BTreeSet<String>) -> Result<bool> {
@@ -62,12 +61,18 @@ impl Migration {
         // Try both LF and CRLF, because git may have converted the line ends since the hash was recorded.
         let lf = text.replace("\r\n", "\n");
         let hashes = [&text[..], &lf, &lf.replace('\n', "\r\n")].map(sha256);
-        let names = [
-            self.name.clone(),
-            format!("{}/{NESTED_FILE_NAME}", self.name),
-        ];
+        let names = [self.name.clone(), format!("{}{NESTED_FILE}", self.name)];
         Ok(names.iter().chain(&hashes).any(|it| records.contains(it)))
     }
+}
+
+/// How a run treats the pending migrations.
+#[derive(Clone, Copy)]
+pub(crate) struct MigrateOptions {
+    pub(crate) dry_run: bool,
+    /// Set by `orama dev`, which migrates while files are being edited.
+    pub(crate) is_dev: bool,
+    pub(crate) allow_data_loss: bool,
 }
 
 /// The result of a run or a dry run.
@@ -79,14 +84,27 @@ pub(crate) struct MigrationReport {
 }
 
 pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Result<()> {
-    let MigrateArgs { mut dir, dry_run } = args;
-    if dir.is_none() && wrangler::is_project(Path::new(".")) {
-        let project = Project::open(Path::new("."), app.target()?.environment.as_deref())?;
-        dir = d1::migrations_dir(&project)?;
-        d1::check_single(client, &[project]).await?;
+    let dry_run = args.dry_run;
+    let mut projects = Vec::new();
+    if wrangler::is_project(Path::new(".")) {
+        let environment = app.target()?.environment;
+        projects.push(Project::open(Path::new("."), environment.as_deref())?);
     }
-    let dir = dir.unwrap_or_else(|| "migrations".into());
-    let MigrationReport { names, before } = migrate(app, client, dir, dry_run, false).await?;
+    let mut of_project = None;
+    if let (None, [project]) = (&args.dir, projects.as_slice()) {
+        of_project = d1::migrations(project)?;
+        d1::check_single(client, &projects).await?;
+    }
+    let source = match of_project {
+        Some(source) => source,
+        None => d1::migrations_in(args.dir.unwrap_or_else(|| "migrations".into()), &projects)?,
+    };
+    let options = MigrateOptions {
+        dry_run,
+        is_dev: false,
+        allow_data_loss: args.allow_data_loss,
+    };
+    let MigrationReport { names, before } = migrate(app, client, source, options).await?;
     if app.out.json() {
         let key = if dry_run { "pending" } else { "applied" };
         return app.out.value(&json!({ key: names, "before": before }));
@@ -104,18 +122,37 @@ pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Re
 pub(crate) async fn migrate(
     app: &mut App,
     client: &Client,
-    dir: PathBuf,
-    dry_run: bool,
-    is_dev: bool,
+    source: Migrations,
+    options: MigrateOptions,
 ) -> Result<MigrationReport> {
-    let migrations = blocking(move || find(&dir)).await??;
+    let own_table = source.d1.as_ref().and_then(|rules| rules.table.clone());
+    let found = blocking(move || source.find()).await??;
     let applied = applied_digests(client).await?;
-    let has_unapplied = migrations.iter().any(|it| !applied.contains_key(&it.name));
-    let other_tool_records = match has_unapplied {
-        true => applied_by_other_tools(client).await?,
-        false => BTreeSet::new(),
-    };
-    let (mut pending, mut before) = (Vec::new(), applied.len());
+    let (migrations, omitted) = found.select(&applied);
+    let mut tables = BTreeSet::new();
+    if migrations
+        .iter()
+        .chain(&omitted)
+        .any(|it| !applied.contains_key(&it.name))
+    {
+        tables = names(client, LIST_TABLES).await?;
+    }
+    let other_tool_records = applied_by_other_tools(client, &tables, own_table.as_deref()).await?;
+    if migrations.is_empty() {
+        app.out.warn(
+            "no file in migrations_dir matches migrations_pattern, which is *.sql by default",
+        );
+    }
+    for file in omitted {
+        if !file.is_recorded_in(&other_tool_records)? {
+            app.out.warn(format_args!(
+                "{} is not applied, as in Wrangler: without a migrations_pattern, migrations are the regular files *.sql",
+                file.relative
+            ));
+        }
+    }
+    let mut pending = Vec::new();
+    let mut before = applied.len();
     for migration in migrations {
         let path = migration.path.clone();
         if !applied.contains_key(&migration.name)
@@ -148,18 +185,40 @@ pub(crate) async fn migrate(
     }
     // Tools create a migration with only a comment, and it could not be filled in once it is applied.
     while let Some((Migration { name, .. }, ..)) =
-        pending.pop_if(|(_, batch, _)| is_dev && batch.positions.is_empty())
+        pending.pop_if(|(_, batch, _)| options.is_dev && batch.positions.is_empty())
     {
         app.out
             .progress(format_args!("{name} has no statements yet"));
     }
+    if before == 0 && !options.allow_data_loss {
+        let mut tracker = Tracker::new(client, &tables);
+        for (migration, batch, _) in &pending {
+            let Some(table) = tracker.lost_table(batch).await? else {
+                continue;
+            };
+            // The rows may come from a concurrent run.
+            if applied_digests(client).await?.is_empty() {
+                return Err(data_loss_error(migration, &table));
+            }
+        }
+    }
     let names = pending.iter().map(|(m, ..)| m.name.clone()).collect();
-    if !dry_run {
+    if !options.dry_run {
         for (migration, batch, digest) in pending {
             apply(app, client, &migration, batch, &digest).await?;
         }
     }
     Ok(MigrationReport { names, before })
+}
+
+fn data_loss_error(migration: &Migration, table: &str) -> CliError {
+    CliError::Failed(format!(
+        "{} would drop or empty the table {table:?}, which has rows, and the database has no record of these \
+         migrations; nothing was changed. If the database was imported, import its table of migrations too \
+         (d1_migrations, or the migrations_table of the Wrangler file). To delete the rows, run `orama db migrate` or \
+         `orama deploy` with --allow-data-loss",
+        migration.name
+    ))
 }
 
 /// How a file compares with the digest that was recorded for it.
@@ -269,18 +328,28 @@ struct Row {
     digest: String,
 }
 
-/// The migration names or hashes that [`OTHER_TOOLS`] recorded in this database, typically before it was imported.
-async fn applied_by_other_tools(client: &Client) -> Result<BTreeSet<String>> {
-    let names = async |sql: &str| {
-        let rows: Vec<Row> = select(client, &Statement::plain(sql)).await?;
-        Ok::<_, CliError>(BTreeSet::from_iter(rows.into_iter().map(|row| row.name)))
-    };
-    let tables = names("SELECT name FROM sqlite_schema WHERE name GLOB '*_migrations'").await?;
+/// Runs a query with the column `name`.
+async fn names(client: &Client, sql: &str) -> Result<BTreeSet<String>> {
+    let rows: Vec<Row> = select(client, &Statement::plain(sql)).await?;
+    Ok(rows.into_iter().map(|row| row.name).collect())
+}
+
+/// The migration names or hashes in the tables of [`OTHER_TOOLS`] and in a project's `migrations_table`, typically from
+/// before the database was imported. `tables` are the existing tables.
+async fn applied_by_other_tools(
+    client: &Client,
+    tables: &BTreeSet<String>,
+    own_table: Option<&str>,
+) -> Result<BTreeSet<String>> {
     let mut records = BTreeSet::new();
     for (table, sql) in OTHER_TOOLS {
         if tables.contains(table) {
-            records.extend(names(sql).await?);
+            records.extend(names(client, sql).await?);
         }
+    }
+    if let Some(table) = own_table.filter(|it| tables.contains(&it.to_ascii_lowercase())) {
+        let sql = format!("SELECT name AS name FROM {}", quote_identifier(table));
+        records.extend(names(client, &sql).await?);
     }
     Ok(records)
 }
@@ -294,36 +363,6 @@ async fn applied_digests(client: &Client) -> Result<BTreeMap<String, String>> {
     }
 }
 
-/// The migrations of a directory, in the order of their names: `NAME.sql`, or `NAME/migration.sql`. Blocks.
-fn find(dir: &Path) -> Result<Vec<Migration>> {
-    let read_error = || CliError::file("cannot read", dir);
-    let mut found = Vec::new();
-    for entry in std::fs::read_dir(dir).map_err(read_error())? {
-        let path = entry.map_err(read_error())?.path();
-        let Some(name) = path.file_name().and_then(|name| name.to_str()) else {
-            continue;
-        };
-        let name = name.to_owned();
-        let nested_file = path.join(NESTED_FILE_NAME);
-        if name.to_ascii_lowercase().ends_with(".sql") && !name.ends_with(DOWN_SUFFIX) {
-            found.push(Migration { name, path });
-        } else if nested_file.is_file() {
-            found.push(Migration {
-                name,
-                path: nested_file,
-            });
-        }
-    }
-    found.sort_by(|a, b| a.name.cmp(&b.name));
-    match found.is_empty() {
-        true => Err(CliError::Usage(format!(
-            "{} has no migrations: expected files such as 001_users.sql",
-            dir.display()
-        ))),
-        false => Ok(found),
-    }
-}
-
 /// The digest of a file's statements, without the comments between them.
 fn digest_of(batch: &Batch) -> String {
     sha256(batch.json())
@@ -334,130 +373,4 @@ fn sha256(text: &str) -> String {
 }
 
 #[cfg(test)]
-mod tests {
-    use crate::harness::run_mocked;
-
-    const NONE_YET: (u16, &str) = (
-        400,
-        r#"{"error":"no such table: orama_migrations","code":"VALIDATION_FAILED"}"#,
-    );
-    const NO_ROWS: (u16, &str) = (200, r#"{"items":[]}"#);
-    const OK: (u16, &str) = (200, r#"{"status":"ok"}"#);
-
-    #[tokio::test]
-    async fn each_migration_is_applied_and_recorded_in_one_transaction() {
-        let dir = tempfile::tempdir().unwrap();
-        let many: String = (0..150)
-            .map(|n| format!("INSERT INTO t VALUES({n});\n"))
-            .collect();
-        std::fs::write(dir.path().join("002_rows.sql"), many).unwrap();
-        std::fs::write(dir.path().join("001_t.sql"), "CREATE TABLE t(n);").unwrap();
-        std::fs::write(dir.path().join("001_t.down.sql"), "DROP TABLE t;").unwrap();
-        std::fs::create_dir(dir.path().join("003_prisma")).unwrap();
-        let prisma = "PRAGMA defer_foreign_keys=ON;\nPRAGMA foreign_keys=OFF;\nDROP TABLE t;\nPRAGMA foreign_keys=ON;\n";
-        std::fs::write(dir.path().join("003_prisma/migration.sql"), prisma).unwrap();
-        let path = dir.path().to_str().unwrap();
-        let outcome = run_mocked(
-            &["db", "migrate", path],
-            vec![NONE_YET, NO_ROWS, OK, OK, OK],
-        )
-        .await;
-        outcome.result.unwrap();
-        assert_eq!(
-            outcome.out,
-            "Applied 001_t.sql\nApplied 002_rows.sql\nApplied 003_prisma\n"
-        );
-        assert_eq!(outcome.requests[3].matches("INSERT INTO t ").count(), 150);
-        assert!(outcome.requests[3].contains(r#""args":["002_rows.sql""#));
-        let body = outcome.requests[4].split("\r\n\r\n").nth(1).unwrap();
-        let keys = r#"{"ops":[{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"},{"kind":"exec","sql":"PRAGMA foreign_keys=OFF"},{"#;
-        assert!(body.starts_with(keys), "{body}");
-    }
-
-    #[tokio::test]
-    async fn foreign_key_pragmas_apply_from_the_first_statement() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().to_str().unwrap();
-        let deferred = "PRAGMA defer_foreign_keys=ON;\nINSERT INTO child VALUES(1);\nINSERT INTO parent VALUES(1);\n";
-        std::fs::write(dir.path().join("1.sql"), deferred).unwrap();
-        let outcome = run_mocked(&["db", "migrate", path], vec![NONE_YET, NO_ROWS, OK]).await;
-        outcome.result.unwrap();
-        let body = outcome.requests[2].split("\r\n\r\n").nth(1).unwrap();
-        let first = r#"{"ops":[{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"},{"kind":"exec","sql":"INSERT"#;
-        assert!(body.starts_with(first), "{body}");
-        // The pragma that re-enables foreign keys must not be dropped when the batch is full.
-        let rows = "INSERT INTO t VALUES(1);\n".repeat(1_997);
-        let full = format!("PRAGMA foreign_keys=OFF;\n{rows}PRAGMA foreign_keys=ON;\nSELECT 1;\n");
-        std::fs::write(dir.path().join("1.sql"), full).unwrap();
-        let rejected = run_mocked(&["db", "migrate", path], vec![NONE_YET, NO_ROWS]).await;
-        let error = rejected.result.unwrap_err().to_string();
-        assert!(error.contains("split the file"), "{error}");
-    }
-
-    #[tokio::test]
-    async fn digests_survive_line_ending_changes() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().to_str().unwrap();
-        // The digests that release 0.2.10 recorded.
-        let (lf, crlf, cr, empty) = (
-            "fb71b1e24d3d0c17a81e60fdfbc92d2712fb9afded731c53957eee39dd99092f",
-            "279ba5a51741d3e2e5f1b9c19deba75ab0805f739da2fc7ea9dcbbe6284ac645",
-            "c812d3bbd7b6e2acc2bff01e6bcc4a14db476cdab6f90b84f0f609884ab5d705",
-            "1291a65b32216cc022e6b0a7c8b0dea5d1c1f06d61657606b9958a212cf89e7e",
-        );
-        for (text, digest, warns) in [
-            ("CREATE TABLE t(\rn);\r", cr, false),
-            ("CREATE TABLE t(\rn);\r", lf, false),
-            ("CREATE TABLE t(\r\nn);\r\n", lf, false),
-            ("CREATE TABLE t(\nn);\n", crlf, false),
-            ("-- nothing\r", empty, false),
-            ("-- t\rCREATE TABLE t(\rn);\r", empty, true),
-            ("/* t\nCREATE TABLE t(\nn);\n", empty, true),
-        ] {
-            std::fs::write(dir.path().join("1.sql"), text).unwrap();
-            let applied = format!(r#"{{"items":[{{"name":"1.sql","digest":"{digest}"}}]}}"#);
-            let outcome = run_mocked(&["db", "migrate", path], vec![(200, &applied)]).await;
-            assert!(
-                outcome.out.contains("Nothing to do"),
-                "{text:?}: {:?}",
-                outcome.result
-            );
-            assert_eq!(outcome.err.contains("a comment hid"), warns, "{text:?}");
-        }
-    }
-
-    #[tokio::test]
-    async fn modified_or_invalid_migration_changes_nothing() {
-        let dir = tempfile::tempdir().unwrap();
-        std::fs::write(dir.path().join("1.sql"), "CREATE TABLE t(n);").unwrap();
-        let path = dir.path().to_str().unwrap();
-        let other = (200, r#"{"items":[{"name":"1.sql","digest":"00"}]}"#);
-        let changed = run_mocked(&["db", "migrate", path], vec![other]).await;
-        let error = changed.result.unwrap_err().to_string();
-        assert!(
-            error.contains("put the change in a new migration"),
-            "{error}"
-        );
-        let failed = (
-            409,
-            r#"{"status":"rollback","failed_index":0,"error":"near \"TABEL\"","code":"VALIDATION_FAILED"}"#,
-        );
-        let wrong = run_mocked(
-            &["db", "migrate", path],
-            vec![NONE_YET, NO_ROWS, failed, NONE_YET],
-        )
-        .await;
-        let error = wrong.result.unwrap_err().to_string();
-        assert!(
-            error.contains("1.sql, line 1") && error.contains("1.sql was rolled back"),
-            "{error}"
-        );
-        // A dry run lists the migration as pending.
-        let dry_run = run_mocked(
-            &["db", "migrate", path, "--dry-run"],
-            vec![NONE_YET, NO_ROWS],
-        )
-        .await;
-        assert_eq!(dry_run.out, "To be applied: 1.sql\n");
-    }
-}
+mod tests;

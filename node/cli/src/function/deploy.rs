@@ -25,7 +25,7 @@ use super::build::{BuildLock, BuildRecord, MARK, build, external_sources};
 use super::project::{Freshness, Project, WASM, read_wasm};
 use super::static_assets;
 use super::toolchain::{Finder, Tool};
-use super::wrangler::{self, d1, unsupported};
+use super::wrangler::{self, d1, findings};
 
 /// Enough for uploading and compiling the largest module on a slow machine.
 pub(super) const DEPLOY_TIMEOUT: Duration = Duration::from_secs(600);
@@ -42,7 +42,7 @@ pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) ->
     let project = Project::open(&args.dir, target.environment.as_deref())?;
     if args.release.canary.is_some() {
         // On the route used below, an older node would ignore the canary and release the version to everyone.
-        return super::deploy_all::publish(app, &[project], args, false, interrupt).await;
+        return super::deploy_all::publish(app, &[project], args, None, interrupt).await;
     }
     let token = target.require_credential()?;
     let client = Client::new(target.url, Some(token))?;
@@ -290,7 +290,8 @@ pub(super) async fn prepare_module(
     if let Some(config) = &project.wrangler {
         wrangler::bindings::warn_of_shared_stores(config, &mut app.out);
         wrangler::bindings::warn_of_missing_main(config, &mut app.out);
-        unsupported::check(config, args.skip_unsupported, &mut app.out)?;
+        findings::report(config, args.skip_unsupported, &mut app.out)?;
+        wrangler::secrets::check(app, client, project, args.dev).await?;
     } else if static_assets::is_static_only(project) {
         return Ok(static_assets::NOT_FOUND_MODULE.to_vec());
     }

@@ -26,7 +26,7 @@ use super::wrangler::{self, d1};
 use crate::App;
 use crate::args::{DeployAllArgs, DeployArgs};
 use crate::client::{Client, Response};
-use crate::db::migrate::migrate;
+use crate::db::migrate::{MigrateOptions, migrate};
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 use crate::secrets::import::suggest_import;
@@ -41,6 +41,11 @@ const DEPTH_MAX: usize = 5;
 pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
     let projects = projects(&args.dir, target.environment.as_deref())?;
+    let migrations = MigrateOptions {
+        dry_run: false,
+        is_dev: args.dev,
+        allow_data_loss: args.allow_data_loss,
+    };
     let args = DeployArgs {
         dir: args.dir.clone(),
         no_build: args.no_build,
@@ -50,7 +55,7 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
         dev: args.dev,
         release: args.release,
     };
-    publish(app, &projects, &args, true, interrupt).await
+    publish(app, &projects, &args, Some(migrations), interrupt).await
 }
 
 /// Builds the projects and publishes those that changed.
@@ -58,13 +63,14 @@ pub(super) async fn publish(
     app: &mut App,
     projects: &[Project],
     args: &DeployArgs,
-    with_migrations: bool,
+    migrations: Option<MigrateOptions>,
     interrupt: &mut Interrupt,
 ) -> Result<()> {
     if args.release.watch.is_some() && matches!(args.release.canary, Some(0 | 100)) {
         let problem = "--watch needs traffic on both versions: set --canary between 1 and 99";
         return Err(CliError::Usage(problem.into()));
     }
+    wrangler::queues::check_single_consumers(projects)?;
     let target = app.target()?;
     let token = target.require_credential()?;
     let client = Client::new(target.url, Some(token))?;
@@ -72,7 +78,7 @@ pub(super) async fn publish(
         .iter()
         .filter(|it| args.dev && it.wrangler.is_some())
     {
-        suggest_import(app, &client, &project.dir.join(".dev.vars")).await?;
+        suggest_import(app, &client, &project.dir).await?;
     }
     let (request, involves_canary) = tokio::select! {
         biased;
@@ -81,15 +87,18 @@ pub(super) async fn publish(
     };
     // Migrations run after all builds, so that a compile error leaves the database unchanged.
     d1::check_single(&client, projects).await?;
-    let dir = match (projects, wrangler::is_project(&args.dir)) {
-        _ if !with_migrations => None,
-        ([project], true) if project.wrangler.is_some() => d1::migrations_dir(project)?,
-        _ => Some(args.dir.join(MIGRATIONS))
-            .inspect(|dir| warn_of_other_migrations(app, projects, dir)),
+    let source = match (projects, wrangler::is_project(&args.dir)) {
+        _ if migrations.is_none() => None,
+        ([project], true) if project.wrangler.is_some() => d1::migrations(project)?,
+        _ => {
+            let dir = args.dir.join(MIGRATIONS);
+            warn_of_other_migrations(app, projects, &dir);
+            Some(d1::migrations_in(dir, projects)?)
+        }
     };
-    let migrated = match dir.filter(|dir| dir.is_dir()) {
+    let migrated = match source.filter(|it| it.dir.is_dir()).zip(migrations) {
         None => Vec::new(),
-        Some(dir) => {
+        Some((source, options)) => {
             // Only the node knows whether the deploy conflicts with a canary, or a Worker with another site.
             if involves_canary || projects.iter().any(|it| it.manifest.spec.options.wrangler) {
                 let check = PublishTogetherRequest {
@@ -98,7 +107,7 @@ pub(super) async fn publish(
                 };
                 send(&client, &check, involves_canary).await?;
             }
-            migrate(app, &client, dir, false, args.dev).await?.names
+            migrate(app, &client, source, options).await?.names
         }
     };
     let response = send(&client, &request, involves_canary).await?;

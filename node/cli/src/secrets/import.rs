@@ -1,7 +1,7 @@
 //! `orama secrets import`: sets the secrets of a dotenv file, such as Wrangler's `.dev.vars`.
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use orama_proto::SecretName;
 use orama_proto::api::SecretList;
@@ -13,40 +13,123 @@ use crate::App;
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::function::project::read_text;
+use crate::function::wrangler::Config;
 
-pub async fn run(app: &mut App, file: &Path, overwrite: bool) -> Result<()> {
-    let text = Zeroizing::new(read_text(file)?);
-    let secrets = parse(&text).map_err(|line| {
-        CliError::Failed(format!(
-            "{}:{line}: expected NAME=VALUE, with closed quotes and at most {SECRET_VALUE_MAX_BYTES} bytes; \
-             nothing was imported",
-            file.display()
-        ))
-    })?;
+const DEV_VARS: &str = ".dev.vars";
+
+pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Result<()> {
+    let environment = app.target()?.environment;
+    let config = match Config::find_original(Path::new("."), environment.as_deref()) {
+        // A named file does not depend on the configuration.
+        Err(_) if file.is_some() => None,
+        config => config?,
+    };
+    let settings = config.as_ref().map(|config| &config.settings);
+    let is_variable = |name: &str| settings.is_some_and(|it| it.vars.contains_key(name));
+    let is_chosen_by_wrangler = file.is_none();
+    let files = match file {
+        Some(file) => vec![file],
+        None => wranglers_files(Path::new(""), environment.as_deref(), config.is_some()),
+    };
+    let from_dot_env = is_chosen_by_wrangler && files.iter().all(|it| is_dot_env(it));
+    let required = settings.map(|it| &it.secrets.required);
+    let required = required.filter(|names| is_chosen_by_wrangler && !names.is_empty());
+    let secrets = read(&files)?;
     let client = app.client()?;
     let existing: SecretList = client.get(&["functions", "secrets"], &[]).await?.parse()?;
-    let (mut imported, mut skipped) = (Vec::new(), Vec::new());
-    for (name, value) in secrets {
+    let mut imported = Vec::new();
+    let mut skipped = Vec::new();
+    for (name, value) in &secrets {
         let reason = if value.is_empty() {
             "its value is empty"
-        } else if !overwrite && existing.secrets.iter().any(|it| it == name) {
+        } else if required.is_some_and(|names| !names.contains(name)) && !is_variable(name) {
+            "it is in neither secrets.required nor vars"
+        } else if from_dot_env && value.contains('$') {
+            "Wrangler would expand the $ in its value; name the file to import it as written"
+        } else if !overwrite && existing.secrets.contains(name) {
             "it is set already (--overwrite replaces it)"
         } else {
-            super::set(&client, name, &value).await?;
+            super::set(&client, name, value).await?;
             imported.push(name);
             continue;
         };
         app.out.warn(format_args!("skipped {name}: {reason}"));
         skipped.push(name);
     }
-    let line = format!("Imported {} secret(s).", imported.len());
-    app.out
-        .value_or_line(&json!({"imported": imported, "skipped": skipped}), line)
+    let overridden = Vec::from_iter(imported.iter().filter(|name| is_variable(name)));
+    let files = Vec::from_iter(files.iter().map(|file| file.display().to_string()));
+    let mut text = format!(
+        "Imported {} secret(s) from {}.",
+        imported.len(),
+        files.join(", ")
+    );
+    for name in &imported {
+        text += &format!("\n  {name}");
+        if is_variable(name) {
+            text += " (overrides the variable in `vars`)";
+        }
+    }
+    let json =
+        json!({"files": files, "imported": imported, "skipped": skipped, "overridden": overridden});
+    app.out.value_or_line(&json, text)
 }
 
-/// Warns if the file exists and has secrets that are not set.
-pub async fn suggest_import(app: &mut App, client: &Client, file: &Path) -> Result<()> {
-    let Ok(text) = read_text(file).map(Zeroizing::new) else {
+/// The files that `wrangler dev` would load. Only a Worker falls back to `.env` files, since in other projects those
+/// usually hold the settings of tools.
+fn wranglers_files(dir: &Path, environment: Option<&str>, is_worker: bool) -> Vec<PathBuf> {
+    let named = std::env::var("CLOUDFLARE_ENV").ok();
+    let environment = named.as_deref().filter(|it| !it.is_empty()).or(environment);
+    let existing = |name: &str| Some(dir.join(name)).filter(|file| file.is_file());
+    let own = environment.and_then(|name| existing(&format!("{DEV_VARS}.{name}")));
+    let mut files = Vec::from_iter(own.or_else(|| existing(DEV_VARS)));
+    if files.is_empty() && is_worker {
+        let own = environment.map(|name| format!(".env.{name}"));
+        for name in std::iter::once(".env").chain(own.as_deref()) {
+            files.extend(existing(name));
+            files.extend(existing(&format!("{name}.local")));
+        }
+        // The environment `local` names `.env.local` a second time.
+        files.dedup();
+    }
+    if files.is_empty() {
+        // Reading it reports that it is missing.
+        files.push(dir.join(DEV_VARS));
+    }
+    files
+}
+
+fn is_dot_env(file: &Path) -> bool {
+    file.to_string_lossy().starts_with(".env")
+}
+
+/// The secrets of the files, of which later ones take precedence.
+fn read(files: &[PathBuf]) -> Result<BTreeMap<String, Zeroizing<String>>> {
+    let mut secrets = BTreeMap::new();
+    for file in files {
+        let text = Zeroizing::new(read_text(file)?);
+        let parsed = parse(&text).map_err(|line| {
+            CliError::Failed(format!(
+                "{}:{line}: expected NAME=VALUE, with closed quotes and at most {SECRET_VALUE_MAX_BYTES} bytes; \
+                 nothing was imported",
+                file.display()
+            ))
+        })?;
+        secrets.extend(
+            parsed
+                .into_iter()
+                .map(|(name, value)| (name.to_owned(), value)),
+        );
+    }
+    Ok(secrets)
+}
+
+/// Warns if the project in `dir` has a `.dev.vars` file with secrets that are not set.
+pub async fn suggest_import(app: &mut App, client: &Client, dir: &Path) -> Result<()> {
+    let environment = app.target()?.environment;
+    let Some(file) = wranglers_files(dir, environment.as_deref(), false).pop() else {
+        return Ok(());
+    };
+    let Ok(text) = read_text(&file).map(Zeroizing::new) else {
         return Ok(());
     };
     let existing: SecretList = client.get(&["functions", "secrets"], &[]).await?.parse()?;

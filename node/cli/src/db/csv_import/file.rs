@@ -7,7 +7,7 @@ use orama_proto::sql::SqlValue;
 
 use super::columns::Column;
 use super::inference::{CellSummary, Outlier};
-use super::records::{Cell, Record, Records, Unclosed, separator};
+use super::records::{Cell, Record, Records, Unclosed, blank_out_lines, separator};
 use crate::args::ColumnType;
 use crate::db::csv::needs_quotes;
 use crate::text::{DecodeError, ENCODING_HINT, into_text};
@@ -18,6 +18,8 @@ const ROW_MAX_BYTES: usize = SQL_REQUEST_MAX_BYTES - (64 << 10);
 const DECIMAL_COMMA_SEPARATOR: char = ';';
 /// Characters of a cell that an error shows.
 const SHOWN_CHARS: usize = 60;
+/// An error within this many rows may come from a title above the header.
+const TITLE_ROWS_MAX: usize = 30;
 
 /// Why a file cannot be imported.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -58,6 +60,8 @@ pub(super) enum CsvError {
         name: String,
         known: String,
     },
+    #[error("{0}; if a title precedes the header, skip its lines with --skip-lines N")]
+    MaybeTitle(Box<CsvError>),
     #[error("--types names column {name:?}, which line {line} does not have")]
     NoColumn { line: usize, name: String },
     #[error("line {line}: {cell:?} is not {expected}, as column {name:?} requires ({declared})")]
@@ -68,6 +72,15 @@ pub(super) enum CsvError {
         name: String,
         declared: String,
     },
+}
+
+impl CsvError {
+    fn with_title_hint(self) -> Self {
+        match self {
+            Self::RowTooLarge { .. } => self,
+            _ => Self::MaybeTitle(Box::new(self)),
+        }
+    }
 }
 
 impl From<Unclosed> for CsvError {
@@ -94,6 +107,8 @@ pub(super) struct CsvOptions {
     pub(super) null: Option<String>,
     /// The first line to import.
     pub(super) from: usize,
+    /// How many lines above the header are ignored.
+    pub(super) skip_lines: usize,
 }
 
 /// A CSV file whose rows all match its header.
@@ -132,7 +147,8 @@ impl CsvFile {
             return Err(CsvError::Workbook);
         }
         let encoding = options.encoding.unwrap_or(UTF_8);
-        let text = into_text(bytes, encoding).map_err(CsvError::NotText)?;
+        let mut text = into_text(bytes, encoding).map_err(CsvError::NotText)?;
+        blank_out_lines(&mut text, options.skip_lines);
         let separator = options.separator.unwrap_or_else(|| separator(&text));
         let mut csv_file = Self {
             options,
@@ -149,10 +165,17 @@ impl CsvFile {
             };
             csv_file.keeps_empty_strings &= !record.cells.iter().any(is_needlessly_quoted);
             if csv_file.names.is_empty() {
-                csv_file.read_header(&record)?;
+                csv_file
+                    .read_header(&record)
+                    .map_err(CsvError::with_title_hint)?;
             } else if !csv_file.is_skipped(&record) {
                 let record = csv_file.cleaned(record);
-                csv_file.add(&record)?;
+                match csv_file.add(&record) {
+                    Err(error) if csv_file.rows < TITLE_ROWS_MAX => {
+                        return Err(error.with_title_hint());
+                    }
+                    result => result?,
+                }
             }
         }
         if csv_file.names.is_empty() {

@@ -166,6 +166,25 @@ fn declared_separator(text: &str) -> Option<(char, &str)> {
     Some((separator, after_line_end(chars.as_str())?))
 }
 
+/// Empties the first lines, so that the others keep their numbers. A `sep=;` line stays.
+pub(super) fn blank_out_lines(text: &mut String, count: usize) {
+    let body = declared_separator(text).map_or(text.as_str(), |(_, rest)| rest);
+    let start = text.len() - body.len();
+    let mut rest = body;
+    let mut blanks = String::new();
+    for _ in usize::from(start > 0)..count {
+        rest = rest.trim_start_matches(|c| c != '\r' && c != '\n');
+        let Some(after) = after_line_end(rest) else {
+            break;
+        };
+        rest = after;
+        // A lone LF would merge with a CR before it.
+        blanks.push_str("\r\n");
+    }
+    let end = text.len() - rest.len();
+    text.replace_range(start..end, &blanks);
+}
+
 /// Detects the separator: the candidate that splits the first rows into the highest consistent number of cells. Failing
 /// that, it picks a candidate that occurs in some rows, so that the user gets an error instead of one cell per row.
 pub(super) fn separator(text: &str) -> char {
@@ -173,9 +192,10 @@ pub(super) fn separator(text: &str) -> char {
         return declared;
     }
     let score = |separator: &char| {
-        let records = Records::new(text, *separator).take(SAMPLE_ROWS);
-        let lengths: Vec<usize> = records
+        let lengths: Vec<usize> = Records::new(text, *separator)
             .map_while(Result::ok)
+            .skip_while(Record::is_blank)
+            .take(SAMPLE_ROWS)
             .filter(|record| !record.is_blank())
             .map(|record| record.cells.len())
             .collect();

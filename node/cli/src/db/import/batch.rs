@@ -104,6 +104,11 @@ impl Batch {
         }
     }
 
+    /// Whether the transaction begins by turning foreign keys off.
+    pub(in crate::db) fn ignores_foreign_keys(&self) -> bool {
+        self.keys.off
+    }
+
     /// The number of statements that do not come from the file.
     pub(in crate::db) fn leading_pragmas(&self) -> usize {
         self.keys.ops().count()

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use encoding_rs::{Encoding, UTF_8};
 use orama_proto::limits::{SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
-use orama_proto::sql::{OpKind, SqlOp, SqlValue, quote_identifier};
+use orama_proto::sql::{OpKind, SqlOp, SqlValue, is_optimize_pragma, quote_identifier};
 use orama_sql::{
     Dump, DumpError, KeyPragma, SqlSpan, builds_index, is_search_table, pragma_rejection,
     sql_statements, with_arguments,
@@ -392,8 +392,8 @@ fn import_op(parsed: &SqlSpan<'_>) -> Result<SqlOp, String> {
         return Err(SCHEMA_WRITE.into());
     }
     match pragma_rejection(parsed.sql) {
-        Some(reason) => Err(reason),
-        None => bounded_op(parsed.sql),
+        Some(reason) if !is_optimize_pragma(parsed.sql) => Err(reason),
+        _ => bounded_op(parsed.sql),
     }
 }
 

@@ -7,36 +7,82 @@ use orama_proto::api::FunctionList;
 
 use super::super::project::Project;
 use super::bindings::store;
-use super::config::{Config, field, items};
+use super::config::Config;
+use super::settings::D1Database;
 use crate::client::Client;
+use crate::db::migrate::{D1Rules, Migrations};
 use crate::error::{CliError, Result};
 
 const KEY: &str = "d1_databases";
+const DEFAULT_DIR: &str = "migrations";
 const ADVICE: &str =
     "a namespace has one database; use a new namespace for each (`orama namespace create NAME`)";
 
 /// Identifies the database. The name is preferred, because the ids in published projects are often placeholders.
 pub fn name(config: &Config) -> Result<Option<String>> {
-    let name = |entry| store(config, entry, &["database_name", "database_id"]);
-    let mut names: BTreeSet<_> = items(config.value(KEY)).iter().map(name).collect();
+    let name = |entry: &D1Database| {
+        let id = entry.database_name.as_ref().or(entry.database_id.as_ref());
+        store(config, &entry.binding, id)
+    };
+    let mut names: BTreeSet<_> = config.settings.d1_databases.iter().map(name).collect();
     match names.len() {
         0 | 1 => Ok(names.pop_first()),
         _ => Err(config.invalid(KEY, format!("{names:?} are bound, but {ADVICE}"))),
     }
 }
 
-/// The directory of the migrations, if a database is bound.
-pub fn migrations_dir(project: &Project) -> Result<Option<PathBuf>> {
-    let (dir, Some(config)) = (&project.dir, &project.wrangler) else {
+/// The migrations of the project's database, if it binds one.
+pub(crate) fn migrations(project: &Project) -> Result<Option<Migrations>> {
+    let Some(config) = &project.wrangler else {
         return Ok(None);
     };
     // A generated file may repeat the author's path without adjusting it.
-    let original = Config::find_original(dir, config.environment.as_deref())?;
-    let config = original.as_ref().filter(|it| it.has(KEY)).unwrap_or(config);
-    let mut entries = items(config.value(KEY)).iter();
-    let named = entries.find_map(|entry| field(entry, &["migrations_dir"]));
-    let path = named.map_or_else(|| dir.join("migrations"), |path| config.path(path));
-    Ok(config.has(KEY).then_some(path))
+    let original = Config::find_original(&project.dir, config.environment.as_deref())?;
+    let has_database = |config: &&Config| !config.settings.d1_databases.is_empty();
+    let config = original.as_ref().filter(has_database).unwrap_or(config);
+    // All entries bind the same database.
+    let entries = &config.settings.d1_databases;
+    let named = entries.iter().find_map(|it| it.migrations_dir.as_deref());
+    let pattern = entries
+        .iter()
+        .find_map(|it| it.migrations_pattern.as_deref());
+    let table = entries.iter().find_map(|it| it.migrations_table.clone());
+    let pattern = pattern.map(|pattern| {
+        let dir = named.unwrap_or(DEFAULT_DIR);
+        let problem =
+            format!("migrations_pattern {pattern:?} must start with the migrations_dir {dir:?}");
+        pattern_within(dir, pattern).ok_or_else(|| config.invalid(KEY, problem))
+    });
+    let pattern = pattern.transpose()?;
+    Ok(has_database(&config).then(|| Migrations {
+        dir: named.map_or_else(|| project.dir.join(DEFAULT_DIR), |path| config.path(path)),
+        d1: Some(D1Rules { pattern, table }),
+    }))
+}
+
+/// The migrations in `dir`. If that is the `migrations_dir` of one of the projects, its rules apply.
+pub(crate) fn migrations_in(dir: PathBuf, projects: &[Project]) -> Result<Migrations> {
+    for project in projects {
+        if let Some(own) = migrations(project)?
+            && own.dir.canonicalize().ok() == dir.canonicalize().ok()
+        {
+            return Ok(Migrations { dir, d1: own.d1 });
+        }
+    }
+    Ok(Migrations { dir, d1: None })
+}
+
+/// Makes a pattern relative to the directory that it starts with.
+fn pattern_within(dir: &str, pattern: &str) -> Option<String> {
+    fn parts(path: &str) -> Vec<&str> {
+        let parts = path.split(['/', '\\']);
+        parts.filter(|part| !matches!(*part, "" | ".")).collect()
+    }
+    Some(
+        parts(pattern)
+            .strip_prefix(parts(dir).as_slice())?
+            .join("/"),
+    )
 }
 
 /// Fails if the projects and the deployed functions bind different databases. The CLI checks this, and not the node,
