@@ -63,6 +63,16 @@ if [ "$(cat .build/npm/installed 2>/dev/null)" != "$packages" ]; then
     npm install --prefix .build/npm --silent --no-audit --no-fund --ignore-scripts $packages
     echo "$packages" >.build/npm/installed
 fi
+# Wrangler is the reference for its configuration file, migrations and assets. It has a prefix of its own, because it
+# needs a newer Node.js and Miniflare, and because a project that finds it in node_modules is built differently.
+wrangler=wrangler@4.173.1
+scripts/install-node.sh 22.19 .build/wrangler
+if [ "$(cat .build/wrangler/installed 2>/dev/null)" != "$wrangler" ]; then
+    mkdir -p .build/wrangler
+    PATH="$PWD/.build/wrangler/bin:$PATH" \
+        npm install --prefix .build/wrangler --silent --no-audit --no-fund --ignore-scripts "$wrangler"
+    echo "$wrangler" >.build/wrangler/installed
+fi
 # The proxies of the guides. Unpacked, because installing a package would start a web server on this machine.
 unpack() {
     part="$(mktemp -d)"

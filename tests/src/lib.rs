@@ -14,6 +14,7 @@
 //! - [`collector`]: an OpenTelemetry collector.
 //! - [`browser`]: a headless Chromium.
 //! - [`console`]: the web console in that browser.
+//! - [`wrangler`]: Cloudflare's CLI, as a reference.
 //! - [`raw`]: malformed and truncated HTTP requests.
 
 mod acknowledged;
@@ -40,6 +41,7 @@ pub mod sql;
 mod subscriber;
 mod upstream;
 mod wait;
+pub mod wrangler;
 
 pub use acknowledged::Acknowledged;
 pub use check::{await_record, await_records, expect_failure, expect_success};
