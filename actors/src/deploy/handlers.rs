@@ -1,11 +1,47 @@
-//! Warns of triggers for which a script has no handler.
+//! Finds triggers and queues for which a script has no handler.
 
+use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::trigger::TriggerSource;
-use orama_proto::{FunctionName, Namespace};
+use orama_proto::{ApiError, ContentId, FunctionName, Namespace};
 
 use super::Deployer;
 
 impl Deployer {
+    /// Rejects a consumer that would fail on every message. The module must be loaded.
+    pub(super) fn check_queue_handler(
+        &self,
+        spec: &FunctionSpec,
+        module: &ContentId,
+    ) -> Result<(), ApiError> {
+        let module = self.runtime.loaded(module);
+        let script = module.as_ref().and_then(|module| module.script.as_ref());
+        if let Some(consumer) = spec.options.queue_consumers.first()
+            && script.is_some_and(|script| script.description.lacks_queue_handler)
+        {
+            return Err(ApiError::validation(format!(
+                "the function consumes queue {:?} but exports no handler `queue`: add the handler, or remove the \
+                 queue from `queues.consumers`",
+                consumer.queue
+            )));
+        }
+        Ok(())
+    }
+
+    /// Returns a warning for each handler of a Worker that no event reaches. The module must be loaded.
+    pub(super) fn uncalled_handlers(&self, function: &FunctionVersion) -> Vec<String> {
+        let module = self.runtime.loaded(&function.wasm_cid);
+        let script = module.as_ref().and_then(|module| module.script.as_ref());
+        let Some(script) = script.filter(|_| function.spec.options.wrangler) else {
+            return Vec::new();
+        };
+        let name = &function.name;
+        let warning = |handler: &String| {
+            format!("function {name} exports the handler `{handler}`, which Orama never calls")
+        };
+        let handlers = &script.description.uncalled_handlers;
+        handlers.iter().map(warning).collect()
+    }
+
     /// Returns a warning for each trigger that the current version has no handler for. Only scripts declare their
     /// handlers, and only since release 0.2.13.
     pub async fn missing_handlers(

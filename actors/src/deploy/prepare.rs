@@ -142,6 +142,8 @@ impl Deployer {
         let mut warnings = Vec::new();
         for function in &functions {
             warnings.extend(self.top_level_warning(function));
+            warnings.extend(self.uncalled_handlers(function));
+            warnings.extend(self.public_versions_warning(function));
             warnings.extend(
                 self.missing_handlers(&function.namespace, &function.name)
                     .await,

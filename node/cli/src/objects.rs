@@ -16,7 +16,6 @@ use crate::App;
 use crate::error::{CliError, Result};
 use crate::function::project::Project;
 use crate::function::wrangler::bindings;
-use crate::function::wrangler::config::items;
 use crate::output::{last_used, printable};
 use crate::storage::TRANSFER_TIMEOUT;
 use crate::table::Table;
@@ -127,15 +126,11 @@ fn bound_stores(app: &mut App, kind: &str) -> Result<BTreeMap<String, String>> {
     let Some(config) = config else {
         return Ok(BTreeMap::new());
     };
-    let (key, id) = match kind {
-        KV => ("kv_namespaces", "id"),
-        _ => ("r2_buckets", "bucket_name"),
+    let stores = match kind {
+        KV => bindings::kv_stores(&config),
+        _ => bindings::r2_stores(&config),
     };
-    let stores = items(config.value(key)).iter().filter_map(|entry| {
-        let binding = entry["binding"].as_str()?.to_owned();
-        Some((binding, bindings::store(&config, entry, &[id])))
-    });
-    Ok(stores.collect())
+    Ok(BTreeMap::from_iter(stores))
 }
 
 async fn list(app: &mut App, store: &str, prefix: &str) -> Result<()> {

@@ -3,6 +3,8 @@ import { environment } from "./environment.js";
 import { waitUntil } from "./loop.js";
 
 const NAMES = ["fetch", "message", "scheduled", "queue", "workflow", "open", "frame", "close"];
+/** Cloudflare's handlers for events that Orama lacks. The node knows their order, and warns of them. */
+const UNCALLED = ["email", "tail", "tailStream", "trace", "connect"];
 
 function passThroughOnException() {}
 
@@ -26,6 +28,16 @@ export function forgetEntrypoint() {
 
 /** @type {Record<string, (input: any, env: object, context: object) => unknown>} Set by service-worker.js. */
 export const listenerHandlers = {};
+
+/** A bit for each of the `UNCALLED` handlers that the default export has. */
+export function uncalledHandlers(/** @type {any} */ script) {
+  const holder = Object(script?.prototype instanceof WorkerEntrypoint ? script.prototype : script);
+  // A router has a method for each HTTP verb, including TRACE and CONNECT.
+  const verbs = "get" in holder && "post" in holder ? ["trace", "connect"] : [];
+  const has = (/** @type {string} */ name) =>
+    name in holder && typeof holder[name] === "function" && !verbs.includes(name);
+  return UNCALLED.reduce((bits, name, index) => bits | (Number(has(name)) << index), 0);
+}
 
 /**
  * Returns the handlers by name. If the default export is a plain function, it becomes the `json` handler. WebSocket

@@ -5,7 +5,7 @@ import { decode } from "./bytes.js";
 import { openLog } from "./console.js";
 import { consumeQueue, crons } from "./declared.js";
 import { deferFailure } from "./environment.js";
-import { forgetEntrypoint, handlersOf } from "./handlers.js";
+import { forgetEntrypoint, handlersOf, uncalledHandlers } from "./handlers.js";
 import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, settle, settleAll } from "./loop.js";
 import { Failure, jsonOrBytes } from "./platform.js";
 import { report } from "./report.js";
@@ -22,7 +22,8 @@ const [STDOUT, STDERR] = [1, 2];
 const [WEBSOCKET, TOPIC, SCHEDULE, WORKFLOW, QUEUE] = [1, 2, 3, 5, 6];
 /** Flags in the return value of `load`. */
 const [READS_REQUEST, SERVES_SOCKETS] = [1, 2];
-const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER] = [256, 512];
+const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER, LACKS_QUEUE_HANDLER] = [256, 512, 1024];
+const UNCALLED_HANDLERS_SHIFT = 16;
 /** Return values of `open` and `frame`: keep or close the WebSocket. */
 const [KEEP_OPEN, CLOSE] = [0, 1];
 /** The exit code of a scheduled invocation that failed after `noRetry()`. */
@@ -66,6 +67,8 @@ export function load() {
   return (
     (handlers.fetch ? READS_REQUEST : 0) |
     (handlers.frame ? SERVES_SOCKETS : 0) |
+    (uncalledHandlers(script.default) << UNCALLED_HANDLERS_SHIFT) |
+    (handlers.queue ? 0 : LACKS_QUEUE_HANDLER) |
     (takesMessages ? 0 : LACKS_MESSAGE_HANDLER) |
     (takesMessages || handlers.scheduled ? 0 : LACKS_SCHEDULE_HANDLER)
   );

@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 const DEPLOY: &[&str] = &["function", "deploy"];
 const HELLO: &str = "export default { fetch: () => new Response('hello') };";
 
-fn write(dir: &Path, files: &[(&str, &str)]) {
+pub fn write(dir: &Path, files: &[(&str, &str)]) {
     for (name, text) in files {
         let path = dir.join(name);
         fs::create_dir_all(path.parent().unwrap()).unwrap();
@@ -20,14 +20,14 @@ fn write(dir: &Path, files: &[(&str, &str)]) {
     }
 }
 
-async fn fails(orama: &Orama, dir: &Path, args: &[&str], words: &[&str]) {
+pub async fn fails(orama: &Orama, dir: &Path, args: &[&str], words: &[&str]) {
     let output = orama.run_in(dir, args).await;
     let has_words = words.iter().all(|word| output.stderr.contains(word));
     assert!(output.code != 0 && has_words, "{words:?}: {output:?}");
 }
 
 /// Requests a path of a function without a credential.
-async fn visit(node: &Node, tenant: &Tenant, path: &str) -> orama_tests::Reply {
+pub async fn visit(node: &Node, tenant: &Tenant, path: &str) -> orama_tests::Reply {
     let path = format!("/v1/invoke/{}/{path}", tenant.namespace);
     node.anonymous(Method::GET, &path, "").await
 }

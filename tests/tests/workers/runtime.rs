@@ -9,7 +9,7 @@ use orama_tests::{Node, Orama, PATIENCE};
 use serde_json::json;
 
 /// Links packages that `scripts/install-test-tools.sh` has installed into the project.
-fn install(project: &Path, packages: &[&str]) {
+pub fn install(project: &Path, packages: &[&str]) {
     let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.build/npm/node_modules");
     let modules = project.join("node_modules");
     fs::create_dir(&modules).unwrap();

@@ -27,6 +27,12 @@ pub(crate) struct Description {
     /// Whether the script is known to lack a schedule handler.
     #[serde(default)]
     pub(crate) lacks_schedule_handler: bool,
+    /// Whether the script is known to lack a queue handler. Engines before release 0.2.19 do not report this.
+    #[serde(default)]
+    pub(crate) lacks_queue_handler: bool,
+    /// The script's handlers for events that only Cloudflare has, such as `email`.
+    #[serde(default)]
+    pub(crate) uncalled_handlers: Vec<String>,
     #[serde(default)]
     pub(crate) env_reads: EnvReads,
 }

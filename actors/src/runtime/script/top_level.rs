@@ -38,6 +38,15 @@ const READS_REQUEST: u32 = 1;
 const SERVES_SOCKETS: u32 = 2;
 const LACKS_MESSAGE_HANDLER: u32 = 256;
 const LACKS_SCHEDULE_HANDLER: u32 = 512;
+const LACKS_QUEUE_HANDLER: u32 = 1024;
+/// The flags of the handlers that are never called.
+const UNCALLED_HANDLERS: [(u32, &str); 5] = [
+    (1 << 16, "email"),
+    (1 << 17, "tail"),
+    (1 << 18, "tailStream"),
+    (1 << 19, "trace"),
+    (1 << 20, "connect"),
+];
 
 /// Runs the top level, and returns the compiled state module. This is CPU-bound, so call it on a blocking thread.
 pub(crate) async fn state_after_top_level(
@@ -72,6 +81,12 @@ pub(crate) async fn state_after_top_level(
         serves_sockets: handler_flags & SERVES_SOCKETS != 0,
         lacks_message_handler: handler_flags & LACKS_MESSAGE_HANDLER != 0,
         lacks_schedule_handler: handler_flags & LACKS_SCHEDULE_HANDLER != 0,
+        lacks_queue_handler: handler_flags & LACKS_QUEUE_HANDLER != 0,
+        uncalled_handlers: UNCALLED_HANDLERS
+            .iter()
+            .filter(|(flag, _)| handler_flags & flag != 0)
+            .map(|(_, name)| (*name).to_owned())
+            .collect(),
         env_reads: env_reads(store.data()),
     };
     let memory = memory.data(&store);

@@ -44,7 +44,8 @@ enum Outcome {
 
 pub fn has_own_node_env(project: &Project) -> bool {
     let node_env = project.manifest.spec.env_vars.get("NODE_ENV");
-    let declared = || project.wrangler.as_ref()?.value("vars.NODE_ENV").as_str();
+    let vars = project.wrangler.as_ref().map(|it| &it.settings.vars);
+    let declared = || vars?.get("NODE_ENV")?.as_str();
     node_env
         .map(String::as_str)
         .or_else(declared)
@@ -57,7 +58,7 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
     let options = json!({
         "entry": entry,
         "outfile": BUNDLE,
-        "wrangler": project.wrangler.as_ref().map(crate::function::wrangler::bundler_options),
+        "wrangler": project.wrangler.as_ref().map(crate::function::wrangler::bundler::options),
         "ownNodeEnv": has_own_node_env(project),
         "builtins": orama_js::builtin_modules().collect::<Vec<_>>(),
         "shims": {

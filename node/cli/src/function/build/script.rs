@@ -14,7 +14,7 @@ use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::Project;
 use super::super::wrangler::config::wrangler_file;
-use super::super::wrangler::{OUTPUT_DIR, bindings, entry};
+use super::super::wrangler::{OUTPUT_DIR, bindings, bundler, entry};
 use super::{esbuild, run_compiler};
 
 /// The output file of a `build.command` that runs a bundler.
@@ -88,15 +88,15 @@ pub async fn build_worker(project: &Project, module: &Path, out: &mut Output) ->
             "-c",
             &format!("PATH=\"$PWD/node_modules/.bin:$PATH\"\n{line}"),
         ]);
-        command.current_dir(project.dir.join(config.get::<String>("build.cwd")?));
+        command.current_dir(project.dir.join(&config.settings.build.cwd));
         run_compiler(project, &mut command, "build.command").await?;
     }
     let entry = entry::prepare(&project.dir, config)?;
     // Wrangler always bundles. Without its packages, a script that needs no bundler can still be built.
     let can_bundle = is_installed(project, "wrangler") || is_installed(project, "esbuild");
-    let must_bundle = ["rules", "alias", "define"]
-        .iter()
-        .any(|key| config.has(key));
+    let settings = &config.settings;
+    let must_bundle =
+        !(settings.rules.is_empty() && settings.alias.is_empty() && settings.define.is_empty());
     match (can_bundle || must_bundle) && entry != format!("{OUTPUT_DIR}/assets.js") {
         true => bundle(project, &entry, "this Worker must be bundled", module, out).await,
         false => build(project, &entry, module, out).await,
@@ -152,7 +152,11 @@ fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
         return Some(format!("the script imports {package:?}"));
     }
     let has_shims = is_installed("unenv") || is_installed("wrangler");
+    let module_root = project.wrangler.as_ref().and_then(bundler::module_root);
     script.sources().find_map(|(name, source)| {
+        if module_root.is_some() && has_computed_import(source) {
+            return Some(format!("{name} calls `import()` with a computed name"));
+        }
         let imports = |module: &&str| {
             source.contains(&format!("\"{module}\"")) || source.contains(&format!("'{module}'"))
         };
@@ -165,6 +169,20 @@ fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
         }
         (has_shims && source.contains("Buffer.")).then(|| format!("{name} uses `Buffer`"))
     })
+}
+
+/// Whether the argument of an `import()` is anything but one string.
+fn has_computed_import(source: &str) -> bool {
+    let is_one_string = |argument: &str| {
+        ['"', '\''].into_iter().any(|quote| {
+            let after = argument
+                .strip_prefix(quote)
+                .and_then(|it| it.split_once(quote));
+            after.is_some_and(|(_, rest)| rest.trim_start().starts_with([')', ',']))
+        })
+    };
+    let mut arguments = source.split("import(").skip(1);
+    arguments.any(|argument| !is_one_string(argument.trim_start()))
 }
 
 fn write(

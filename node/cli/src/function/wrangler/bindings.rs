@@ -7,41 +7,61 @@ use std::collections::BTreeMap;
 
 use orama_js::Script;
 use orama_proto::Timestamp;
-use serde_json::{Map, Value, json};
+use serde_json::json;
 
-use super::config::{Config, field, items};
+use super::config::Config;
 use super::cron;
+use super::settings::Producer;
 use crate::error::Result;
 use crate::output::Output;
 
-/// The keys whose entries have a `binding`.
-pub const KEYS: [&str; 6] = [
-    "d1_databases",
-    "kv_namespaces",
-    "r2_buckets",
-    "queues.producers",
-    "hyperdrive",
-    "version_metadata",
-];
 /// The files of `runtime/bindings/` that a binding may need.
 const FACTORIES: [&str; 5] = ["kv", "r2", "queue", "hyperdrive", "assets"];
 
 /// The name of the store behind a binding. If none is configured, the binding gets a store of its own.
-pub fn store(config: &Config, entry: &Value, fields: &[&str]) -> String {
-    let parts = [config.value("name"), &entry["binding"]].map(|it| it.as_str().unwrap_or_default());
-    let derived = || parts.join("-").to_lowercase().replace('_', "-");
-    field(entry, fields).map_or_else(derived, str::to_owned)
+pub fn store(config: &Config, binding: &str, id: Option<&String>) -> String {
+    let worker = config.settings.name.as_deref().unwrap_or_default();
+    let derived = format!("{worker}-{binding}").to_lowercase();
+    id.cloned().unwrap_or_else(|| derived.replace('_', "-"))
+}
+
+/// The name and the store of each KV binding.
+pub fn kv_stores(config: &Config) -> Vec<(String, String)> {
+    let entries = config.settings.kv_namespaces.iter();
+    entries
+        .map(|it| {
+            (
+                it.binding.clone(),
+                store(config, &it.binding, it.id.as_ref()),
+            )
+        })
+        .collect()
+}
+
+/// The name and the store of each R2 binding.
+pub fn r2_stores(config: &Config) -> Vec<(String, String)> {
+    let entries = config.settings.r2_buckets.iter();
+    entries
+        .map(|it| {
+            (
+                it.binding.clone(),
+                store(config, &it.binding, it.bucket_name.as_ref()),
+            )
+        })
+        .collect()
 }
 
 /// Templates often give several bindings the same placeholder, which merges their data.
 pub fn warn_of_shared_stores(config: &Config, out: &mut Output) {
-    for (key, id) in [("kv_namespaces", "id"), ("r2_buckets", "bucket_name")] {
+    for (stores, id) in [
+        (kv_stores(config), "id"),
+        (r2_stores(config), "bucket_name"),
+    ] {
         let mut seen = BTreeMap::new();
-        for entry in items(config.value(key)) {
-            let name = &entry["binding"];
-            if let Some(other) = seen.insert(store(config, entry, &[id]), name) {
+        for (name, store) in &stores {
+            if let Some(other) = seen.insert(store, name) {
                 out.warn(format!(
-                    "{other} and {name} have the same {id}, so they share their data"
+                    "{other:?} and {name:?} have the same {id}, so they share their data"
                 ));
             }
         }
@@ -50,60 +70,87 @@ pub fn warn_of_shared_stores(config: &Config, out: &mut Output) {
 
 /// Bindings without code suggest a project that gives Wrangler its entry point on the command line.
 pub fn warn_of_missing_main(config: &Config, out: &mut Output) {
-    let has_bindings = config.has("vars") || KEYS.iter().any(|key| config.has(key));
-    if has_bindings && config.has("assets") && !config.has("main") {
+    let settings = &config.settings;
+    let has_bindings = !settings.vars.is_empty() || !expressions(config).is_empty();
+    if has_bindings && settings.assets.is_some() && settings.main.is_none() {
         out.warn("only the assets are deployed; set 'main' if Wrangler gets the entry point on its command line");
     }
 }
 
-/// The JavaScript expression that creates a binding.
-fn expression(config: &Config, key: &str, entry: &Value) -> String {
-    let store = |field| json!(store(config, entry, &[field]));
-    match key {
-        "d1_databases" => "d1".to_owned(),
-        "kv_namespaces" => format!("kv({{ store: {} }})", store("id")),
-        "r2_buckets" => format!("r2({{ store: {} }})", store("bucket_name")),
-        "hyperdrive" => format!("hyperdrive({{ secret: {} }})", entry["binding"]),
-        "queues.producers" => {
-            let delay = entry["delivery_delay"].as_u64().unwrap_or(0);
-            let mut options = json!({"queue": store("queue"), "delay": delay});
-            let date = config.value("compatibility_date").as_str();
-            let flags = items(config.value("compatibility_flags"));
-            if date.is_some_and(|date| date < "2024-03-18")
-                && !flags.contains(&json!("queues_json_messages"))
-            {
-                options["contentType"] = json!("v8");
-            }
-            format!("queue({options})")
-        }
-        _ => {
-            let (id, now) = (uuid::Uuid::new_v4(), Timestamp::now().to_string());
-            json!({"id": id, "tag": "", "timestamp": now}).to_string()
-        }
+/// A binding, and the JavaScript expression that creates it.
+struct Expression {
+    /// The key of the configuration that declares it.
+    key: &'static str,
+    name: String,
+    source: String,
+}
+
+/// All bindings but the one for assets.
+fn expressions(config: &Config) -> Vec<Expression> {
+    let settings = &config.settings;
+    let mut all = Vec::new();
+    let mut add = |key: &'static str, name: &str, source: String| {
+        let name = name.to_owned();
+        all.push(Expression { key, name, source });
+    };
+    for database in &settings.d1_databases {
+        add("d1_databases", &database.binding, "d1".to_owned());
     }
+    for (name, store) in kv_stores(config) {
+        let source = format!("kv({{ store: {} }})", json!(store));
+        add("kv_namespaces", &name, source);
+    }
+    for (name, store) in r2_stores(config) {
+        let source = format!("r2({{ store: {} }})", json!(store));
+        add("r2_buckets", &name, source);
+    }
+    for producer in &settings.queues.producers {
+        let source = queue_expression(config, producer);
+        add("queues.producers", &producer.binding, source);
+    }
+    for hyperdrive in &settings.hyperdrive {
+        let source = format!("hyperdrive({{ secret: {} }})", json!(hyperdrive.binding));
+        add("hyperdrive", &hyperdrive.binding, source);
+    }
+    if let Some(metadata) = &settings.version_metadata {
+        let id = uuid::Uuid::new_v4();
+        let value = json!({"id": id, "tag": "", "timestamp": Timestamp::now().to_string()});
+        add("version_metadata", &metadata.binding, value.to_string());
+    }
+    all
+}
+
+fn queue_expression(config: &Config, producer: &Producer) -> String {
+    let queue = store(config, &producer.binding, producer.queue.as_ref());
+    let mut options = json!({"queue": queue, "delay": producer.delivery_delay});
+    let date = config.settings.compatibility_date.as_deref();
+    if date.is_some_and(|date| date < "2024-03-18")
+        && !config.settings.has_flag("queues_json_messages")
+    {
+        options["contentType"] = json!("v8");
+    }
+    format!("queue({options})")
 }
 
 /// The expression of each binding, by name.
 fn bindings(config: &Config) -> Result<BTreeMap<String, String>> {
-    let mut bindings = BTreeMap::new();
-    let mut bind = |key: &str, name: &str, expression: String| {
-        let is_taken = bindings.insert(name.to_owned(), expression).is_some();
-        match is_taken || config.value("vars").get(name).is_some() {
-            true => Err(config.invalid(key, format!("the name {name} is used twice"))),
-            false => Ok(()),
-        }
+    let settings = &config.settings;
+    let assets_binding = if config.is_pages() || settings.main.is_none() {
+        Some("ASSETS".to_owned())
+    } else {
+        settings.assets.as_ref().and_then(|it| it.binding.clone())
     };
-    for key in KEYS {
-        for entry in items(config.value(key)) {
-            let name = field(entry, &["binding"]);
-            let name = name.ok_or_else(|| config.invalid(key, "an entry has no 'binding'"))?;
-            bind(key, name, expression(config, key, entry))?;
+    let assets = assets_binding.map(|name| Expression {
+        key: "assets",
+        name,
+        source: "assets({})".to_owned(),
+    });
+    let mut bindings = BTreeMap::new();
+    for Expression { key, name, source } in expressions(config).into_iter().chain(assets) {
+        if bindings.contains_key(&name) || settings.vars.contains_key(&name) {
+            return Err(config.invalid(key, format!("the name {name} is used twice")));
         }
-    }
-    if config.is_pages() || !config.has("main") {
-        bind("assets", "ASSETS", "assets({})".into())?;
-    } else if let Some(name) = config.value("assets.binding").as_str() {
-        bind("assets", name, "assets({})".into())?;
+        bindings.insert(name, source);
     }
     Ok(bindings)
 }
@@ -111,11 +158,10 @@ fn bindings(config: &Config) -> Result<BTreeMap<String, String>> {
 /// The source of `declared.js`.
 pub fn declared(config: &Config, script: &Script) -> Result<String> {
     let bindings = bindings(config)?;
-    let vars: Map<String, Value> = config.get("vars")?;
     let mut source = format!(
         "import {{ d1 }} from \"./d1.js\";\n\
          export const isWrangler = true, bindings = {{}}, vars = {}, crons = {};\n",
-        json!(vars),
+        json!(config.settings.vars),
         json!(cron::schedules(config)?),
     );
     for kind in FACTORIES {
@@ -137,9 +183,10 @@ pub fn declared(config: &Config, script: &Script) -> Result<String> {
     {
         source += "import \"./bindings/regexp-statics.js\";\n";
     }
-    source += match config.has("queues.consumers") {
-        true => "export { default as consumeQueue } from \"./bindings/queue-consumer.js\";\n",
-        false => "export const consumeQueue = undefined;\n",
+    source += if config.settings.queues.consumers.is_empty() {
+        "export const consumeQueue = undefined;\n"
+    } else {
+        "export { default as consumeQueue } from \"./bindings/queue-consumer.js\";\n"
     };
     Ok(source)
 }

@@ -3,19 +3,24 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Map, Value};
+use serde_json::{Map, Value, json};
 
 use super::super::project::read_text;
-use super::unsupported::binding_names;
+use super::findings::{self, Findings, binding_names, is_in_use};
+use super::keys::KEYS;
+use super::settings::Settings;
+use crate::environments::LOCAL;
 use crate::error::{CliError, Result};
 
 /// In Wrangler's order of precedence.
 pub const FILES: [&str; 3] = ["wrangler.json", "wrangler.jsonc", "wrangler.toml"];
 /// Points to the configuration that a framework's build has generated.
 pub const REDIRECT: &str = ".wrangler/deploy/config.json";
-/// An environment inherits neither these keys nor bindings.
-const NOT_INHERITED: [&str; 4] = ["vars", "define", "queues", "secrets"];
+
+/// The keys of a file or of one of its sections, before they become [`Settings`].
+pub(super) type Table = Map<String, Value>;
 
 /// The name of Wrangler's configuration file, if the directory has one.
 pub fn wrangler_file(dir: &Path) -> Option<&'static str> {
@@ -27,109 +32,84 @@ pub struct Config {
     pub file: PathBuf,
     /// The `env.NAME` that was applied, if any.
     pub environment: Option<String>,
-    pub(super) keys: Map<String, Value>,
+    pub settings: Settings,
+    /// The keys that `settings` leaves out, and that a deploy must report.
+    pub(super) findings: Findings,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Redirect {
+    config_path: String,
+}
+
+/// The keys that decide which environment applies.
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Environments {
+    env: Option<Table>,
+    /// The environment that a generated file has applied already.
+    target_environment: Option<String>,
+    /// The sections of the file that it was generated from.
+    defined_environments: Option<Vec<String>>,
+}
+
+impl Environments {
+    fn defines(&self, name: &str) -> bool {
+        let sections = self.env.iter().flat_map(Table::keys);
+        let mut names = sections.chain(self.defined_environments.iter().flatten());
+        names.any(|defined| defined == name)
+    }
 }
 
 impl Config {
     /// The configuration to deploy: the generated file if there is one, else the author's.
     pub fn find(dir: &Path, environment: Option<&str>) -> Result<Option<Self>> {
-        if !dir.join(REDIRECT).is_file() {
+        let pointer = dir.join(REDIRECT);
+        if !pointer.is_file() {
             return Self::find_original(dir, environment);
         }
-        let redirect = Self::read(dir.join(REDIRECT))?;
-        let target: String = redirect.get("configPath")?;
-        let file = redirect
-            .path(&target)
-            .canonicalize()
-            .ok()
-            .filter(|file| file.is_file());
-        let problem = format!("there is no file {target:?}; build the project again");
-        let file = file.ok_or_else(|| redirect.invalid("configPath", problem))?;
-        Self::read(file)?.select(environment).map(Some)
+        let redirect: Redirect = parse(&pointer, read(&pointer)?)?;
+        let target = redirect.config_path;
+        let file = pointer.with_file_name(&target).canonicalize().ok();
+        let Some(file) = file.filter(|file| file.is_file()) else {
+            let problem = format!("there is no file {target:?}; build the project again");
+            return Err(invalid(&pointer, "configPath", problem));
+        };
+        Self::open(file, environment).map(Some)
     }
 
     /// The author's configuration.
     pub fn find_original(dir: &Path, environment: Option<&str>) -> Result<Option<Self>> {
-        let open = |file| Self::read(dir.join(file))?.select(environment);
+        let open = |file| Self::open(dir.join(file), environment);
         wrangler_file(dir).map(open).transpose()
     }
 
-    fn read(file: PathBuf) -> Result<Self> {
-        let text = read_text(&file)?;
-        let keys = match file.extension().unwrap_or_default() == "toml" {
-            true => toml::from_str(&text).map_err(|e| e.to_string()),
-            false => jsonc_parser::parse_to_serde_value(&text, &Default::default())
-                .map_err(|e| e.to_string()),
-        };
+    fn open(file: PathBuf, environment: Option<&str>) -> Result<Self> {
+        let mut keys = read(&file)?;
+        let mut findings = Findings::default();
+        findings.add_unknown_keys(&keys, is_toml(&file));
+        let environment = select(&file, &mut keys, environment, &mut findings)?;
+        findings.add_unsupported_keys(&keys);
+        remove_blanks(&mut keys);
+        let mut settings: Settings = parse(&file, keys)?;
+        findings.add_unsupported_flags(&settings.compatibility_flags);
+        let date = &mut settings.compatibility_date;
+        if let Some(date) = date.take_if(|date| !findings::is_date(date)) {
+            findings.warn(format!(
+                "'compatibility_date' is ignored, because {date:?} is not a date of the form YYYY-MM-DD"
+            ));
+        }
         Ok(Self {
-            keys: keys.map_err(|e| CliError::in_file(&file, e))?,
             file,
-            environment: None,
+            environment,
+            settings,
+            findings,
         })
     }
 
-    fn select(mut self, environment: Option<&str>) -> Result<Self> {
-        // Wrangler's own variable overrides the name of the CLI's environment.
-        let named = std::env::var("CLOUDFLARE_ENV")
-            .ok()
-            .filter(|name| !name.is_empty());
-        let mut environments = self.keys.remove("env").unwrap_or_default();
-        // A generated file has its environment applied already.
-        let built_for: Option<String> = self.get("targetEnvironment")?;
-        self.environment = built_for.filter(|name| !name.is_empty());
-        let wanted = named.as_deref().or(environment);
-        let Some(name) = wanted.filter(|_| wanted != self.environment.as_deref()) else {
-            return Ok(self);
-        };
-        let key = format!("env.{name}");
-        let defined: Vec<String> = self.get("definedEnvironments")?;
-        if defined.iter().any(|defined| defined == name) {
-            let problem =
-                format!("the build is for another environment; build with CLOUDFLARE_ENV={name}");
-            return Err(self.invalid(&key, problem));
-        }
-        let overrides = match environments.get_mut(name).map(Value::take) {
-            Some(Value::Object(overrides)) => overrides,
-            None if named.is_none() => return Ok(self),
-            _ => return Err(self.invalid(&key, "there is no such section")),
-        };
-        self.keys.retain(|key, value| {
-            !NOT_INHERITED.contains(&key.as_str()) && binding_names(key, value).is_empty()
-        });
-        if !self.is_pages()
-            && let Some(Value::String(worker)) = self.keys.get_mut("name")
-        {
-            *worker = format!("{worker}-{name}");
-        }
-        self.keys.extend(overrides);
-        self.environment = Some(name.to_owned());
-        Ok(self)
-    }
-
-    /// The value of a key such as `build.command`, or null.
-    pub fn value(&self, key: &str) -> &Value {
-        let mut parts = key.split('.');
-        let top = parts.next().and_then(|part| self.keys.get(part));
-        parts.fold(top.unwrap_or(&Value::Null), |value, part| &value[part])
-    }
-
-    /// Parses the value of a key. An absent key has the type's default.
-    pub fn get<T: DeserializeOwned + Default>(&self, key: &str) -> Result<T> {
-        let value = serde_json::from_value::<Option<T>>(self.value(key).clone());
-        Ok(value.map_err(|e| self.invalid(key, e))?.unwrap_or_default())
-    }
-
-    /// Whether a key is set and not empty. Generated files list every key.
-    pub fn has(&self, key: &str) -> bool {
-        match self.value(key) {
-            Value::Array(items) => !items.is_empty(),
-            Value::Object(entries) => !entries.is_empty(),
-            value => !value.is_null() && *value != "",
-        }
-    }
-
     pub fn is_pages(&self) -> bool {
-        self.has("pages_build_output_dir")
+        self.settings.pages_build_output_dir.is_some()
     }
 
     /// Resolves a path, which is relative to the file.
@@ -137,27 +117,156 @@ impl Config {
         self.file.with_file_name(path).components().collect()
     }
 
-    /// Resolves the path that a key holds.
-    pub fn path_at(&self, key: &str) -> Option<PathBuf> {
-        self.value(key).as_str().map(|path| self.path(path))
+    /// The entry point that `main` names.
+    pub fn main(&self) -> Option<PathBuf> {
+        Some(self.path(self.settings.main.as_ref()?))
+    }
+
+    /// The output directory of a Pages project.
+    pub fn pages_dir(&self) -> Option<PathBuf> {
+        Some(self.path(self.settings.pages_build_output_dir.as_ref()?))
+    }
+
+    /// The directory that `assets` names.
+    pub fn assets_dir(&self) -> Option<PathBuf> {
+        Some(self.path(self.settings.assets.as_ref()?.directory.as_ref()?))
     }
 
     pub fn invalid(&self, key: &str, problem: impl Display) -> CliError {
-        CliError::Failed(format!("{}: '{key}': {problem}", self.file.display()))
+        invalid(&self.file, key, problem)
     }
 }
 
-/// The items of a list, or a single value as one item.
-pub fn items(value: &Value) -> &[Value] {
+fn invalid(file: &Path, key: &str, problem: impl Display) -> CliError {
+    CliError::Failed(format!("{}: '{key}': {problem}", file.display()))
+}
+
+fn is_toml(file: &Path) -> bool {
+    file.extension().unwrap_or_default() == "toml"
+}
+
+fn read(file: &Path) -> Result<Table> {
+    let text = read_text(file)?;
+    if is_toml(file) {
+        let table = toml::from_str(&text).map_err(|e| CliError::in_file(file, e))?;
+        return Ok(table_from_toml(table));
+    }
+    jsonc_parser::parse_to_serde_value(&text, &Default::default())
+        .map_err(|e| CliError::in_file(file, e))
+}
+
+fn table_from_toml(table: toml::Table) -> Table {
+    let entries = table.into_iter();
+    entries
+        .map(|(key, value)| (key, from_toml(value)))
+        .collect()
+}
+
+/// JSON has no dates, so a date becomes its text.
+fn from_toml(value: toml::Value) -> Value {
     match value {
-        Value::Null => &[],
-        Value::Array(items) => items,
-        single => std::slice::from_ref(single),
+        toml::Value::String(text) => json!(text),
+        toml::Value::Integer(number) => json!(number),
+        toml::Value::Float(number) => json!(number),
+        toml::Value::Boolean(flag) => json!(flag),
+        toml::Value::Datetime(date) => json!(date.to_string()),
+        toml::Value::Array(items) => items.into_iter().map(from_toml).collect(),
+        toml::Value::Table(table) => Value::Object(table_from_toml(table)),
     }
 }
 
-/// The first of these fields that is not empty. Templates leave ids empty.
-pub fn field<'a>(entry: &'a Value, names: &[&str]) -> Option<&'a str> {
-    let mut texts = names.iter().filter_map(|name| entry[*name].as_str());
-    texts.find(|text| !text.is_empty())
+fn parse<T: DeserializeOwned>(file: &Path, keys: Table) -> Result<T> {
+    serde_path_to_error::deserialize(Value::Object(keys))
+        .map_err(|error| invalid(file, &error.path().to_string(), error.inner()))
+}
+
+/// Templates leave ids empty, and generated files list every key.
+fn remove_blanks(keys: &mut Table) {
+    keys.retain(|_, value| {
+        !value.is_null() && *value != "" && !value.as_object().is_some_and(Table::is_empty)
+    });
+    for (key, value) in keys {
+        match value {
+            _ if matches!(key.as_str(), "vars" | "define" | "alias") => {}
+            Value::Object(table) => remove_blanks(table),
+            Value::Array(items) => {
+                let tables = items.iter_mut().filter_map(Value::as_object_mut);
+                tables.for_each(remove_blanks);
+            }
+            _ => {}
+        }
+    }
+}
+
+/// Applies the section for the CLI's environment `target`, and returns the section's name.
+fn select(
+    file: &Path,
+    keys: &mut Table,
+    target: Option<&str>,
+    findings: &mut Findings,
+) -> Result<Option<String>> {
+    let mut environments: Environments = parse(file, keys.clone())?;
+    keys.remove("env");
+    // Wrangler's own variable overrides the name of the CLI's environment.
+    let named = std::env::var("CLOUDFLARE_ENV").ok();
+    let named = named.filter(|name| !name.is_empty());
+    if let (Some(named), Some(target)) = (&named, target)
+        && named != target
+        && target != LOCAL
+    {
+        let conflict = format!("CLOUDFLARE_ENV selects env.{named}, but the target is {target}");
+        if environments.defines(target) {
+            let problem = format!("{conflict}; unset the variable");
+            return Err(invalid(file, &format!("env.{target}"), problem));
+        }
+        findings.warn(conflict);
+    }
+    let built_for = environments.target_environment.take();
+    let built_for = built_for.filter(|name| !name.is_empty());
+    let wanted = named.as_deref().or(target);
+    let Some(name) = wanted.filter(|_| wanted != built_for.as_deref()) else {
+        return Ok(built_for);
+    };
+    let key = format!("env.{name}");
+    let section = environments.env.as_mut().and_then(|env| env.remove(name));
+    if section.is_none() && environments.defines(name) {
+        let problem =
+            format!("the build is for another environment; build with CLOUDFLARE_ENV={name}");
+        return Err(invalid(file, &key, problem));
+    }
+    match (section, built_for) {
+        (Some(Value::Object(section)), _) => {
+            inherit(keys, name, section, findings);
+            Ok(Some(name.to_owned()))
+        }
+        // Any build may be tried on the developer's machine.
+        (None, Some(built_for)) if named.is_none() && name != LOCAL => Err(invalid(
+            file,
+            "targetEnvironment",
+            format!(
+                "the build is for env.{built_for}, but the target is {name}; build again without CLOUDFLARE_ENV, \
+                 or deploy with CLOUDFLARE_ENV={built_for} if that section is meant for {name}"
+            ),
+        )),
+        (None, built_for) if named.is_none() => Ok(built_for),
+        _ => Err(invalid(file, &key, "there is no such section")),
+    }
+}
+
+/// Turns the top level's `keys` into those of the section `env.NAME`.
+fn inherit(keys: &mut Table, name: &str, section: Table, findings: &mut Findings) {
+    keys.retain(|key, value| {
+        let is_inherited = !KEYS.not_inherited.contains(key) && binding_names(key, value).is_empty();
+        if !is_inherited && is_in_use(value) && !section.contains_key(key) {
+            findings.warn(format!(
+                "env.{name} does not inherit '{key}' from the top level; repeat it there if it is needed"
+            ));
+        }
+        is_inherited
+    });
+    let is_pages = keys.get("pages_build_output_dir").is_some_and(is_in_use);
+    if !is_pages && let Some(Value::String(worker)) = keys.get_mut("name") {
+        *worker = format!("{worker}-{name}");
+    }
+    keys.extend(section);
 }

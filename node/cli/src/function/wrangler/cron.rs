@@ -7,16 +7,19 @@ use super::Config;
 use crate::error::Result;
 
 const WEEKDAYS: [&str; 7] = ["SUN", "MON", "TUE", "WED", "THU", "FRI", "SAT"];
+const MONTHS: [&str; 12] = [
+    "JAN", "FEB", "MAR", "APR", "MAY", "JUN", "JUL", "AUG", "SEP", "OCT", "NOV", "DEC",
+];
 
 /// The schedules to deploy, each with the expression that it was translated from.
 pub fn schedules(config: &Config) -> Result<BTreeMap<String, String>> {
     let mut schedules = BTreeMap::new();
-    for cron in config.get::<Vec<String>>("triggers.crons")? {
+    for cron in config.settings.triggers.crons.iter().flatten() {
         let problem = format!(
             "{cron:?} must have five fields and weekdays from 1 (Sunday) to 7, and cannot combine a day of the \
              month with L or # in the weekday"
         );
-        for schedule in translate(&cron).ok_or_else(|| config.invalid("triggers.crons", problem))? {
+        for schedule in translate(cron).ok_or_else(|| config.invalid("triggers.crons", problem))? {
             schedules.insert(schedule, cron.clone());
         }
     }
@@ -30,16 +33,14 @@ pub(super) fn translate(cron: &str) -> Option<Vec<String>> {
         return None;
     };
     let (minute, hour) = (portable(minute, 0, 59), portable(hour, 0, 23));
-    let (day, month) = (portable(day, 1, 31), portable(month, 1, 12));
+    let day = portable(day, 1, 31);
+    let month = as_list(&numbered(month, &MONTHS), 1, 12).unwrap_or_else(|| month.to_owned());
     let on = |day: &str, weekday: &str| format!("{minute} {hour} {day} {month} {weekday}");
-    let mut weekday = match weekday {
+    let weekday = match weekday {
         "*" => return Some(vec![on(&day, "*")]),
-        "L" => "SAT".to_owned(),
-        other => other.to_owned(),
+        "L" => "7".to_owned(),
+        other => numbered(other, &WEEKDAYS),
     };
-    for (index, name) in WEEKDAYS.iter().enumerate() {
-        weekday = weekday.replace(name, &(index + 1).to_string());
-    }
     if let Some(at) = weekday.find(['L', '#']) {
         let number: u8 = weekday[..at].parse().ok().filter(|n| (1..=7).contains(n))?;
         return (day == "*").then(|| vec![on("*", &format!("{}{}", number - 1, &weekday[at..]))]);
@@ -56,13 +57,24 @@ pub(super) fn translate(cron: &str) -> Option<Vec<String>> {
     Some(schedules)
 }
 
-/// Writes a field as a list if it has a form such as `22-2` or `5/15`. The node validates all other fields.
-fn portable(field: &str, min: usize, max: usize) -> String {
-    let has_start = field.contains('/') && !field.starts_with('*');
-    match values(field, min, max).filter(|values| has_start || !values.is_sorted()) {
-        Some(values) => Vec::from_iter(values.iter().map(usize::to_string)).join(","),
-        None => field.to_owned(),
+/// Replaces names with their numbers, which start at 1.
+fn numbered(field: &str, names: &[&str]) -> String {
+    let mut field = field.to_owned();
+    for (index, name) in names.iter().enumerate() {
+        field = field.replace(name, &(index + 1).to_string());
     }
+    field
+}
+
+fn portable(field: &str, min: usize, max: usize) -> String {
+    as_list(field, min, max).unwrap_or_else(|| field.to_owned())
+}
+
+/// Writes a field as a list if it has a form such as `22-2` or `5/15`. The node validates all other fields.
+fn as_list(field: &str, min: usize, max: usize) -> Option<String> {
+    let has_start = field.contains('/') && !field.starts_with('*');
+    let values = values(field, min, max).filter(|values| has_start || !values.is_sorted())?;
+    Some(Vec::from_iter(values.iter().map(usize::to_string)).join(","))
 }
 
 /// The numbers that a field matches.

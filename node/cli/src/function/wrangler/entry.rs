@@ -18,9 +18,9 @@ const ASSETS_ONLY: &str = "export default { fetch: (request, env) => env.ASSETS.
 /// The path of the entry point, relative to the project's directory `dir`.
 pub fn prepare(dir: &Path, config: &Config) -> Result<String> {
     write_output(dir, ".gitignore", b"*\n")?;
-    let entry = match config.path_at("pages_build_output_dir") {
+    let entry = match config.pages_dir() {
         Some(output) => pages_entry(dir, &output)?,
-        None if config.has("main") || config.has("assets") => config.path_at("main"),
+        None if config.settings.main.is_some() || config.settings.assets.is_some() => config.main(),
         None => {
             return Err(config.invalid(
                 "main",

@@ -2,14 +2,20 @@
 
 pub mod assets;
 pub mod bindings;
+pub mod bundler;
 pub mod config;
 mod cron;
 pub mod d1;
 pub mod entry;
-mod queues;
+pub mod findings;
+mod keys;
+#[cfg(test)]
+mod keys_tests;
+pub mod queues;
+pub mod secrets;
+pub mod settings;
 #[cfg(test)]
 mod tests;
-pub mod unsupported;
 
 use std::path::{Path, PathBuf};
 
@@ -17,17 +23,17 @@ use orama_proto::function::FunctionInfo;
 use orama_proto::manifest::{FILE_NAME, Manifest};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::yaml::{self, Yaml};
-use serde_json::{Value, json};
+use serde_json::json;
 
 pub use self::config::Config;
-use self::config::{FILES, REDIRECT, items, wrangler_file};
+use self::config::{FILES, REDIRECT, wrangler_file};
+use self::settings::Directories;
 use super::project::{Project, read_text};
 use crate::environments::LOCAL;
 use crate::error::{CliError, Result};
 
 /// Holds everything that a build writes, and a `.gitignore` that hides it.
 pub const OUTPUT_DIR: &str = ".wrangler/orama";
-const BUNDLER_KEYS: &str = "alias define jsx_factory jsx_fragment keep_names no_bundle rules";
 
 /// Whether the directory has Wrangler's configuration, and either no function.yaml or one that opts in.
 pub fn is_project(dir: &Path) -> bool {
@@ -44,24 +50,50 @@ pub fn is_project(dir: &Path) -> bool {
 /// The hint for a directory that has no configuration.
 pub fn advice(dir: &Path) -> &'static str {
     let entries = dir.read_dir().into_iter().flatten().flatten();
-    let mut names = entries.filter_map(|entry| entry.file_name().into_string().ok());
-    if names.any(|name| name.starts_with("wrangler")) {
+    let names = Vec::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()));
+    if names
+        .iter()
+        .any(|name| name.starts_with("cloudflare.config."))
+    {
+        "cloudflare.config.ts is code, which Orama does not run: write its settings into a wrangler.jsonc"
+    } else if names.iter().any(|name| name.starts_with("wrangler")) {
         "for a Worker, copy its example configuration to wrangler.toml or wrangler.jsonc"
     } else if dir.join("functions").is_dir() || dir.join("_worker.js").exists() {
         "a Pages project needs a wrangler.toml with its bindings and these lines:\n  name = \"my-site\"\n  \
          compatibility_date = \"2026-01-01\"\n  pages_build_output_dir = \".\" # the directory of the static assets"
+    } else if has_worker_source(dir) {
+        "a Worker needs a wrangler.toml with its bindings and these lines:\n  name = \"my-worker\"\n  \
+         compatibility_date = \"2026-01-01\"\n  main = \"src/index.js\" # its entry point"
     } else {
         "`orama function init NAME` makes a project"
     }
 }
 
+/// Whether the directory or its `src` has a script with a Worker's handlers.
+fn has_worker_source(dir: &Path) -> bool {
+    let is_worker = |file: PathBuf| {
+        let extension = file.extension().and_then(|it| it.to_str());
+        let signs = ["export default", "addEventListener"];
+        let has_handlers = |text: String| {
+            signs.iter().any(|sign| text.contains(sign))
+                && (text.contains("fetch") || text.contains("scheduled") || text.contains("hono"))
+        };
+        matches!(extension, Some("js" | "mjs" | "ts" | "tsx"))
+            && read_text(&file).is_ok_and(has_handlers)
+    };
+    let listings = [dir.read_dir(), dir.join("src").read_dir()];
+    let entries = listings.into_iter().flatten().flatten().flatten();
+    entries.map(|entry| entry.path()).any(is_worker)
+}
+
 /// The function's settings. `overrides`, the text of a function.yaml, takes precedence.
 pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> Result<Manifest> {
-    let is_public = config.get::<Option<bool>>("workers_dev")? != Some(false)
-        || config.has("routes")
-        || config.has("route");
+    let settings = &config.settings;
+    let is_public = settings.workers_dev != Some(false)
+        || settings.route.is_some()
+        || !settings.routes.is_empty();
     let defaults = json!({
-        "name": config.value("name"),
+        "name": settings.name,
         "wrangler": true,
         "compatibility": "workers",
         "memory": 128,
@@ -72,9 +104,10 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
         "own_cors": true,
         "own_paths": true,
         "client_ip_header": true,
+        "private_versions": !settings.preview_urls,
         "asset_routing": assets::routing(config)?,
         "d1_database": d1::name(config)?,
-        "build": {"command": config.value("build.command")},
+        "build": {"command": settings.build.command},
     });
     let defaults = queues::with_consumers(config, defaults)?;
     let parsed = Manifest::parse_over(&defaults.to_string(), overrides, environment);
@@ -86,29 +119,13 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
             _ => error.to_string(),
         })
     })?;
-    if !config.value("triggers.crons").is_null() {
+    if settings.triggers.crons.is_some() {
         let schedules = cron::schedules(config)?.into_keys();
         let triggers = manifest.triggers.get_or_insert_default();
         triggers.extend(schedules.map(TriggerSource::Schedule));
     }
     manifest.stage = config.environment.clone().or(manifest.stage);
     Ok(manifest)
-}
-
-/// The option `wrangler` of `bundle.mjs`. `tsconfig` and `config_dir` are absolute paths.
-pub fn bundler_options(config: &Config) -> Value {
-    let keys = BUNDLER_KEYS.split(' ').filter(|key| config.has(key));
-    let mut options: Value = keys.map(|key| (key, config.value(key).clone())).collect();
-    let paths = [
-        ("config_dir", Some(config.path("."))),
-        ("tsconfig", config.path_at("tsconfig")),
-    ];
-    for (key, path) in paths {
-        if let Some(Ok(path)) = path.map(std::path::absolute) {
-            options[key] = json!(path.to_string_lossy());
-        }
-    }
-    options
 }
 
 /// States the settings that a Worker was deployed with, since no file shows them.
@@ -140,18 +157,20 @@ pub fn watched_paths(dir: &Path) -> Vec<PathBuf> {
     };
     if manifest.build.command.is_some() {
         // Watching the command's output would start one build after another.
-        let default = json!(["src", "functions"]);
-        let named = Some(config.value("build.watch_dir")).filter(|it| !it.is_null());
-        let sources = items(named.unwrap_or(&default));
-        let names = sources.iter().filter_map(Value::as_str).chain(FILES);
+        let sources = match &config.settings.build.watch_dir {
+            Some(Directories::One(name)) => vec![name.as_str()],
+            Some(Directories::Many(names)) => names.iter().map(String::as_str).collect(),
+            None => vec!["src", "functions"],
+        };
+        let names = sources.into_iter().chain(FILES);
         return names
             .chain([FILE_NAME])
             .map(|name| dir.join(name))
             .collect();
     }
     // Frameworks build into hidden directories, which are not watched otherwise.
-    let outputs = ["main", "assets.directory", "pages_build_output_dir"];
-    paths.extend(outputs.iter().filter_map(|key| config.path_at(key)));
+    let outputs = [config.main(), config.assets_dir(), config.pages_dir()];
+    paths.extend(outputs.into_iter().flatten());
     paths.extend(Some(config.path(".")).filter(|generated| generated != dir));
     paths
 }

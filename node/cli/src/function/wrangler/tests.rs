@@ -8,9 +8,9 @@ use serde_json::json;
 use super::config::REDIRECT;
 use super::cron::translate;
 use super::entry::form_parts;
-use super::{Config, watched_paths};
+use super::{Config, advice, manifest, watched_paths};
 
-fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
+pub(super) fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
     for (name, text) in files {
         let path = dir.path().join(name);
@@ -30,12 +30,21 @@ fn an_environment_inherits_settings_but_no_variables_or_bindings() {
         "env": {"staging": {"triggers": {}}, "named": {"name": "other"}},
     });
     let dir = directory(&[("wrangler.json", &file.to_string()), ("wrangler.toml", "(")]);
-    let keys = |name: &str| json!(Config::find(dir.path(), Some(name)).unwrap().unwrap().keys);
-    let expected =
-        json!({"name": "shop-staging", "main": "a.js", "assets": assets, "triggers": {}});
-    assert_eq!(keys("staging"), expected);
-    assert_eq!(keys("named")["name"], "other");
-    assert_eq!(keys("local")["vars"], file["vars"]);
+    let open = |name: &str| Config::find(dir.path(), Some(name)).unwrap().unwrap();
+    let staging = open("staging");
+    let settings = &staging.settings;
+    assert_eq!(settings.name.as_deref(), Some("shop-staging"));
+    assert_eq!(staging.main(), Some(dir.path().join("a.js")));
+    assert_eq!(staging.assets_dir(), Some(dir.path().join("dist")));
+    assert_eq!(settings.triggers.crons, None);
+    assert!(settings.vars.is_empty() && settings.define.is_empty());
+    assert!(settings.kv_namespaces.is_empty() && settings.queues.consumers.is_empty());
+    assert!(staging.findings.unsupported.is_empty());
+    let warnings = &staging.findings.warnings;
+    assert_eq!(warnings.len(), 6, "{warnings:?}");
+    assert!(warnings.iter().all(|it| it.contains("does not inherit")));
+    assert_eq!(open("named").settings.name.as_deref(), Some("other"));
+    assert_eq!(json!(open("local").settings.vars), file["vars"]);
 }
 
 #[test]
@@ -48,9 +57,13 @@ fn a_generated_file_must_exist_and_match_the_environment() {
     let out = dir.path().join(".out").canonicalize().unwrap();
     for name in [None, Some("test"), Some("local")] {
         let config = Config::find(dir.path(), name).unwrap().unwrap();
-        assert_eq!(config.path_at("main"), Some(out.join("a.js")));
+        assert_eq!(config.main(), Some(out.join("a.js")));
     }
     assert!(watched_paths(dir.path()).contains(&out));
+    // The top level is meant for `production`, so no section has that name.
+    let mismatch = Config::find(dir.path(), Some("production")).err().unwrap();
+    let expected = "the build is for env.test, but the target is production";
+    assert!(mismatch.to_string().contains(expected), "{mismatch}");
     let error = || {
         Config::find(dir.path(), Some("live"))
             .err()
@@ -74,12 +87,66 @@ fn the_output_of_an_overriding_build_command_is_not_watched() {
 }
 
 #[test]
+fn a_toml_date_is_a_string() {
+    let text = "compatibility_date = 2024-01-31\nvars = { DAY = 2024-02-29, ALL = [{ at = 07:32:00 }], NONE = '' }";
+    let dir = directory(&[("wrangler.toml", text)]);
+    let settings = Config::find(dir.path(), None).unwrap().unwrap().settings;
+    assert_eq!(settings.compatibility_date.as_deref(), Some("2024-01-31"));
+    let expected = json!({"DAY": "2024-02-29", "ALL": [{"at": "07:32:00"}], "NONE": ""});
+    assert_eq!(json!(settings.vars), expected);
+}
+
+#[test]
+fn a_value_of_the_wrong_type_is_named() {
+    for (text, key) in [
+        ("workers_dev = 'false'", "'workers_dev'"),
+        ("secrets.required = 'TOKEN'", "'secrets.required'"),
+        ("kv_namespaces = [{ id = 'a' }]", "'kv_namespaces[0]'"),
+    ] {
+        let dir = directory(&[("wrangler.toml", text)]);
+        let error = Config::find(dir.path(), None).err().unwrap().to_string();
+        assert!(error.contains(key), "{error}");
+    }
+}
+
+#[test]
+fn old_versions_are_private_without_preview_urls() {
+    for (line, expected) in [
+        ("", true),
+        ("preview_urls = false", true),
+        ("preview_urls = true", false),
+    ] {
+        let dir = directory(&[("wrangler.toml", &format!("name = 'a'\n{line}"))]);
+        let config = Config::find(dir.path(), None).unwrap().unwrap();
+        let manifest = manifest(&config, "", None).unwrap();
+        assert_eq!(manifest.spec.options.private_versions, expected, "{line}");
+    }
+}
+
+#[test]
+fn a_worker_without_a_wrangler_file_is_told_what_to_write() {
+    let worker = "export default { fetch() {} }";
+    for (file, expected) in [
+        ("cloudflare.config.ts", "into a wrangler.jsonc"),
+        ("src/index.ts", "main = "),
+        ("worker.js", "main = "),
+        ("notes.txt", "function init"),
+    ] {
+        let advice = advice(directory(&[(file, worker)]).path());
+        assert!(advice.contains(expected), "{file}: {advice}");
+    }
+}
+
+#[test]
 fn cron_expressions_are_translated_or_rejected() {
     for (cron, expected) in [
         ("*/5 9-17 LW * *", "*/5 9-17 LW * *"),
         ("5/20 22-1 * * 1", "5,25,45 22,23,0,1 * * SUN"),
         ("0 0 ? * fri-2", "0 0 * * SUN,MON,FRI,SAT"),
         ("0 0 * * */3", "0 0 * * SUN,WED,SAT"),
+        ("0 0 1 nov-FEB *", "0 0 1 11,12,1,2 *"),
+        ("0 0 1 FEB/6 *", "0 0 1 2,8 *"),
+        ("0 0 1 JAN-MAR *", "0 0 1 JAN-MAR *"),
         ("0 0 * * 6L", "0 0 * * 5L"),
         ("0 0 * * mon#2", "0 0 * * 1#2"),
     ] {
@@ -123,7 +190,7 @@ proptest! {
                 fs::write(dir.path().join(name), bytes).unwrap();
             }
             let config = Config::find(dir.path(), None).unwrap().unwrap();
-            prop_assert_eq!(config.value("vars.A"), &json!([text, number]));
+            prop_assert_eq!(&config.settings.vars["A"], &json!([text, number]));
         }
     }
 

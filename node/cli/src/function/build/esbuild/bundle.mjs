@@ -2,9 +2,9 @@
 //
 // It prints `{ code, map }`, or `{ missing, uninstalled }` with the tools that it lacks and the dependencies of
 // package.json that are not installed. esbuild reports other errors on stderr.
-import { existsSync, readFileSync, realpathSync } from "node:fs";
+import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { builtinModules, createRequire } from "node:module";
-import { delimiter, dirname, join, relative } from "node:path";
+import { delimiter, dirname, extname, join, relative } from "node:path";
 import { pathToFileURL } from "node:url";
 
 /** @type {{ entry: string, outfile: string, ownNodeEnv: boolean, builtins: string[], shims: Record<string, string> }} */
@@ -97,9 +97,11 @@ const dataModule = (path) => ({
   contents: `export default Uint8Array.fromBase64("${readFileSync(path, "base64")}").buffer;`,
 });
 
+/** Escapes a text for a regular expression. @param {string} text */
+const escaped = (text) => text.replace(/[^\w\s\x80-\uffff]/g, "\\$&");
+
 /** Sets up the plugin for Wrangler's `alias` and `rules`. @param {any} build */
 function wranglerImports(build) {
-  const escaped = (/** @type {string} */ text) => text.replace(/[^\w\s\x80-\uffff]/g, "\\$&");
   /** Resolves the imports that match a pattern. The marker keeps that from calling this plugin again. */
   const redirect = (/** @type {string} */ pattern, /** @type {Record<string, string>} */ to) =>
     build.onResolve({ filter: new RegExp(`^${pattern}$`) }, async ({ path, kind, resolveDir, pluginData }) => {
@@ -117,6 +119,92 @@ function wranglerImports(build) {
   }
   build.onLoad({ filter: /^/, namespace: "Text" }, ({ path }) => ({ contents: readFileSync(path), loader: "text" }));
   build.onLoad({ filter: /^/, namespace: "Data" }, ({ path }) => dataModule(path));
+}
+
+/** The rules that Wrangler applies after a project's own. */
+const DEFAULT_RULES = [
+  { type: "Text", globs: ["**/*.txt", "**/*.html", "**/*.sql"] },
+  { type: "Data", globs: ["**/*.bin"] },
+  { type: "CompiledWasm", globs: ["**/*.wasm"] },
+];
+
+/** The paths of the files below a directory, relative to it. @returns {string[]} */
+function filesBelow(/** @type {string} */ root, dir = "") {
+  return readdirSync(join(root, dir), { withFileTypes: true }).flatMap((file) => {
+    if (["node_modules", ".git", ".wrangler"].includes(file.name)) return [];
+    return file.isDirectory() ? filesBelow(root, join(dir, file.name)) : [join(dir, file.name)];
+  });
+}
+
+/** The module type that the rules give a file, if any. Here only `**` matches slashes. @param {string} file */
+function moduleType(file) {
+  const wildcards = { "**/": "(?:.*/)?", "**": ".*", "*": "[^/]*" };
+  const matches = (/** @type {string} */ glob) => {
+    const parts = glob.split(/(\*\*\/|\*\*|\*)/).map((part, index) => (index % 2 ? wildcards[part] : escaped(part)));
+    return new RegExp(`^${parts.join("")}$`).test(file);
+  };
+  return [...(wrangler?.rules ?? []), ...DEFAULT_RULES].find(({ globs }) => globs.some(matches))?.type;
+}
+
+/**
+ * Lets `import()` with a computed name load the modules below `root`, which Wrangler deploys as separate files.
+ *
+ * Each such `import` is renamed to a marker for its directory. esbuild's `define` replaces the markers that are real
+ * calls with a lookup in a table of the modules, and `restore` renames those in strings, comments and method names back.
+ * @param {string} root
+ */
+function additionalModules(root) {
+  const files = filesBelow(root);
+  const dirs = [...new Set(files.map((file) => dirname(file)))];
+  const types = new Map(files.map((file) => [file, moduleType(file) ?? "Other"]));
+  const modules = [...types].filter(([, type]) => type !== "Other");
+  // esbuild resolves a computed name that starts with "./" by itself, to files of any type.
+  const isUnbundled = (wrangler?.no_bundle || wrangler?.is_pages) && modules.some(([, type]) => type === "ESModule");
+  const resolvable = String.raw`"[^"]*"\s*[,)]|'[^']*'\s*[,)]|\x60[^\x60$]*\x60\s*[,)]`;
+  const exceptions = isUnbundled ? resolvable : String.raw`${resolvable}|["'\x60]\.\.?/`;
+  const comments = String.raw`(?:\s|/\*(?:[^*]|\*(?!/))*\*/|//.*\n)*`;
+  const computed = new RegExp(String.raw`(?<![\w$#])import(?=\s*\((?!${comments}(?:${exceptions})))`, "g");
+
+  const entries = modules.map(([file, type]) => {
+    const specifier = (type === "Text" || type === "Data" ? `${type}:` : "") + join(root, file);
+    return `[${JSON.stringify(file)}, () => import(${JSON.stringify(specifier)})]`;
+  });
+  const importers = dirs.map((dir, index) => `in${index}: (name) => oramaImport(${JSON.stringify(dir)}, name)`);
+  const table = `
+    const oramaModules = new Map([${entries}]);
+    async function oramaImport(dir, name) {
+      const path = [];
+      for (const part of (String(name).startsWith("/") ? String(name) : dir + "/" + name).split("/")) {
+        if (part === "..") path.pop();
+        else if (part && part !== ".") path.push(part);
+      }
+      const load = oramaModules.get(path.join("/")) ?? oramaModules.get(name);
+      return load ? load() : import(name);
+    }
+    export const oramaImporters = { ${importers} };`;
+
+  /** @param {any} build */
+  function setup(build) {
+    build.onResolve({ filter: /^(Text|Data):/ }, ({ path }) => ({
+      path: relative(project, path.slice("Text:".length)),
+      namespace: path.slice(0, "Text".length),
+    }));
+    build.onLoad({ filter: /\.[cm]?[jt]sx?$/, namespace: "file" }, ({ path }) => {
+      const index = dirs.indexOf(dirname(relative(root, path)));
+      if (index < 0) return undefined;
+      const source = readFileSync(path, "utf8");
+      const contents = source.replace(computed, `__orama_import_${index}`);
+      const loader = { ".ts": "ts", ".mts": "ts", ".cts": "ts", ".tsx": "tsx" }[extname(path)] ?? "jsx";
+      return contents === source ? undefined : { contents, loader };
+    });
+  }
+
+  return {
+    table,
+    plugin: { name: "additional modules", setup },
+    define: dirs.map((_, index) => [`__orama_import_${index}`, `oramaImporters.in${index}`]),
+    restore: (/** @type {string} */ code) => code.replace(/__orama_import_\d+/g, "import"),
+  };
 }
 
 /** The plugin that provides Node's modules: from a shim, else from the runtime, else from unenv. */
@@ -253,6 +341,7 @@ async function bundle() {
     unenv && (await import(pathToFileURL(createRequire(join(unenv, "package.json")).resolve("unenv")).href));
   const production = '"production"';
   const { build } = createRequire(join(esbuild, "package.json"))("./");
+  const additional = wrangler?.module_root ? additionalModules(realpathSync(wrangler.module_root)) : undefined;
   const options = {
     entryPoints: [`./${entry}`],
     outfile,
@@ -272,6 +361,7 @@ async function bundle() {
       ["ORAMA_OWN_NODE_ENV", String(ownNodeEnv)],
       ...(wrangler ? ["compile", "instantiate"].map((name) => [`WebAssembly.${name}`, "oramaRejectWebAssembly"]) : []),
       ...Object.entries(wrangler?.define ?? {}),
+      ...(additional?.define ?? []),
     ]),
     loader: Object.fromEntries([
       ...[".js", ".mjs", ".cjs"].map((extension) => [extension, "jsx"]),
@@ -281,20 +371,27 @@ async function bundle() {
     sourcesContent: false,
     logLevel: "warning",
     plugins: [
+      ...(additional ? [additional.plugin] : []),
       { name: "wrangler", setup: wranglerImports },
       nodeModules(unenv, presets?.defineEnv({ npmShims: true }).env.alias ?? {}),
     ],
   };
-  const globals = shims["globals:"];
+  let globals = shims["globals:"];
   if (wrangler) shims["globals:"] += builtinLoader([]);
   let { outputFiles } = await build(options);
   const text = (name) => outputFiles.find((file) => file.path.endsWith(name)).text;
+  // Without a computed name nothing can load the other modules, so they are left out.
+  if (additional && text(outfile).includes("oramaImporters.")) {
+    globals += additional.table;
+    shims["globals:"] = globals + builtinLoader([]);
+    ({ outputFiles } = await build(options));
+  }
   const requested = wrangler ? requestedBuiltins(text(outfile)) : [];
   if (requested.length > 0) {
     shims["globals:"] = globals + builtinLoader(requested);
     ({ outputFiles } = await build({ ...options, logLevel: "error" }));
   }
-  let code = text(outfile);
+  let code = additional?.restore(text(outfile)) ?? text(outfile);
   if (code.includes("Node's streams need a package"))
     console.error(
       "warning: Node's streams are imported, and throw if used: `npm install --save-dev readable-stream@4` provides them",

@@ -1,0 +1,47 @@
+//! Checks `secrets.required`. A Worker without one of these secrets might compare tokens with `undefined`.
+
+use orama_proto::api::SecretList;
+
+use super::super::project::Project;
+use crate::App;
+use crate::client::Client;
+use crate::error::{CliError, Result};
+
+const KEY: &str = "secrets.required";
+
+/// Fails if a required secret is not set. `orama dev` only warns, because setting a secret starts no new deploy.
+pub async fn check(app: &mut App, client: &Client, project: &Project, is_dev: bool) -> Result<()> {
+    let Some(config) = &project.wrangler else {
+        return Ok(());
+    };
+    let required = config.settings.secrets.required.iter();
+    let mut missing: Vec<&str> = required.map(String::as_str).collect();
+    // The `env` of function.yaml takes precedence over secrets.
+    missing.retain(|name| !project.manifest.spec.env_vars.contains_key(*name));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let existing: SecretList = match client.get(&["functions", "secrets"], &[]).await {
+        Err(CliError::Api(failure)) if failure.status == 403 => {
+            let problem = "it is not checked, because this API key may not list secrets";
+            app.out.warn(config.invalid(KEY, problem));
+            return Ok(());
+        }
+        response => response?.parse()?,
+    };
+    missing.retain(|name| !existing.secrets.iter().any(|secret| secret == *name));
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let orama = app.orama();
+    let names = missing.join(", ");
+    let problem = format!(
+        "these secrets are not set: {names}; run `{orama} secrets set NAME` or `{orama} secrets import`"
+    );
+    let error = config.invalid(KEY, problem);
+    if !is_dev {
+        return Err(error);
+    }
+    app.out.warn(error);
+    Ok(())
+}

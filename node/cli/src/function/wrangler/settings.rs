@@ -1,0 +1,181 @@
+//! The keys of Wrangler's configuration that a deploy reads. `keys.toml` classifies these and all others.
+
+use std::collections::BTreeMap;
+
+use orama_proto::asset_routing::{HtmlHandling, NotFoundHandling};
+use orama_proto::function::QueueConsumer;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+
+/// The settings of one environment. A null or an empty string counts as absent, because templates leave ids empty.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    pub name: Option<String>,
+    pub main: Option<String>,
+    pub compatibility_date: Option<String>,
+    pub compatibility_flags: Vec<String>,
+    pub workers_dev: Option<bool>,
+    pub preview_urls: bool,
+    pub route: Option<IgnoredAny>,
+    pub routes: Vec<IgnoredAny>,
+    pub triggers: Triggers,
+    pub vars: Map<String, Value>,
+    pub secrets: Secrets,
+    pub assets: Option<Assets>,
+    pub pages_build_output_dir: Option<String>,
+
+    pub d1_databases: Vec<D1Database>,
+    pub kv_namespaces: Vec<KvNamespace>,
+    pub r2_buckets: Vec<R2Bucket>,
+    pub queues: Queues,
+    pub hyperdrive: Vec<Binding>,
+    pub version_metadata: Option<Binding>,
+
+    pub build: Build,
+    pub alias: BTreeMap<String, String>,
+    pub define: BTreeMap<String, String>,
+    pub rules: Vec<Rule>,
+    pub tsconfig: Option<String>,
+    pub jsx_factory: Option<String>,
+    pub jsx_fragment: Option<String>,
+    pub keep_names: Option<bool>,
+    pub no_bundle: bool,
+    pub find_additional_modules: Option<bool>,
+    pub base_dir: Option<String>,
+}
+
+impl Settings {
+    pub fn has_flag(&self, name: &str) -> bool {
+        self.compatibility_flags.iter().any(|flag| flag == name)
+    }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Triggers {
+    /// Without the key, the function's triggers stay as they are.
+    pub crons: Option<Vec<String>>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Secrets {
+    pub required: Vec<String>,
+}
+
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default)]
+pub struct Assets {
+    pub directory: Option<String>,
+    pub binding: Option<String>,
+    pub html_handling: HtmlHandling,
+    pub not_found_handling: NotFoundHandling,
+    pub run_worker_first: Option<WorkerFirst>,
+}
+
+#[derive(Debug, Clone, Deserialize)]
+#[serde(untagged, expecting = "expected true, false or a list of patterns")]
+pub enum WorkerFirst {
+    Always(bool),
+    Patterns(Vec<String>),
+}
+
+#[derive(Debug, Clone, Deserialize)]
+pub struct D1Database {
+    pub binding: String,
+    pub database_name: Option<String>,
+    pub database_id: Option<String>,
+    /// Relative to the configuration file.
+    pub migrations_dir: Option<String>,
+    pub migrations_table: Option<String>,
+    /// A glob, relative to the configuration file.
+    pub migrations_pattern: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct KvNamespace {
+    pub binding: String,
+    pub id: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct R2Bucket {
+    pub binding: String,
+    pub bucket_name: Option<String>,
+}
+
+/// A binding of which only the name matters.
+#[derive(Debug, Deserialize)]
+pub struct Binding {
+    pub binding: String,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Queues {
+    pub producers: Vec<Producer>,
+    pub consumers: Vec<Consumer>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Producer {
+    pub binding: String,
+    pub queue: Option<String>,
+    #[serde(default)]
+    pub delivery_delay: u64,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Consumer {
+    #[serde(rename = "type")]
+    pub kind: Option<ConsumerKind>,
+    pub max_concurrency: Option<u64>,
+    #[serde(flatten)]
+    pub delivery: QueueConsumer,
+}
+
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ConsumerKind {
+    Worker,
+    HttpPull,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct Build {
+    pub command: Option<String>,
+    pub cwd: String,
+    pub watch_dir: Option<Directories>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(untagged, expecting = "expected a directory or a list of directories")]
+pub enum Directories {
+    One(String),
+    Many(Vec<String>),
+}
+
+/// Gives the files that match a glob a module type.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Rule {
+    #[serde(rename = "type")]
+    pub kind: ModuleKind,
+    pub globs: Vec<String>,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub enum ModuleKind {
+    #[serde(rename = "ESModule")]
+    EsModule,
+    #[serde(rename = "CommonJS")]
+    CommonJs,
+    CompiledWasm,
+    Text,
+    Data,
+    /// The bundler has no use for the other types.
+    #[serde(other)]
+    Other,
+}
