@@ -6,11 +6,11 @@ use orama_proto::asset_routing::AssetRouting;
 use serde::Deserialize;
 
 use super::Config;
+use super::settings::WorkerFirst;
 use crate::error::{CliError, Result};
 use crate::function::project::read_text;
 
 const PAGES_DIRECTORY: &str = "pages_build_output_dir";
-const WORKER_FIRST: &str = "assets.run_worker_first";
 /// The compatibility date from which `assets_navigation_prefers_asset_serving` is the default.
 const NAVIGATION_DATE: &str = "2025-04-01";
 
@@ -22,7 +22,7 @@ struct PagesRoutes {
 }
 
 pub fn are_declared(config: &Config) -> bool {
-    config.is_pages() || config.has("assets")
+    config.is_pages() || config.settings.assets.is_some()
 }
 
 /// The directory of the assets, which must have been built.
@@ -32,7 +32,8 @@ pub fn directory(config: &Config) -> Result<PathBuf> {
     } else {
         "assets.directory"
     };
-    let dir = config.path_at(key).filter(|dir| dir.is_dir());
+    let dir = config.pages_dir().or_else(|| config.assets_dir());
+    let dir = dir.filter(|dir| dir.is_dir());
     dir.ok_or_else(|| config.invalid(key, "there is no such directory; build the project first"))
 }
 
@@ -55,25 +56,20 @@ pub fn hidden(config: &Config) -> Vec<&'static str> {
 }
 
 pub fn routing(config: &Config) -> Result<Option<AssetRouting>> {
-    if !matches!(&*config.get::<String>("assets.base_path")?, "" | "/") {
-        return Err(config.invalid(
-            "assets.base_path",
-            "it is not supported; move the files into a folder of that name",
-        ));
-    }
-    let is_first = config.value(WORKER_FIRST).as_bool();
-    let run_worker_first = match (config.path_at(PAGES_DIRECTORY), is_first) {
+    let settings = &config.settings;
+    let assets = settings.assets.clone().unwrap_or_default();
+    let run_worker_first = match (config.pages_dir(), assets.run_worker_first) {
         (Some(dir), _) => pages_routes(config, &dir)?,
-        _ if !config.has("main") => vec!["!/*".into()],
-        (_, Some(is_first)) => Vec::from_iter(is_first.then(|| "/*".into())),
-        (_, None) => config.get(WORKER_FIRST)?,
+        _ if settings.main.is_none() => vec!["!/*".into()],
+        (_, Some(WorkerFirst::Always(true))) => vec!["/*".into()],
+        (_, Some(WorkerFirst::Patterns(patterns))) => patterns,
+        (_, Some(WorkerFirst::Always(false)) | None) => Vec::new(),
     };
-    let flags: Vec<String> = config.get("compatibility_flags")?;
-    let has_flag = |name: &str| flags.iter().any(|flag| flag == name);
-    let is_recent = config.value("compatibility_date").as_str() >= Some(NAVIGATION_DATE);
+    let has_flag = |name: &str| settings.has_flag(name);
+    let is_recent = settings.compatibility_date.as_deref() >= Some(NAVIGATION_DATE);
     let routing = AssetRouting {
-        html_handling: config.get("assets.html_handling")?,
-        not_found_handling: config.get("assets.not_found_handling")?,
+        html_handling: assets.html_handling,
+        not_found_handling: assets.not_found_handling,
         run_worker_first,
         navigation_prefers_assets: has_flag("assets_navigation_prefers_asset_serving")
             || is_recent && !has_flag("assets_navigation_has_no_effect"),
