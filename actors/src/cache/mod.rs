@@ -27,6 +27,7 @@ pub use errors::api_error;
 pub use host::CacheStore;
 
 use crate::database::Sql;
+use crate::metadata::Metadata;
 use metrics::Metrics;
 
 /// The map for functions, and for requests that name no map.
@@ -92,6 +93,7 @@ pub struct Cache(Arc<Inner>);
 struct Inner {
     live: LiveState,
     sql: Sql,
+    meta: Metadata,
     metrics: Metrics,
 }
 
@@ -99,10 +101,16 @@ impl Cache {
     pub(crate) fn new(
         live: LiveState,
         sql: Sql,
+        meta: Metadata,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         let metrics = Metrics::register(registry)?;
-        Ok(Self(Arc::new(Inner { live, sql, metrics })))
+        Ok(Self(Arc::new(Inner {
+            live,
+            sql,
+            meta,
+            metrics,
+        })))
     }
 
     async fn map(

@@ -138,7 +138,7 @@ impl Platform {
             sender: Sender::new(Arc::clone(&outbound), options.push.receipt_delay, registry)?,
             defaults: options.push,
         });
-        let cache = Cache::new(cluster.live().clone(), sql.clone(), registry)?;
+        let cache = Cache::new(cluster.live().clone(), sql.clone(), meta.clone(), registry)?;
         let files = Files::open(&options.files_dir, cluster.clone());
         let files = files.map_err(|error| {
             let dir = options.files_dir.display();

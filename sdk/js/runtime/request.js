@@ -153,7 +153,7 @@ export class Request extends Body {
     return (this.#signal ??= new AbortSignal());
   }
 
-  /** The option of Cloudflare Workers. It has no effect, and an incoming request has it only in a Wrangler project. */
+  /** The option of Cloudflare Workers. Only `caches` reads it. An incoming request has it only in a Wrangler project. */
   get cf() {
     return this.#options?.cf;
   }

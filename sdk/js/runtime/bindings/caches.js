@@ -2,6 +2,9 @@
 //
 // A response with `Vary` is stored under a key of its own, and the URL's entry only holds the header names and a random
 // part of those keys. Deleting that entry therefore hides every variant.
+//
+// The host adds the function, its version and the caller to each key (actors/src/cache/responses/scope.rs). It reads
+// `host`, `vary` and `headers` from the first line of a value.
 import { host } from "orama:native";
 import { bytesOf, concat, decode, encode } from "../bytes.js";
 import { digest, randomBytes } from "../crypto/primitives.js";
@@ -11,6 +14,7 @@ import { Operation } from "../operations.js";
 import { Request } from "../request.js";
 import { fetchedResponse } from "../response.js";
 import { ignore } from "../streams/promises.js";
+import { URL } from "../url.js";
 
 /** The TTLs that read and delete an entry, and the longest TTL. */
 const [READ, DELETE, YEAR] = [0, -1, 365 * 86400];
@@ -27,15 +31,26 @@ async function access(key, ttl, value = "") {
   return (await (ttl === DELETE ? frame : frame.catch(() => undefined)))?.data;
 }
 
-/** @param {unknown[]} key */
-async function read(key) {
-  const entry = await access(key, READ);
+/** @param {unknown[]} key @param {string | undefined} hostname */
+async function read(key, hostname) {
+  const entry = await access(key, READ, line({ host: hostname }));
   const end = entry?.indexOf(10) ?? 0;
   return entry && { ...JSON.parse(decode(entry.subarray(0, end))), body: entry.slice(end + 1) };
 }
 
 const line = (/** @type {object} */ head) => encode(`${JSON.stringify(head)}\n`);
 const requestOf = (/** @type {unknown} */ input) => (input instanceof Request ? input : new Request(input));
+
+/**
+ * A request's key, as in workerd, and the host name that it belongs to.
+ * @param {string | null} name
+ * @param {Request} request
+ */
+function locate(name, { url, cf }) {
+  const text = cf?.cacheKey ? String(cf.cacheKey) : url.split("#")[0];
+  return { key: [name, text], hostname: URL.parse(text)?.hostname || URL.parse(url)?.hostname };
+}
+
 /** @param {{ id: string, vary: string }} index @param {Request} request */
 const variantKey = ({ id, vary }, request) => [id, vary.match(/[\w.-]+/g)?.map((name) => request.headers.get(name))];
 
@@ -77,21 +92,24 @@ const cache = (name) => ({
   async match(input, options) {
     const request = requestOf(input);
     if (request.method !== "GET" && !options?.ignoreMethod) return;
-    let entry = await read([name, request.url]);
-    if (entry?.vary) entry = await read(variantKey(entry, request));
+    const { key, hostname } = locate(name, request);
+    let entry = await read(key, hostname);
+    if (entry?.vary) entry = await read(variantKey(entry, request), hostname);
     return entry && respond(request, entry);
   },
 
   /** @param {unknown} input @param {Response} response */
   async put(input, response) {
+    if (response.bodyUsed || response.body?.locked) throw new TypeError("the body of the response is locked or used");
     const [request, vary, { status }] = [requestOf(input), response.headers.get("vary"), response];
     if (request.method !== "GET" || status === 206 || vary?.includes("*"))
       throw new TypeError("caches stores only responses to GET requests, without status 206 and `Vary: *`");
     const age = Math.max(Number(response.headers.get("age")) || 0, 0);
     const ttl = Math.min(lifetime(request, response) - age, YEAR);
     const headers = { ...listsOf(response.headers), "set-cookie": undefined, "transfer-encoding": undefined };
+    const { key, hostname } = locate(name, request);
     /** @type {Uint8Array[]} */
-    const chunks = [line({ status, headers, createdAt: Date.now() - age * 1000 })];
+    const chunks = [line({ host: hostname, status, headers, createdAt: Date.now() - age * 1000 })];
     const reader = response.body?.getReader();
     for (let size = chunks[0].length; ; ) {
       // Not awaited: cancelling a clone's body settles only when the original has been read.
@@ -101,16 +119,19 @@ const cache = (name) => ({
       chunks.push(bytesOf(chunk));
       size += chunk.byteLength;
     }
-    const key = [name, request.url];
-    let index = vary && (await read(key));
-    if (vary && index?.vary !== vary) await access(key, YEAR, line((index = { vary, id: randomBytes(16).toBase64() })));
+    let index = vary && (await read(key, hostname));
+    if (vary && index?.vary !== vary) {
+      index = { host: hostname, vary, id: randomBytes(16).toBase64() };
+      await access(key, YEAR, line(index));
+    }
     await access(vary ? variantKey(index, request) : key, ttl, concat(chunks));
   },
 
   /** @param {unknown} input @param {{ ignoreMethod?: boolean }} [options] */
   async delete(input, options) {
-    const { method, url } = requestOf(input);
-    return Boolean((method === "GET" || options?.ignoreMethod) && (await access([name, url], DELETE)));
+    const request = requestOf(input);
+    if (request.method !== "GET" && !options?.ignoreMethod) return false;
+    return Boolean(await access(locate(name, request).key, DELETE));
   },
 });
 

@@ -33,6 +33,21 @@ export default {
       (args) => caches.default.put(...args).catch((error) => error.name),
     ),
 
+  async "cf.cacheKey replaces the URL, and a fragment is ignored"() {
+    const keyed = (name, cacheKey) => new Request(url(name), { cf: { cacheKey } });
+    const has = async (key) => Boolean(await caches.default.match(key));
+    const results = [];
+    for (const [at, key] of ["user-1", "user:2", url("chosen"), "", 0, 7, null].entries()) {
+      const name = `keyed/${at}`;
+      await caches.default.put(keyed(name, key), response());
+      for (const other of [keyed(name, key), keyed(name, "user-3"), keyed("other", key), url(name), url("chosen")])
+        results.push(await has(other));
+      results.push(await caches.default.delete(url(name)), await caches.default.delete(keyed("other", key)));
+    }
+    await caches.default.put(url("fragment#a"), response());
+    return [...results, await has(url("fragment#b")), await has(url("fragment"))];
+  },
+
   async "conditions and ranges"() {
     const date = (day) => new Date(Date.UTC(2020, 0, day)).toUTCString();
     await caches.default.put(url("parts"), response({ ...FRESH, etag: '"a"', "last-modified": date(2) }));
