@@ -13,6 +13,7 @@ use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{FunctionName, Namespace, RequestId};
 
+pub use response::{declared_length, stream_length};
 pub use worker::{Bodies, BodyMemory, Invoker, Share, SocketSession, UNCOUNTED_BYTES};
 
 /// A request to run a function.

@@ -29,6 +29,19 @@ pub(crate) const FAMILY: &[Import] = &[
     import!(async stream_http_response(data: Slice) -> u32 = stream),
 ];
 
+/// The `Content-Length` that the function set.
+pub fn declared_length(head: &HttpHead) -> Option<u64> {
+    let mut headers = head.headers.iter();
+    let length = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"));
+    length?.1.trim().parse().ok()
+}
+
+/// The length that a Wrangler project's streaming response must have. A length of 0 is not kept, because actix never
+/// polls such a body, which the function would see as a disconnect.
+pub fn stream_length(head: &HttpHead) -> Option<u64> {
+    declared_length(head).filter(|length| *length > 0)
+}
+
 /// One value, or several for a header that comes more than once. So the headers that `http_fetch` returns can
 /// be passed on.
 #[derive(Deserialize)]

@@ -32,6 +32,15 @@ pub enum ResponsePart {
     },
 }
 
+/// How a streaming response ended. The first event decides, so the log record and the gateway always agree.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum StreamEnd {
+    Complete,
+    /// The function failed or aborted it, or its node was lost.
+    Broken,
+    ClientLeft,
+}
+
 mod as_bytes {
     use bytes::Bytes;
     use serde::{Deserialize, Deserializer, Serializer};
@@ -61,6 +70,8 @@ struct State {
     end: Option<bool>,
     /// Set once the response has begun.
     status: Option<u16>,
+    /// Whether the response began with a head, and not as a whole.
+    is_stream: bool,
     client_has_left: bool,
     /// Whether the running guest continues after its client disconnects.
     survives: bool,
@@ -135,6 +146,23 @@ impl HttpExchange {
         self.state.lock().end == Some(true)
     }
 
+    /// Whether the head was sent before the body.
+    pub(crate) fn is_stream(&self) -> bool {
+        self.state.lock().is_stream
+    }
+
+    /// `None` unless a streaming response has begun and ended.
+    pub fn stream_end(&self) -> Option<StreamEnd> {
+        let state = self.state.lock();
+        match state.end {
+            _ if !state.is_stream => None,
+            _ if state.client_has_left => Some(StreamEnd::ClientLeft),
+            Some(true) => Some(StreamEnd::Complete),
+            Some(false) => Some(StreamEnd::Broken),
+            None => None,
+        }
+    }
+
     /// Adds a part without waiting for the client. Parts after the end are ignored.
     pub(crate) fn push(&self, part: ResponsePart) {
         let mut state = self.state.lock();
@@ -150,6 +178,7 @@ impl HttpExchange {
                     ResponsePart::Whole { head: Some(it), .. } => it.status,
                     _ => 200,
                 });
+                state.is_stream = matches!(first, ResponsePart::Head(_));
                 state.first = Some(first);
             }
         }

@@ -51,7 +51,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 pub use call::{BoxFuture, Call, GuestError, Outcome, PartialOutcome};
-pub use exchange::{HttpExchange, ResponsePart};
+pub use exchange::{HttpExchange, ResponsePart, StreamEnd};
 pub(crate) use limiter::GUEST_BYTES;
 
 pub use compiler::Compiler;

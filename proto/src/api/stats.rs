@@ -123,14 +123,20 @@ pub struct CanaryTraffic {
 /// The HTTP traffic of one version. A node's counts start again when it restarts.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
 pub struct VersionTraffic {
-    /// Requests that got a response.
+    /// Requests that have ended, and WebSocket frames.
     pub requests: u64,
-    /// Responses with a 5xx status, including exceptions and timeouts.
+    /// Requests that got a 5xx status or an aborted body, or whose client disconnected before the response.
     pub errors: u64,
     /// Distinct clients, up to 4,096.
     pub clients: u64,
-    /// How many of those clients got a 5xx status.
+    /// How many of those clients had an error.
     pub failed_clients: u64,
-    /// The 95th percentile of the response times, estimated from a coarse histogram; null without requests.
+    /// Requests whose client gave up: it disconnected before the response, or from a stalled stream.
+    #[serde(default)]
+    pub abandoned: u64,
+    /// How many of the distinct clients gave up on a request.
+    #[serde(default)]
+    pub abandoning_clients: u64,
+    /// The 95th percentile of the times until a response began, estimated from a coarse histogram; null without requests.
     pub p95_ms: Option<f64>,
 }

@@ -102,14 +102,10 @@ async fn responses_stream_while_the_function_runs() {
         .await;
     let record = async |id: &str| -> InvocationRecord { await_record(&tenant, "parts", id).await };
 
-    // A client's disconnect cancels the function.
+    // A client's disconnect cancels the function, which is no error once the stream has begun.
     let id = request_id(&start_stream(&tenant, "parts", "wait for ever").await);
-    assert!(
-        record(&id)
-            .await
-            .error_message
-            .contains("the caller disconnected")
-    );
+    let left = record(&id).await;
+    assert_eq!(left.status, InvocationStatus::Success, "{left:?}");
 
     let response = start_stream(&tenant, "parts", "wait").await;
     release(&tenant, "wait").await;

@@ -308,6 +308,9 @@ async fn websockets_keep_their_version_until_the_canary_ends() {
     let mut socket = Socket::open(&shop, "f").await;
     assert!(earlier.exchange("{}").await.contains("stable"));
     assert!(socket.exchange("{}").await.contains("canary"));
+    // A frame counts as a request, if its socket was opened during the canary.
+    let status: CanaryStatus = shop.get("/v1/functions/f/canary").await.parse();
+    assert_eq!((status.stable.requests, status.canary.requests), (0, 1));
     post(&shop, "f/abort").await.expect(200);
     assert!(socket.exchange("{}").await.contains("stable"));
 

@@ -1,6 +1,6 @@
 //! Counts the requests that this node's gateway has sent to each version during a canary.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hashlink::LinkedHashMap;
 use orama_proto::api::stats::{CLIENTS_MAX, Traffic, VersionTraffic};
@@ -20,42 +20,69 @@ pub struct CanaryId {
     pub started_at: Timestamp,
 }
 
+/// How a request ended for its client.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct RequestOutcome {
+    /// Whether it got a 5xx status or an aborted body, or its client left before the response.
+    pub has_failed: bool,
+    /// Whether the client disconnected while the function kept it waiting.
+    pub is_abandoned: bool,
+}
+
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(crate) struct VersionCounts {
     counts: Counts,
     /// Whether each client got an error. The lowest hashes are kept, so that all nodes sample the same clients.
     clients: BTreeMap<u64, bool>,
+    #[serde(default)]
+    abandoned: u64,
+    /// The `clients` that abandoned a request.
+    #[serde(default)]
+    abandoning_clients: BTreeSet<u64>,
 }
 
 impl VersionCounts {
-    pub(crate) fn observe(&mut self, client: u64, has_failed: bool, micros: u64) {
-        self.counts.observe(has_failed, micros);
-        self.add_client(client, has_failed);
+    pub(crate) fn observe(&mut self, client: u64, outcome: RequestOutcome, micros: u64) {
+        self.counts.observe(outcome.has_failed, micros);
+        self.abandoned += u64::from(outcome.is_abandoned);
+        self.add_client(client, outcome);
     }
 
     pub(crate) fn merge(&mut self, other: Self) {
         self.counts += other.counts;
+        self.abandoned += other.abandoned;
         for (client, has_failed) in other.clients {
-            self.add_client(client, has_failed);
+            let outcome = RequestOutcome {
+                has_failed,
+                is_abandoned: other.abandoning_clients.contains(&client),
+            };
+            self.add_client(client, outcome);
         }
     }
 
-    fn add_client(&mut self, client: u64, has_failed: bool) {
-        *self.clients.entry(client).or_default() |= has_failed;
-        if self.clients.len() > CLIENTS_MAX {
-            self.clients.pop_last();
+    fn add_client(&mut self, client: u64, outcome: RequestOutcome) {
+        *self.clients.entry(client).or_default() |= outcome.has_failed;
+        if outcome.is_abandoned {
+            self.abandoning_clients.insert(client);
+        }
+        if self.clients.len() > CLIENTS_MAX
+            && let Some((dropped, _)) = self.clients.pop_last()
+        {
+            self.abandoning_clients.remove(&dropped);
         }
     }
 }
 
 impl From<VersionCounts> for VersionTraffic {
-    fn from(VersionCounts { counts, clients }: VersionCounts) -> Self {
-        let traffic = Traffic::from(counts);
+    fn from(version: VersionCounts) -> Self {
+        let traffic = Traffic::from(version.counts);
         Self {
             requests: traffic.invocations,
             errors: traffic.errors,
-            clients: clients.len() as u64,
-            failed_clients: clients.into_values().map(u64::from).sum(),
+            clients: version.clients.len() as u64,
+            failed_clients: version.clients.into_values().map(u64::from).sum(),
+            abandoned: version.abandoned,
+            abandoning_clients: version.abandoning_clients.len() as u64,
             p95_ms: traffic.p95_ms,
         }
     }
@@ -99,7 +126,9 @@ mod tests {
         };
         let canaries = Canaries::default();
         for number in (1..=1_000).flat_map(|number| [0, number]) {
-            canaries.update(id(number), |[_, canary]| canary.observe(7, false, 1));
+            canaries.update(id(number), |[_, canary]| {
+                canary.observe(7, RequestOutcome::default(), 1)
+            });
         }
         let requests = |number| {
             canaries
@@ -119,7 +148,8 @@ mod tests {
             let mut nodes = <[VersionCounts; 2]>::default();
             let (mut errors, mut clients) = (0, BTreeMap::<u64, bool>::new());
             for &(node, client, has_failed) in &requests {
-                nodes[node].observe(client, has_failed, 1);
+                let outcome = RequestOutcome { has_failed, is_abandoned: has_failed };
+                nodes[node].observe(client, outcome, 1);
                 errors += u64::from(has_failed);
                 *clients.entry(client).or_default() |= has_failed;
             }
@@ -130,6 +160,7 @@ mod tests {
             assert_eq!(traffic.clients, clients.len().min(CLIENTS_MAX) as u64);
             let failed: u64 = clients.into_values().take(CLIENTS_MAX).map(u64::from).sum();
             assert_eq!(traffic.failed_clients, failed);
+            assert_eq!((traffic.abandoned, traffic.abandoning_clients), (errors, failed));
         }
     }
 }

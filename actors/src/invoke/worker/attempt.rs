@@ -19,11 +19,13 @@ use crate::budget::Reservation;
 use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
 use crate::instrumentation::telemetry::Span;
-use crate::runtime::{GuestError, HttpExchange, Outcome, PartialOutcome};
+use crate::invoke::stream_length;
+use crate::runtime::{GuestError, HttpExchange, Outcome, PartialOutcome, StreamEnd};
 
 /// The longest error in a record.
 const ERROR_MAX_BYTES: usize = 8 * 1024;
 const DISCONNECTED: &str = "the caller disconnected before the response";
+const ABORTED: &str = "the function aborted its response";
 
 /// The parts of an invocation that are the same for all its attempts.
 pub(crate) struct Request {
@@ -63,8 +65,30 @@ impl Request {
         self.sent_status().is_some()
     }
 
-    fn sent_status(&self) -> Option<u16> {
+    pub(super) fn sent_status(&self) -> Option<u16> {
         self.http_request.as_ref()?.sent_status()
+    }
+
+    fn stream_end(&self) -> Option<StreamEnd> {
+        self.streaming_client()?.stream_end()
+    }
+
+    /// The error of a streamed body that does not match its `Content-Length`, for which the gateway aborts the
+    /// connection.
+    fn length_error(&self, outcome: &Outcome) -> Option<String> {
+        let is_head = |http: &HttpSummary| &*http.method == "HEAD";
+        if !self.function.spec.options.wrangler
+            || !self.streaming_client()?.is_stream()
+            || self.http_summary.as_ref().is_some_and(is_head)
+        {
+            return None;
+        }
+        let declared = stream_length(outcome.http.as_ref()?)?;
+        let sent = outcome.output_size;
+        // A body that a failure or a disconnect cut short is not the cause.
+        let is_short = sent < declared && outcome.result.is_ok() && !self.client_has_left();
+        (is_short || sent > declared)
+            .then(|| format!("the body has {sent} bytes, but its Content-Length is {declared}"))
     }
 
     /// The status that an HTTP client gets if this outcome is the last.
@@ -207,6 +231,9 @@ impl Attempts<'_> {
             let is_retryable = outcome.result.as_ref().is_err_and(retry::is_retryable);
             let is_last = number == last || !is_retryable || is_too_late();
             open.response_status = is_last.then(|| self.request.response_status(&outcome));
+            if let Some(error) = self.request.length_error(&outcome) {
+                outcome.logged_failure = Some((InvocationStatus::Error, error));
+            }
             let (http, took) = (outcome.http.take(), outcome.duration);
             let error = match open.ended(outcome) {
                 Ok(output) => return Ok(AttemptOutput { output, http, took }),
@@ -259,9 +286,16 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
     }
 
     fn ended(mut self, mut outcome: Outcome) -> Result<Bytes, GuestError> {
+        let stream_end = self.attempts.request.stream_end();
         let (status, error) = match &outcome.result {
-            // With `compatibility: workers`, the guest ends by itself after a disconnect. That is the normal end of a
-            // stream of server-sent events.
+            Ok(_) if stream_end == Some(StreamEnd::Broken) => {
+                (InvocationStatus::Error, ABORTED.to_owned())
+            }
+            // A guest may exit with an error because it cannot write to a client that has left.
+            Ok(_) | Err(GuestError::Exit { .. }) if stream_end == Some(StreamEnd::ClientLeft) => {
+                (InvocationStatus::Success, String::new())
+            }
+            // With `compatibility: workers`, the guest ends by itself after a disconnect.
             Ok(_)
                 if self.attempts.request.client_has_left()
                     && !self.attempts.request.response_started() =>
@@ -323,28 +357,46 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
 
 impl Drop for OpenAttempt<'_, '_> {
     fn drop(&mut self) {
-        if !self.done {
-            self.attempts.metrics.cancelled.inc();
-            let client = self.attempts.request.streaming_client();
-            let reason = match self.attempts.admission.is_closed() {
-                _ if client.is_some_and(|http| http.is_complete()) => {
-                    "the background work was stopped, because the node stopped or the namespace was suspended"
-                }
-                false => DISCONNECTED,
-                // At the end of a drain, the node cancels the remaining invocations.
-                true => "the node stopped, or the caller disconnected, before the response",
-            };
-            // A guest that started has been dropped by now, and has stored its partial outcome.
-            let partial = self.attempts.partial.lock().take();
-            match partial {
-                Some(partial) => {
-                    self.response_status = self.attempts.request.sent_status();
-                    // Partial output is discarded.
-                    let _ =
-                        self.record_outcome(InvocationStatus::Error, reason.to_owned(), partial);
-                }
-                None => self.record_error(reason.to_owned(), None),
+        if self.done {
+            return;
+        }
+        self.attempts.metrics.cancelled.inc();
+        let request = self.attempts.request;
+        let client = request.streaming_client();
+        let error = if client.is_some_and(|http| http.is_complete()) {
+            Some(
+                "the background work was stopped, because the node stopped or the namespace was suspended",
+            )
+        } else if self.attempts.admission.is_closed() {
+            // At the end of a drain, the node cancels the remaining invocations.
+            Some("the node stopped, or the caller disconnected, before the response")
+        } else if request.stream_end() == Some(StreamEnd::ClientLeft) {
+            // This is the normal end of a stream of server-sent events, and of a response to HEAD.
+            None
+        } else if request.response_started() {
+            Some(
+                "the response was aborted, because the node stopped or the namespace was suspended",
+            )
+        } else {
+            Some(DISCONNECTED)
+        };
+        let status = error.map_or(InvocationStatus::Success, |_| InvocationStatus::Error);
+        let error = error.unwrap_or_default().to_owned();
+        // A guest that started has been dropped by now, and has stored its partial outcome.
+        let partial = self.attempts.partial.lock().take();
+        match partial {
+            Some(partial) => {
+                self.response_status = request.sent_status();
+                // The gateway drops a body that is too long, which looks like a disconnect.
+                let too_long = request
+                    .length_error(&partial)
+                    .filter(|_| request.client_has_left());
+                let (status, error) =
+                    too_long.map_or((status, error), |it| (InvocationStatus::Error, it));
+                // Partial output is discarded.
+                let _ = self.record_outcome(status, error, partial);
             }
+            None => self.record_error(error, None),
         }
     }
 }

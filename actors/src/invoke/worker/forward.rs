@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_proto::Timestamp;
 use orama_proto::invocation::Trigger;
+use orama_proto::{ApiError, Timestamp};
 
 use super::attempt::Request;
 use super::invoke::Invoker;
@@ -77,8 +77,7 @@ impl Invoker {
             self.metrics.unavailable.inc();
             let error = errors::module_at_invoke(&error, &request.id, &request.function);
             let status = Some(error.code.status());
-            let record = request.record(started_at, clock.elapsed(), error.message.clone(), status);
-            self.journal.record(record);
+            self.record_failure(request, started_at, clock.elapsed(), &error, status);
             return OfferResult::Failed(error);
         }
     }
@@ -104,12 +103,30 @@ impl Invoker {
             },
             reason,
         };
-        let on_lost = |started_at, took, error: &orama_proto::ApiError| {
-            let is_response = !repeatable && !request.response_started();
-            let status = is_response.then(|| error.code.status());
-            let record = request.record(started_at, took, error.message.clone(), status);
-            self.journal.record(record);
+        let on_lost = |started_at, took, error: &ApiError| {
+            let own_status = (!repeatable).then(|| error.code.status());
+            let status = request.sent_status().or(own_status);
+            self.record_failure(request, started_at, took, error, status);
         };
         self.router.offer(&offer, &on_lost).await
+    }
+
+    /// Logs and counts a failure that no attempt on this node records.
+    fn record_failure(
+        &self,
+        request: &Request,
+        started_at: Timestamp,
+        took: Duration,
+        error: &ApiError,
+        response_status: Option<u16>,
+    ) {
+        let record = request.record(started_at, took, error.message.clone(), response_status);
+        let cost = self.cpu.costs.for_function(&request.function);
+        cost.account.failed_without_guest(took);
+        if let Some(status) = record.response_status() {
+            cost.account.responded(status, true);
+        }
+        self.metrics.ended(record.status, request.trigger, took);
+        self.record(record);
     }
 }

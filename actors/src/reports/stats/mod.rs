@@ -18,8 +18,8 @@ use serde::{Deserialize, Serialize};
 use tokio::task::AbortHandle;
 
 use crate::instrumentation::metering::Metering;
-pub use crate::instrumentation::metering::canaries::CanaryId;
 use crate::instrumentation::metering::canaries::VersionCounts;
+pub use crate::instrumentation::metering::canaries::{CanaryId, RequestOutcome};
 use crate::instrumentation::metering::history::{
     Counts, Excerpt, HISTORY_MINUTES, Selection, minute_of, start_of,
 };
@@ -123,18 +123,18 @@ impl Statistics {
         serde_json::from_slice(&call.await.ok()?).ok()
     }
 
-    /// Counts a response of either version during a canary. `client` is a hash that is the same on every node.
+    /// Counts a request to either version during a canary. `client` is a hash that is the same on every node.
     pub fn count_canary_request(
         &self,
         id: CanaryId,
         is_canary: bool,
         client: u64,
-        status: u16,
+        outcome: RequestOutcome,
         duration: Duration,
     ) {
         let micros = u64::try_from(duration.as_micros()).unwrap_or(0);
         self.metering.canaries().update(id, |versions| {
-            versions[usize::from(is_canary)].observe(client, status >= 500, micros);
+            versions[usize::from(is_canary)].observe(client, outcome, micros);
         });
     }
 

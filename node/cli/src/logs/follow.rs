@@ -19,6 +19,7 @@ pub struct Cursor {
     printed_ids: BTreeSet<String>,
     /// Records up to this id are no longer requested.
     after: Option<String>,
+    has_started: bool,
 }
 
 /// The new records of a response.
@@ -36,9 +37,14 @@ impl Cursor {
         self.after.as_deref()
     }
 
+    /// Never requests records up to `id`, unless the position is already known.
+    pub fn start_after(&mut self, id: Option<String>) {
+        self.after = self.after.take().or(id);
+    }
+
     /// Adds a response to a request with `limit`, in any order.
     pub fn take(&mut self, mut response: Vec<InvocationRecord>, limit: usize) -> NewRecords {
-        let is_first_response = self.printed_ids.is_empty() && self.after.is_none();
+        let is_first_response = !std::mem::replace(&mut self.has_started, true);
         let is_full = response.len() >= limit;
         let unfiltered_len = response.len();
         response.retain(|r| {
@@ -51,6 +57,10 @@ impl Cursor {
         response.dedup_by(|a, b| a.id == b.id);
         self.printed_ids
             .extend(response.iter().map(|r| r.id.clone()));
+        if is_first_response {
+            // Older records were left out on purpose, even those within the overlap.
+            self.start_after(response.first().map(|r| r.id.clone()));
+        }
         self.advance();
         NewRecords {
             records: response,
@@ -153,6 +163,20 @@ mod tests {
         let update = cursor.take(fetch(&store, &cursor, 500), 500);
         assert_eq!(ids(&update), [id(8_500, 2), id(9_500, 1)]);
         assert_eq!(ids(&cursor.take(fetch(&store, &cursor, 500), 500)).len(), 0);
+    }
+
+    #[test]
+    fn records_before_the_first_response_are_never_shown() {
+        for interval_ms in [1, 100, 10_000] {
+            let mut cursor = Cursor::default();
+            let mut store: Vec<_> = (1..=1_000).map(|n| id(n * interval_ms, 1)).collect();
+            let update = cursor.take(fetch(&store, &cursor, 50), 50);
+            assert_eq!(ids(&update), store[950..]);
+            store.push(id(1_001 * interval_ms, 1));
+            let update = cursor.take(fetch(&store, &cursor, 500), 500);
+            assert_eq!(ids(&update), store[1_000..]);
+            assert!(!update.gap);
+        }
     }
 
     #[test]

@@ -213,8 +213,11 @@ async fn follow(app: &mut App, command: &LogsCommand) -> Result<()> {
     let client = app.client()?;
     let parameters = command.search.parameters();
     let mut cursor = Cursor::default();
-    let limit = LOGS_MAX.min(command.limit as usize);
-    let first = fetch_page(&client, &parameters, limit).await?;
+    let first = collect(&client, parameters.clone(), command.limit as usize).await?;
+    if first.invocations.is_empty() {
+        // A search that timed out must not deliver older records later.
+        cursor.start_after(first.next);
+    }
     let mut update = (first.invocations, false);
     let (mut silent, mut is_disconnected) = (Vec::new(), false);
     warn_if_silent_changed(app, first.silent, &mut silent);

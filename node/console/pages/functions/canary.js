@@ -28,13 +28,14 @@ export function canaryCard(view, name, version) {
       { title: "Share", class: "number", cell: ({ share }) => `${share}%` },
       { title: "Requests", class: "number", cell: ({ requests }) => format.number(requests) },
       {
-        title: "5xx",
+        title: "Errors",
         class: "number",
         cell: (row) => (row.requests ? format.percent(row.errors / row.requests) : "–"),
       },
+      { title: "Gave up", class: "number", cell: ({ abandoned }) => format.number(abandoned ?? 0) },
       { title: "p95", class: "number", cell: ({ p95_ms }) => (p95_ms == null ? "–" : format.duration(p95_ms)) },
     ];
-    const note = h("small.muted", "HTTP requests since the canary started ", ago(status.started_at), ".");
+    const note = h("small.muted", "Requests that ended since the canary started ", ago(status.started_at), ".");
     return [silentNodes(status.silent), grid("Stable and canary", columns, rows), note];
   });
   const actions = can("deploy") && [button("Abort", abort), button("Promote", promote, { kind: "primary" })];

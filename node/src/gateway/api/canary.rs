@@ -1,7 +1,6 @@
 //! Canary releases: chooses the version for a request, and handles the routes that manage a canary.
 
 use std::sync::Arc;
-use std::time::Instant;
 
 use orama_actors::Platform;
 use orama_actors::admission::rate_limit::client_hash;
@@ -10,8 +9,9 @@ use orama_proto::api::canary::{CanaryRequest, CanaryStatus};
 use orama_proto::function::{Canary, CanaryState, FunctionInfo, FunctionVersion};
 use orama_proto::{ApiError, FunctionName, Timestamp};
 
+use super::outcome::{CountedClient, Tracker};
 use super::{Api, HttpResult};
-use crate::gateway::headers::{ORAMA_CANARY, X_ORAMA_NODE};
+use crate::gateway::headers::ORAMA_CANARY;
 use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -28,15 +28,25 @@ pub(super) fn running(percent: u8) -> Result<Canary, ApiError> {
     })
 }
 
-/// Whether a request goes to the canary, and the hash of its client. Testers have no hash, and are not counted.
-pub(super) fn choose(call: &Call, canary: &FunctionVersion) -> (bool, Option<u64>) {
+/// Whether a request goes to the canary, and its client. Testers are not counted, and so have none.
+pub(super) fn choose(
+    platform: &Platform,
+    call: &Call,
+    canary: &FunctionVersion,
+) -> (bool, Option<CountedClient>) {
     let header = call.request.headers().get(ORAMA_CANARY);
     if let Some(choice) = header.filter(|value| *value == "0" || *value == "1") {
         return (choice == "1", None);
     }
-    let client = client_hash(canary, &call.principal, call.client.ip);
+    let hash = client_hash(canary, &call.principal, call.client.ip);
     let percent = canary.canary().map_or(0, |it| it.percent);
-    (client % 100 < u64::from(percent), Some(client))
+    let client = CountedClient {
+        platform: platform.clone(),
+        canary: id(canary),
+        is_on_canary: hash % 100 < u64::from(percent),
+        hash,
+    };
+    (client.is_on_canary, Some(client))
 }
 
 /// The chosen version, if it is a canary that has not ended since it was chosen.
@@ -62,7 +72,7 @@ fn no_canary(name: &FunctionName) -> ApiError {
 }
 
 impl Api {
-    /// Serves a request with one of the two versions, and counts its response.
+    /// Serves a request with one of the two versions, and counts it when it ends.
     pub(super) async fn serve_split(
         &self,
         call: &mut Call,
@@ -70,20 +80,16 @@ impl Api {
         stable: Option<Arc<FunctionVersion>>,
         canary: Arc<FunctionVersion>,
     ) -> HttpResult {
-        let (is_canary, client) = choose(call, &canary);
-        let (id, namespace, started) = (id(&canary), canary.namespace.clone(), Instant::now());
+        let (is_canary, client) = choose(&self.platform, call, &canary);
+        let mut tracker = client.map(Tracker::new);
+        let namespace = canary.namespace.clone();
         let chosen = if is_canary { Some(canary) } else { stable };
-        let result = self.serve(call, namespace, function, chosen).await;
-        let status = match &result {
-            // No function ran for a static asset. Counting it would hide a broken function.
-            Ok(response) if !response.headers().contains_key(X_ORAMA_NODE) => None,
-            Ok(response) => Some(response.status().as_u16()),
-            // A request that the platform rejected says nothing about the version.
-            Err(error) => Some(error.code.status()).filter(|status| *status >= 500),
-        };
-        if let Some((client, status)) = client.zip(status) {
-            let statistics = self.platform.statistics();
-            statistics.count_canary_request(id, is_canary, client, status, started.elapsed());
+        let result = self
+            .serve(call, namespace, function, chosen, &mut tracker)
+            .await;
+        // A streaming response has taken the tracker along.
+        if let Some(mut tracker) = tracker {
+            tracker.responded(result.as_ref().map(|response| response.status().as_u16()));
         }
         result
     }

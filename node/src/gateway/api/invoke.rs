@@ -12,7 +12,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use futures::stream;
 use orama_actors::admission::rate_limit::ClientRequest;
-use orama_actors::invoke::{Invoke, InvokeOutput, UNCOUNTED_BYTES};
+use orama_actors::invoke::{Invoke, InvokeOutput, UNCOUNTED_BYTES, declared_length};
 use orama_actors::outbound::is_hop_by_hop;
 use orama_actors::runtime::HttpExchange;
 use orama_proto::api::InvokeText;
@@ -23,6 +23,7 @@ use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
+use super::outcome::Tracker;
 use super::{Api, HttpResult, canary, static_assets};
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::credential::forbidden;
@@ -100,7 +101,10 @@ impl Api {
             (stable, Some(canary)) if matches!(async_options(&call), Ok(None)) => {
                 Box::pin(self.serve_split(&mut call, function, stable, canary)).await
             }
-            (resolved, _) => self.serve(&mut call, namespace, function, resolved).await,
+            (resolved, _) => {
+                self.serve(&mut call, namespace, function, resolved, &mut None)
+                    .await
+            }
         }
     }
 
@@ -111,6 +115,7 @@ impl Api {
         namespace: Namespace,
         function: FunctionRef,
         mut resolved: Option<Arc<FunctionVersion>>,
+        tracker: &mut Option<Box<Tracker>>,
     ) -> HttpResult {
         let (name, version) = (&function.name, function.version);
         let mut site = None;
@@ -133,7 +138,7 @@ impl Api {
             return Ok(asset);
         }
         let mut response = self
-            .run(call, namespace, function, resolved.as_deref())
+            .run(call, namespace, function, resolved.as_deref(), tracker)
             .await?;
         if let Some(resolved) = &resolved
             && static_assets::is_worker_site(call, resolved)
@@ -156,6 +161,7 @@ impl Api {
         namespace: Namespace,
         function: FunctionRef,
         resolved: Option<&FunctionVersion>,
+        tracker: &mut Option<Box<Tracker>>,
     ) -> HttpResult {
         let mut admitted = None;
         // A canary is admitted by the rules of the stable version.
@@ -232,10 +238,13 @@ impl Api {
         invoke.http_summary = Some(HttpSummary::new(call.request.method().as_str(), path));
         let is_head = call.request.method() == Method::HEAD;
         let compatibility = resolved.map(|resolved| resolved.spec.options.compatibility);
+        if let Some(tracker) = tracker {
+            tracker.invoked();
+        }
         if is_streaming || compatibility == Some(Compatibility::Workers) {
             let keeps_length = resolved.is_some_and(|resolved| resolved.spec.options.wrangler);
             return self
-                .invoke_streaming(invoke, request, share, is_head, keeps_length)
+                .invoke_streaming(invoke, request, share, is_head, keeps_length, tracker)
                 .await;
         }
         invoke.http_request = request.map(HttpExchange::new);
@@ -383,13 +392,6 @@ pub(super) fn custom_response(head: HttpHead, body: Bytes, is_head: bool) -> Htt
         }
     }
     response
-}
-
-/// The `Content-Length` that the function set.
-pub(super) fn declared_length(head: &HttpHead) -> Option<u64> {
-    let mut headers = head.headers.iter();
-    let length = headers.find(|(name, _)| name.eq_ignore_ascii_case("content-length"));
-    length?.1.trim().parse().ok()
 }
 
 /// A placeholder for the body of a response to HEAD. Only the function knows its length.

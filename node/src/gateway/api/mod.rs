@@ -19,6 +19,7 @@ mod identity;
 mod invoke;
 mod logs;
 mod objects;
+mod outcome;
 mod public_files;
 mod push;
 mod quotas;

@@ -5,6 +5,7 @@
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
+use std::time::Instant;
 
 use actix_web::body::{BodyStream, BoxBody, SizedStream};
 use actix_web::http::header::HeaderName;
@@ -12,12 +13,13 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, stream};
 use orama_actors::Platform;
-use orama_actors::invoke::{Invoke, InvokeOutput, Share};
-use orama_actors::runtime::{HttpExchange, ResponsePart};
+use orama_actors::invoke::{Invoke, InvokeOutput, Share, stream_length};
+use orama_actors::runtime::{HttpExchange, ResponsePart, StreamEnd};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 
-use super::invoke::{completed, custom_response, declared_length, set_node_header};
+use super::invoke::{completed, custom_response, set_node_header};
+use super::outcome::Tracker;
 use super::{Api, HttpResult};
 use crate::gateway::background;
 use crate::gateway::batching::yield_to_ready_tasks;
@@ -35,11 +37,18 @@ struct Client {
     invocation: Option<Invocation>,
     /// The namespace whose suspension stops the invocation.
     tenant: Option<(Platform, Namespace)>,
+    /// Counts a streaming response during a canary.
+    tracker: Option<Box<Tracker>>,
 }
 
 impl Drop for Client {
     fn drop(&mut self) {
         self.http.leave();
+        if let Some(mut tracker) = self.tracker.take()
+            && let Some(end) = self.http.stream_end()
+        {
+            tracker.stream_ended(end);
+        }
         if self.http.survives() {
             self.detach();
         }
@@ -84,37 +93,53 @@ impl Client {
         });
     }
 
-    /// The next chunk of the body. An error aborts the connection, so that the client sees that the body is incomplete.
-    async fn next(self) -> Result<Option<(Bytes, Self)>, ApiError> {
+    async fn next_part(&mut self) -> ResponsePart {
+        let Some(tracker) = &mut self.tracker else {
+            return self.http.next().await;
+        };
+        tracker.waits.begin(Instant::now());
         let part = self.http.next().await;
+        tracker.waits.end(Instant::now());
+        part
+    }
+
+    /// The next chunk of the body.
+    async fn next(mut self) -> Result<Option<(Bytes, Self)>, ApiError> {
+        let part = self.next_part().await;
         match part {
             ResponsePart::Body(chunk) => Ok(Some((chunk, self))),
             ResponsePart::End { is_complete: true } => Ok(None),
-            _ => {
-                // Lets actix write the earlier chunks, which it would otherwise discard with the connection.
-                yield_to_ready_tasks().await;
-                Err(stream_error())
-            }
+            _ => Err(self.abort().await),
         }
     }
 
     /// Like [`Self::next`], for a body with `remaining` bytes to go. actix does not check the length, and after a short
     /// body the client would read the next response as its remainder.
     async fn next_sized(
-        (client, remaining): (Self, u64),
+        (mut client, remaining): (Self, u64),
     ) -> Result<Option<(Bytes, (Self, u64))>, ApiError> {
         if remaining == 0 {
             return Ok(None);
         }
-        if let Some((chunk, client)) = client.next().await?
+        let part = client.next_part().await;
+        if let ResponsePart::Body(chunk) = part
             && let Some(remaining) = remaining.checked_sub(chunk.len() as u64)
             // The last chunk waits for the end of the stream, so that a longer or failed body never looks complete.
-            && (remaining > 0 || matches!(client.http.next().await, ResponsePart::End { is_complete: true }))
+            && (remaining > 0 || matches!(client.next_part().await, ResponsePart::End { is_complete: true }))
         {
             return Ok(Some((chunk, (client, remaining))));
         }
+        Err(client.abort().await)
+    }
+
+    /// The error that aborts the connection, so that the client sees that the body is incomplete.
+    async fn abort(mut self) -> ApiError {
+        if let Some(mut tracker) = self.tracker.take() {
+            tracker.stream_ended(StreamEnd::Broken);
+        }
+        // Lets actix write the earlier chunks, which it would otherwise discard with the connection.
         yield_to_ready_tasks().await;
-        Err(stream_error())
+        stream_error()
     }
 }
 
@@ -142,6 +167,7 @@ impl Api {
         share: Option<Share>,
         is_head: bool,
         keeps_length: bool,
+        tracker: &mut Option<Box<Tracker>>,
     ) -> HttpResult {
         let http = HttpExchange::streaming(request);
         invoke.http_request = Some(Arc::clone(&http));
@@ -149,6 +175,7 @@ impl Api {
         let is_tenant = *invoke.principal != Principal::Admin;
         let mut client = Client {
             http,
+            tracker: None,
             tenant: is_tenant.then(|| (platform.clone(), invoke.namespace.clone())),
             invocation: Some(Box::pin(async move {
                 let _share = share;
@@ -181,8 +208,11 @@ impl Api {
                 completed(output, &request_id, is_head)
             }
             ResponsePart::Head(head) => {
-                // actix never polls a body of length 0, which the function would see as a disconnect.
-                let length = declared_length(&head).filter(|length| keeps_length && *length > 0);
+                client.tracker = tracker.take();
+                if let Some(tracker) = &mut client.tracker {
+                    tracker.stream_began(&head);
+                }
+                let length = stream_length(&head).filter(|_| keeps_length);
                 let mut response = custom_response(head, Bytes::new(), is_head);
                 set(&mut response, X_ACCEL_BUFFERING, "no");
                 set_node_header(&mut response, &node);

@@ -59,7 +59,9 @@ pub fn is_released(function: &FunctionInfo) -> bool {
 
 /// Both versions side by side.
 fn comparison(name: &str, status: &CanaryStatus) -> String {
-    let mut table = Table::new(&["VERSION", "SHARE", "REQUESTS", "5XX", "CLIENTS", "P95"]);
+    let mut table = Table::new(&[
+        "VERSION", "SHARE", "REQUESTS", "ERRORS", "GAVE UP", "CLIENTS", "P95",
+    ]);
     let (share, rest) = (status.percent, 100u8.saturating_sub(status.percent));
     for (role, version, share, traffic) in [
         ("stable", status.stable_version, rest, &status.stable),
@@ -74,10 +76,11 @@ fn comparison(name: &str, status: &CanaryStatus) -> String {
             format!("{share}%"),
             traffic.requests.to_string(),
             format!("{} ({error_percent:.1}%)", traffic.errors),
-            format!("{clients} ({} with 5xx)", traffic.failed_clients),
+            traffic.abandoned.to_string(),
+            format!("{clients} ({} with errors)", traffic.failed_clients),
             p95.unwrap_or_else(|| "-".into()),
         ]);
     }
     let (since, rows) = (short_time(status.started_at), table.render().join("\n"));
-    format!("HTTP requests to {name} since {since}:\n{rows}")
+    format!("Requests to {name} since {since}:\n{rows}")
 }

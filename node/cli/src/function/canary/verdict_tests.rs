@@ -82,13 +82,35 @@ fn a_worse_canary_is_aborted() {
 }
 
 #[test]
+fn only_far_more_clients_that_give_up_abort_a_canary() {
+    let traffic = |abandoned| VersionTraffic {
+        requests: 4000,
+        clients: 4000,
+        abandoned,
+        abandoning_clients: abandoned,
+        ..VersionTraffic::default()
+    };
+    for (stable, canary, is_aborted) in [
+        (0, 2, false),
+        (0, 40, true),
+        (400, 600, false),
+        (400, 1200, true),
+        (4000, 4000, false),
+        (1200, 0, false),
+    ] {
+        let verdict = loses_clients(&traffic(stable), &traffic(canary), true);
+        assert_eq!(verdict, is_aborted, "{stable} against {canary}");
+    }
+}
+
+#[test]
 fn one_client_neither_condemns_nor_hides_a_canary() {
     let traffic = |requests, errors, clients, failed_clients| VersionTraffic {
         requests,
         errors,
         clients,
         failed_clients,
-        p95_ms: None,
+        ..VersionTraffic::default()
     };
     let (clean, bad) = (traffic(900, 0, 900, 0), traffic(100, 20, 100, 20));
     assert!(!is_worse(&clean, &traffic(9099, 9000, 100, 1), true));

@@ -99,9 +99,13 @@ fn check(name: &str, status: &CanaryStatus, is_final: bool) -> Result<()> {
     let CanaryStatus { stable, canary, .. } = status;
     let is_too_little = stable.requests.min(canary.requests) < REQUESTS_MIN
         || stable.clients.min(canary.clients) < CLIENTS_MIN;
-    let problem = if verdict::is_worse(stable, canary, is_final) {
+    let problem = if verdict::loses_clients(stable, canary, is_final) {
         format!(
-            "the error rate of {name} is clearly worse than the stable version's (see `orama logs --status 5xx`)"
+            "far more clients give up on {name} than on the stable version: it hangs, or its streams stall"
+        )
+    } else if verdict::is_worse(stable, canary, is_final) {
+        format!(
+            "the error rate of {name} is clearly worse than the stable version's (see `orama logs --status failed,5xx`)"
         )
     } else if is_final && is_too_little {
         format!(

@@ -39,6 +39,15 @@ async fn a_promotion_needs_enough_requests_and_clients() {
 }
 
 #[tokio::test]
+async fn a_canary_whose_clients_give_up_is_not_promoted() {
+    let mut body: serde_json::Value = serde_json::from_str(&status(100, 100, &[]).1).unwrap();
+    body["canary"]["abandoned"] = json!(50);
+    body["canary"]["abandoning_clients"] = json!(50);
+    let result = final_check(vec![(200, body.to_string())]).await;
+    assert!(result.unwrap_err().contains("far more clients give up"));
+}
+
+#[tokio::test]
 async fn a_promotion_needs_the_counters_of_all_nodes() {
     let recovers = vec![
         (503, String::new()),

@@ -23,6 +23,7 @@ use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
 
 use super::invoke::target;
+use super::outcome::{CountedClient, count_call};
 use super::{Api, HttpResult, canary};
 use crate::gateway::client_address::ClientAddress;
 use crate::gateway::path::{self, FunctionRef};
@@ -61,6 +62,8 @@ struct Session {
     address: ClientAddress,
     /// The negotiated subprotocol.
     protocol: Option<String>,
+    /// Set if the socket was opened during a canary.
+    counted: Option<CountedClient>,
 }
 
 /// Why a session ends. The function's close handler receives it as text.
@@ -88,10 +91,12 @@ impl Api {
         let (namespace, requested) = target(&call)?;
         let platform = self.platform.clone();
         let function = self.admit(&call, &namespace, &requested).await?;
-        let is_chosen =
-            |it: &Arc<FunctionVersion>| requested.version.is_none() && canary::choose(&call, it).0;
         let canary = platform.meta().canary(&namespace, &requested.name);
-        let function = canary.filter(is_chosen).unwrap_or(function);
+        let (is_chosen, counted) = match &canary {
+            Some(canary) if requested.version.is_none() => canary::choose(&platform, &call, canary),
+            _ => (false, None),
+        };
+        let function = canary.filter(|_| is_chosen).unwrap_or(function);
         let options = function.spec.options.clone();
         let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
         let is_stamped = delivery.as_deref() == Some("stamped");
@@ -118,6 +123,7 @@ impl Api {
             client: Arc::clone(&client),
             address: call.client,
             protocol,
+            counted,
         };
         let health = self.health.clone();
         actix_web::rt::spawn(async move {
@@ -290,7 +296,8 @@ impl Session {
             };
             let started = std::time::Instant::now();
             // Boxed, so that idle sockets do not hold memory for this large future.
-            let completed = Box::pin(self.platform.invoker().invoke(invoke)).await;
+            let invocation = Box::pin(self.platform.invoker().invoke(invoke));
+            let completed = count_call(self.counted.as_ref(), invocation).await;
             let response = response_frame(&request_id, completed, started.elapsed());
             self.client.send(response).await;
         }
@@ -310,7 +317,7 @@ impl Session {
             self.client.id(),
             self.protocol.as_deref(),
         );
-        let instance = match opened.await {
+        let instance = match count_call(self.counted.as_ref(), Box::pin(opened)).await {
             Ok(Some(instance)) => instance,
             Ok(None) => {
                 return self
@@ -348,7 +355,8 @@ impl Session {
                 self.client.close(TRY_AGAIN_LATER, "rate limit exceeded");
                 break "rate_limited";
             }
-            match self.frame(&instance, frame.data).await {
+            let delivery = Box::pin(self.frame(&instance, frame.data));
+            match count_call(self.counted.as_ref(), delivery).await {
                 Ok(true) => {}
                 Ok(false) => {
                     self.client.close(NORMAL, "");
