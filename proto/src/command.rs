@@ -260,6 +260,7 @@ impl MetaCommand {
             Self::DeployFunctionWith { options, .. } | Self::RestoreVersion { options, .. } => {
                 let options = FunctionOptions::read(options.clone());
                 !options.invocable_by.is_empty()
+                    || options.private_versions
                     || options.rate_limit.is_set()
                     || options.canary().is_some()
             }

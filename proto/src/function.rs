@@ -119,9 +119,16 @@ impl FunctionOptions {
     }
     /// The same options with this origin. Options unknown to this release are preserved.
     pub fn with_origin(&self, origin: &Origin) -> Self {
+        self.with("origin", serde_json::json!(origin))
+    }
+    /// The same options with `private_versions`. Options unknown to this release are preserved.
+    pub fn with_private_versions(&self) -> Self {
+        self.with("private_versions", true.into())
+    }
+    fn with(&self, key: &str, value: serde_json::Value) -> Self {
         let mut options: serde_json::Map<String, serde_json::Value> =
             serde_json::from_str(&self.text).unwrap_or_default();
-        options.insert("origin".to_owned(), serde_json::json!(origin));
+        options.insert(key.to_owned(), value);
         Self::read(serde_json::Value::Object(options).to_string())
     }
     /// The known options with these static assets, for a version that is being deployed.

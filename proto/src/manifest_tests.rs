@@ -223,6 +223,23 @@ fn read_consistency_is_validated_and_needs_upgraded_members() {
 }
 
 #[test]
+fn private_versions_need_upgraded_members_and_workers() {
+    let manifest = Manifest::parse("name: f\nprivate_versions: true").unwrap();
+    let command = crate::command::MetaCommand::DeployFunctionWith {
+        deploy: Box::new(crate::command::MetaCommand::RollbackFunction {
+            namespace: crate::Namespace::parse("shop").unwrap(),
+            name: manifest.name,
+            to: 1,
+            created_by: String::new(),
+        }),
+        options: manifest.spec.options.text().to_owned(),
+        triggers: None,
+    };
+    assert_eq!(command.since(), crate::topology::Release::PRIVATE_VERSIONS);
+    assert!(command.needs_upgraded_workers());
+}
+
+#[test]
 fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
     let stored = concat!(
         r#"{"dlq_topic":"failed","concurrency":3,"raw_http_response":true,"snapshot":false,"ws_persistent":true,"#,
@@ -236,7 +253,7 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""retry_delay":5,"dead_letter_queue":"failed"}],"#,
         r#""asset_routing":{"html_handling":"none","not_found_handling":"404-page","run_worker_first":["/a/*"],"#,
         r#""navigation_prefers_assets":true,"pages_project":false},"client_ip_header":true,"own_paths":true,"#,
-        r#""log_paths":false,"keep_hashed_assets_sec":0,"read_consistency":"session"}"#
+        r#""log_paths":false,"keep_hashed_assets_sec":0,"read_consistency":"session","private_versions":true}"#
     );
     let yaml = stored.replacen('{', r#"{"name":"f","public":true,"#, 1);
     let manifest = Manifest::parse(&yaml).unwrap();

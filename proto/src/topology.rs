@@ -146,6 +146,8 @@ impl Release {
     pub const READ_SESSIONS: Self = Self(0, 2, 18);
     /// Reports whether its replicas are usable, and hands over everything that it stores before it leaves.
     pub const HANDOVER: Self = Self(0, 2, 19);
+    /// Enforces `private_versions` in `function.yaml`.
+    pub const PRIVATE_VERSIONS: Self = Self(0, 2, 19);
 
     /// The release of a version. An unknown version counts as the first release.
     pub fn from_version(version: &str) -> Self {

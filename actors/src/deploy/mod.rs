@@ -7,6 +7,7 @@ mod cleanup;
 mod handlers;
 mod prefetch;
 mod prepare;
+mod public_versions;
 mod publish;
 mod snapshots;
 mod triggers;

@@ -47,6 +47,8 @@ impl Deployer {
         if options.wrangler && options.site {
             self.check_site(namespace, name, None)?;
         }
+        let queue = self.events.queue();
+        queue.check_consumers(namespace, name, &options.queue_consumers)?;
         let changes = options.origin.as_ref().map(|target_origin| {
             let existing = self.meta.triggers(namespace, Some(name));
             let newest = self.meta.function(namespace, name, None);
@@ -73,9 +75,15 @@ impl Deployer {
             // The triggers do not change, and are recorded as the copy's triggers.
             None => self.origin(namespace, name, principal, &Triggers::default()),
         };
+        let mut options = options.with_origin(&origin);
+        // Going back to one version must not open all the others.
+        let stable = self.meta.function(namespace, name, None);
+        if stable.is_some_and(|stable| stable.spec.options.private_versions) {
+            options = options.with_private_versions();
+        }
         let command = MetaCommand::DeployFunctionWith {
             deploy: Box::new(copy),
-            options: options.with_origin(&origin).text().to_owned(),
+            options: options.text().to_owned(),
             triggers,
         };
         let published = self

@@ -245,6 +245,8 @@ settings! {
     keep_hashed_assets_sec: Option<u32>, range Range(0, limits::ASSET_KEEP_MAX_SECS, " seconds"), since CANARIES;
     /// The consistency of the function's SQL reads that name no level.
     read_consistency: ReadConsistency, since READ_SESSIONS;
+    /// While the stable version has this setting, a version other than it or its canary needs an API key.
+    private_versions: bool, since PRIVATE_VERSIONS;
 }
 
 /// The default consistency of a function's SQL reads.

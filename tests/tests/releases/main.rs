@@ -2,6 +2,8 @@
 
 mod canary_api;
 mod hashed_assets;
+mod outcomes;
+mod private_versions;
 mod response_status;
 mod tls;
 mod watch;

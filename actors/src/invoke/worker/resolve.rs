@@ -144,6 +144,32 @@ pub(crate) fn check_invocable_by(
     ))
 }
 
+/// Checks the `private_versions` of the stable version, for a client that names the version `function`.
+///
+/// # Errors
+/// `UNAUTHORIZED` for a caller without credential, `FORBIDDEN` for a known one.
+pub(super) fn check_private_versions(
+    function: &FunctionVersion,
+    stable: &FunctionVersion,
+    principal: &Principal,
+) -> Result<(), ApiError> {
+    // The only newer version that can run is the canary.
+    if !stable.spec.options.private_versions || function.version >= stable.version {
+        return Ok(());
+    }
+    let code = match principal {
+        Principal::Admin | Principal::System => return Ok(()),
+        Principal::ApiKey { namespace, .. } if *namespace == function.namespace => return Ok(()),
+        Principal::ApiKey { .. } | Principal::Jwt { .. } => ErrorCode::Forbidden,
+        Principal::Anonymous => ErrorCode::Unauthorized,
+    };
+    let message = format!(
+        "older versions of function {:?} are private: an API key of its namespace is required",
+        function.name
+    );
+    Err(ApiError::new(code, message))
+}
+
 /// The caller as the guest sees it. A credential proves an identity only within its own namespace, since
 /// whoever issues tokens there chooses their subjects. So for a public function of another namespace the caller
 /// is anonymous.
