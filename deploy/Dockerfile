@@ -31,7 +31,7 @@ RUN --mount=type=cache,target=/usr/local/cargo/registry \
     && chmod 0755 /out/orama
 
 # This image has CA certificates, and no executables or libraries.
-FROM gcr.io/distroless/static-debian12:nonroot
+FROM gcr.io/distroless/static-debian13:nonroot
 COPY --from=build /out/orama /usr/local/bin/orama
 # A named volume inherits the owner and mode of its mount point.
 COPY --from=build --chown=65532:65532 --chmod=0700 /out/data /var/lib/orama

@@ -17,7 +17,7 @@ export KUBECONFIG=/dev/null
 python3 -B deploy/check_chart.py "$helm" "$chart"
 
 cd deploy/prometheus
-if ! { "$promtool" check rules rules.yaml && "$promtool" test rules tests.yaml; } >"$scratch/alerts" 2>&1; then
+if ! { "$promtool" check rules rules.yaml && "$promtool" test rules tests.yaml tests-long.yaml; } >"$scratch/alerts" 2>&1; then
     cat "$scratch/alerts" >&2
     exit 1
 fi

@@ -59,6 +59,6 @@ jobs:
         run: ./check
       - name: Install micromamba, which the full check needs for Jaeger
         if: env.FULL == 'true'
-        uses: mamba-org/setup-micromamba@v2
+        uses: mamba-org/setup-micromamba@v3
       - if: env.FULL == 'true'
         run: ./check --full

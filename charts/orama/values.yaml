@@ -174,7 +174,8 @@ backup:
   timeZone: Etc/UTC
   # Number of backups to keep.
   keep: 14
-  # With metrics.rules, an alert fires when the last successful backup is older than this.
+  # With metrics.rules, an alert fires when the last successful backup is older than this, or if there has been
+  # none for this long.
   alertAfterHours: 26
   # Backup location: either s3://BUCKET/PREFIX or a PersistentVolumeClaim. A restore reads from the same location.
   bucket: ""

@@ -63,6 +63,28 @@ pub fn into_text(bytes: Vec<u8>, fallback: &'static Encoding) -> Result<String, 
     }
 }
 
+/// Prepares PEM for a parser, which would silently skip a block that does not start its line. The input may be several
+/// files in different encodings that were joined by `cat`, with any bytes between the blocks.
+pub fn normalize_pem(bytes: &[u8]) -> String {
+    // The text never outgrows this, so no copy of a private key is left behind.
+    let mut text = String::with_capacity(2 * bytes.len());
+    for &byte in bytes {
+        let is_line_start = text.is_empty() || text.ends_with('\n');
+        match byte {
+            b'\r' | b'\n' if !is_line_start => text.push('\n'),
+            b' ' | b'\t' if !is_line_start => text.push(' '),
+            b'!'..=b'~' => text.push(byte.into()),
+            // Blocks are ASCII, so this drops only byte-order marks, the zeros of UTF-16, and parts of comments.
+            _ => {}
+        }
+        // The previous file did not end with a newline.
+        if text.ends_with("----------BEGIN") {
+            text.insert(text.len() - "-----BEGIN".len(), '\n');
+        }
+    }
+    text
+}
+
 #[cfg(test)]
 mod tests {
     use encoding_rs::WINDOWS_1252;
@@ -92,6 +114,26 @@ mod tests {
         let bytes = utf16(u16::to_le_bytes, "SELECT 'é'");
         assert_eq!(decode(&bytes).unwrap(), "SELECT 'é'");
         assert_eq!(decode(b"").unwrap(), "");
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn joined_pem_files_keep_every_block(files: Vec<(u8, bool, bool)>, comment: Vec<u8>) {
+            const BLOCK: &str = "-----BEGIN X-----\nQUJD\n-----END X-----";
+            let mut bytes = [&comment[..], b"\n"].concat();
+            for &(encoding, has_mark, has_newline) in &files {
+                let mark = if has_mark { "\u{feff}" } else { "" };
+                let end = if has_newline { "\n" } else { "" };
+                let file = format!("{mark}{BLOCK}{end}");
+                bytes.extend(match encoding % 3 {
+                    0 => file.into_bytes(),
+                    1 => utf16(u16::to_le_bytes, &file.replace('\n', "\r\n")),
+                    _ => utf16(u16::to_be_bytes, &file),
+                });
+            }
+            let text = format!("\n{}", normalize_pem(&bytes));
+            assert_eq!(text.matches(&format!("\n{BLOCK}")).count(), files.len());
+        }
     }
 
     #[test]

@@ -497,3 +497,12 @@ groups:
           summary: "The last complete backup is {{ $value | humanizeDuration }} old"
           description: >-
             Later backups did not run, or failed for a namespace. Check the output of `orama backup`.
+      # The range keeps a restart from resetting the wait.
+      - alert: OramaBackupMissing
+        expr: max by (cluster_id) (max_over_time(orama_backup_age_seconds{cluster_id!=""}[1h])) < 0
+        for: 26h
+        labels: {severity: ticket}
+        annotations:
+          summary: "No backup of the cluster has succeeded yet"
+          description: >-
+            Schedule `orama backup` for all namespaces, or check the output of its job.

@@ -31,19 +31,8 @@ metadata:
     {{- end }}
 spec:
   {{- $hours := int .Values.backup.alertAfterHours }}
-  {{- .Files.Get "files/rules.yaml" | replace "> 26 * 3600" (printf "> %d * 3600" $hours) | nindent 2 }}
-  {{- if .Values.backup.enabled }}
-    # This rule is not in rules.yaml, because only the chart knows that backups are expected.
-    - name: orama-first-backup
-      rules:
-        - alert: OramaBackupMissing
-          expr: max by (cluster_id) (orama_backup_age_seconds{namespace={{ .Release.Namespace | quote }}}) < 0
-          for: {{ $hours }}h
-          labels: {severity: ticket}
-          annotations:
-            summary: No backup has succeeded yet
-            description: Check the job logs of the CronJob {{ $name }}-backup.
-  {{- end }}
+  {{- $rules := .Files.Get "files/rules.yaml" | replace "> 26 * 3600" (printf "> %d * 3600" $hours) }}
+  {{- $rules | replace "for: 26h" (printf "for: %dh" $hours) | nindent 2 }}
 {{- end }}
 {{- if .Values.metrics.dashboards.enabled }}
 {{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}

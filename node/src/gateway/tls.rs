@@ -45,6 +45,10 @@ pub enum TlsError {
     Certificate,
     #[error("--tls-key must be a PEM file with an unencrypted private key")]
     Key,
+    #[error(
+        "--tls-key is not a supported key: use RSA with 2048 to 4096 bits, ECDSA with P-256 or P-384, or Ed25519"
+    )]
+    UnsupportedKey,
     #[error("--tls-key cannot be used with the first certificate of --tls-cert: {0}")]
     Pair(#[from] rustls::Error),
     #[error("the certificate of --tls-cert has expired or is not valid yet")]
@@ -137,13 +141,14 @@ impl Identity {
     fn load((chain, key): &(PathBuf, PathBuf)) -> Result<Self, TlsError> {
         let chain = read(chain).map_err(|error| TlsError::Read("--tls-cert", error))?;
         let key = read(key).map_err(|error| TlsError::Read("--tls-key", error))?;
-        let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(chain.as_bytes()).collect();
-        let chain = chain.map_err(|_| TlsError::Certificate)?;
+        let chain = certificates(&chain).ok_or(TlsError::Certificate)?;
         let validity = chain.first().and_then(|leaf| validity(leaf).ok());
         let validity = validity.ok_or(TlsError::Certificate)?;
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| TlsError::Key)?;
         #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let provider = rustls::crypto::ring::default_provider();
+        let loaded = provider.key_provider.load_private_key(key.clone_key());
+        loaded.map_err(|_| TlsError::UnsupportedKey)?;
         let mut config = ServerConfig::builder_with_provider(provider.into())
             .with_safe_default_protocol_versions()?
             .with_no_client_auth()
@@ -160,8 +165,16 @@ impl Identity {
 fn read(path: &Path) -> io::Result<Zeroizing<String>> {
     let mut bytes = Zeroizing::new(Vec::new());
     File::open(path)?.take(MIB as u64).read_to_end(&mut bytes)?;
-    let text = text::decode(&bytes).map_err(|_| io::Error::other("it is not in PEM format"))?;
-    Ok(text.into_owned().into())
+    Ok(text::normalize_pem(&bytes).into())
+}
+
+/// All certificates of a PEM text, or `None` if one is unreadable.
+fn certificates(pem: &str) -> Option<Vec<CertificateDer<'static>>> {
+    let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem.as_bytes()).collect();
+    // The parser skips a block whose first line is damaged, or has a label such as `TRUSTED CERTIFICATE`.
+    let is_boundary = |line: &&str| line.starts_with('-') && line.contains("CERTIFICATE-");
+    let boundaries = pem.lines().filter(is_boundary).count();
+    chain.ok().filter(|chain| 2 * chain.len() == boundaries)
 }
 
 /// The validity period of an X.509 v3 certificate (RFC 5280, section 4.1).
@@ -185,6 +198,15 @@ fn validity(certificate: &[u8]) -> der::Result<Range<Duration>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_certificate_is_never_skipped() {
+        let block = "-----BEGIN CERTIFICATE-----\nQUJD\n-----END CERTIFICATE-----\n";
+        let count = |second: &str| Some(certificates(&format!("{block}{second}"))?.len());
+        assert_eq!(count(block), Some(2));
+        assert_eq!(count(&block[1..]), None);
+        assert_eq!(count(&block.replace("CERT", "TRUSTED CERT")), None);
+    }
 
     proptest::proptest! {
         #[test]

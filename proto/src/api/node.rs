@@ -8,9 +8,12 @@ use crate::Timestamp;
 /// The response to `GET /health`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct Health {
-    /// `ok`, `draining` or `degraded`. A degraded node cannot reach a quorum: it still runs functions, but rejects
-    /// changes.
+    /// `ok` or `degraded`. A degraded node cannot reach a quorum: it still runs functions, but rejects changes.
     pub status: String,
+    /// `draining` after `orama cluster drain`, or `leaving`. Such a node still serves requests. Absent on an active
+    /// node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub state: Option<String>,
     /// The responding process.
     pub server: Server,
     /// The node's connectivity to its cluster. Absent on a node without a mesh.

@@ -174,6 +174,17 @@ async fn bad_files_keep_the_old_certificate() {
 }
 
 #[tokio::test]
+async fn joined_files_with_marks_and_accents_serve_the_whole_chain() {
+    let files = Files::new().await;
+    files.install("joined").await;
+    let node = files.node().start().await;
+    files.await_served(&node, "joined").await;
+    let show = format!("openssl s_client -showcerts -connect {}", node.addr());
+    let shown = files.sh(&format!("{show} </dev/null || true")).await;
+    assert_eq!(shown.matches("BEGIN CERTIFICATE").count(), 2, "{shown}");
+}
+
+#[tokio::test]
 async fn bad_files_prevent_the_start_unless_they_only_expired() {
     let files = Files::new().await;
     let key = files.sh("cat first/key").await;
@@ -182,6 +193,7 @@ async fn bad_files_prevent_the_start_unless_they_only_expired() {
         (files.node().without_env("ORAMA_TLS_KEY"), "set together"),
         (files.node().env("ORAMA_TLS_KEY", &key), "cannot read"),
         (with("ORAMA_TLS_KEY", "second/key"), "cannot be used with"),
+        (with("ORAMA_TLS_KEY", "p521/key"), "P-256 or P-384"),
         (with("ORAMA_TLS_KEY", "first/crt"), "--tls-key must be"),
         (with("ORAMA_TLS_CERT", "first/key"), "--tls-cert must be"),
     ] {

@@ -78,7 +78,8 @@ fn client(target: &Target) -> Result<Client, Box<dyn Error>> {
         _ if target.url.scheme() == "http" => builder.tls_certs_only([]),
         Some(path) => {
             let pem = std::fs::read(path).map_err(|error| format!("{path}: {error}"))?;
-            builder.tls_certs_only(Certificate::from_pem_bundle(&pem)?)
+            let pem = orama_proto::text::normalize_pem(&pem);
+            builder.tls_certs_only(Certificate::from_pem_bundle(pem.as_bytes())?)
         }
         None => builder,
     };

@@ -172,7 +172,8 @@ impl AwsSettings {
         if let Some(path) = self.get("AWS_CA_BUNDLE") {
             let pem =
                 std::fs::read(path).map_err(CliError::file("cannot read AWS_CA_BUNDLE", path))?;
-            let certificates = Certificate::from_pem_bundle(&pem).unwrap_or_default();
+            let pem = orama_proto::text::normalize_pem(&pem);
+            let certificates = Certificate::from_pem_bundle(pem.as_bytes()).unwrap_or_default();
             if certificates.is_empty() {
                 return Err(CliError::Failed(format!(
                     "AWS_CA_BUNDLE {path} is not a file of PEM certificates"

@@ -5,6 +5,7 @@ use orama_cluster::Cluster;
 use orama_proto::api::node::{
     Contact, Health, NetworkStatus, Peer, PeerList, Server, Status, Version,
 };
+use orama_proto::topology::NodeState;
 use orama_proto::{ApiError, ErrorCode, NodeId, Timestamp};
 
 use super::{Api, HttpResult};
@@ -27,6 +28,12 @@ fn contact(cluster: &Cluster) -> Option<Contact> {
         linked: linked.len() + self_count,
         majority: is_quorum(reachable, voters.len()),
     })
+}
+
+/// The state that an operator gave this member, unless it is active.
+fn member_state(cluster: &Cluster) -> Option<String> {
+    let state = cluster.topology().nodes.get(&cluster.node_id())?.state;
+    (state != NodeState::Active).then(|| state.as_str().to_owned())
 }
 
 fn is_quorum(reachable: usize, voters: usize) -> bool {
@@ -57,6 +64,7 @@ impl Api {
         };
         respond::ok(&Health {
             status: status.into(),
+            state: member_state(self.platform.cluster()),
             server: self.server(),
             cluster,
         })

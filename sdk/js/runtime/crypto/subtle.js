@@ -170,7 +170,12 @@ export class SubtleCrypto {
   async generateKey(params, extractable, usages) {
     const algorithm = keyAlgorithm(params);
     const kind = kindOf(algorithm);
-    if (kind === KINDS.RSA || isKdf(algorithm.name)) throw unsupported(`Generating keys for ${algorithm.name}`);
+    if (kind === KINDS.RSA)
+      throw new DOMException(
+        "Generating RSA keys is not supported: import a key from a secret, or use ECDSA or Ed25519",
+        "NotSupportedError",
+      );
+    if (isKdf(algorithm.name)) throw unsupported(`Generating keys for ${algorithm.name}`);
     const validUsages = checkedUsages(algorithm.name, "pair", usages);
     if (kind === SECRET) {
       const length = secretLength(algorithm.name, params) ?? 0;

@@ -52,6 +52,19 @@ async fn a_drained_member_takes_files_if_no_other_can() {
 
     cluster.begin_leave(1, 0);
     cluster.await_waiting_for(1, &[0], "(by n2, n3)").await;
+    let state = async |i: usize| {
+        let node = cluster.node(i);
+        let health = node.anonymous(reqwest::Method::GET, "/v1/health", "");
+        health.await.expect(200).json()["state"].clone()
+    };
+    let reported = async {
+        while state(2).await != "draining" {
+            tokio::time::sleep(std::time::Duration::from_millis(100)).await;
+        }
+    };
+    let reported = tokio::time::timeout(orama_tests::PATIENCE, reported).await;
+    reported.expect("the drained node reports its state");
+    assert!(state(1).await.is_null());
     faults.heal(Area::Files);
     cluster.await_left(1, 0).await;
     shop.connect(cluster.node(1));

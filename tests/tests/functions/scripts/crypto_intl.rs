@@ -20,7 +20,7 @@ pub async fn crypto_and_intl_work_at_the_top_level_and_report_limits(tenant: &Te
         ("memory", "OperationError: scrypt's memory"),
         ("md5", "NotSupportedError"),
         ("oaep", "NotSupportedError"),
-        ("rsa", "NotSupportedError"),
+        ("rsa", "NotSupportedError: Generating RSA keys"),
         ("p521", "NotSupportedError"),
         ("unit", "unit is not supported"),
         ("calendar", "hebrew is not supported"),
