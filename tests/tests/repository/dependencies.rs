@@ -116,7 +116,7 @@ const ACTORS: &str = "
     assets: budget errors hostfn keyed_semaphore media_type runtime
     database: errors hostfn instrumentation runtime
     outbound: hostfn instrumentation keyed_semaphore runtime
-    cache: database errors hostfn runtime
+    cache: database errors hostfn metadata runtime
     secrets: errors hostfn last_uses metadata runtime
     storage: database errors hostfn keyed_semaphore last_uses media_type metadata runtime
     invoke: admission budget errors hostfn instrumentation keyed_semaphore outbound runtime secrets

@@ -239,6 +239,7 @@ async fn the_binding_reads_its_own_version_on_every_node_and_after_a_restore() {
         PASS_ON,
         &json!({"directory": "dist", "binding": "ASSETS", "run_worker_first": true}),
     );
+    write(&dir, &[("function.yaml", "private_versions: false")]);
     // In the full check, the file exceeds both a function's output limit and the archives of older releases.
     let contents = [
         "first".to_owned(),

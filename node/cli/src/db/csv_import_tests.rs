@@ -128,7 +128,7 @@ fn title_lines_are_skipped_and_line_numbers_stay() {
         let file = skipping(2).unwrap();
         let columns = file.infer_columns(&[]).unwrap();
         let rows: Vec<_> = file.rows(&columns).map(Result::unwrap).collect();
-        let values = [1, 2].map(orama_proto::sql::SqlValue::Integer);
+        let values = ["1", "2"].map(|it| orama_proto::sql::SqlValue::Text(it.into()));
         assert_eq!(rows, [(4, values.to_vec())], "{title:?}");
         assert_eq!(skipping(usize::MAX).unwrap_err(), CsvError::Empty);
     }
