@@ -97,8 +97,13 @@ fn remember_namespace(app: &App, target: &Target, namespace: &str) -> Result<()>
     let Some(name) = &target.environment else {
         return Ok(());
     };
+    let stored = Credentials::load(&app.home)?;
+    let logins = stored.namespaces(&target.key());
+    let is_further_key =
+        target.named_namespace().is_some() && logins.iter().any(|login| *login != namespace);
     Environments::update(&app.home, |all| {
         match all.require(name)?.namespace.clone() {
+            None if is_further_key => Ok(()),
             None => {
                 all.set_namespace(name, namespace);
                 Ok(())
@@ -158,10 +163,14 @@ fn logout(app: &mut App) -> Result<()> {
     let url = target.key();
     let environments = Environments::load(&app.home)?;
     // Logging out of one environment leaves the gateway's other environments logged in.
+    let stored = Credentials::load(&app.home)?;
     let mut kept = Vec::new();
     if let Some(name) = &target.environment {
         let own = environments.require(name)?.namespace.as_deref();
         kept = environments.namespaces_at(&url);
+        if own.is_some() && environments.has_unbound_sibling(name, &url) {
+            kept.extend(stored.namespaces(&url));
+        }
         kept.retain(|namespace| Some(*namespace) != own);
     }
     let removed = Credentials::update(&app.home, |store| match target.named_namespace() {

@@ -13,6 +13,12 @@ pub const LOCAL: &str = "local";
 /// The URL of `local`, unless `orama dev` has changed it.
 const LOCAL_URL: &str = "http://localhost:6001";
 
+/// Whether this is the environment of an `orama dev`. Further ones on a machine are named `local-PORT`.
+pub fn is_local(name: &str) -> bool {
+    let port = name.strip_prefix(LOCAL).and_then(|it| it.strip_prefix('-'));
+    name == LOCAL || port.is_some_and(|port| port.parse::<u16>().is_ok())
+}
+
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Environment {
     pub name: String,
@@ -118,6 +124,13 @@ impl Environments {
         let urls = spellings(url);
         let at_gateway = self.all().iter().filter(|e| urls.contains(&e.gateway_url));
         at_gateway.filter_map(|e| e.namespace.as_deref()).collect()
+    }
+
+    /// Whether another environment of the gateway has no namespace yet, so that any login may be its own.
+    pub fn has_unbound_sibling(&self, name: &str, url: &str) -> bool {
+        let urls = spellings(url);
+        let mut siblings = self.all().iter().filter(|e| urls.contains(&e.gateway_url));
+        siblings.any(|e| e.name != name && !is_local(&e.name) && e.namespace.is_none())
     }
 
     pub fn activate(&mut self, name: &str) -> Result<()> {

@@ -115,7 +115,7 @@ impl Target {
             }
             (Some(token.clone()), claimed)
         } else if let (Some(entry), None) = (entry, wanted)
-            && is_ambiguous(&logins, &environments.namespaces_at(&key))
+            && is_ambiguous(&logins, &environments, &entry.name, &key)
         {
             let name = &entry.name;
             let logins = Vec::from_iter(logins.iter().copied()).join(", ");
@@ -221,10 +221,12 @@ impl Target {
     }
 }
 
-/// Whether an environment without a namespace would have to guess: there are several logins, or the only one belongs
-/// to another environment.
-fn is_ambiguous(logins: &BTreeSet<&str>, of_environments: &[&str]) -> bool {
-    logins.len() > 1 || of_environments.iter().any(|taken| logins.contains(taken))
+/// Whether an environment without a namespace would have to guess: there are several logins, or the only one may
+/// belong to another environment.
+fn is_ambiguous(logins: &BTreeSet<&str>, all: &Environments, name: &str, url: &str) -> bool {
+    let is_taken =
+        |login: &&str| all.namespaces_at(url).contains(login) || all.has_unbound_sibling(name, url);
+    logins.len() > 1 || logins.iter().any(is_taken)
 }
 
 /// Fails if a flag asks for another namespace than the one of ORAMA_TOKEN.

@@ -67,6 +67,37 @@ async fn an_environment_keeps_the_namespace_of_its_first_login() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_login_without_an_environment_is_neither_borrowed_nor_removed() {
+    let node = Node::start().await;
+    let url = node.url();
+    let staging = node.tenant("shop-test").await;
+    let production = node.tenant("shop").await;
+    let orama = Orama::new();
+    // This is what an older CLI leaves behind.
+    orama.ok(&["env", "add", "production", &url]).await;
+    let key = production.credential.as_str();
+    orama
+        .ok(&["auth", "login", "--api-url", &url, "--api-key", key])
+        .await;
+    assert_eq!(whoami(&orama, "production").await, "shop");
+
+    orama.ok(&["env", "add", "staging", &url]).await;
+    let create = ["db", "exec", "CREATE TABLE t(n)", "--env", "staging"];
+    orama.run(&create).await.expect_code(2);
+    let further_key = [&login("production", &staging)[..], &["-n", "shop-test"]].concat();
+    orama.ok(&further_key).await;
+    orama
+        .run(&["auth", "whoami", "--env", "production"])
+        .await
+        .expect_code(2);
+
+    orama.ok(&login("staging", &staging)).await;
+    orama.ok(&["auth", "logout", "--env", "staging"]).await;
+    assert_eq!(whoami(&orama, "production").await, "shop");
+    assert!(!has_table(&production, "t").await);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn secrets_import_takes_the_file_that_wrangler_would_load() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
@@ -78,7 +109,7 @@ async fn secrets_import_takes_the_file_that_wrangler_would_load() {
         ("wrangler.toml", config),
         (".dev.vars.staging", "MODE=1\nTOKEN=2"),
         (".dev.vars", "PLAIN=1"),
-        (".env", "A=1\nB=\nC=$A"),
+        (".env", "A=1\nB=\nC=$A\nCLOUDFLARE_API_TOKEN=x"),
         (".env.staging", "B=2"),
     ] {
         std::fs::write(orama.home().join(name), text).unwrap();

@@ -82,6 +82,7 @@ async fn a_computed_import_loads_the_additional_modules() {
         &[
             ("index.js", ROUTER),
             ("routes/page.js", PAGE),
+            ("routes/unused.js", "import 'not-installed';"),
             ("data/a.txt", "text"),
             ("../index.html", "home"),
         ],

@@ -93,7 +93,14 @@ async fn migrations_are_chosen_ordered_and_recognised_as_in_wrangler() {
 async fn without_a_record_of_migrations_losing_rows_needs_a_flag() {
     let node = Node::start().await;
     let orama = Orama::for_tenant(&node.tenant("imported").await);
-    configure(&orama, "");
+    // Neither an empty table in Drizzle's format nor another folder's migration is a record of these.
+    configure(&orama, "migrations_table = '__drizzle_migrations'");
+    write(
+        &orama,
+        "other/0.sql",
+        "CREATE TABLE __drizzle_migrations(hash);",
+    );
+    orama.ok(&["db", "migrate", "other"]).await;
     let export = "CREATE TABLE log(name, at); INSERT INTO log VALUES('a', 1), ('b', 2); CREATE TABLE empty(n);";
     write(&orama, "export.sql", export);
     orama.ok(&["db", "import", "export.sql"]).await;

@@ -19,6 +19,7 @@ use serde_json::json;
 use self::data_loss::Tracker;
 pub(crate) use self::files::{D1Rules, Migrations};
 use self::files::{Migration, NESTED_FILE};
+use super::csv_import::query_rows;
 use super::import::{
     Batch, StatementPosition, blocking, read_transaction, read_transaction_verbatim,
 };
@@ -37,15 +38,18 @@ const NO_TABLE: &str = "no such table: orama_migrations";
 const LIST_TABLES: &str =
     "SELECT lower(name) AS name FROM sqlite_schema WHERE type IN ('table', 'view')";
 
-/// The tables in which Wrangler, Drizzle and Prisma record migrations, and the queries for their names or hashes.
-const OTHER_TOOLS: [(&str, &str); 3] = [
-    ("d1_migrations", "SELECT name FROM d1_migrations"),
+/// The tables in which Wrangler, Drizzle and Prisma record migrations, the column with their names or hashes, and the
+/// query for those.
+const OTHER_TOOLS: [(&str, &str, &str); 3] = [
+    ("d1_migrations", "name", "SELECT name FROM d1_migrations"),
     (
         "__drizzle_migrations",
+        "hash",
         "SELECT hash AS name FROM __drizzle_migrations",
     ),
     (
         "_prisma_migrations",
+        "migration_name",
         "SELECT migration_name AS name FROM _prisma_migrations WHERE finished_at NOT NULL AND rolled_back_at IS NULL",
     ),
 ];
@@ -153,6 +157,7 @@ pub(crate) async fn migrate(
     }
     let mut pending = Vec::new();
     let mut before = applied.len();
+    let total = migrations.len();
     for migration in migrations {
         let path = migration.path.clone();
         if !applied.contains_key(&migration.name)
@@ -183,6 +188,7 @@ pub(crate) async fn migrate(
             }
         }
     }
+    let has_record = pending.len() < total;
     // Tools create a migration with only a comment, and it could not be filled in once it is applied.
     while let Some((Migration { name, .. }, ..)) =
         pending.pop_if(|(_, batch, _)| options.is_dev && batch.positions.is_empty())
@@ -190,14 +196,14 @@ pub(crate) async fn migrate(
         app.out
             .progress(format_args!("{name} has no statements yet"));
     }
-    if before == 0 && !options.allow_data_loss {
+    if !has_record && !options.allow_data_loss {
         let mut tracker = Tracker::new(client, &tables);
         for (migration, batch, _) in &pending {
             let Some(table) = tracker.lost_table(batch).await? else {
                 continue;
             };
             // The rows may come from a concurrent run.
-            if applied_digests(client).await?.is_empty() {
+            if applied_digests(client).await? == applied {
                 return Err(data_loss_error(migration, &table));
             }
         }
@@ -334,6 +340,13 @@ async fn names(client: &Client, sql: &str) -> Result<BTreeSet<String>> {
     Ok(rows.into_iter().map(|row| row.name).collect())
 }
 
+/// The columns of a table, in lower case.
+async fn column_names(client: &Client, table: &str) -> Result<BTreeSet<String>> {
+    let sql = "SELECT lower(name) AS name FROM pragma_table_info(?)";
+    let rows: Vec<Row> = query_rows(client, sql, &[table]).await?;
+    Ok(rows.into_iter().map(|row| row.name).collect())
+}
+
 /// The migration names or hashes in the tables of [`OTHER_TOOLS`] and in a project's `migrations_table`, typically from
 /// before the database was imported. `tables` are the existing tables.
 async fn applied_by_other_tools(
@@ -341,15 +354,21 @@ async fn applied_by_other_tools(
     tables: &BTreeSet<String>,
     own_table: Option<&str>,
 ) -> Result<BTreeSet<String>> {
-    let mut records = BTreeSet::new();
-    for (table, sql) in OTHER_TOOLS {
-        if tables.contains(table) {
-            records.extend(names(client, sql).await?);
-        }
-    }
-    if let Some(table) = own_table.filter(|it| tables.contains(&it.to_ascii_lowercase())) {
+    let mut sources = OTHER_TOOLS
+        .map(|(table, column, sql)| (table, column, sql.to_owned()))
+        .to_vec();
+    if let Some(table) = own_table {
         let sql = format!("SELECT name AS name FROM {}", quote_identifier(table));
-        records.extend(names(client, &sql).await?);
+        sources.push((table, "name", sql));
+    }
+    let mut records = BTreeSet::new();
+    for (table, column, sql) in sources {
+        // A `migrations_table` may have another tool's name, and then the columns of either tool.
+        if tables.contains(&table.to_ascii_lowercase())
+            && column_names(client, table).await?.contains(column)
+        {
+            records.extend(names(client, &sql).await?);
+        }
     }
     Ok(records)
 }

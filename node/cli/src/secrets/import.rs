@@ -11,11 +11,14 @@ use zeroize::Zeroizing;
 
 use crate::App;
 use crate::client::Client;
+use crate::environments::is_local;
 use crate::error::{CliError, Result};
 use crate::function::project::read_text;
 use crate::function::wrangler::Config;
 
 const DEV_VARS: &str = ".dev.vars";
+/// In a `.env` file, names with these prefixes usually hold an operator's credentials.
+const TOOL_PREFIXES: [&str; 2] = ["ORAMA_", "CLOUDFLARE_"];
 
 pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Result<()> {
     let environment = app.target()?.environment;
@@ -26,6 +29,8 @@ pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Resul
     };
     let settings = config.as_ref().map(|config| &config.settings);
     let is_variable = |name: &str| settings.is_some_and(|it| it.vars.contains_key(name));
+    let is_hyperdrive =
+        |name: &str| settings.is_some_and(|it| it.hyperdrive.iter().any(|it| it.binding == name));
     let is_chosen_by_wrangler = file.is_none();
     let files = match file {
         Some(file) => vec![file],
@@ -35,6 +40,14 @@ pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Resul
     let required = settings.map(|it| &it.secrets.required);
     let required = required.filter(|names| is_chosen_by_wrangler && !names.is_empty());
     let secrets = read(&files)?;
+    if let Some(name) = environment.as_deref().filter(|name| !is_local(name))
+        && is_chosen_by_wrangler
+        && files == [Path::new(DEV_VARS)]
+    {
+        app.out.warn(format_args!(
+            "there is no {DEV_VARS}.{name}, so {name} gets the development secrets in {DEV_VARS}"
+        ));
+    }
     let client = app.client()?;
     let existing: SecretList = client.get(&["functions", "secrets"], &[]).await?.parse()?;
     let mut imported = Vec::new();
@@ -42,8 +55,16 @@ pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Resul
     for (name, value) in &secrets {
         let reason = if value.is_empty() {
             "its value is empty"
-        } else if required.is_some_and(|names| !names.contains(name)) && !is_variable(name) {
+        } else if required.is_some_and(|names| !names.contains(name))
+            && !is_variable(name)
+            && !is_hyperdrive(name)
+        {
             "it is in neither secrets.required nor vars"
+        } else if from_dot_env
+            && required.is_none()
+            && TOOL_PREFIXES.iter().any(|it| name.starts_with(it))
+        {
+            "it configures a tool; name the file to import it"
         } else if from_dot_env && value.contains('$') {
             "Wrangler would expand the $ in its value; name the file to import it as written"
         } else if !overwrite && existing.secrets.contains(name) {

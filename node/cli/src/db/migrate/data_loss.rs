@@ -117,9 +117,8 @@ impl<'a> Tracker<'a> {
     }
 
     async fn has_all_columns(&self, table: &str, selected: &[String]) -> Result<bool> {
-        let sql = "SELECT lower(name) AS name FROM pragma_table_info(?)";
-        let columns: Vec<super::Row> = query_rows(self.client, sql, &[table]).await?;
-        Ok(selected == ["*"] || columns.iter().all(|it| selected.contains(&it.name)))
+        let columns = super::column_names(self.client, table).await?;
+        Ok(selected == ["*"] || columns.iter().all(|it| selected.contains(it)))
     }
 }
 

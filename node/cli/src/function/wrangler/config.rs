@@ -11,7 +11,7 @@ use super::super::project::read_text;
 use super::findings::{self, Findings, binding_names, is_in_use};
 use super::keys::KEYS;
 use super::settings::Settings;
-use crate::environments::LOCAL;
+use crate::environments::is_local;
 use crate::error::{CliError, Result};
 
 /// In Wrangler's order of precedence.
@@ -212,7 +212,7 @@ fn select(
     let named = named.filter(|name| !name.is_empty());
     if let (Some(named), Some(target)) = (&named, target)
         && named != target
-        && target != LOCAL
+        && !is_local(target)
     {
         let conflict = format!("CLOUDFLARE_ENV selects env.{named}, but the target is {target}");
         if environments.defines(target) {
@@ -240,7 +240,7 @@ fn select(
             Ok(Some(name.to_owned()))
         }
         // Any build may be tried on the developer's machine.
-        (None, Some(built_for)) if named.is_none() && name != LOCAL => Err(invalid(
+        (None, Some(built_for)) if named.is_none() && !is_local(name) => Err(invalid(
             file,
             "targetEnvironment",
             format!(

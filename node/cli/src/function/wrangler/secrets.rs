@@ -36,7 +36,7 @@ pub async fn check(app: &mut App, client: &Client, project: &Project, is_dev: bo
     let orama = app.orama();
     let names = missing.join(", ");
     let problem = format!(
-        "these secrets are not set: {names}; run `{orama} secrets set NAME` or `{orama} secrets import`"
+        "these secrets are not set: {names}; run `{orama} secrets set NAME VALUE` or `{orama} secrets import`"
     );
     let error = config.invalid(KEY, problem);
     if !is_dev {

@@ -207,6 +207,19 @@ function additionalModules(root) {
   };
 }
 
+/** Sets up the plugin that lets a module import a package that is not installed, and fail once it is loaded. @param {any} build */
+function missingPackages(build) {
+  build.onResolve({ filter: /^[^./]/ }, async ({ path, kind, importer, resolveDir, pluginData }) => {
+    if (pluginData === missingPackages || kind !== "import-statement") return undefined;
+    const found = await build.resolve(path, { kind, importer, resolveDir, pluginData: missingPackages });
+    const warnings = [{ text: `"${path}" is not installed, so this module throws if it is loaded` }];
+    return found.errors.length === 0 ? undefined : { path, namespace: "missing", warnings };
+  });
+  build.onLoad({ filter: /^/, namespace: "missing" }, ({ path }) => ({
+    contents: `module.exports = {}; throw new Error(${JSON.stringify(`No such module "${path}"`)});`,
+  }));
+}
+
 /** The plugin that provides Node's modules: from a shim, else from the runtime, else from unenv. */
 function nodeModules(unenv, aliases) {
   const unenvFile = (specifier) => createRequire(join(unenv, "package.json")).resolve(specifier);
@@ -384,6 +397,8 @@ async function bundle() {
   if (additional && text(outfile).includes("oramaImporters.")) {
     globals += additional.table;
     shims["globals:"] = globals + builtinLoader([]);
+    // The first build has resolved everything that the entry point needs.
+    options.plugins.push({ name: "missing packages", setup: missingPackages });
     ({ outputFiles } = await build(options));
   }
   const requested = wrangler ? requestedBuiltins(text(outfile)) : [];
