@@ -1,17 +1,42 @@
-//! Warns of the versions that stay public when their function becomes private.
+//! Keeps a deploy from leaving older versions public unnoticed.
 
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
+use orama_proto::topology::Release;
+use orama_proto::{FunctionName, Namespace};
 
 use super::Deployer;
 
 impl Deployer {
-    /// Warns once, when a new version looks private but leaves older versions open to anybody.
+    /// Keeps a Worker's `private_versions` if its script is from a CLI that cannot set it. `engine` is that CLI's release.
+    pub(super) fn keep_private_versions(
+        &self,
+        namespace: &Namespace,
+        name: &FunctionName,
+        engine: Option<&str>,
+        spec: &mut FunctionSpec,
+    ) {
+        let is_older =
+            engine.is_some_and(|it| Release::from_version(it) < Release::PRIVATE_VERSIONS);
+        let stable = self.meta.function(namespace, name, None);
+        if is_older
+            && spec.options.wrangler
+            && stable.is_some_and(|stable| stable.spec.options.private_versions)
+        {
+            spec.options = spec.options.with_private_versions();
+        }
+    }
+
+    /// Warns once, when a new version looks private or drops `private_versions`, and older versions are open to anybody.
     pub(super) fn public_versions_warning(&self, function: &FunctionVersion) -> Option<String> {
         let name = &function.name;
         // Versions are sorted newest first.
         let mut older = self.meta.versions(&function.namespace, name)?;
         older.retain(|other| other.version < function.version && other.is_released());
-        if !only_looks_private(&function.spec) || only_looks_private(&older.first()?.spec) {
+        let spec = &function.spec;
+        let previous = &older.first()?.spec;
+        let reopens = previous.options.private_versions && !covers_older_versions(spec);
+        let becomes_private = only_looks_private(spec) && !only_looks_private(previous);
+        if !reopens && !becomes_private {
             return None;
         }
         older.retain(|other| other.status == FunctionStatus::Active && is_open(&other.spec));
@@ -21,12 +46,17 @@ impl Deployer {
         let labels = older.iter().map(|it| format!("{name}@{}", it.version));
         let labels = labels.collect::<Vec<_>>().join(", ");
         let advice = if function.spec.options.wrangler {
-            "deploy without `preview_urls = true`"
+            "deploy without `preview_urls = true`, with a CLI of 0.2.19 or later"
         } else {
             "deploy with `private_versions: true` in function.yaml"
         };
+        let state = if is_open(spec) {
+            "no longer has private versions, so"
+        } else {
+            "is not public, but"
+        };
         Some(format!(
-            "{name} is not public, but anybody can still invoke {labels}; to close older versions, {advice}"
+            "{name} {state} anybody can still invoke {labels}; to close older versions, {advice}"
         ))
     }
 }
@@ -38,5 +68,9 @@ fn is_open(spec: &FunctionSpec) -> bool {
 
 /// Whether a version rejects anonymous clients, but has no rule that also covers older versions.
 fn only_looks_private(spec: &FunctionSpec) -> bool {
-    !is_open(spec) && !spec.options.private_versions && spec.options.invocable_by.is_empty()
+    !is_open(spec) && !covers_older_versions(spec)
+}
+
+fn covers_older_versions(spec: &FunctionSpec) -> bool {
+    spec.options.private_versions || !spec.options.invocable_by.is_empty()
 }

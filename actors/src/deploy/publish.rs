@@ -195,6 +195,7 @@ impl Deployer {
         let mut origin = self.origin(namespace, &name, principal, &triggers);
         let module = self.runtime.loaded(&wasm_cid);
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));
+        self.keep_private_versions(namespace, &name, origin.engine.as_deref(), &mut spec);
         let triggers = self.wanted_triggers(namespace, &name, triggers)?;
         if canary.is_some() {
             self.meta.require_everywhere(Release::CANARIES)?;

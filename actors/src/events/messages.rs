@@ -85,13 +85,22 @@ impl Queue {
         consumers: &[QueueConsumer],
     ) -> Result<(), ApiError> {
         let mut queues = consumers.iter().map(|it| &it.queue);
-        let Some(queue) = queues.find(|queue| self.consumer(namespace, queue).is_none()) else {
+        let is_undeliverable = |queue: &&String| {
+            let consumer = self.consumer(namespace, queue);
+            consumer.is_none_or(|(name, _)| self.discards(namespace, &name))
+        };
+        let Some(queue) = queues.find(is_undeliverable) else {
             return Ok(());
         };
         let message = format!(
             "a canary cannot add the consumer of queue {queue:?}, because only stable versions get messages: deploy the consumer without a canary first"
         );
         Err(ApiError::new(ErrorCode::Conflict, message))
+    }
+
+    /// Whether a function is disabled, and its events do not wait for it.
+    fn discards(&self, namespace: &Namespace, name: &FunctionName) -> bool {
+        self.meta.resolve(namespace, name, None).is_none() && !self.is_paused(namespace, name)
     }
 
     /// Stores all messages or none. Each has a body and a delay in seconds.
@@ -115,9 +124,9 @@ impl Queue {
         let sender = &context.function.name;
         let consumer = self.consumer(namespace, queue);
         // Such messages become dead letters, so the sender is rejected once those have no more room.
-        let is_undeliverable = consumer.as_ref().is_none_or(|(name, _)| {
-            self.meta.resolve(namespace, name, None).is_none() && !self.is_paused(namespace, name)
-        });
+        let is_undeliverable = consumer
+            .as_ref()
+            .is_none_or(|(name, _)| self.discards(namespace, name));
         let (function, settings) = consumer.unwrap_or((sender.clone(), QueueConsumer::default()));
         let rows = messages.iter();
         let rows = rows.map(|(body, delay)| json!([id.cause(Some(sender)).as_str(), body, delay]));

@@ -29,8 +29,11 @@ impl Queue {
         let args = vec![integer(LISTED_MAX as u64 + 1)];
         let rows: Vec<Row> = self.api_rows(namespace, LIST, args).await?;
         let truncated = rows.len() > LISTED_MAX;
-        let exists = |row: &Row| self.meta.function(namespace, &row.function, None).is_some();
-        let rows = rows.into_iter().take(LISTED_MAX).filter(exists);
+        // A deleted consumer keeps its messages as dead letters.
+        let is_listed = |row: &Row| {
+            row.dead > 0 || self.meta.function(namespace, &row.function, None).is_some()
+        };
+        let rows = rows.into_iter().take(LISTED_MAX).filter(is_listed);
         let queues = rows.map(|row| QueueInfo {
             function: row.function.into(),
             waiting: row.waiting,

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use data_encoding::HEXLOWER_PERMISSIVE;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::Value;
 
 use super::PutObject;
 use super::write::Checksum;
@@ -29,12 +30,19 @@ impl PutObject {
             return Ok(());
         }
         if self.store.starts_with("kv:") {
-            let parsed = serde_json::from_str::<IgnoredAny>(&self.metadata);
+            // Unlike `IgnoredAny`, a `Value` has a depth limit, as the script's parser does.
+            let parsed = serde_json::from_str::<Value>(&self.metadata);
             parsed.map_err(|error| invalid("KV metadata must be JSON", error))?;
             return Ok(());
         }
         let rule = "R2 metadata must be a JSON object, in which httpMetadata and customMetadata are objects";
-        let parsed = serde_json::from_str::<R2Metadata>(&self.metadata);
+        let value = serde_json::from_str::<Value>(&self.metadata);
+        let value = value.map_err(|error| invalid(rule, error))?;
+        // serde would also read a struct from an array.
+        if !value.is_object() || value["checksum"].is_array() {
+            return Err(StorageError::Invalid(rule.into()));
+        }
+        let parsed = serde_json::from_value::<R2Metadata>(value);
         if let Some(checksum) = parsed.map_err(|error| invalid(rule, error))?.checksum {
             checksum.sha()?;
             if HEXLOWER_PERMISSIVE.decode(checksum.hex.as_bytes()).is_err() {

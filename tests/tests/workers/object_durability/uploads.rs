@@ -52,6 +52,12 @@ async fn metadata_that_a_binding_cannot_read_is_rejected() {
         ("kv:a", "plain text", "must be JSON"),
         ("kv:a", " ", "must be JSON"),
         ("kv:a", "{} {}", "must be JSON"),
+        (
+            "kv:a",
+            &("[".repeat(200) + &"]".repeat(200)),
+            "must be JSON",
+        ),
+        ("r2:a", r#"{"checksum": ["md5", "00"]}"#, "JSON object"),
         ("r2:a", "plain text", "JSON object"),
         ("r2:a", "null", "JSON object"),
         ("r2:a", r#"{"httpMetadata": null}"#, "JSON object"),

@@ -95,6 +95,9 @@ async fn messages_outlive_their_consumer() {
         json!(letters.as_array().unwrap().len() >= 2)
     })
     .await;
+    let list = shop.0.get("/v1/queues").await.json();
+    let mut queues = list["queues"].as_array().unwrap().iter();
+    assert!(queues.any(|it| it["function"] == "a"), "{list}");
     shop.deploy("b", jobs()).await.expect_code(0);
     shop.post("/v1/functions/a/dead-letters/retry", json!({}))
         .await;
