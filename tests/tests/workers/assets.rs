@@ -234,12 +234,10 @@ async fn the_binding_reads_its_own_version_on_every_node_and_after_a_restore() {
     let mut cluster = Cluster::start(3, Options::default()).await;
     let orama = Orama::for_tenant(&cluster.node(0).tenant("shop").await);
     let dir = orama.home().join("app");
-    write_worker(
-        &dir,
-        PASS_ON,
-        &json!({"directory": "dist", "binding": "ASSETS", "run_worker_first": true}),
-    );
-    write(&dir, &[("function.yaml", "private_versions: false")]);
+    let assets = json!({"directory": "dist", "binding": "ASSETS", "run_worker_first": true});
+    let config = json!({"name": "app", "main": "index.js", "assets": assets, "preview_urls": true});
+    let config = config.to_string();
+    write(&dir, &[("wrangler.json", &config), ("index.js", PASS_ON)]);
     // In the full check, the file exceeds both a function's output limit and the archives of older releases.
     let contents = [
         "first".to_owned(),
