@@ -81,6 +81,15 @@ async fn history_and_restore_work_through_a_node_without_a_replica() {
     settled(&nodes[0], 3).await;
     let spare = TestNode::new("d");
     nodes.push(spare.join(&[&sites[0]]).await);
+    // A replica that moves during the test would change the number of copies.
+    let has_its_share = |node: &Cluster| {
+        let replicas = (1..=4).filter_map(|group| node.data().replica(GroupId(group)));
+        replicas.count() == 3
+    };
+    until("the replicas are rebalanced", || {
+        nodes.iter().all(has_its_share)
+    })
+    .await;
     settled(&nodes[0], 3).await;
     let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
     let group = group_of(&nodes[0], &id);
