@@ -272,8 +272,10 @@ async fn check_partitions(net: Net) {
     }
     cluster.heal();
     cluster.converged(THREE_NODES).await;
-    // A one-way cut also makes a node unreachable, because its responses are lost.
+    // A one-way cut also makes a node unreachable, because its responses are lost. Both of its links are cut, or the
+    // third node would relay them.
     cluster.cut_one_way(1, 0);
+    cluster.cut_one_way(1, 2);
     let silent_mismatch = |status: &orama_proto::api::ClusterStatus| {
         (status.silent != ["n2"]).then(|| format!("silent: {:?}", status.silent))
     };
