@@ -64,12 +64,10 @@ async fn digests_survive_line_ending_changes() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
     // The digests that release 0.2.10 recorded.
-    let (lf, crlf, cr, empty) = (
-        "fb71b1e24d3d0c17a81e60fdfbc92d2712fb9afded731c53957eee39dd99092f",
-        "279ba5a51741d3e2e5f1b9c19deba75ab0805f739da2fc7ea9dcbbe6284ac645",
-        "c812d3bbd7b6e2acc2bff01e6bcc4a14db476cdab6f90b84f0f609884ab5d705",
-        "1291a65b32216cc022e6b0a7c8b0dea5d1c1f06d61657606b9958a212cf89e7e",
-    );
+    let lf = "fb71b1e24d3d0c17a81e60fdfbc92d2712fb9afded731c53957eee39dd99092f";
+    let crlf = "279ba5a51741d3e2e5f1b9c19deba75ab0805f739da2fc7ea9dcbbe6284ac645";
+    let cr = "c812d3bbd7b6e2acc2bff01e6bcc4a14db476cdab6f90b84f0f609884ab5d705";
+    let empty = "1291a65b32216cc022e6b0a7c8b0dea5d1c1f06d61657606b9958a212cf89e7e";
     for (text, digest, warns) in [
         ("CREATE TABLE t(\rn);\r", cr, false),
         ("CREATE TABLE t(\rn);\r", lf, false),
