@@ -1,4 +1,4 @@
-//! Tracks when functions, secrets and files were last used, so that owners can find unused ones.
+//! Tracks when functions, secrets, files and API keys were last used, so that owners can find unused ones.
 
 use std::collections::HashMap;
 

@@ -6,13 +6,17 @@ pub mod auth;
 pub mod cache;
 pub mod canary;
 mod cluster;
+pub mod data_keys;
 pub mod database;
 pub mod events;
 pub mod host_call;
+mod keys;
 pub mod node;
 pub mod objects;
+pub mod operators;
 pub mod push;
 pub mod quotas;
+pub mod signing;
 pub mod sites;
 pub mod stats;
 pub mod storage;
@@ -30,15 +34,17 @@ pub use crate::function::settings::DeployMetadata;
 use crate::invocation::{InvocationRecord, LogLine};
 use crate::{Timestamp, Topic};
 pub use access::{
-    CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest, CreateNamespaceResponse,
-    CreateTokenRequest, KeyInfo, KeyList, MasterKeyStatus, NamespaceInfo, NamespaceList,
-    NamespaceState, NamespaceUsage, RestoredKeys, RestoredModule, RestoredNamespace, Revocation,
-    TokenResponse, UsageList, WhoAmI,
+    CreateNamespaceRequest, CreateNamespaceResponse, CreateTokenRequest, MasterKeyStatus,
+    NamespaceInfo, NamespaceList, NamespaceState, NamespaceUsage, RestoredKeys, RestoredModule,
+    RestoredNamespace, Revocation, TokenResponse, UsageList, WhoAmI,
 };
 pub use cluster::{
     ActorInfo, ActorList, ClusterGroup, ClusterNode, ClusterStatus, DataGroupsRequest,
     DrainRequest, LeaveRequest, LeaveResponse, NetworkProblems, RegisterValue, ReplicaDefect,
     TransferRequest, UnusableReplica,
+};
+pub use keys::{
+    CreateKeyRequest, CreateKeyResponse, KeyInfo, KeyList, KeyRevocation, RevokeKeyRequest,
 };
 
 /// The multipart form of `POST /v1/functions`. Its fields take precedence over the same fields in `metadata`.

@@ -31,6 +31,18 @@ const TEXT_MAX_BYTES: usize = 512;
 /// Longest value of a detail.
 const DETAIL_MAX_BYTES: usize = 1024;
 
+/// Whether an actor is the admin token or a named operator.
+pub fn is_operator(actor: &str) -> bool {
+    actor
+        .strip_prefix(OPERATOR)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with(':'))
+}
+
+/// The actor of a request with the token of a named operator.
+pub fn operator_actor(name: &str) -> String {
+    format!("{OPERATOR}:{name}")
+}
+
 /// Who did what. It never holds a credential, the value of a secret or SQL arguments.
 ///
 /// It is stored with bincode and cannot gain fields, so put new information in `details`.
@@ -110,7 +122,7 @@ pub struct AuditEvent {
     pub created_at: Timestamp,
     /// The namespace. Empty in a record about the cluster.
     pub namespace: String,
-    /// The id of an API key, or `operator`, `system`, `user` or `anonymous`.
+    /// The id of an API key, `operator:NAME`, `operator` for the admin token, `system`, `user` or `anonymous`.
     pub actor: String,
     /// The label of the API key, or the id of the end user.
     pub actor_label: String,

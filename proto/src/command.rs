@@ -7,6 +7,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::audit::AuditRecord;
+use crate::credentials::CredentialCommand;
 use crate::function::{FunctionOptions, FunctionSpec, FunctionVersion};
 use crate::sealed::{SealedValue, WrappedKey};
 use crate::topology::{ClusterId, Member, NodeState, Placement, Release};
@@ -53,7 +54,7 @@ pub enum MetaCommand {
         /// The record, which does not have the key itself.
         key: ApiKeyRecord,
     },
-    /// Removes an API key.
+    /// Removes an API key and its descendants.
     RevokeApiKey {
         namespace: Namespace,
         key_id: String,
@@ -92,6 +93,7 @@ pub enum MetaCommand {
         /// The version; `None` for all.
         version: Option<u64>,
     },
+    /// Stores a secret. Fails with `Conflict` once the data key has rotated: use [`CredentialCommand::PutSealed`].
     PutSecret {
         namespace: Namespace,
         name: SecretName,
@@ -101,14 +103,14 @@ pub enum MetaCommand {
         namespace: Namespace,
         name: SecretName,
     },
-    /// Replaces the wrapping of a namespace's data key, while the data key stays the same.
+    /// Replaces a namespace's wrapped data key, in a rotation of the master key or of the data key itself.
     RewrapDataKey {
         namespace: Namespace,
         /// The current wrapping. Fails with `Conflict` when it has changed.
         replaces: WrappedKey,
         data_key: WrappedKey,
     },
-    /// Replaces the wrapping of the platform's keys.
+    /// Replaces the platform's wrapped keys, in a rotation of the master key or of a signing key.
     RewrapPlatformKeys {
         /// The current wrapping. Fails with `Conflict` when it has changed.
         replaces: WrappedKey,
@@ -164,7 +166,8 @@ pub enum MetaCommand {
         /// The trigger's id.
         id: String,
     },
-    /// Stores a setting that the platform keeps for a namespace. Tenants cannot see it by this name.
+    /// Stores a setting that the platform keeps for a namespace. Tenants cannot see it by this name. An encrypted
+    /// setting is rejected like `PutSecret`.
     PutSetting {
         namespace: Namespace,
         name: SecretName,
@@ -224,6 +227,8 @@ pub enum MetaCommand {
     GrowDataGroups { total: u32, open: u32 },
     /// Changes the percentage of a running canary, or ends it. Returns `Unchanged` if it has already ended that way.
     UpdateCanary(CanaryUpdate),
+    /// Changes operators, API keys, revocations or encrypted values.
+    Credentials(CredentialCommand),
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -250,6 +255,7 @@ impl MetaCommand {
             }
             Self::GrowDataGroups { .. } => Release::ADDED_GROUPS,
             Self::UpdateCanary(_) => Release::CANARIES,
+            Self::Credentials(_) => Release::KEY_ROTATION,
             Self::Audited { command, .. } => command.since(),
             _ => Release::OLDEST,
         }
@@ -259,7 +265,10 @@ impl MetaCommand {
     /// or fail to decode the command.
     pub fn needs_upgraded_workers(&self) -> bool {
         match self {
-            Self::UpdateCanary(_) | Self::Audited { .. } | Self::GrowDataGroups { .. } => true,
+            Self::UpdateCanary(_)
+            | Self::Credentials(_)
+            | Self::Audited { .. }
+            | Self::GrowDataGroups { .. } => true,
             Self::PublishTogether { versions, .. } => {
                 versions.iter().any(Self::needs_upgraded_workers)
             }
@@ -339,4 +348,9 @@ pub enum MetaRejection {
     /// The command breaks a rule of canary releases.
     #[error("{0}")]
     Canary(String),
+    /// An API key may not create this key.
+    #[error(
+        "an API key needs the scope `keys`, and cannot create a key that has more scopes or expires later"
+    )]
+    ExceedsParent,
 }

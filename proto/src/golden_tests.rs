@@ -2,6 +2,7 @@
 
 mod backup;
 mod commands;
+mod credentials;
 mod invocations;
 mod messages;
 

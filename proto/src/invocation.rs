@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::credentials::OperatorScope;
 use crate::http::HttpSummary;
 use crate::record::{self, RecordError};
 use crate::{ClientId, FunctionName, KeyLimits, Namespace, RequestId, Scope, Timestamp};
@@ -13,6 +14,8 @@ use crate::{ClientId, FunctionName, KeyLimits, Namespace, RequestId, Scope, Time
 const RECORD_VERSION: u8 = 1;
 /// The version of a record with `http`. Since release 0.2.18; older nodes skip it.
 const RECORD_VERSION_HTTP: u8 = 2;
+/// The version of a record with `key_id`. Since release 0.3.1; older nodes skip it.
+const RECORD_VERSION_KEY: u8 = 3;
 
 /// The smallest record id for a time in Unix milliseconds (see [`InvocationRecord::id`]).
 pub fn first_id_at(millis: u64) -> String {
@@ -178,25 +181,38 @@ pub struct InvocationRecord {
     /// The request and response, for a synchronous HTTP invocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub http: Option<HttpSummary>,
+    /// The id of the caller's API key, if the caller used a key or the token of one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub key_id: Option<String>,
 }
 
 impl InvocationRecord {
     /// Encodes the record in the oldest version that can hold it.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
-        let version = match self.http {
-            Some(_) => RECORD_VERSION_HTTP,
-            None => RECORD_VERSION,
+        let version = match (&self.http, &self.key_id) {
+            (_, Some(_)) => RECORD_VERSION_KEY,
+            (Some(_), None) => RECORD_VERSION_HTTP,
+            (None, None) => RECORD_VERSION,
         };
         // Most records fit, which saves several reallocations for each invocation.
         let mut bytes = Vec::with_capacity(256);
-        record::encode_into(version, self, &mut bytes).map(|()| bytes)
+        record::encode_into(version, self, &mut bytes)?;
+        if self.http.is_none() && self.key_id.is_some() {
+            // Serde skipped `http`, but bincode needs its zero byte before the field that follows.
+            let key_bytes = record::encode(version, &self.key_id)?.len() - 1;
+            bytes.insert(bytes.len() - key_bytes, 0);
+        }
+        Ok(bytes)
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         match bytes.first() {
-            // This version ends before `http`, and bincode reads a zero byte as `None`.
-            Some(&RECORD_VERSION) => record::decode(RECORD_VERSION, &[bytes, &[0]].concat()),
-            _ => record::decode(RECORD_VERSION_HTTP, bytes),
+            // Older versions lack the last fields, and bincode reads a zero byte as `None`.
+            Some(&RECORD_VERSION) => record::decode(RECORD_VERSION, &[bytes, &[0, 0]].concat()),
+            Some(&RECORD_VERSION_HTTP) => {
+                record::decode(RECORD_VERSION_HTTP, &[bytes, &[0]].concat())
+            }
+            _ => record::decode(RECORD_VERSION_KEY, bytes),
         }
     }
 
@@ -225,10 +241,15 @@ pub enum Principal {
         /// The `custom` claims.
         claims: BTreeMap<String, String>,
     },
-    /// The operator's token.
+    /// The admin token, or a named operator whom the gateway has admitted.
     Admin,
     /// The platform itself, for triggers and schedules.
     System,
+    /// A named operator, until the gateway has checked its scopes. It never reaches a guest, a peer or a queue.
+    Operator {
+        name: String,
+        scopes: Vec<OperatorScope>,
+    },
 }
 
 /// The claim that holds the key's id in a token issued for an API key with scopes or an expiry date.
@@ -254,6 +275,16 @@ impl Principal {
             _ => None,
         }
     }
+    /// The id of an API key, or of the key that a token represents.
+    pub fn key_id(&self) -> Option<&str> {
+        match self {
+            Self::ApiKey { key_id, .. } => Some(key_id),
+            Self::Jwt { claims, .. } if self.end_user().is_none() => {
+                claims.get(KEY_CLAIM).map(String::as_str)
+            }
+            _ => None,
+        }
+    }
     /// Whether this is an API key with the scope, or a token for such a key.
     pub fn has_scope(&self, scope: Scope) -> bool {
         self.key_limits().is_some_and(|limits| limits.allow(scope))
@@ -262,7 +293,7 @@ impl Principal {
     pub fn namespace(&self) -> Option<&Namespace> {
         match self {
             Self::ApiKey { namespace, .. } | Self::Jwt { namespace, .. } => Some(namespace),
-            Self::Anonymous | Self::Admin | Self::System => None,
+            Self::Anonymous | Self::Admin | Self::System | Self::Operator { .. } => None,
         }
     }
     /// The result of `get_caller_wallet`: the token's subject, the namespace for an API key, else nothing.
@@ -270,7 +301,7 @@ impl Principal {
         match self {
             Self::Jwt { subject, .. } => subject,
             Self::ApiKey { namespace, .. } => namespace.as_str(),
-            Self::Anonymous | Self::Admin | Self::System => "",
+            Self::Anonymous | Self::Admin | Self::System | Self::Operator { .. } => "",
         }
     }
     /// The result of `get_caller_jwt_subject`.

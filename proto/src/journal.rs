@@ -113,6 +113,9 @@ pub enum JournalRequest {
     SearchHttp(JournalQuery, HttpFilter),
     /// Like `Calls`, with all fields. Since release 0.2.18.
     CallsWithErrors(Namespace),
+    /// Returns a list of [`KeyUse`] for one namespace, or for all. `Uses` omits API keys, because older nodes could not
+    /// decode them. Since release 0.3.1.
+    KeyUses(Option<Namespace>),
 }
 
 /// A resource of a namespace whose last use is tracked.
@@ -124,6 +127,16 @@ pub enum UsedResource {
     Secret(SecretName),
     /// A file that was read, by its content id.
     File(String),
+    /// An API key that authenticated a request, by its id. Since release 0.3.1.
+    ApiKey(String),
+}
+
+/// When an API key was last used.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeyUse {
+    pub namespace: Namespace,
+    pub key_id: String,
+    pub at: Timestamp,
 }
 
 /// A function's invocation statistics for the last 24 hours. Each attempt is counted.

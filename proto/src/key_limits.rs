@@ -2,7 +2,7 @@
 //!
 //! A key's limits are part of its public id, as in `key_3f9a12bc77de-deploy-read-until1767225600`. So everything that
 //! refers to a key carries its limits: the stored record, a backup, a token issued for the key, and the principal of a
-//! request. An id without limits belongs to a key that has every permission and never expires.
+//! request. An id without limits belongs to a key that has the scope `admin` and never expires.
 
 use derive_more::Display;
 use schemars::JsonSchema;
@@ -18,7 +18,7 @@ const UNTIL: &str = "until";
 #[serde(rename_all = "lowercase")]
 #[display("{}", self.as_str())]
 pub enum Scope {
-    /// Everything in the namespace.
+    /// Everything in the namespace, except managing its API keys.
     Admin,
     /// Deploy and roll back functions, set their triggers, and run the statements of migrations.
     Deploy,
@@ -28,15 +28,18 @@ pub enum Scope {
     Publish,
     /// Read functions, logs, the database, the cache and files, and subscribe to topics.
     Read,
+    /// Create and revoke API keys that have no more scopes than this key. `admin` does not imply it.
+    Keys,
 }
 
 impl Scope {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Admin,
         Self::Deploy,
         Self::Invoke,
         Self::Publish,
         Self::Read,
+        Self::Keys,
     ];
 
     pub fn as_str(self) -> &'static str {
@@ -46,6 +49,7 @@ impl Scope {
             Self::Invoke => "invoke",
             Self::Publish => "publish",
             Self::Read => "read",
+            Self::Keys => "keys",
         }
     }
 
@@ -68,7 +72,7 @@ pub struct KeyLimits {
 }
 
 impl KeyLimits {
-    /// The limits of a key that has every permission and never expires.
+    /// The limits of a key that has the scope `admin` and never expires.
     pub const NONE: Self = Self {
         scopes: Scope::Admin.bit(),
         expires_at: None,
@@ -76,11 +80,12 @@ impl KeyLimits {
 
     /// The expiry time is rounded up to a whole second.
     pub fn new(scopes: &[Scope], expires_at: Option<Timestamp>) -> Self {
+        let given = scopes.iter().fold(0, |all, scope| all | scope.bit());
         Self {
             scopes: if scopes.contains(&Scope::Admin) {
-                Scope::Admin.bit()
+                given & (Scope::Admin.bit() | Scope::Keys.bit())
             } else {
-                scopes.iter().fold(0, |all, scope| all | scope.bit())
+                given
             },
             expires_at: expires_at.map(|at| at.0.div_ceil(1_000_000)),
         }
@@ -115,9 +120,29 @@ impl KeyLimits {
         words.join("-")
     }
 
-    /// Whether the key has this scope, or `admin`.
+    /// An id without its limits, as in `key_3f9a12bc77de`.
+    pub fn unique_part(id: &str) -> &str {
+        id.split_once('-').map_or(id, |(unique, _)| unique)
+    }
+
+    /// Whether the key has this scope. `admin` implies every scope but `keys`.
     pub fn allow(self, scope: Scope) -> bool {
-        self.scopes & (scope.bit() | Scope::Admin.bit()) != 0
+        let sufficient = match scope {
+            Scope::Keys => scope.bit(),
+            _ => scope.bit() | Scope::Admin.bit(),
+        };
+        self.scopes & sufficient != 0
+    }
+
+    /// Whether this key has every scope of the other key.
+    pub fn include_scopes_of(self, other: Self) -> bool {
+        other.scopes().into_iter().all(|scope| self.allow(scope))
+    }
+
+    /// Whether the other key has no more scopes than this key, and expires no later.
+    pub fn include(self, other: Self) -> bool {
+        let expiry = |limits: Self| limits.expires_at.unwrap_or(u64::MAX);
+        self.include_scopes_of(other) && expiry(other) <= expiry(self)
     }
 
     pub fn scopes(self) -> Vec<Scope> {
@@ -163,13 +188,13 @@ mod tests {
     proptest! {
         #[test]
         fn key_id_grants_exactly_the_given_scopes(
-            scopes in prop::sample::subsequence(Scope::ALL.to_vec(), 0..=5),
+            scopes in prop::sample::subsequence(Scope::ALL.to_vec(), 0..=6),
             expires_at in prop::option::of(0..u64::MAX / 2),
         ) {
             let limits = KeyLimits::new(&scopes, expires_at.map(Timestamp));
             let read = KeyLimits::from_id(&limits.id("key_1"));
             for scope in Scope::ALL {
-                let given = scopes.contains(&scope) || scopes.contains(&Scope::Admin);
+                let given = scopes.contains(&scope) || (scope != Scope::Keys && scopes.contains(&Scope::Admin));
                 prop_assert_eq!(read.allow(scope), given);
             }
             prop_assert!(scopes.is_empty() || read == limits);

@@ -21,6 +21,7 @@ pub mod client;
 pub mod cluster_health;
 pub mod command;
 pub mod content;
+pub mod credentials;
 pub mod domain;
 pub mod error;
 pub mod file;

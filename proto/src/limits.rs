@@ -106,6 +106,14 @@ pub const DOMAINS_PER_NAMESPACE: usize = 20;
 pub const DOMAIN_MAX_CHARS: usize = 120;
 /// Most API keys of a namespace.
 pub const KEYS_PER_NAMESPACE: usize = 100;
+/// The length of the longest chain of API keys that created each other, including the operator's key at its start.
+pub const KEY_LINEAGE_MAX: usize = 4;
+/// The API keys that a namespace can revoke as leaked, before it must revoke all its tokens and URLs.
+pub const LEAKED_KEYS_PER_NAMESPACE: usize = 1_000;
+/// The signing keys of one kind that verify at the same time.
+pub const SIGNING_KEYS_MAX: usize = 8;
+/// The named operators of a cluster.
+pub const OPERATORS_MAX: usize = 200;
 /// Most topic patterns that a namespace allows for end users. Each counts as one of its settings.
 pub const OPEN_TOPICS_PER_NAMESPACE: usize = 50;
 /// Most OIDC providers of a namespace. Each counts as one of its settings.

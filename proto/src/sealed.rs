@@ -20,6 +20,14 @@ pub struct WrappedKey {
     pub ciphertext: Vec<u8>,
 }
 
+impl WrappedKey {
+    /// Whether a namespace's data key has been rotated. The original is just a key of 32 bytes with a tag of 16, and
+    /// every later one is longer.
+    pub fn has_rotated(&self) -> bool {
+        self.ciphertext.len() > 48
+    }
+}
+
 impl fmt::Debug for WrappedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "WrappedKey(by {})", self.master_key_id)

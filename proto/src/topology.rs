@@ -79,6 +79,8 @@ gates! {
     HANDOVER = (0, 2, 19);
     /// Enforces `private_versions` in `function.yaml`.
     PRIVATE_VERSIONS = (0, 2, 19);
+    /// Introduced the rotation of signing keys and data keys, named operators, and the origins of API keys.
+    KEY_ROTATION = (0, 3, 1);
 }
 
 impl Release {

@@ -127,16 +127,18 @@ impl Admin {
     }
 
     /// Removes the default limits from a record. They are restored only when a whole backup goes into an empty cluster
-    /// that has no defaults of its own. Such a cluster has adopted the backup's keys by now.
+    /// that has no defaults of its own. Such a cluster has adopted the backup's keys by now, or else the CLI has
+    /// `requested` the defaults.
     pub(super) async fn restore_defaults(
         &self,
         request_id: &RequestId,
         record: &mut NamespaceRecord,
+        requested: bool,
     ) -> Result<(), ApiError> {
         let stored_defaults = record
             .settings
             .pop_if(|(name, _)| name.as_str() == DEFAULTS_IN_BACKUP);
-        let should_restore = record.key_issuer == self.key_issuer()
+        let should_restore = (requested || record.key_issuer == self.key_issuer())
             && self.meta.namespace_entries().is_empty()
             && self.meta.default_limits().is_empty();
         let Some((_, value)) = stored_defaults.filter(|_| should_restore) else {

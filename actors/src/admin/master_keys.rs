@@ -12,7 +12,7 @@ use orama_proto::{ApiError, ErrorCode, RequestId};
 use super::Admin;
 use crate::auth::identity::PlatformKeys;
 use crate::errors;
-use crate::secrets::vault::{KEY_BYTES, Purpose, VaultError, unwrap_key, wrap, wrapped_by};
+use crate::secrets::vault::{DataKeys, Purpose, VaultError, unwrap_bytes, wrap, wrapped_by};
 use crate::secrets::{self, MasterKeys};
 
 /// Checks that the given master keys can unwrap every stored key.
@@ -28,13 +28,13 @@ pub(crate) fn check(
         PlatformKeys::unwrap(masters, wrapped)?;
     }
     for entry in namespaces {
-        unwrap_key::<KEY_BYTES>(masters, Purpose::DataKey(&entry.name), &entry.data_key)?;
+        DataKeys::unwrap(masters, &entry.name, &entry.data_key)?;
     }
     Ok(())
 }
 
 /// The new wrapping to replace `old`; `None` when the active key wraps it already.
-fn rewrapped<const N: usize>(
+fn rewrapped(
     masters: &MasterKeys,
     purpose: Purpose<'_>,
     old: &WrappedKey,
@@ -42,12 +42,12 @@ fn rewrapped<const N: usize>(
     if wrapped_by(masters, purpose, old) == Some(&masters.active().id) {
         return Ok(None);
     }
-    let plain = unwrap_key::<N>(masters, purpose, old)?;
+    let plain = unwrap_bytes(masters, purpose, old)?;
     wrap(masters, purpose, plain.as_slice()).map(Some)
 }
 
 impl Admin {
-    /// Which master keys are still in use.
+    /// Which master keys are still in use, and the state of the data keys.
     pub fn master_key_status(&self) -> MasterKeyStatus {
         let masters = self.vaults.masters();
         // A key that this node cannot unwrap is listed under the id that was stored with it.
@@ -65,10 +65,23 @@ impl Admin {
         for id in data.chain(platform) {
             *counts.entry(id).or_default() += 1;
         }
+        let mut creation_times = Vec::new();
+        let mut unfinished_rotations = Vec::new();
+        for entry in &entries {
+            let Ok(keys) = DataKeys::unwrap(masters, &entry.name, &entry.data_key) else {
+                continue;
+            };
+            creation_times.push(keys.rotated_at().unwrap_or(entry.created_at));
+            if keys.is_rotating() {
+                unfinished_rotations.push(entry.name.to_string());
+            }
+        }
         MasterKeyStatus {
             active: masters.active().id.clone(),
             wrapped_by: counts,
             rewrapped: 0,
+            oldest_data_key_at: creation_times.into_iter().min(),
+            unfinished_rotations,
         }
     }
 
@@ -85,9 +98,7 @@ impl Admin {
         let masters = self.vaults.masters();
         let mut count = 0;
         if let Some(old) = self.meta.platform_keys() {
-            // The length of pepper and seed together.
-            const PLATFORM_KEYS_BYTES: usize = 2 * KEY_BYTES;
-            let new = rewrapped::<PLATFORM_KEYS_BYTES>(masters, Purpose::Platform, &old);
+            let new = rewrapped(masters, Purpose::Platform, &old);
             if let Some(sealed) = new.map_err(|e| secrets::api_error(&e))? {
                 let replaces = (*old).clone();
                 let command = MetaCommand::RewrapPlatformKeys { replaces, sealed };
@@ -96,7 +107,7 @@ impl Admin {
         }
         for entry in self.meta.namespace_entries() {
             let purpose = Purpose::DataKey(&entry.name);
-            let new = rewrapped::<KEY_BYTES>(masters, purpose, &entry.data_key);
+            let new = rewrapped(masters, purpose, &entry.data_key);
             if let Some(data_key) = new.map_err(|e| secrets::api_error(&e))? {
                 let command = MetaCommand::RewrapDataKey {
                     namespace: entry.name.clone(),
@@ -183,14 +194,30 @@ mod tests {
         let old = entry(&masters(&[("old", &old_key)]), "aa");
         let both = masters(&[("new", &new_key), ("old", &old_key)]);
         let purpose = Purpose::DataKey(&old.name);
-        let new = rewrapped::<32>(&both, purpose, &old.data_key)
-            .unwrap()
-            .unwrap();
+        let new = rewrapped(&both, purpose, &old.data_key).unwrap().unwrap();
         assert_eq!(new.master_key_id, "new");
-        assert_eq!(rewrapped::<32>(&both, purpose, &new), Ok(None));
+        assert_eq!(rewrapped(&both, purpose, &new), Ok(None));
         let only_new = masters(&[("new", &new_key)]);
-        let opened = unwrap_key::<32>(&only_new, purpose, &new).unwrap();
+        let opened = unwrap_bytes(&only_new, purpose, &new).unwrap();
         assert_eq!(*opened, [7; 32]);
+    }
+
+    #[test]
+    fn rewrapping_keeps_both_keys_of_an_unfinished_rotation() {
+        let old_key = MasterKeys::generate();
+        let new_key = MasterKeys::generate();
+        let namespace = Namespace::parse("aa").unwrap();
+        let original = DataKeys::generate();
+        let rotating = original.next_step(Timestamp(1));
+        let old = masters(&[("old", &old_key)]);
+        let wrapped = rotating.wrap(&old, &namespace).unwrap();
+        let both = masters(&[("new", &new_key), ("old", &old_key)]);
+        let wrapped = rewrapped(&both, Purpose::DataKey(&namespace), &wrapped);
+        let wrapped = wrapped.unwrap().unwrap();
+        let only_new = masters(&[("new", &new_key)]);
+        let keys = DataKeys::unwrap(&only_new, &namespace, &wrapped).unwrap();
+        assert!(keys.includes_key_of(&original));
+        assert!(keys.includes_key_of(&rotating));
     }
 
     #[test]
@@ -202,18 +229,18 @@ mod tests {
         let entry = entry(&masters(&[("ignored", &first)]), "aa");
         let purpose = Purpose::DataKey(&entry.name);
         let year_1 = masters(&[("new", &second), ("old", &first)]);
-        let wrapped = rewrapped::<32>(&year_1, purpose, &entry.data_key);
+        let wrapped = rewrapped(&year_1, purpose, &entry.data_key);
         let wrapped = wrapped.unwrap().unwrap();
         assert_eq!(wrapped_by(&year_1, purpose, &wrapped), Some("new"));
         // In the second rotation, the key called "new" is renamed to "old".
         let year_2 = masters(&[("new", &third), ("old", &second)]);
         assert_eq!(wrapped_by(&year_2, purpose, &wrapped), Some("old"));
-        let wrapped_again = rewrapped::<32>(&year_2, purpose, &wrapped);
+        let wrapped_again = rewrapped(&year_2, purpose, &wrapped);
         let wrapped_again = wrapped_again.unwrap().unwrap();
         assert_eq!(wrapped_by(&year_2, purpose, &wrapped_again), Some("new"));
         let only_third = MasterKeys::parse(&third).unwrap();
         assert_eq!(
-            *unwrap_key::<32>(&only_third, purpose, &wrapped_again).unwrap(),
+            *unwrap_bytes(&only_third, purpose, &wrapped_again).unwrap(),
             [7; 32]
         );
     }

@@ -1,6 +1,8 @@
 //! Administration by the operator: namespaces, custom domains, members, master keys, usage, backup and restore.
 
 mod backup;
+mod backup_credentials;
+mod data_keys;
 mod domains;
 mod history;
 mod limits;

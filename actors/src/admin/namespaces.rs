@@ -4,13 +4,14 @@ use std::collections::HashSet;
 use std::sync::Weak;
 use std::time::Duration;
 
+use orama_proto::audit::SYSTEM;
 use orama_proto::command::MetaCommand;
 use orama_proto::{ApiError, KeyLimits, Namespace, RequestId};
 use zeroize::Zeroizing;
 
 use super::Admin;
 use crate::instrumentation::journal::FLUSH_TIMEOUT;
-use crate::secrets::vault::{Purpose, new_data_key, wrap};
+use crate::secrets::vault::DataKeys;
 use crate::{errors, secrets};
 
 /// The label of the key that is created with a namespace.
@@ -23,10 +24,7 @@ impl Admin {
         request_id: &RequestId,
         namespace: &Namespace,
     ) -> Result<(), ApiError> {
-        let key = new_data_key();
-        let purpose = Purpose::DataKey(namespace);
-        let data_key = wrap(self.vaults.masters(), purpose, key.as_slice());
-        drop(key);
+        let data_key = DataKeys::generate().wrap(self.vaults.masters(), namespace);
         let command = MetaCommand::CreateNamespace {
             namespace: namespace.clone(),
             data_key: data_key.map_err(|e| secrets::api_error(&e))?,
@@ -36,16 +34,34 @@ impl Admin {
         result.map(drop).map_err(errors::propose)
     }
 
-    /// Creates a namespace and its first API key, which is returned.
+    /// Like [`Self::create_namespace_by`], for a namespace that the node creates itself.
     pub async fn create_namespace(
         &self,
         request_id: &RequestId,
         namespace: &Namespace,
     ) -> Result<Zeroizing<String>, ApiError> {
+        self.create_namespace_by(request_id, namespace, SYSTEM)
+            .await
+    }
+
+    /// Creates a namespace and its first API key, which is returned. `actor` is recorded as the key's creator.
+    pub async fn create_namespace_by(
+        &self,
+        request_id: &RequestId,
+        namespace: &Namespace,
+        actor: &str,
+    ) -> Result<Zeroizing<String>, ApiError> {
         self.create_without_key(request_id, namespace).await?;
         match self
             .auth
-            .create_key(request_id, namespace, FIRST_KEY_LABEL, KeyLimits::NONE)
+            .create_key(
+                request_id,
+                namespace,
+                FIRST_KEY_LABEL,
+                KeyLimits::NONE,
+                actor,
+                None,
+            )
             .await
         {
             Ok((_, api_key)) => Ok(api_key),

@@ -6,10 +6,11 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_cluster::{NamespaceEntry, restore_row_op};
+use orama_cluster::restore_row_op;
 use orama_proto::api::NamespaceState;
 use orama_proto::backup::{FunctionRecord, NamespaceRecord, PlatformRows};
 use orama_proto::command::MetaCommand;
+use orama_proto::credentials::SealedSlot;
 use orama_proto::domain::Domain;
 use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::sql::SqlOp;
@@ -19,12 +20,13 @@ use orama_proto::{ApiError, ContentId, ErrorCode, KeyLimits, Namespace, RequestI
 use zeroize::Zeroizing;
 
 use super::Admin;
+use super::backup_credentials::BackupCredentials;
 use crate::auth::identity::PlatformKeys;
 use crate::database::tables::{Headroom, committed};
 use crate::database::{self, SqlCaller};
 use crate::errors;
 use crate::metadata::NamespaceFlag;
-use crate::secrets::vault::{DataKey, Purpose, open, unwrap_key};
+use crate::secrets::vault::DataKeys;
 use crate::secrets::{self, MasterKeys};
 
 /// The timeout for replicating a module to a quorum of the voters.
@@ -35,8 +37,11 @@ const ROWS_TIMEOUT: Duration = Duration::from_secs(10);
 const NEW_KEY_LABEL: &str = "after a restore";
 
 impl Admin {
-    /// Replaces the platform keys of an empty cluster with the backup's, so that the backed-up API keys stay valid. A
-    /// cluster that has a namespace keeps its own keys. Returns whether the backed-up API keys are valid.
+    /// Gives an empty cluster the backup's keys, so that the backed-up API keys and URLs stay valid. Its token key is
+    /// new, even if the backup has one. Returns whether the backed-up API keys are valid.
+    ///
+    /// A cluster that has a namespace keeps its own keys. So does the original cluster, which may have retired the
+    /// backup's URL key since.
     pub async fn restore_keys(
         &self,
         request_id: &RequestId,
@@ -45,28 +50,62 @@ impl Admin {
     ) -> Result<bool, ApiError> {
         self.meta.catch_up().await?;
         let keys = PlatformKeys::unwrap(backup, wrapped).map_err(|_| wrong_backup_key())?;
-        let masters = self.vaults.masters();
-        let Some(current) = self.meta.platform_keys() else {
-            return Err(errors::unexpected("the cluster has no keys"));
-        };
-        let cluster_keys =
-            PlatformKeys::unwrap(masters, &current).map_err(|e| secrets::api_error(&e))?;
+        let current = self.stored_keys()?;
+        let cluster_keys = PlatformKeys::unwrap(self.vaults.masters(), &current)
+            .map_err(|error| secrets::api_error(&error))?;
         if cluster_keys.pepper() == keys.pepper() {
             return Ok(true);
         }
         if !self.meta.namespace_entries().is_empty() {
             return Ok(false);
         }
-        let command = MetaCommand::RewrapPlatformKeys {
-            replaces: (*current).clone(),
-            sealed: keys.wrap(masters).map_err(|e| secrets::api_error(&e))?,
-        };
-        self.meta.change(request_id, command).await?;
-        let credentials = &self.auth.credentials;
-        let adopted = credentials.adopt(masters, self.meta.platform_keys());
-        adopted.map_err(|error| errors::unexpected(&error))?;
+        let is_upgraded = self.meta.require_everywhere(Release::KEY_ROTATION).is_ok();
+        let keys = keys.restored(is_upgraded);
+        self.install_keys(request_id, &current, &keys).await?;
         tracing::info!(%request_id, "the cluster now uses the keys from the backup");
         Ok(true)
+    }
+
+    /// Makes sure that the cluster shares no key with the cluster whose backup has this `key_issuer`.
+    ///
+    /// # Errors
+    /// `CONFLICT` if it has that cluster's keys, and namespaces that depend on them.
+    pub async fn restore_with_new_keys(
+        &self,
+        request_id: &RequestId,
+        key_issuer: [u8; 32],
+    ) -> Result<(), ApiError> {
+        self.meta.catch_up().await?;
+        self.meta.require_everywhere(Release::KEY_ROTATION)?;
+        let current = self.stored_keys()?;
+        if key_issuer != self.key_issuer() {
+            return Ok(());
+        }
+        if !self.meta.namespace_entries().is_empty() {
+            return Err(ApiError::new(
+                ErrorCode::Conflict,
+                "the namespaces of this cluster already use the backup's keys: restore with --new-keys into a new cluster",
+            ));
+        }
+        let keys = PlatformKeys::generate();
+        self.install_keys(request_id, &current, &keys).await
+    }
+
+    async fn install_keys(
+        &self,
+        request_id: &RequestId,
+        current: &WrappedKey,
+        keys: &PlatformKeys,
+    ) -> Result<(), ApiError> {
+        if keys.has_rotated() {
+            self.meta.require_everywhere(Release::KEY_ROTATION)?;
+        }
+        let sealed = keys.wrap(self.vaults.masters());
+        let command = MetaCommand::RewrapPlatformKeys {
+            replaces: current.clone(),
+            sealed: sealed.map_err(|error| secrets::api_error(&error))?,
+        };
+        self.meta.change(request_id, command).await
     }
 
     /// Merges statements from the dump of a backup into the platform's database.
@@ -96,8 +135,8 @@ impl Admin {
         Ok(id)
     }
 
-    /// Creates a namespace from its backup record. Its modules must be uploaded first. Returns a new API key, unless
-    /// the old keys are valid.
+    /// Creates a namespace from its backup record. Its modules must be uploaded first. Returns a new API key, which
+    /// `actor` creates, unless the old keys are valid.
     ///
     /// # Errors
     /// A partly restored namespace remains, in the state `restoring`.
@@ -107,12 +146,20 @@ impl Admin {
         namespace: &Namespace,
         backup: &MasterKeys,
         mut record: NamespaceRecord,
+        actor: &str,
+        with_default_limits: bool,
     ) -> Result<Option<Zeroizing<String>>, ApiError> {
-        let key = unwrap_key(backup, Purpose::DataKey(&record.name), &record.data_key);
+        let key = DataKeys::unwrap(backup, &record.name, &record.data_key);
         let key = key.map_err(|_| wrong_backup_key())?;
         let is_copy = record.name != *namespace;
+        let keys_are_valid = !is_copy && record.key_issuer == self.key_issuer();
+        let credentials = BackupCredentials::take_from(&mut record.settings)?;
+        if keys_are_valid && !credentials.is_empty() {
+            self.meta.require_everywhere(Release::KEY_ROTATION)?;
+        }
         self.ensure_modules(&record.functions).await?;
-        self.restore_defaults(request_id, &mut record).await?;
+        self.restore_defaults(request_id, &mut record, with_default_limits)
+            .await?;
         self.create_without_key(request_id, namespace).await?;
         self.set_flag(NamespaceFlag::RESTORING, namespace).await?;
         if is_copy {
@@ -132,13 +179,15 @@ impl Admin {
             }
         }
         let source = &record.name;
+        let reseal = async |slot: SealedSlot, name: &SecretName, sealed: &SealedValue| {
+            let value = key.open(source, name, sealed);
+            let value = value.map_err(|error| secrets::api_error(&error))?;
+            let meta = &self.meta;
+            let vaults = &self.vaults;
+            secrets::store_sealed(meta, vaults, request_id, namespace, slot, name, &value).await
+        };
         for (name, value) in record.secrets {
-            let command = MetaCommand::PutSecret {
-                namespace: namespace.clone(),
-                value: self.reseal(&key, source, &entry, &name, &value).await?,
-                name,
-            };
-            self.restore(request_id, command).await?;
+            reseal(SealedSlot::Secret, &name, &value).await?;
         }
         for (name, value) in record.settings {
             // Skip domains that are in use, so that a copy does not take them from the original namespace.
@@ -146,17 +195,17 @@ impl Admin {
             if NamespaceFlag::pauses(&name) || Domain::from_setting(&name).is_some_and(is_taken) {
                 continue;
             }
-            let command = MetaCommand::PutSetting {
-                namespace: namespace.clone(),
-                value: if value.nonce.is_empty() {
-                    // A flag has no value to encrypt.
-                    value
-                } else {
-                    self.reseal(&key, source, &entry, &name, &value).await?
-                },
-                name,
-            };
-            self.restore(request_id, command).await?;
+            if value.nonce.is_empty() {
+                // A flag has no value to encrypt.
+                let command = MetaCommand::PutSetting {
+                    namespace: namespace.clone(),
+                    name,
+                    value,
+                };
+                self.restore(request_id, command).await?;
+            } else {
+                reseal(SealedSlot::Setting, &name, &value).await?;
+            }
         }
         for function in record.functions {
             self.restore_function(request_id, namespace, function)
@@ -170,17 +219,16 @@ impl Admin {
             self.restore(request_id, MetaCommand::AddTrigger { trigger })
                 .await?;
         }
-        let keys_are_valid = !is_copy && record.key_issuer == self.key_issuer();
         let new_api_key = if keys_are_valid {
-            for key in record.api_keys {
-                self.restore(request_id, MetaCommand::CreateApiKey { key })
-                    .await?;
+            for command in credentials.into_commands(namespace, record.api_keys) {
+                self.restore(request_id, command).await?;
             }
             None
         } else {
+            let limits = KeyLimits::NONE;
             let created =
                 self.auth
-                    .create_key(request_id, namespace, NEW_KEY_LABEL, KeyLimits::NONE);
+                    .create_key(request_id, namespace, NEW_KEY_LABEL, limits, actor, None);
             Some(created.await?.1)
         };
         self.meta.settle().await;
@@ -272,20 +320,6 @@ impl Admin {
     async fn restore(&self, request_id: &RequestId, command: MetaCommand) -> Result<(), ApiError> {
         let result = self.meta.propose(request_id, command).await;
         result.map(drop).map_err(errors::propose)
-    }
-
-    /// Re-encrypts a value for the namespace that is being restored. It was sealed with `key` in `source`.
-    async fn reseal(
-        &self,
-        key: &DataKey,
-        source: &Namespace,
-        entry: &std::sync::Arc<NamespaceEntry>,
-        name: &SecretName,
-        value: &SealedValue,
-    ) -> Result<SealedValue, ApiError> {
-        let value = open(key, source, name, value).map_err(|e| secrets::api_error(&e))?;
-        let sealed = self.vaults.seal(entry, name, &value).await;
-        sealed.map_err(|error| secrets::api_error(&error))
     }
 
     async fn restore_function(

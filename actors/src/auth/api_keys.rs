@@ -1,29 +1,36 @@
-//! Creates and revokes API keys, and exchanges them for tokens.
-
-use std::collections::BTreeMap;
-use std::time::Duration;
+//! Creates API keys.
 
 use orama_proto::command::{ApiKeyRecord, MetaCommand};
-use orama_proto::invocation::KEY_CLAIM;
-use orama_proto::{ApiError, KeyLimits, Namespace, RequestId, Timestamp};
+use orama_proto::credentials::{ApiKeyOrigin, CredentialCommand};
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, KeyLimits, Namespace, RequestId, Scope, Timestamp};
 use zeroize::Zeroizing;
 
 use super::Auth;
-use super::identity::{TokenBinding, new_key, new_key_id};
+use super::identity::{new_key, new_key_id};
 
 /// Longest label of an API key, in characters.
 const LABEL_MAX_CHARS: usize = 128;
 
 impl Auth {
     /// Creates an API key with the given limits. Returns the record and the key.
+    ///
+    /// `created_by` is the actor, as in the audit log. `parent` is the id of the API key that creates this key.
     pub async fn create_key(
         &self,
         request_id: &RequestId,
         namespace: &Namespace,
         label: &str,
         limits: KeyLimits,
+        created_by: &str,
+        parent: Option<&str>,
     ) -> Result<(ApiKeyRecord, Zeroizing<String>), ApiError> {
         check_label(label)?;
+        let upgraded = self.meta.require_everywhere(Release::KEY_ROTATION);
+        let stores_origin = upgraded.is_ok();
+        if parent.is_some() || limits.allow(Scope::Keys) {
+            upgraded?;
+        }
         let api_key = new_key(namespace);
         let key = ApiKeyRecord {
             id: new_key_id(limits),
@@ -32,43 +39,28 @@ impl Auth {
             label: label.to_owned(),
             created_at: Timestamp::now(),
         };
-        let command = MetaCommand::CreateApiKey { key: key.clone() };
+        let command = if stores_origin {
+            MetaCommand::Credentials(CredentialCommand::IssueApiKey {
+                key: key.clone(),
+                origin: ApiKeyOrigin {
+                    created_by: created_by.to_owned(),
+                    parent: parent.map(str::to_owned),
+                    last_chars: last_chars(&api_key).to_owned(),
+                },
+            })
+        } else {
+            MetaCommand::CreateApiKey { key: key.clone() }
+        };
         self.meta.change(request_id, command).await?;
         Ok((key, api_key))
     }
+}
 
-    /// Signs a token for an API key. It is invalid once the key is revoked.
-    pub fn token_of_key(
-        &self,
-        namespace: &Namespace,
-        key_id: &str,
-        ttl: Duration,
-    ) -> Result<Zeroizing<String>, ApiError> {
-        let binding = TokenBinding {
-            born: self.meta.existing_namespace(namespace)?.created_at,
-            key_id: Some(key_id.to_owned()),
-        };
-        let subject = namespace.as_str();
-        let mut claims = BTreeMap::new();
-        if KeyLimits::from_id(key_id) != KeyLimits::NONE {
-            claims.insert(KEY_CLAIM.to_owned(), key_id.to_owned());
-        }
-        let identity = self.credentials.current();
-        identity.mint(namespace, binding, subject, claims, ttl)
-    }
-
-    pub async fn revoke_key(
-        &self,
-        request_id: &RequestId,
-        namespace: &Namespace,
-        key_id: &str,
-    ) -> Result<(), ApiError> {
-        let command = MetaCommand::RevokeApiKey {
-            namespace: namespace.clone(),
-            key_id: key_id.to_owned(),
-        };
-        self.meta.change(request_id, command).await
-    }
+/// The last four characters of a key's random part.
+fn last_chars(api_key: &str) -> &str {
+    let secret = api_key.split(':').next().unwrap_or_default();
+    let start = secret.len().saturating_sub(4);
+    secret.get(start..).unwrap_or_default()
 }
 
 fn check_label(label: &str) -> Result<(), ApiError> {
@@ -84,6 +76,11 @@ fn check_label(label: &str) -> Result<(), ApiError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_four_characters_of_a_key_are_stored() {
+        assert_eq!(last_chars("ak_ABCDEFGHIJKLMNOPQRSTUVWX:shop"), "UVWX");
+    }
 
     #[test]
     fn long_labels_and_control_characters_are_rejected() {

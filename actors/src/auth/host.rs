@@ -43,7 +43,7 @@ async fn issue(
 ) -> HostResult {
     let request = text(&mut caller, "the request", request, JSON_BODY_MAX_BYTES);
     let namespace = &caller.data().function.namespace;
-    let issued = request.and_then(|request| issued(&end_users, namespace, &request));
+    let issued = request.and_then(|request| issued(&end_users, namespace, None, &request));
     // Serialization cannot fail in either case.
     let response = match issued {
         Ok(token) => serde_json::to_vec(&token),
@@ -60,12 +60,19 @@ async fn issue(
 fn issued(
     end_users: &EndUsers,
     namespace: &Namespace,
+    issuer: Option<&str>,
     request: &str,
 ) -> Result<TokenResponse, String> {
     let request = serde_json::from_str(request).map_err(|error| {
         format!("the request must be JSON such as {{\"subject\":\"ada\"}}: {error}")
     })?;
-    let issued = tokens::issue(&end_users.credentials, &end_users.meta, namespace, request);
+    let issued = tokens::issue(
+        &end_users.credentials,
+        &end_users.meta,
+        namespace,
+        issuer,
+        request,
+    );
     issued.map_err(|error| error.message)
 }
 
@@ -169,7 +176,8 @@ pub(crate) async fn call_natively(end_users: &EndUsers, call: NativeCall<'_>) ->
     let namespace = call.context.namespace();
     match (call.function, call.bytes, call.numbers) {
         ("issue_token", [request], []) => {
-            let token = issued(end_users, namespace, native::text(request)?);
+            let issuer = call.context.principal.key_id();
+            let token = issued(end_users, namespace, issuer, native::text(request)?);
             let token = token
                 .and_then(|token| serde_json::to_string(&token).map_err(|error| error.to_string()));
             Ok(native::bytes(token.unwrap_or_else(|problem| {

@@ -9,7 +9,10 @@ pub(crate) mod credentials;
 pub(crate) mod host;
 pub(crate) mod identity;
 mod jwks;
+mod key_revocation;
 mod oidc;
+mod operators;
+mod signing_keys;
 pub(crate) mod tokens;
 mod topic_access;
 mod wallet_sessions;
@@ -17,11 +20,12 @@ mod wallet_sign_in;
 
 use std::sync::Arc;
 
-use orama_proto::api::{CreateTokenRequest, TokenResponse, WhoAmI};
+use orama_proto::api::WhoAmI;
 use orama_proto::invocation::Principal;
-use orama_proto::{ApiError, Namespace};
+use orama_proto::{ApiError, Timestamp};
 
-pub use identity::mask_key;
+pub use identity::{TokenGrant, TokenRevoked, mask_key};
+pub use key_revocation::{KeySelector, RevokeKey};
 pub use tokens::EndUsers;
 pub use topic_access::TopicUse;
 pub use wallet_sign_in::SignInSite;
@@ -32,7 +36,7 @@ use crate::metadata::Metadata;
 use crate::outbound::Outbound;
 use crate::secrets::vault::Vaults;
 use credentials::Credentials;
-use identity::OidcToken;
+use identity::{Identity, OidcToken};
 use jwks::IssuerKeys;
 
 /// Checks and issues credentials.
@@ -73,14 +77,13 @@ impl Auth {
             .authenticate(&*self.meta, credential)
     }
 
-    /// Like [`Self::authenticate`], but looks an unknown API key up again after catching up with the leader.
+    /// Like [`Self::authenticate`], but checks a credential that may be new again after catching up with the leader.
     ///
     /// # Errors
     /// `UNAUTHORIZED`; `SERVICE_UNAVAILABLE` if the leader is needed but unreachable.
     pub async fn authenticate_confirmed(&self, credential: &str) -> Result<Principal, ApiError> {
-        let identity = Arc::clone(&self.credentials.current());
-        identity
-            .authenticate_confirmed(&*self.meta, credential, || self.meta.catch_up())
+        let current = || Arc::clone(&self.credentials.current().identity);
+        Identity::authenticate_confirmed(current, &*self.meta, credential, || self.meta.catch_up())
             .await
     }
 
@@ -89,21 +92,17 @@ impl Auth {
         self.credentials.current().is_in_header(value)
     }
 
-    /// Signs a JWT for an end user of the namespace.
-    pub fn issue_token(
-        &self,
-        namespace: &Namespace,
-        request: CreateTokenRequest,
-    ) -> Result<TokenResponse, ApiError> {
-        tokens::issue(&self.credentials, &self.meta, namespace, request)
+    /// What a token's validity depends on, if the cluster signed it.
+    pub fn token_grant(&self, token: &str) -> Option<TokenGrant> {
+        self.credentials.current().grant(token)
     }
 
-    /// The id of the API key that a valid token was issued for, if there is one.
-    pub fn key_of_token(&self, token: &str) -> Option<String> {
-        self.credentials.current().key_of_token(token)
+    /// Checks that a token has not been revoked, and returns when its signing key retires, if that is scheduled.
+    pub fn check_grant(&self, grant: &TokenGrant) -> Result<Option<Timestamp>, TokenRevoked> {
+        self.credentials.current().check_grant(&*self.meta, grant)
     }
 
-    /// The public key as a JWK set.
+    /// The public keys that verify tokens, as a JWK set.
     pub fn jwks(&self) -> serde_json::Value {
         self.credentials.current().jwks()
     }

@@ -13,6 +13,7 @@ use orama_proto::api::auth::{
 };
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::log_limiter::LogLimiter;
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde_json::json;
 
@@ -102,7 +103,7 @@ impl Auth {
         let now = Timestamp::now().secs();
         let expires_at = now + NONCE_TTL_SECS;
         let identity = self.credentials.current();
-        let nonce = identity.new_nonce(&namespace, &wallet, expires_at);
+        let nonce = identity.new_nonce(&namespace, &wallet, expires_at, self.all_nodes_upgraded());
         let message = SignInMessage {
             domain,
             wallet,
@@ -184,14 +185,19 @@ impl Auth {
     pub async fn refresh_session(
         &self,
         request_id: &RequestId,
-        token: &str,
+        text: &str,
     ) -> Result<WalletSession, ApiError> {
-        let mut token = self.refresh_token(token)?;
+        let mut token = self.refresh_token(text).await?;
         let sessions = self.sessions(request_id, &token.namespace);
         match sessions.refresh(&token).await? {
             RefreshOutcome::Rotated(wallet) => {
                 token.generation = token.generation.saturating_add(1);
-                self.session_tokens(request_id, &token, wallet).await
+                let session = self.session_tokens(request_id, &token, wallet).await?;
+                // Otherwise, a refresh that overlaps a revocation would carry the session into the next epoch.
+                let is_still_valid = self.read_refresh_token(&token.namespace, text).is_some();
+                is_still_valid
+                    .then_some(session)
+                    .ok_or_else(invalid_refresh_token)
             }
             RefreshOutcome::Reused => Err(unauthorized(
                 "the refresh token was used before, so its session has ended: sign in again",
@@ -215,7 +221,7 @@ impl Auth {
             }
             (true, None, _) => Err(unauthorized("`all` needs an end user's token")),
             (false, _, Some(token)) => {
-                let token = self.refresh_token(token)?;
+                let token = self.refresh_token(token).await?;
                 self.sessions(request_id, &token.namespace)
                     .end(&token.session)
                     .await
@@ -238,11 +244,34 @@ impl Auth {
         })
     }
 
-    fn refresh_token(&self, text: &str) -> Result<RefreshToken, ApiError> {
-        let token = self.credentials.current().read_refresh_token(text);
+    async fn refresh_token(&self, text: &str) -> Result<RefreshToken, ApiError> {
+        let claimed = RefreshToken::parse(text).ok_or_else(invalid_refresh_token)?;
+        let mut token = self.read_refresh_token(&claimed.namespace, text);
+        if token.is_none() {
+            // The node that signed it may have a newer key or epoch.
+            self.meta.catch_up().await?;
+            token = self.read_refresh_token(&claimed.namespace, text);
+        }
         let token = token.ok_or_else(invalid_refresh_token)?;
         self.enabled_wallets(&token.namespace)?;
         Ok(token)
+    }
+
+    fn read_refresh_token(&self, namespace: &Namespace, text: &str) -> Option<RefreshToken> {
+        let epoch = self.meta.revocations(namespace).tokens_epoch;
+        self.credentials.current().read_refresh_token(text, epoch)
+    }
+
+    fn write_refresh_token(&self, token: &RefreshToken) -> Result<String, ApiError> {
+        let epoch = self.meta.revocations(&token.namespace).tokens_epoch;
+        let identity = self.credentials.current();
+        identity.write_refresh_token(token, epoch, self.all_nodes_upgraded())
+    }
+
+    fn all_nodes_upgraded(&self) -> bool {
+        self.meta
+            .topology()
+            .all_nodes_support(Release::KEY_ROTATION)
     }
 
     fn sessions<'a>(&'a self, request_id: &'a RequestId, namespace: &'a Namespace) -> Sessions<'a> {
@@ -267,7 +296,7 @@ impl Auth {
                 custom,
                 expires_in: None,
             };
-            self.issue_token(namespace, request)
+            self.issue_token(namespace, None, request)
         };
         let claims = self.provided_claims(request_id, namespace, &subject).await;
         let token = claims.and_then(issue).or_else(|error| {
@@ -282,7 +311,7 @@ impl Auth {
             access_token: token.access_token,
             token_type: token.token_type,
             expires_in: token.expires_in,
-            refresh_token: self.credentials.current().write_refresh_token(refresh),
+            refresh_token: self.write_refresh_token(refresh)?,
             wallet: subject.clone(),
             subject,
             namespace: token.namespace,

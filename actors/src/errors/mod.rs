@@ -34,6 +34,11 @@ pub(crate) fn unavailable(message: impl Into<String>) -> ApiError {
     ApiError::new(ErrorCode::ServiceUnavailable, message).after(RETRY_AFTER_SECS)
 }
 
+/// The error of a node that cannot unwrap the cluster's rotated keys.
+pub(crate) fn no_signing_key() -> ApiError {
+    unavailable("this node lacks the master key that wraps the signing keys")
+}
+
 fn unavailable_without_retry(message: String) -> ApiError {
     ApiError {
         retryable: false,
@@ -133,6 +138,7 @@ fn rejected(rejection: &MetaRejection) -> ApiError {
         MetaRejection::Exists { .. }
         | MetaRejection::Conflict { .. }
         | MetaRejection::Canary(_) => ApiError::new(ErrorCode::Conflict, rejection.to_string()),
+        MetaRejection::ExceedsParent => ApiError::new(ErrorCode::Forbidden, rejection.to_string()),
         // A conflict rather than a rate limit, because retries keep failing until something is deleted.
         MetaRejection::LimitReached { .. } => {
             ApiError::new(ErrorCode::Conflict, format!("limit reached: {rejection}"))

@@ -4,6 +4,7 @@
 //! leader only if an entry is missing there.
 
 mod namespace_flag;
+mod provenance;
 mod visibility;
 
 use std::ops::Deref;
@@ -18,6 +19,7 @@ use prometheus::Registry;
 
 use crate::errors;
 pub(crate) use namespace_flag::NamespaceFlag;
+pub(crate) use provenance::{Provenance, Standing};
 use visibility::Visibility;
 
 /// How long a reader waits for the leader to confirm that the metadata is up to date.

@@ -7,7 +7,7 @@ use orama_proto::api::ActorInfo;
 
 use super::erasure::Eraser;
 use super::{Platform, Services};
-use crate::{admin, auth, push};
+use crate::{admin, push};
 
 /// How long a node that stops waits until the results of handled events are recorded.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -26,7 +26,6 @@ impl Platform {
     pub(super) fn start_tasks(&self) {
         let services = &self.0;
         let namespaces = admin::namespaces::clean_up_deleted(Arc::downgrade(&services.admin));
-        let credentials = auth::credentials::follow(Arc::downgrade(&services.auth));
         let receipts = push::api::follow_receipts(Arc::clone(&services.push));
         let quotas = self.quotas().clone();
         let metering = self.metering().clone();
@@ -40,7 +39,6 @@ impl Platform {
         tasks.extend([
             tokio::spawn(namespaces).abort_handle(),
             tokio::spawn(eraser.run()).abort_handle(),
-            tokio::spawn(credentials).abort_handle(),
             tokio::spawn(receipts).abort_handle(),
             tokio::spawn(idle_instances).abort_handle(),
             tokio::spawn(crate::runtime::keep_heaps_trimmed()).abort_handle(),

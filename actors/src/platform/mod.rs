@@ -26,7 +26,7 @@ use crate::cache::Cache;
 use crate::database::Sql;
 use crate::deploy::Deployer;
 use crate::events::Events;
-use crate::instrumentation::journal::LogReader;
+use crate::instrumentation::journal::{KeyUses, LogReader};
 use crate::instrumentation::metering::Metering;
 use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::{BodyMemory, Invoker};
@@ -58,6 +58,7 @@ struct Services {
     push: Arc<Push>,
     rate_limiter: Arc<RateLimiter>,
     logs: LogReader,
+    key_uses: KeyUses,
     usage: Arc<Usage>,
     statistics: Arc<Statistics>,
     host_for_tests: HostForTests,
@@ -144,6 +145,10 @@ impl Platform {
 
     pub fn logs(&self) -> &LogReader {
         &self.0.logs
+    }
+
+    pub fn key_uses(&self) -> &KeyUses {
+        &self.0.key_uses
     }
 
     pub fn telemetry(&self) -> &Telemetry {

@@ -28,7 +28,7 @@ use crate::cache::Cache;
 use crate::database::Sql;
 use crate::deploy::{Deployer, LOADED_MODULES_MAX};
 use crate::events::Events;
-use crate::instrumentation::journal::{Gather, Journal, JournalOptions, LogReader};
+use crate::instrumentation::journal::{Gather, Journal, JournalOptions, KeyUses, LogReader};
 use crate::instrumentation::metering::Metering;
 use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::BodyMemory;
@@ -106,8 +106,13 @@ impl Platform {
             meta.platform_keys().as_deref(),
         )?;
         let keys = platform_keys(&masters, &meta).await?;
-        let credentials =
-            Credentials::new(&keys, options.admin_token).map_err(StartError::Other)?;
+        let credentials = Credentials::new(
+            &keys,
+            cluster.meta().clone(),
+            masters.clone(),
+            options.admin_token,
+        )
+        .map_err(StartError::Other)?;
         let credentials = Arc::new(credentials);
         drop(keys);
 
@@ -151,7 +156,7 @@ impl Platform {
             cluster.clone(),
             sql.clone(),
             Arc::clone(&uses),
-            Box::new(move |text| signing_keys.current().hash(text)),
+            Box::new(move || Arc::clone(&signing_keys.current().url_keys)),
             options.storage_max_bytes,
             registry,
         )?;
@@ -215,6 +220,7 @@ impl Platform {
             Journal::start(store, uses, journal_options, thread, registry)
         }?;
         let gather = Arc::new(Gather::new(journal.clone(), journal_store.clone()));
+        let key_uses = KeyUses::new(cluster.clone(), journal.clone(), Arc::clone(&gather));
         gather.serve(&cluster);
         let modules = Arc::new(Modules::new(runtime.clone(), blobs.clone()));
         let metrics = Arc::new(worker::Metrics::register(registry)?);
@@ -322,6 +328,7 @@ impl Platform {
             secrets,
             push,
             logs,
+            key_uses,
             rate_limiter,
             usage,
             statistics,

@@ -12,6 +12,7 @@ use orama_proto::api::push::{
     SetPushConfigRequest,
 };
 use orama_proto::command::MetaCommand;
+use orama_proto::credentials::SealedSlot;
 use orama_proto::limits::{PUSH_CONFIG_MAX_BYTES, PUSH_DEVICES_PER_USER};
 use orama_proto::sql::{OpDone, ReadOptions, SqlOp};
 use orama_proto::{ApiError, Namespace, RequestId, SecretName, Timestamp, platform_sql};
@@ -82,10 +83,10 @@ pub struct Push {
 impl Push {
     async fn settings(&self, namespace: &Namespace) -> Result<Settings, ApiError> {
         let name = SecretName::parse(SETTING)?;
-        let (Some(entry), Some(sealed)) = (
-            self.meta.namespace(namespace),
-            self.meta.setting(namespace, &name),
-        ) else {
+        let Some((entry, sealed)) = self
+            .meta
+            .sealed_value(namespace, SealedSlot::Setting, &name)
+        else {
             return Ok(Settings::default());
         };
         let plaintext = self.vaults.open(&entry, &name, &sealed).await;
@@ -202,7 +203,6 @@ impl Push {
         }
         // Catch up first, so that stale settings do not overwrite a change made through another node.
         self.meta.catch_up().await?;
-        let entry = self.meta.existing_namespace(namespace)?;
         let mut settings = self.settings(namespace).await?;
         settings.change(request, Timestamp::now(), author);
         let name = SecretName::parse(SETTING)?;
@@ -211,13 +211,18 @@ impl Push {
         serde_json::to_writer(&mut *value, &settings).map_err(|error| {
             errors::unexpected(&format!("push settings cannot be written: {error}"))
         })?;
-        let sealed = self.vaults.seal(&entry, &name, &value).await;
-        let command = MetaCommand::PutSetting {
-            namespace: namespace.clone(),
-            name,
-            value: sealed.map_err(|e| secrets::api_error(&e))?,
-        };
-        self.meta.change(request_id, command).await?;
+        let slot = SealedSlot::Setting;
+        secrets::store_sealed(
+            &self.meta,
+            &self.vaults,
+            request_id,
+            namespace,
+            slot,
+            &name,
+            &value,
+        )
+        .await?;
+        self.meta.settle().await;
         Ok(settings.redacted(namespace.as_str()))
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use orama_proto::credentials::SealedSlot;
 use orama_proto::journal::UsedResource;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{Namespace, SecretName};
@@ -127,10 +128,8 @@ impl SecretStore for Secrets {
         namespace: &Namespace,
         name: &SecretName,
     ) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
-        let (Some(entry), Some(sealed)) = (
-            self.meta.namespace(namespace),
-            self.meta.secret(namespace, name),
-        ) else {
+        let Some((entry, sealed)) = self.meta.sealed_value(namespace, SealedSlot::Secret, name)
+        else {
             return Ok(None);
         };
         // Rate-limit the log, because a guest may call this in a loop.

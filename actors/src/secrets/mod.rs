@@ -2,12 +2,14 @@
 
 mod errors;
 pub(crate) mod host;
+mod sealed_values;
 pub(crate) mod vault;
 
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, SecretName};
 use std::sync::Arc;
 
 use orama_proto::command::MetaCommand;
+use orama_proto::credentials::SealedSlot;
 use orama_proto::limits::SECRET_VALUE_MAX_BYTES;
 use zeroize::Zeroizing;
 
@@ -15,6 +17,7 @@ pub use host::SecretStore;
 pub use vault::{MasterKeys, VaultError};
 
 pub(crate) use errors::api_error;
+pub(crate) use sealed_values::store_sealed;
 
 use crate::last_uses::LastUses;
 use crate::metadata::Metadata;
@@ -35,15 +38,20 @@ impl Secrets {
         value: Zeroizing<Vec<u8>>,
     ) -> Result<(), ApiError> {
         check_value(value.len())?;
-        let entry = self.meta.namespace_confirmed(namespace).await?;
-        let sealed = self.vaults.seal(&entry, name, &value).await;
+        let slot = SealedSlot::Secret;
+        store_sealed(
+            &self.meta,
+            &self.vaults,
+            request_id,
+            namespace,
+            slot,
+            name,
+            &value,
+        )
+        .await?;
         drop(value);
-        let command = MetaCommand::PutSecret {
-            namespace: namespace.clone(),
-            name: name.clone(),
-            value: sealed.map_err(|e| api_error(&e))?,
-        };
-        self.meta.change(request_id, command).await
+        self.meta.settle().await;
+        Ok(())
     }
 
     pub async fn delete_secret(

@@ -19,7 +19,10 @@ pub fn api_error(error: StorageError) -> ApiError {
             ApiError::new(ErrorCode::StorageQuotaExceeded, text)
         }
         StorageError::Invalid(_) => ApiError::validation(text),
-        StorageError::Address(_) => ApiError::new(ErrorCode::Forbidden, text),
+        StorageError::Address(_) | StorageError::UnknownSignature => {
+            ApiError::new(ErrorCode::Forbidden, text)
+        }
+        StorageError::Unsigned(error) => *error,
         StorageError::Busy | StorageError::OlderRelease | StorageError::NoCopy => unavailable(text),
         StorageError::File(FileError::Missing) | StorageError::Restoring => unavailable(text),
         StorageError::File(FileError::Full) => disk_full(),

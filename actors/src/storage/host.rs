@@ -114,7 +114,11 @@ async fn url(
                 content_type: Some(kind),
                 expires_in: Some(seconds),
             };
-            slices::wait(&mut caller, Box::pin(files.url_path(&context, request))).await
+            slices::wait(
+                &mut caller,
+                Box::pin(files.url_path(&context, None, request)),
+            )
+            .await
         }
         Err(_) => Err("the expiry must not be negative".into()),
     };
@@ -197,9 +201,10 @@ impl Storage {
     async fn url_path(
         &self,
         context: &CallerContext,
+        issuer: Option<&str>,
         request: FileUrlRequest,
     ) -> Result<String, String> {
-        let result = self.public_url(caller(context), request).await;
+        let result = self.public_url(caller(context), issuer, request).await;
         result
             .map(|url| url.path)
             .map_err(|error| error.to_string())
@@ -236,7 +241,11 @@ pub(crate) async fn call_natively(files: &Storage, call: NativeCall<'_>) -> Nati
                 content_type: Some(native::text(kind)?.to_owned()),
                 expires_in: Some(seconds.cast_unsigned()),
             };
-            files.url_path(context, request).await.map(native::bytes)
+            let issuer = context.principal.key_id();
+            files
+                .url_path(context, issuer, request)
+                .await
+                .map(native::bytes)
         }
         ("storage_delete", [cid], []) => files
             .delete_file(context, native::text(cid)?)

@@ -16,6 +16,7 @@ mod rebalance;
 mod record;
 mod replication;
 mod sweep;
+mod url_signature;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
@@ -45,11 +46,12 @@ use crate::last_uses::LastUses;
 use crate::metadata::NamespaceFlag;
 use handover::FileHandover;
 use metrics::Metrics;
+use public::UrlKeys;
 
 pub use objects::{ListObjects, ObjectWriter, PutObject};
 pub use public::PublicUrl;
-pub(crate) use public::Signer;
 pub use record::FileRecord;
+pub(crate) use url_signature::UrlKey;
 
 /// The maximum number of concurrent uploads on a node.
 const UPLOADS_MAX: usize = 64;
@@ -85,9 +87,15 @@ pub enum StorageError {
     /// A name, a key or an option is invalid.
     #[error("{0}")]
     Invalid(String),
-    /// A public URL has an invalid signature, or has expired.
+    /// A public URL has an invalid signature, has expired, or was revoked.
     #[error("{0}")]
     Address(&'static str),
+    /// A public URL names a key or an epoch that this node does not know. It may be valid once the node has caught up.
+    #[error("the signature does not match this URL, or its key was retired")]
+    UnknownSignature,
+    /// A public URL cannot be signed.
+    #[error(transparent)]
+    Unsigned(Box<orama_proto::ApiError>),
     /// Too many uploads are in progress.
     #[error(
         "this node takes {UPLOADS_MAX} uploads at once, and {UPLOADS_PER_NAMESPACE} of one namespace"
@@ -123,7 +131,7 @@ struct Inner {
     uploads: Arc<Semaphore>,
     upload_shares: KeyedSemaphore<Namespace>,
     uses: Arc<LastUses>,
-    signer: Signer,
+    url_keys: UrlKeys,
 }
 
 impl Storage {
@@ -132,7 +140,7 @@ impl Storage {
         cluster: Cluster,
         sql: Sql,
         uses: Arc<LastUses>,
-        signer: Signer,
+        url_keys: UrlKeys,
         max_bytes: u64,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
@@ -145,7 +153,7 @@ impl Storage {
             uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
             upload_shares: KeyedSemaphore::new(UPLOADS_PER_NAMESPACE),
             uses,
-            signer,
+            url_keys,
         })))
     }
 

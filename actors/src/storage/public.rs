@@ -3,23 +3,24 @@
 //! Nothing is stored for them. A URL contains the file's id, media type and expiry, signed with the cluster's keys.
 //! Every node can therefore verify it, and its response never changes.
 
-use base64::Engine;
-use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use orama_proto::api::storage::{FileUrl, FileUrlRequest};
-use orama_proto::{Namespace, Timestamp};
-use subtle::ConstantTimeEq;
+use std::sync::Arc;
 
+use orama_proto::api::storage::{FileUrl, FileUrlRequest};
+use orama_proto::credentials::Signed;
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, Namespace, Timestamp};
+
+use super::url_signature::{self, UrlKey};
 use super::{Storage, StorageError};
 use crate::database::SqlCaller;
-use crate::media_type;
+use crate::metadata::{Provenance, Standing};
+use crate::{errors, media_type};
 
 /// The longest TTL of an expiring URL: ten years.
 const TTL_MAX_SECS: u64 = 10 * 365 * 86_400;
-/// The length to which the keyed hash is truncated.
-const SIGNATURE_BYTES: usize = 16;
 
-/// Hashes a text under the cluster's keys.
-pub(crate) type Signer = Box<dyn Fn(&str) -> [u8; 32] + Send + Sync>;
+/// Returns the cluster's current keys for URLs, newest first.
+pub(super) type UrlKeys = Box<dyn Fn() -> Arc<[UrlKey]> + Send + Sync>;
 
 /// The signed fields of a public URL.
 #[derive(Debug, Clone, Copy)]
@@ -32,10 +33,12 @@ pub struct PublicUrl<'a> {
 }
 
 impl Storage {
-    /// Creates a public URL for a file of the caller's namespace.
+    /// Creates a public URL for a file of the caller's namespace. `issuer` is the id of the API key that asks for it,
+    /// if one does.
     pub async fn public_url(
         &self,
         caller: SqlCaller<'_>,
+        issuer: Option<&str>,
         request: FileUrlRequest,
     ) -> Result<FileUrl, StorageError> {
         let until = match request.expires_in.unwrap_or(0) {
@@ -57,12 +60,14 @@ impl Storage {
         };
         let namespace = caller.namespace;
         let cid = record.cid.as_str();
-        let signature = self.signature(PublicUrl {
+        let url = PublicUrl {
             namespace,
             cid,
             content_type: &content_type,
             until,
-        });
+        };
+        let signature = self.signature(url, issuer);
+        let signature = signature.map_err(|error| StorageError::Unsigned(Box::new(error)))?;
         let encoded_type = content_type.replace('+', "%2B");
         let expiry_param = until.map_or(String::new(), |until| format!("&until={until}"));
         Ok(FileUrl {
@@ -74,17 +79,18 @@ impl Storage {
         })
     }
 
-    /// Checks a URL's signature and expiry.
+    /// Checks a URL's signature and expiry, and that it was not revoked.
     pub fn check_public_url(
         &self,
         url: PublicUrl<'_>,
         signature: &str,
     ) -> Result<(), StorageError> {
-        let expected = self.signature(url);
-        if !bool::from(expected.as_bytes().ct_eq(signature.as_bytes())) {
-            let text =
-                "the signature does not match this URL: use the URL exactly as it was issued";
-            return Err(StorageError::Address(text));
+        let provenance = url_signature::verify(&(self.0.url_keys)(), url, signature)?;
+        let revocations = self.0.cluster.meta().revocations(url.namespace);
+        match provenance.standing(&revocations, Signed::Urls) {
+            Standing::Valid => {}
+            Standing::Revoked => return Err(StorageError::Address("this URL was revoked")),
+            Standing::Ahead => return Err(StorageError::UnknownSignature),
         }
         match url.until {
             Some(until) if until <= Timestamp::now().secs() => {
@@ -94,17 +100,14 @@ impl Storage {
         }
     }
 
-    fn signature(&self, url: PublicUrl<'_>) -> String {
-        let PublicUrl {
-            namespace,
-            cid,
-            content_type,
-            until,
-        } = url;
-        // No field of an issued URL contains a newline, so the signed text is unambiguous. It also differs from every
-        // credential, which is hashed under the same key.
-        let until = until.map_or(String::new(), |until| until.to_string());
-        let text = format!("file\n{namespace}\n{cid}\n{content_type}\n{until}");
-        URL_SAFE_NO_PAD.encode(&(self.0.signer)(&text)[..SIGNATURE_BYTES])
+    fn signature(&self, url: PublicUrl<'_>, issuer: Option<&str>) -> Result<String, ApiError> {
+        // The signing key is taken before the API key is checked, so a revoked key gets no URL from a later rotation.
+        let keys = (self.0.url_keys)();
+        let key = keys.first().ok_or_else(errors::no_signing_key)?;
+        let meta = self.0.cluster.meta();
+        // Older nodes reject a signature that names an API key.
+        let issuer = issuer.filter(|_| meta.topology().all_nodes_support(Release::KEY_ROTATION));
+        let provenance = Provenance::now(meta, url.namespace, Signed::Urls, issuer)?;
+        Ok(key.sign(url, &provenance))
     }
 }

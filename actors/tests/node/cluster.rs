@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::time::Duration;
 
+use orama_actors::auth::{KeySelector, RevokeKey};
 use orama_actors::platform::StartError;
 use orama_actors::secrets::MasterKeys;
 use orama_proto::RequestId;
@@ -115,7 +116,14 @@ fn acknowledged_changes_are_visible_on_every_node() {
         let (record, extra) = three
             .platform
             .auth()
-            .create_key(&id, &ns("shop"), "extra", orama_proto::KeyLimits::NONE)
+            .create_key(
+                &id,
+                &ns("shop"),
+                "extra",
+                orama_proto::KeyLimits::NONE,
+                "operator",
+                None,
+            )
             .await
             .unwrap();
         assert!(
@@ -127,7 +135,15 @@ fn acknowledged_changes_are_visible_on_every_node() {
         );
         one.platform
             .auth()
-            .revoke_key(&id, &ns("shop"), &record.id)
+            .revoke_key(
+                &id,
+                RevokeKey {
+                    key: KeySelector::Id(&record.id),
+                    namespace: Some(&ns("shop")),
+                    leaked: false,
+                    caller: None,
+                },
+            )
             .await
             .unwrap();
         all_up_to_date(&nodes).await;

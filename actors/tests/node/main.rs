@@ -6,6 +6,7 @@
 )]
 
 mod cluster;
+mod data_keys;
 mod events;
 mod functions;
 mod push;

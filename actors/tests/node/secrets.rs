@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use orama_actors::auth::{KeySelector, RevokeKey};
 use orama_actors::secrets::MasterKeys;
 use orama_proto::api::CreateTokenRequest;
 use orama_proto::function::FunctionSpec;
@@ -221,7 +222,7 @@ fn master_key_rotates_and_a_missing_key_prevents_startup() {
         let token = node
             .platform
             .auth()
-            .issue_token(&ns("aa"), request)
+            .issue_token(&ns("aa"), None, request)
             .unwrap();
         let token = token.access_token;
         node.stop().await;
@@ -278,13 +279,28 @@ fn master_key_rotates_and_a_missing_key_prevents_startup() {
         let (record, second) = node
             .platform
             .auth()
-            .create_key(&id, &ns("aa"), "ci", orama_proto::KeyLimits::NONE)
+            .create_key(
+                &id,
+                &ns("aa"),
+                "ci",
+                orama_proto::KeyLimits::NONE,
+                "operator",
+                None,
+            )
             .await
             .unwrap();
         assert!(node.platform.auth().authenticate(&second).is_ok());
         node.platform
             .auth()
-            .revoke_key(&id, &ns("aa"), &record.id)
+            .revoke_key(
+                &id,
+                RevokeKey {
+                    key: KeySelector::Id(&record.id),
+                    namespace: Some(&ns("aa")),
+                    leaked: false,
+                    caller: None,
+                },
+            )
             .await
             .unwrap();
         assert_eq!(

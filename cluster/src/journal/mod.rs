@@ -22,7 +22,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use orama_proto::invocation::{InvocationRecord, first_id_at};
-use orama_proto::journal::{JournalQuery, JournalRange, UsedResource};
+use orama_proto::journal::{JournalQuery, JournalRange, KeyUse, UsedResource};
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::{Namespace, Timestamp};
 use parking_lot::RwLock;
@@ -282,6 +282,11 @@ impl JournalStore {
         namespace: &Namespace,
     ) -> Result<Vec<(UsedResource, Timestamp)>, JournalError> {
         self.inner.file.with(|db| uses::list(db, namespace))
+    }
+
+    /// When each API key of one namespace, or of all, was last used on this node.
+    pub fn key_uses(&self, namespace: Option<&Namespace>) -> Result<Vec<KeyUse>, JournalError> {
+        self.inner.file.with(|db| uses::list_keys(db, namespace))
     }
 
     /// The number and size of the records. Reads one small row per function.

@@ -1,9 +1,9 @@
-//! When functions, secrets and files were last used.
+//! When functions, secrets, files and API keys were last used.
 //!
 //! Each has one row, `namespace 0 kind name`, with the time in microseconds. This table was added later than the
 //! others. A missing table is read as empty, and earlier releases ignore it.
 
-use orama_proto::journal::UsedResource;
+use orama_proto::journal::{KeyUse, UsedResource};
 use orama_proto::{FunctionName, Namespace, SecretName, Timestamp};
 use redb::{Database, ReadableDatabase, ReadableTable, ReadableTableMetadata, TableDefinition};
 
@@ -26,6 +26,7 @@ pub(super) fn record_last_uses(
                 UsedResource::Function(name) => ("f", name.as_str()),
                 UsedResource::Secret(name) => ("s", name.as_str()),
                 UsedResource::File(cid) => ("o", cid.as_str()),
+                UsedResource::ApiKey(id) => ("k", id.as_str()),
             };
             let key = [namespace.as_str(), "\0", kind, name].concat();
             table.insert(key.as_bytes(), at.0)?;
@@ -61,10 +62,43 @@ pub(super) fn list(
             Some(("f", name)) => FunctionName::parse(name).map(UsedResource::Function).ok(),
             Some(("s", name)) => SecretName::parse(name).map(UsedResource::Secret).ok(),
             Some(("o", name)) => Some(UsedResource::File(name.to_owned())),
-            // A later release may record other kinds.
+            // API keys are listed separately, and a later release may record other kinds.
             _ => None,
         };
         uses.extend(resource.map(|resource| (resource, Timestamp(at.value()))));
+    }
+    Ok(uses)
+}
+
+/// The last uses of the API keys of one namespace, or of all.
+pub(super) fn list_keys(
+    db: &Database,
+    namespace: Option<&Namespace>,
+) -> Result<Vec<KeyUse>, Fault> {
+    let table = match db.begin_read()?.open_table(USES) {
+        Err(redb::TableError::TableDoesNotExist(_)) => return Ok(Vec::new()),
+        table => table?,
+    };
+    let bounds = namespace
+        .map(namespace_prefix)
+        .map(|prefix| (end_of(&prefix), prefix));
+    let rows = match &bounds {
+        Some((end, start)) => table.range::<&[u8]>(&start[..]..&end[..])?,
+        None => table.iter()?,
+    };
+    let mut uses = Vec::new();
+    for row in rows {
+        let (key, at) = row?;
+        let key = str::from_utf8(key.value()).unwrap_or_default();
+        if let Some((namespace, key_id)) = key.split_once("\0k")
+            && let Ok(namespace) = Namespace::parse(namespace)
+        {
+            uses.push(KeyUse {
+                namespace,
+                key_id: key_id.to_owned(),
+                at: Timestamp(at.value()),
+            });
+        }
     }
     Ok(uses)
 }

@@ -30,6 +30,10 @@ orama_proto::metrics! {
         pub(super) metadata_differ: IntGauge("orama_cluster_metadata_differ"),
         /// Clock skew between members, as measured by the metadata leader.
         pub(super) clocks_apart: Gauge("orama_cluster_clocks_apart_seconds"),
+        /// Named operators, including expired ones.
+        pub(super) operators: IntGauge("orama_cluster_operators"),
+        /// API keys that are listed as leaked, in the namespace that has the most.
+        pub(super) leaked_keys: IntGauge("orama_cluster_leaked_keys_max"),
         /// Membership, placement and leadership changes that this node made as leader, by kind.
         pub(super) actions: Counters(
             "orama_cluster_controller_actions_total",

@@ -252,6 +252,10 @@ fn update_metrics(core: &Core) {
     let replicas = ids.iter().filter_map(|id| running(core, *id));
     let leaderless = replicas.filter(|group| !group.has_leader()).count();
     core.metrics.leaderless.set(gauge(leaderless));
+    let operators = core.meta.operators().len();
+    core.metrics.operators.set(gauge(operators));
+    let leaked_keys = core.meta.most_leaked_keys();
+    core.metrics.leaked_keys.set(gauge(leaked_keys));
     let faults = Vec::from_iter(ids.iter().filter_map(|id| reports::own_fault(core, *id)));
     for defect in ReplicaDefect::FAULTS {
         let count = faults.iter().filter(|fault| **fault == defect).count();

@@ -6,14 +6,16 @@
 use std::sync::Arc;
 
 use orama_proto::command::{MetaCommand, MetaEnvelope, MetaRejection, MetaResponse};
+use orama_proto::credentials::{CredentialCommand, SealedSlot};
 use orama_proto::function::{FunctionOptions, FunctionStatus};
 use orama_proto::limits;
+use orama_proto::topology::Release;
 use orama_proto::{Namespace, Timestamp};
 use serde::Serialize;
 
 use super::catalog::{Catalog, NamespaceContents};
 use super::keys;
-use super::{pins, restore, topology, triggers};
+use super::{restore, topology, triggers};
 use orama_raft::Change;
 
 /// Why a command was not applied.
@@ -101,6 +103,16 @@ impl Catalog {
         let contents = self.namespaces.get_mut(namespace);
         contents.ok_or_else(|| missing("namespace", namespace))
     }
+
+    /// Whether anything is stored that only nodes with [`Release::KEY_ROTATION`] can read.
+    fn needs_key_rotation(&self) -> bool {
+        let is_newer = |contents: &NamespaceContents| {
+            !contents.origins.is_empty()
+                || contents.revocations.is_some()
+                || contents.entry.data_key.has_rotated()
+        };
+        !self.operators.is_empty() || self.namespaces.values().any(is_newer)
+    }
 }
 
 impl Applier<'_> {
@@ -156,34 +168,13 @@ impl Applier<'_> {
             }
             MetaCommand::DeleteNamespace { namespace } => self.delete_namespace(&namespace),
             MetaCommand::CreateApiKey { key } => self.create_key(key),
-            MetaCommand::RevokeApiKey { namespace, key_id } => {
-                let contents = self.catalog.namespace_mut(&namespace)?;
-                let key = contents.keys.remove(&key_id);
-                let key = key.ok_or_else(|| missing("API key", &key_id))?;
-                self.catalog.keys_by_hash.remove(&key.hash);
-                remove(self.changes, keys::api_key(&namespace, &key_id));
-                Ok(MetaResponse::Done)
-            }
+            MetaCommand::RevokeApiKey { namespace, key_id } => self.revoke_key(&namespace, &key_id),
+            MetaCommand::Credentials(command) => self.run_credentials(command),
             MetaCommand::PutSecret {
                 namespace,
                 name,
                 value,
-            } => {
-                let contents = self.catalog.namespace_mut(&namespace)?;
-                if !contents.secrets.contains_key(&name) {
-                    let count = contents.secrets.len();
-                    check_limit(
-                        "secrets of a namespace",
-                        count,
-                        limits::SECRETS_PER_NAMESPACE,
-                    )?;
-                }
-                let key = keys::secret(&namespace, &name);
-                let stored = Arc::new(value.clone());
-                contents.secrets.insert(name, stored);
-                put(self.changes, key, &value)?;
-                Ok(MetaResponse::Done)
-            }
+            } => self.put_without_data_key(&namespace, SealedSlot::Secret, name, value),
             MetaCommand::DeleteSecret { namespace, name } => {
                 let contents = self.catalog.namespace_mut(&namespace)?;
                 if contents.secrets.remove(&name).is_none() {
@@ -237,33 +228,7 @@ impl Applier<'_> {
                 namespace,
                 name,
                 value,
-            } => {
-                let contents = self.catalog.namespace_mut(&namespace)?;
-                if !contents.settings.contains_key(&name) {
-                    let pinned = contents.settings.keys().filter_map(pins::pinned).count();
-                    if pins::pinned(&name).is_some() {
-                        check_limit(
-                            "versions that workflow runs use",
-                            pinned,
-                            limits::PINS_PER_NAMESPACE,
-                        )?;
-                    } else {
-                        let count = contents.settings.len() - pinned;
-                        check_limit(
-                            "settings of a namespace",
-                            count,
-                            limits::SETTINGS_PER_NAMESPACE,
-                        )?;
-                    }
-                }
-                let key = keys::setting(&namespace, &name);
-                contents
-                    .settings
-                    .insert(name.clone(), Arc::new(value.clone()));
-                self.catalog.setting_changed(&name);
-                put(self.changes, key, &value)?;
-                Ok(MetaResponse::Done)
-            }
+            } => self.put_without_data_key(&namespace, SealedSlot::Setting, name, value),
             MetaCommand::SetDefaultLimits { limits } => {
                 put(self.changes, keys::DEFAULT_LIMITS.to_vec(), &limits)?;
                 self.catalog.default_limits = Some(limits);
@@ -287,6 +252,13 @@ impl Applier<'_> {
                 let contents = self.catalog.namespace_mut(&version.namespace)?;
                 restore::version(contents, *version, next_version, self.changes)
             }
+            // The gate must not close again: an older node would ignore revocations, or fail on these records.
+            MetaCommand::PutMember { member: node, .. }
+            | MetaCommand::PutWorker { worker: node }
+                if node.release() < Release::KEY_ROTATION && self.catalog.needs_key_rotation() =>
+            {
+                Err(conflict("the release of a node"))
+            }
             command @ (MetaCommand::InitCluster { .. }
             | MetaCommand::PutMember { .. }
             | MetaCommand::SetMemberState { .. }
@@ -297,6 +269,32 @@ impl Applier<'_> {
             | MetaCommand::PlaceGroup { .. }) => {
                 topology::apply(&mut self.catalog.topology, command, self.changes)
             }
+        }
+    }
+
+    fn run_credentials(&mut self, command: CredentialCommand) -> Outcome {
+        match command {
+            CredentialCommand::IssueApiKey { key, origin } => self.issue_key(key, origin),
+            CredentialCommand::RevokeLeakedKey { namespace, key_id } => {
+                self.revoke_leaked_key(&namespace, &key_id)
+            }
+            CredentialCommand::RevokeIssued { namespace, kind } => {
+                self.revoke_issued(&namespace, kind)
+            }
+            CredentialCommand::RestoreRevocations {
+                namespace,
+                revocations,
+            } => self.restore_revocations(&namespace, revocations),
+            CredentialCommand::CreateOperator(operator) => self.create_operator(operator),
+            CredentialCommand::RevokeOperator { name } => self.revoke_operator(&name),
+            CredentialCommand::PutSealed {
+                namespace,
+                data_key,
+                slot,
+                name,
+                value,
+                replaces,
+            } => self.put_sealed(&namespace, &data_key, slot, name, value, replaces),
         }
     }
 }

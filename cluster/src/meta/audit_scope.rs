@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use orama_proto::audit::{AuditRecord, OPERATOR, SYSTEM};
+use orama_proto::audit::{AuditRecord, SYSTEM, is_operator};
 use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::{RequestId, Timestamp};
 use parking_lot::Mutex;
@@ -122,7 +122,7 @@ impl MetaStore {
     fn uses_outbox(&self, record: &AuditRecord) -> Result<bool, ProposeError> {
         self.read(|catalog| {
             let waiting = &catalog.outbox.records;
-            if [OPERATOR, SYSTEM].contains(&record.actor.as_str()) {
+            if is_operator(&record.actor) || record.actor == SYSTEM {
                 return Ok(waiting.len() < OUTBOX_MAX);
             }
             let in_namespace = waiting.values().filter(|r| r.namespace == record.namespace);

@@ -1,13 +1,14 @@
 //! Derives the namespace, resource and details of each command's audit record.
 
 use orama_proto::audit::{AuditRecord, KEY_ISSUE, NODE_REGISTER, NODE_REMOVE, SYSTEM};
-use orama_proto::command::MetaCommand;
+use orama_proto::command::{ApiKeyRecord, MetaCommand};
+use orama_proto::credentials::{CredentialCommand, SealedSlot};
 use orama_proto::domain::Domain;
 use orama_proto::function::FunctionOptions;
 use orama_proto::topology::Topology;
 use orama_proto::{Namespace, SecretName};
 
-use super::catalog::Catalog;
+use super::catalog::{Catalog, NamespaceContents};
 
 /// Internal settings that the platform changes while it handles a request. They are not audited.
 const BOOKKEEPING: [&str; 2] = ["events", "files"];
@@ -24,18 +25,16 @@ pub(super) fn request_record(
         | C::DeleteNamespace { namespace }
         | C::RewrapDataKey { namespace, .. } => (namespace, namespace.to_string()),
         C::CreateApiKey { key } => {
-            // Override the request's action, because creating a namespace also issues its first key.
-            record.action = KEY_ISSUE.to_owned();
-            record.detail("label", &key.label);
+            add_new_key(&mut record, key);
             (&key.namespace, key.id.clone())
         }
         C::RevokeApiKey { namespace, key_id } => {
-            let contents = catalog.namespaces.get(namespace);
-            if let Some(key) = contents.and_then(|contents| contents.keys.get(key_id)) {
-                record.detail("label", &key.label);
+            if let Some(contents) = catalog.namespaces.get(namespace) {
+                add_revoked_key(&mut record, contents, key_id);
             }
             (namespace, key_id.clone())
         }
+        C::Credentials(command) => return credentials_record(catalog, command, record),
         C::DeployFunctionWith {
             deploy, options, ..
         } => {
@@ -150,6 +149,79 @@ pub(super) fn request_record(
     record.namespace = Some(namespace.clone());
     record.resource = resource;
     Some(record)
+}
+
+fn credentials_record(
+    catalog: &Catalog,
+    command: &CredentialCommand,
+    mut record: AuditRecord,
+) -> Option<AuditRecord> {
+    use CredentialCommand as C;
+    let (namespace, resource) = match command {
+        C::IssueApiKey { key, origin } => {
+            add_new_key(&mut record, key);
+            if let Some(parent) = &origin.parent {
+                record.detail("parent", parent);
+            }
+            (Some(&key.namespace), key.id.clone())
+        }
+        C::RevokeLeakedKey { namespace, key_id } => {
+            record.detail("leaked", true);
+            if let Some(contents) = catalog.namespaces.get(namespace)
+                && let Some(key) = contents.key_like(key_id)
+            {
+                add_revoked_key(&mut record, contents, &key.id);
+            }
+            (Some(namespace), key_id.clone())
+        }
+        C::RevokeIssued { namespace, .. } | C::RestoreRevocations { namespace, .. } => {
+            (Some(namespace), namespace.to_string())
+        }
+        C::CreateOperator(operator) => {
+            let scopes: Vec<_> = operator.scopes.iter().map(|it| it.as_str()).collect();
+            record.detail("scopes", scopes.join(" "));
+            if let Some(expiry) = operator.expires_at {
+                record.detail("expires_at", expiry);
+            }
+            (None, operator.name.clone())
+        }
+        C::RevokeOperator { name } => (None, name.clone()),
+        // Encrypting a value again does not change it. The rotation has its own records.
+        C::PutSealed {
+            replaces: Some(_), ..
+        } => return None,
+        C::PutSealed {
+            namespace,
+            slot,
+            name,
+            ..
+        } => {
+            let resource = match slot {
+                SealedSlot::Secret => name.to_string(),
+                SealedSlot::Setting => setting_resource(namespace, name, &record)?,
+            };
+            (Some(namespace), resource)
+        }
+    };
+    record.namespace = namespace.cloned();
+    record.resource = resource;
+    Some(record)
+}
+
+fn add_new_key(record: &mut AuditRecord, key: &ApiKeyRecord) {
+    // Override the request's action, because creating a namespace also issues its first key.
+    record.action = KEY_ISSUE.to_owned();
+    record.detail("label", &key.label);
+}
+
+fn add_revoked_key(record: &mut AuditRecord, contents: &NamespaceContents, id: &str) {
+    if let Some(key) = contents.keys.get(id) {
+        record.detail("label", &key.label);
+    }
+    let descendants = contents.descendants(id);
+    if !descendants.is_empty() {
+        record.detail("descendants", descendants.join(" "));
+    }
 }
 
 fn add_canary(record: &mut AuditRecord, options: &str) {

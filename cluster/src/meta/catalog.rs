@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
 use orama_proto::command::ApiKeyRecord;
+use orama_proto::credentials::{ApiKeyOrigin, OperatorRecord, Revocations};
 use orama_proto::function::{FunctionStatus, FunctionVersion};
 use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::topology::Topology;
@@ -71,6 +72,9 @@ pub(super) struct NamespaceContents {
     pub(super) functions: BTreeMap<FunctionName, Function>,
     pub(super) secrets: BTreeMap<SecretName, Arc<SealedValue>>,
     pub(super) keys: BTreeMap<String, Arc<ApiKeyRecord>>,
+    /// By key id. Keys from before release 0.3.1 have none.
+    pub(super) origins: BTreeMap<String, Arc<ApiKeyOrigin>>,
+    pub(super) revocations: Option<Arc<Revocations>>,
     pub(super) triggers: BTreeMap<String, Arc<Trigger>>,
     pub(super) settings: BTreeMap<SecretName, Arc<SealedValue>>,
 }
@@ -83,6 +87,8 @@ impl NamespaceContents {
             functions: BTreeMap::new(),
             secrets: BTreeMap::new(),
             keys: BTreeMap::new(),
+            origins: BTreeMap::new(),
+            revocations: None,
             triggers: BTreeMap::new(),
             settings: BTreeMap::new(),
         }
@@ -102,6 +108,8 @@ pub(super) struct Catalog {
     pub(super) newest_deleted: Timestamp,
     pub(super) default_limits: Option<String>,
     pub(super) keys_by_hash: HashMap<[u8; 32], Arc<ApiKeyRecord>>,
+    pub(super) operators: BTreeMap<String, Arc<OperatorRecord>>,
+    pub(super) operators_by_hash: HashMap<[u8; 32], Arc<OperatorRecord>>,
     /// The namespace of each custom domain. This index is derived from the settings.
     pub(super) domains: BTreeMap<String, Namespace>,
     /// Replaced as a whole when it changes, so that readers share one value.
@@ -119,6 +127,7 @@ impl Catalog {
             match keys::decode(key, value)? {
                 Item::Platform(key) => catalog.platform = Some(Arc::new(key)),
                 Item::DefaultLimits(text) => catalog.default_limits = Some(text),
+                Item::Operator(operator) => catalog.insert_operator(operator),
                 Item::NewestDeleted(newest) => catalog.newest_deleted = newest,
                 Item::Namespace(name, record) => {
                     let entry = NamespaceEntry {
@@ -170,6 +179,7 @@ impl Catalog {
             | Item::Namespace(..)
             | Item::NewestDeleted(_)
             | Item::DefaultLimits(_)
+            | Item::Operator(_)
             | Item::Topology(_)
             | Item::AddedGroups(_)
             | Item::Member(_)
@@ -201,6 +211,13 @@ impl Catalog {
                 let key = Arc::new(key);
                 contents.keys.insert(key.id.clone(), Arc::clone(&key));
                 self.keys_by_hash.insert(key.hash, key);
+            }
+            Item::Origin(namespace, id, origin) => {
+                let contents = self.loaded_namespace(&namespace)?;
+                contents.origins.insert(id, Arc::new(origin));
+            }
+            Item::Revocations(namespace, revocations) => {
+                self.loaded_namespace(&namespace)?.revocations = Some(Arc::new(revocations));
             }
             Item::Secret(namespace, name, value) => {
                 let contents = self.loaded_namespace(&namespace)?;

@@ -2,6 +2,7 @@
 
 use orama_proto::audit::AuditRecord;
 use orama_proto::command::ApiKeyRecord;
+use orama_proto::credentials::{ApiKeyOrigin, OperatorRecord, OperatorScope, Revocations};
 use orama_proto::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::topology::{ClusterId, Member, NodeState, Placement};
@@ -95,7 +96,35 @@ fn items() -> Vec<(&'static str, Item)> {
         request_id: "r-1".into(),
         details: [("version".to_owned(), "7".to_owned())].into(),
     };
+    let origin = ApiKeyOrigin {
+        created_by: "somebody".into(),
+        parent: Some("key_1-keys".into()),
+        last_chars: "abcd".into(),
+    };
+    let revocations = Revocations {
+        tokens_epoch: Timestamp(5),
+        urls_epoch: Timestamp(6),
+        leaked_keys: [("key_2".to_owned(), Timestamp(7))].into(),
+    };
+    let operator = OperatorRecord {
+        name: "ann".into(),
+        hash: [8; 32],
+        scopes: OperatorScope::ALL.to_vec(),
+        expires_at: Some(Timestamp(9)),
+        created_at: Timestamp(4),
+        created_by: "operator".into(),
+        last_chars: "abcd".into(),
+    };
     vec![
+        (
+            "origin",
+            Item::Origin(namespace.clone(), "id".into(), origin),
+        ),
+        (
+            "revocations",
+            Item::Revocations(namespace.clone(), revocations),
+        ),
+        ("operator", Item::Operator(operator)),
         ("audit-record", Item::AuditRecord(8, Box::new(audited))),
         ("audit-drained", Item::AuditDrained(7)),
         ("platform", Item::Platform(wrapped())),
@@ -187,6 +216,9 @@ fn pair(item: &Item) -> Vec<u8> {
         Item::Setting(namespace, name, value) => {
             (keys::setting(namespace, name), keys::encode(value))
         }
+        Item::Origin(namespace, id, value) => (keys::origin(namespace, id), keys::encode(value)),
+        Item::Revocations(namespace, value) => (keys::revocations(namespace), keys::encode(value)),
+        Item::Operator(value) => (keys::operator(&value.name), keys::encode(value)),
         Item::Topology(value) => (keys::TOPOLOGY.to_vec(), keys::encode(value)),
         Item::Member(value) => (keys::member(value.id), keys::encode(value)),
         Item::Worker(value) => (keys::worker(value.id), keys::encode(value)),

@@ -8,6 +8,9 @@
 //! | `c` namespace 0 function | [`NameRecord`]: id and next version, kept when the function is deleted |
 //! | `f` namespace 0 function 0 version (u64, big endian) | [`FunctionVersion`] |
 //! | `k` namespace 0 key id | [`ApiKeyRecord`] |
+//! | `i` namespace 0 key id | [`ApiKeyOrigin`] |
+//! | `e` namespace | [`Revocations`], once the namespace has any |
+//! | `u` name | [`OperatorRecord`] |
 //! | `s` namespace 0 secret | [`SealedValue`] |
 //! | `o` namespace 0 function 0 version | text: its [`FunctionOptions`], when it has any |
 //! | `r` namespace 0 trigger id | [`TriggerRecord`] |
@@ -27,6 +30,7 @@
 
 use orama_proto::audit::AuditRecord;
 use orama_proto::command::ApiKeyRecord;
+use orama_proto::credentials::{ApiKeyOrigin, OperatorRecord, Revocations};
 use orama_proto::function::{FunctionOptions, FunctionVersion};
 use orama_proto::record;
 use orama_proto::sealed::{SealedValue, WrappedKey};
@@ -71,6 +75,9 @@ pub(super) enum Item {
     Name(Namespace, FunctionName, NameRecord),
     Version(Box<FunctionVersion>),
     Key(ApiKeyRecord),
+    Origin(Namespace, String, ApiKeyOrigin),
+    Revocations(Namespace, Revocations),
+    Operator(OperatorRecord),
     Secret(Namespace, SecretName, SealedValue),
     Options(Namespace, FunctionName, u64, FunctionOptions),
     Trigger(TriggerRecord),
@@ -136,6 +143,18 @@ pub(super) fn api_key(namespace: &Namespace, id: &str) -> Vec<u8> {
     join(b'k', namespace, id)
 }
 
+pub(super) fn origin(namespace: &Namespace, id: &str) -> Vec<u8> {
+    join(b'i', namespace, id)
+}
+
+pub(super) fn revocations(namespace: &Namespace) -> Vec<u8> {
+    [b"e", namespace.as_str().as_bytes()].concat()
+}
+
+pub(super) fn operator(name: &str) -> Vec<u8> {
+    [b"u", name.as_bytes()].concat()
+}
+
 pub(super) fn secret(namespace: &Namespace, name: &SecretName) -> Vec<u8> {
     join(b's', namespace, name.as_str())
 }
@@ -192,11 +211,12 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
     let (tag, rest) = key.split_first().ok_or_else(unknown_key)?;
     match tag {
         b'p' if rest.is_empty() => value(bytes).map(Item::Platform).map_err(bad_value),
-        b'n' | b'q' => {
+        b'n' | b'e' | b'q' => {
             let name = std::str::from_utf8(rest).map_err(|_| unknown_key())?;
             let name = Namespace::parse(name).map_err(|_| unknown_key())?;
             Ok(match tag {
                 b'n' => Item::Namespace(name, value(bytes).map_err(bad_value)?),
+                b'e' => Item::Revocations(name, value(bytes).map_err(bad_value)?),
                 _ => Item::Group(name, value(bytes).map_err(bad_value)?),
             })
         }
@@ -218,6 +238,17 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
             let item: ApiKeyRecord = value(bytes).map_err(bad_value)?;
             check_key(api_key(&item.namespace, &item.id))?;
             Ok(Item::Key(item))
+        }
+        b'i' => {
+            let (namespace, id) =
+                split(rest, |text| Some(text.to_owned())).ok_or_else(unknown_key)?;
+            let origin = value(bytes).map_err(bad_value)?;
+            Ok(Item::Origin(namespace, id, origin))
+        }
+        b'u' => {
+            let item: OperatorRecord = value(bytes).map_err(bad_value)?;
+            check_key(operator(&item.name))?;
+            Ok(Item::Operator(item))
         }
         b's' => {
             let (namespace, name) =

@@ -4,6 +4,7 @@
 //! all reads. `keys` defines the stored format, and `apply` the effects of commands. The consensus layer provides
 //! durability.
 
+mod api_keys;
 mod apply;
 mod audit_outbox;
 mod audit_scope;
@@ -20,6 +21,7 @@ mod machine;
 #[cfg(test)]
 mod model;
 mod namespaces;
+mod operators;
 mod pins;
 mod queries;
 mod quotas;
@@ -27,6 +29,8 @@ mod quotas;
 mod random_commands;
 pub(crate) mod recovered;
 mod restore;
+mod revocations;
+mod sealed;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -34,6 +38,7 @@ mod topology;
 mod triggers;
 
 use orama_proto::command::{MetaCommand, MetaRejection};
+use orama_proto::credentials::CredentialCommand;
 use orama_proto::sealed::WrappedKey;
 use orama_proto::topology::Release;
 use orama_proto::{Namespace, Timestamp};
@@ -130,6 +135,15 @@ fn command_name(command: &MetaCommand) -> &'static str {
         MetaCommand::SetDefaultLimits { .. } => "SetDefaultLimits",
         MetaCommand::GrowDataGroups { .. } => "GrowDataGroups",
         MetaCommand::UpdateCanary(_) => "UpdateCanary",
+        MetaCommand::Credentials(command) => match command {
+            CredentialCommand::IssueApiKey { .. } => "IssueApiKey",
+            CredentialCommand::RevokeLeakedKey { .. } => "RevokeLeakedKey",
+            CredentialCommand::RevokeIssued { .. } => "RevokeIssued",
+            CredentialCommand::RestoreRevocations { .. } => "RestoreRevocations",
+            CredentialCommand::CreateOperator(_) => "CreateOperator",
+            CredentialCommand::RevokeOperator { .. } => "RevokeOperator",
+            CredentialCommand::PutSealed { .. } => "PutSealed",
+        },
         MetaCommand::Audited { command, .. } => command_name(command),
         MetaCommand::DrainAuditOutbox { .. } => "DrainAuditOutbox",
     }

@@ -1,12 +1,12 @@
-//! Applies the commands for namespaces and their API keys.
+//! Applies the commands for namespaces.
 
 use std::sync::Arc;
 
-use orama_proto::command::{ApiKeyRecord, MetaResponse};
-use orama_proto::{Namespace, Timestamp, limits};
+use orama_proto::command::MetaResponse;
+use orama_proto::{Namespace, Timestamp};
 
 use super::NamespaceEntry;
-use super::apply::{Applier, Outcome, check_limit, exists, missing, put, remove};
+use super::apply::{Applier, Outcome, missing, put, remove};
 use super::catalog::NamespaceContents;
 use super::functions::remove_version;
 use super::keys::{self, NamespaceValue};
@@ -78,21 +78,12 @@ impl Applier<'_> {
             self.catalog.keys_by_hash.remove(&key.hash);
             remove(self.changes, keys::api_key(namespace, id));
         }
-        Ok(MetaResponse::Done)
-    }
-
-    pub(super) fn create_key(&mut self, key: ApiKeyRecord) -> Outcome {
-        let is_hash_taken = self.catalog.keys_by_hash.contains_key(&key.hash);
-        let contents = self.catalog.namespace_mut(&key.namespace)?;
-        if is_hash_taken || contents.keys.contains_key(&key.id) {
-            return Err(exists("API key", &key.id));
+        for id in contents.origins.keys() {
+            remove(self.changes, keys::origin(namespace, id));
         }
-        let count = contents.keys.len();
-        check_limit("API keys of a namespace", count, limits::KEYS_PER_NAMESPACE)?;
-        let stored = Arc::new(key.clone());
-        contents.keys.insert(key.id.clone(), Arc::clone(&stored));
-        self.catalog.keys_by_hash.insert(key.hash, stored);
-        put(self.changes, keys::api_key(&key.namespace, &key.id), &key)?;
+        if contents.revocations.is_some() {
+            remove(self.changes, keys::revocations(namespace));
+        }
         Ok(MetaResponse::Done)
     }
 }

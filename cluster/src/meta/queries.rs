@@ -1,10 +1,9 @@
-//! Reads of functions, namespaces, API keys, secrets and triggers from the catalog in local memory.
+//! Reads of functions, namespaces, secrets and triggers from the catalog in local memory.
 
 use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use orama_proto::api::NamespaceInfo;
-use orama_proto::command::ApiKeyRecord;
 use orama_proto::function::{FunctionStatus, FunctionVersion};
 use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::trigger::TriggerSource;
@@ -155,30 +154,6 @@ impl MetaStore {
             let older = created_at.filter(|at| *at <= c.newest_deleted);
             (c.newest_deleted, older.count())
         })
-    }
-
-    /// The API key with this hash.
-    pub fn api_key(&self, hash: &[u8; 32]) -> Option<Arc<ApiKeyRecord>> {
-        self.read(|c| c.keys_by_hash.get(hash).cloned())
-    }
-
-    /// Whether a namespace has an API key with this id.
-    pub fn has_api_key(&self, namespace: &Namespace, id: &str) -> bool {
-        self.read_namespace(namespace, |contents| contents.keys.contains_key(id))
-    }
-
-    /// The label of an API key.
-    pub fn api_key_label(&self, namespace: &Namespace, id: &str) -> Option<String> {
-        self.read(|c| Some(c.namespaces.get(namespace)?.keys.get(id)?.label.clone()))
-    }
-
-    /// A namespace's API keys, oldest first.
-    pub fn api_keys(&self, namespace: &Namespace) -> Vec<Arc<ApiKeyRecord>> {
-        let mut keys: Vec<_> = self.read_namespace(namespace, |contents| {
-            contents.keys.values().cloned().collect()
-        });
-        keys.sort_by(|a, b| (a.created_at, &a.id).cmp(&(b.created_at, &b.id)));
-        keys
     }
 
     pub fn secret(&self, namespace: &Namespace, name: &SecretName) -> Option<Arc<SealedValue>> {

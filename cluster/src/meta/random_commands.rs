@@ -8,13 +8,14 @@ use orama_proto::trigger::{NewTrigger, TriggerRecord, TriggerSource};
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, SecretName, Timestamp};
 use proptest::prelude::*;
 
-use super::model::topology;
+use super::model::{credentials, topology};
 
+/// From 2 on, the key has the length of a rotated data key.
 pub(super) fn wrapped(n: u8) -> WrappedKey {
     WrappedKey {
         master_key_id: format!("mk{n}"),
         nonce: vec![n; 24],
-        ciphertext: vec![n; 48],
+        ciphertext: vec![n; if n < 2 { 48 } else { 88 }],
     }
 }
 
@@ -53,6 +54,15 @@ pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
     prop_oneof![9 => metadata(), 10 => topology::commands(), 6 => audited(), 1 => drain]
 }
 
+/// Mostly commands about credentials, so that keys get children and grandchildren.
+pub(super) fn credential_commands() -> impl Strategy<Value = MetaCommand> {
+    let create = (namespaces(), 0u8..3).prop_map(|(namespace, n)| MetaCommand::CreateNamespace {
+        namespace,
+        data_key: wrapped(n),
+    });
+    prop_oneof![1 => create, 2 => metadata(), 10 => credentials::commands()]
+}
+
 fn audited() -> impl Strategy<Value = MetaCommand> {
     let parts = (metadata(), prop::option::of(namespaces()), any::<u16>());
     parts.prop_map(|(command, namespace, id)| MetaCommand::Audited {
@@ -65,7 +75,7 @@ fn audited() -> impl Strategy<Value = MetaCommand> {
     })
 }
 
-fn namespaces() -> impl Strategy<Value = Namespace> {
+pub(super) fn namespaces() -> impl Strategy<Value = Namespace> {
     prop::sample::select(vec!["aa", "ab", "a-b"]).prop_map(|n| Namespace::parse(n).unwrap())
 }
 
@@ -157,6 +167,7 @@ fn metadata() -> impl Strategy<Value = MetaCommand> {
         1 => (ns(), secret()).prop_map(|(namespace, name)| MetaCommand::DeleteSetting { namespace, name }),
         3 => ns().prop_flat_map(deploys_with),
         3 => together(),
+        4 => credentials::commands(),
         1 => "[a-z]{0,3}".prop_map(|limits| MetaCommand::SetDefaultLimits { limits }),
         4 => (ns(), function(), source(), 0u8..6).prop_map(|(namespace, function, source, id)| MetaCommand::AddTrigger {
             trigger: TriggerRecord { id: format!("t{id}"), namespace, function, source, created_at: Timestamp(1) },

@@ -1,14 +1,11 @@
-//! `orama namespace …` and `orama key …`: admin commands for namespaces, API keys and the master key.
+//! `orama namespace …`, and the clients of admin commands.
 
-use orama_proto::api::{
-    CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest, CreateNamespaceResponse, KeyList,
-    MasterKeyStatus, Message, NamespaceList,
-};
+use orama_proto::Scope;
+use orama_proto::api::{CreateNamespaceRequest, CreateNamespaceResponse, Message, NamespaceList};
 use orama_proto::name::Namespace;
-use orama_proto::{Scope, Timestamp};
 
 use super::App;
-use super::args::{KeyCommand, NamespaceCommand};
+use super::args::NamespaceCommand;
 use super::client::{Client, Response};
 use super::credentials::{Credentials, Default as DefaultKey};
 use super::error::{CliError, Result};
@@ -24,7 +21,7 @@ pub(super) fn admin_client(app: &App) -> Result<(Target, Client)> {
     Ok((target, client))
 }
 
-fn parse_namespace(name: &str) -> Result<Namespace> {
+pub(super) fn parse_namespace(name: &str) -> Result<Namespace> {
     Namespace::parse(name).map_err(|e| CliError::Usage(e.to_string()))
 }
 
@@ -187,103 +184,4 @@ async fn change_state(app: &mut App, name: &str, action: &str) -> Result<()> {
     let response = client.post(&path, &serde_json::json!({})).await?;
     let text = format!("Namespace {name:?}: {action} done.");
     print_confirmation(app, &response, text)
-}
-
-pub async fn key(app: &mut App, command: KeyCommand) -> Result<()> {
-    let (target, client) = admin_client(app)?;
-    match command {
-        KeyCommand::Create {
-            label,
-            scopes,
-            expires_in,
-        } => {
-            let namespace = parse_namespace(target.namespace()?)?;
-            let path = ["admin", "namespaces", namespace.as_str(), "keys"];
-            let body = CreateKeyRequest {
-                label,
-                scopes: Some(scopes).filter(|scopes| !scopes.is_empty()),
-                expires_in: expires_in.map(|ttl| ttl.as_secs()),
-            };
-            let response = client.post(&path, &body).await?;
-            let created: CreateKeyResponse = response.parse()?;
-            // An older gateway ignores scopes and expiry, and has created a key with full access.
-            if (body.scopes.is_some() || expires_in.is_some()) && created.scopes.is_empty() {
-                client.delete(&[&path[..], &[&created.id]].concat()).await?;
-                return Err(CliError::Failed(format!(
-                    "{} runs an older release that does not support key scopes or expiry; no key was created",
-                    client.url()
-                )));
-            }
-            let text = format!(
-                "Key {} of namespace {:?} created.\nAPI key (shown only now): {}",
-                created.id, created.namespace, created.api_key
-            );
-            app.out.body_or_line(&response, text)
-        }
-        KeyCommand::List => {
-            let namespace = parse_namespace(target.namespace()?)?;
-            let path = ["admin", "namespaces", namespace.as_str(), "keys"];
-            let response = client.get(&path, &[]).await?;
-            app.out.response(&response, |out, list: KeyList| {
-                let mut table = Table::new(&["ID", "LABEL", "CREATED", "SCOPES", "ENDS"]);
-                for entry in &list.keys {
-                    table.row([
-                        entry.id.clone(),
-                        entry.label.clone(),
-                        short_time(entry.created_at),
-                        scope_names(&entry.scopes),
-                        match entry.expires_at {
-                            Some(at) if at <= Timestamp::now() => {
-                                format!("{} (expired)", short_time(at))
-                            }
-                            Some(at) => short_time(at),
-                            None => "-".to_owned(),
-                        },
-                    ]);
-                }
-                out.table(&table, &format!("No API keys in namespace {namespace:?}."))
-            })
-        }
-        KeyCommand::Revoke { id, force } => {
-            let namespace = parse_namespace(target.namespace()?)?;
-            let question = format!("Revoke key {id:?} of namespace {namespace:?}?");
-            prompt::confirm(app, force, &question).await?;
-            let path = ["admin", "namespaces", namespace.as_str(), "keys", &id];
-            let response = client.delete(&path).await?;
-            print_confirmation(app, &response, format!("Key {id:?} revoked."))
-        }
-        KeyCommand::RotateMaster => {
-            app.out
-                .progress("Re-wrapping data keys under the active master key...");
-            let path = ["admin", "master-key", "rotate"];
-            let body = serde_json::json!({});
-            let response = client.post(&path, &body).await?;
-            print_master_keys(app, &response, true)
-        }
-        KeyCommand::MasterStatus => {
-            let response = client.get(&["admin", "master-key"], &[]).await?;
-            print_master_keys(app, &response, false)
-        }
-    }
-}
-
-fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Result<()> {
-    app.out.response(response, |out, status: MasterKeyStatus| {
-        if rotated {
-            out.line(format!("Re-wrapped {} key(s).", status.rewrapped))?;
-        }
-        out.line(format!("Active master key: {}", status.active))?;
-        let mut table = Table::new(&["MASTER KEY", "WRAPS", "STATE"]);
-        for (id, wraps) in &status.wrapped_by {
-            let state = if *id == status.active {
-                "active"
-            } else if *wraps > 0 {
-                "still needed"
-            } else {
-                "may be removed"
-            };
-            table.row([id.clone(), wraps.to_string(), state.to_owned()]);
-        }
-        out.table(&table, "Nothing is wrapped yet.")
-    })
 }

@@ -17,14 +17,16 @@ pub use self::function::{
     DeadLetterFilterArgs, DeadLettersCommand, DeployAllArgs, DeployArgs, FunctionCommand,
     InvokeArgs, LogsArgs, SecretsCommand, TriggersCommand,
 };
-pub use self::operator::{ClusterCommand, KeyCommand, NamespaceCommand};
+pub use self::operator::{ClusterCommand, NamespaceCommand, lifetime};
 use super::audit::AuditArgs;
 use super::auth_providers::{IssuersCommand, WalletsCommand};
 use super::backup::{BackupArgs, RestoreArgs};
 use super::cache::CacheCommand;
 use super::domain::DomainCommand;
+use super::key::KeyCommand;
 use super::logs::{LogsCommand, TraceArgs};
 use super::objects::ObjectCommand;
+use super::operators::OperatorCommand;
 use super::push::PushCommand;
 use super::storage::StorageCommand;
 use super::workflow::WorkflowCommand;
@@ -34,7 +36,7 @@ const ENVIRONMENT_HELP: &str = "\
 Environment:
   ORAMA_API_URL      gateway URL (alias: ORAMA_GATEWAY_URL)
   ORAMA_TOKEN        API key or token to use instead of the stored credential
-  ORAMA_ADMIN_TOKEN  admin token, for operator commands such as namespace, key and cluster
+  ORAMA_ADMIN_TOKEN  admin token or an operator's token, for commands such as namespace, key and cluster
   ORAMA_BACKUP_KEY   encryption key for backup and restore: 32 bytes in base64
   ORAMA_HOME         directory of environments.json and credentials.json [default: ~/.orama]
   ORAMA_GO           path of the `go` binary for `function build`
@@ -130,9 +132,12 @@ pub enum Command {
     /// Manage namespaces (requires the admin token)
     #[command(subcommand, arg_required_else_help = true)]
     Namespace(NamespaceCommand),
-    /// Manage API keys and the master key (requires the admin token)
+    /// Manage API keys, and rotate the cluster's keys (requires the admin token, or for API keys the scope `keys`)
     #[command(subcommand, arg_required_else_help = true)]
     Key(KeyCommand),
+    /// Manage named operators and their tokens (requires the admin token)
+    #[command(subcommand, arg_required_else_help = true)]
+    Operator(OperatorCommand),
     /// Manage custom domains (requires the admin token)
     #[command(subcommand, arg_required_else_help = true)]
     Domain(DomainCommand),
@@ -192,6 +197,7 @@ impl Command {
             | Self::Console
             | Self::Namespace(_)
             | Self::Key(_)
+            | Self::Operator(_)
             | Self::Domain(_)
             | Self::Cluster(_)
             | Self::Backup(_)
@@ -291,7 +297,7 @@ pub enum AuthCommand {
         /// API key of a namespace
         #[arg(long, visible_alias = "token", value_name = "KEY")]
         api_key: Option<String>,
-        /// Admin token of the gateway
+        /// Admin token of the gateway, or the token of a named operator
         #[arg(long, value_name = "TOKEN", conflicts_with = "api_key")]
         admin_token: Option<String>,
     },
@@ -313,6 +319,12 @@ pub enum AuthCommand {
             value_parser = operator::duration_up_to_a_day,
         )]
         expires_in: Duration,
+    },
+    /// Invalidate all tokens and wallet sessions that the namespace has issued, and close their WebSockets
+    RevokeTokens {
+        /// Skip the confirmation prompt
+        #[arg(long, short)]
+        force: bool,
     },
     /// Configure sign-in with Ethereum and Solana wallets
     #[command(subcommand, arg_required_else_help = true)]

@@ -26,7 +26,7 @@ pub struct AuditArgs {
     /// Only this action, such as secret.delete, or its part before the dot
     #[arg(long)]
     action: Option<String>,
-    /// Only this actor: the id or label of an API key, or `operator`
+    /// Only this actor: the id or label of an API key, operator:NAME, or `operator` for all operators
     #[arg(long, value_name = "ACTOR")]
     principal: Option<String>,
     /// Only this resource, such as the name of a function or secret

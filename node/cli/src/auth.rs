@@ -1,6 +1,7 @@
 //! `orama auth …`: a credential is stored only after the gateway accepted it.
 
 use orama_proto::api::{CreateTokenRequest, TokenResponse, WhoAmI};
+use orama_proto::credentials::OperatorScope;
 use serde_json::json;
 
 use super::App;
@@ -13,6 +14,7 @@ use super::environments::Environments;
 use super::error::{CliError, Result};
 use super::output::short_time;
 use super::prompt;
+use super::signing;
 use super::target::{Target, Token};
 
 pub async fn run(app: &mut App, command: AuthCommand) -> Result<()> {
@@ -29,6 +31,7 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<()> {
             login(app, token, is_admin).await
         }
         AuthCommand::Whoami => whoami(app).await,
+        AuthCommand::RevokeTokens { force } => signing::revoke_tokens(app, force).await,
         AuthCommand::Logout => logout(app),
         AuthCommand::Wallets(command) => auth_providers::wallets(app, command).await,
         AuthCommand::Issuers(command) => auth_providers::issuers(app, command).await,
@@ -70,7 +73,10 @@ async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<()> {
     let namespace = identity.namespace.clone().unwrap_or_default();
     if identity.method == "admin" {
         Credentials::update(&app.home, |store| store.set_admin_token(&url, &token))?;
-        let text = format!("Logged in to {url} as operator.");
+        let text = match &identity.operator {
+            Some(name) => format!("Logged in to {url} as operator {name:?}."),
+            None => format!("Logged in to {url} as operator."),
+        };
         return app.out.body_or_line(&response, text);
     }
     if let Some(wanted) = target.named_namespace()
@@ -142,8 +148,13 @@ async fn whoami(app: &mut App) -> Result<()> {
         let expires = identity
             .expires_at
             .map(|secs| short_time(orama_proto::Timestamp(secs.saturating_mul(1_000_000))));
-        let scopes = (!identity.scopes.is_empty()).then(|| scope_names(&identity.scopes));
+        let scopes = if identity.operator.is_some() {
+            Some(OperatorScope::join(&identity.operator_scopes, ","))
+        } else {
+            (!identity.scopes.is_empty()).then(|| scope_names(&identity.scopes))
+        };
         for (label, value) in [
+            ("Operator:   ", identity.operator),
             ("Namespace:  ", identity.namespace),
             ("Subject:    ", identity.subject),
             ("Key:        ", identity.api_key),

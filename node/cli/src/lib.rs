@@ -28,10 +28,12 @@ mod function;
 mod harness;
 mod input;
 mod interrupt;
+mod key;
 mod logs;
 mod new_file;
 pub mod node_settings;
 mod objects;
+mod operators;
 mod output;
 mod prompt;
 mod pubsub;
@@ -40,6 +42,7 @@ mod quotas;
 #[cfg(test)]
 mod scripted;
 mod secrets;
+mod signing;
 mod socket;
 mod storage;
 mod table;
@@ -206,7 +209,8 @@ async fn dispatch(app: &mut App, command: Command) -> Result<()> {
         Command::Secrets(command) => secrets::run(app, command).await,
         Command::Push(command) => push::run(app, command).await,
         Command::Namespace(command) => admin::namespace(app, command).await,
-        Command::Key(command) => admin::key(app, command).await,
+        Command::Key(command) => key::run(app, command).await,
+        Command::Operator(command) => operators::run(app, command).await,
         Command::Domain(command) => domain::run(app, command).await,
         Command::Cluster(command) => cluster::run(app, command).await,
         Command::Backup(args) => backup::run(app, args).await,

@@ -21,6 +21,7 @@ use super::interrupt::Interrupt;
 use super::logs::warn_of_silent_nodes;
 use super::new_file::{PartialFile, Target, sync_file};
 use super::output::{last_used, short_time};
+use super::signing;
 use super::table::Table;
 
 /// Means stdin or stdout in place of a file.
@@ -64,6 +65,12 @@ pub enum StorageCommand {
         /// URL lifetime, such as 1h or 7d [default: as long as the file exists]
         #[arg(long, alias = "lives", value_name = "TIME", value_parser = whole_seconds)]
         expires_in: Option<u64>,
+    },
+    /// Invalidate all signed URLs of the namespace's files
+    RevokeUrls {
+        /// Skip the confirmation prompt
+        #[arg(long, short)]
+        force: bool,
     },
     /// List the files of the namespace
     #[command(visible_alias = "ls")]
@@ -113,6 +120,7 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<()> {
             app.out
                 .body_or_line(&response, format!("{}{}", client.url(), signed.path))
         }
+        StorageCommand::RevokeUrls { force } => signing::revoke_urls(app, force).await,
         StorageCommand::List => list(app).await,
         StorageCommand::Status { cid } => {
             let response = app.client()?.get(&["storage", "status", &cid], &[]).await?;
@@ -139,7 +147,7 @@ pub async fn run(app: &mut App, command: StorageCommand) -> Result<()> {
     }
 }
 
-fn whole_seconds(text: &str) -> Result<u64, &'static str> {
+pub(super) fn whole_seconds(text: &str) -> Result<u64, &'static str> {
     let seconds = parse_duration(text).map(|time| time.as_secs());
     seconds
         .filter(|seconds| *seconds > 0)

@@ -12,6 +12,7 @@ use orama_actors::Platform;
 use orama_actors::secrets::MasterKeys;
 use orama_cli::development::{self, RegisteredNode};
 use orama_cluster::DataDir;
+use orama_proto::audit::SYSTEM;
 use orama_proto::invocation::Principal;
 use orama_proto::node_settings::Settings;
 use orama_proto::{KeyLimits, Namespace, RequestId};
@@ -200,7 +201,14 @@ async fn api_key(
     let key = match platform.meta().namespace(namespace) {
         None => admin.create_namespace(&request_id, namespace).await?,
         Some(_) => {
-            let created = auth.create_key(&request_id, namespace, "orama dev", KeyLimits::NONE);
+            let created = auth.create_key(
+                &request_id,
+                namespace,
+                "orama dev",
+                KeyLimits::NONE,
+                SYSTEM,
+                None,
+            );
             created.await?.1
         }
     };

@@ -95,7 +95,10 @@ mod tests {
             let is_export = pattern.starts_with("/v1/admin/backup") || pattern.ends_with("/export");
             assert!(!is_export || audit.action().is_some(), "{name}");
             // Audited routes must require a key, or anonymous callers and end users could fill the log.
-            let needs_key = matches!(route.policy, Policy::Owner | Policy::Key(_) | Policy::Admin);
+            let needs_key = matches!(
+                route.policy,
+                Policy::Owner | Policy::Key(_) | Policy::Admin | Policy::Operator(_)
+            );
             assert!(needs_key || audit.action().is_none(), "{name}");
         }
     }

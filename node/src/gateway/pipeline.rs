@@ -52,6 +52,8 @@ pub(crate) struct Call {
     pub(crate) client: ClientAddress,
     /// The caller.
     pub(crate) principal: Arc<Principal>,
+    /// The caller's name, if it is a named operator. `principal` is never [`Principal::Operator`].
+    pub(crate) operator: Option<String>,
     /// The namespace that the host name selects. It agrees with the principal's.
     pub(crate) host_namespace: Option<Namespace>,
 }
@@ -284,7 +286,7 @@ impl<B: Backend> Pipeline<B> {
             self.backend
                 .rejected(&request, route, client, request_id, error.code);
         }
-        let ((principal, host_namespace), captures) = match admitted {
+        let (caller, captures) = match admitted {
             Ok(found) => found,
             Err(error) if route.kind.is_socket() && error.credential_expired => {
                 return sockets::reject_expired(&request, frames).await.ok_or(error);
@@ -308,8 +310,9 @@ impl<B: Backend> Pipeline<B> {
             body,
             request_id: request_id.clone(),
             client,
-            principal,
-            host_namespace,
+            principal: caller.principal,
+            operator: caller.operator,
+            host_namespace: caller.host_namespace,
         };
         if let Some(metering) = self.backend.metering() {
             traffic::count_call(metering, &call);

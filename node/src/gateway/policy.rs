@@ -1,12 +1,13 @@
 //! Authorization. Each route names a [`Policy`], and this file defines which callers each policy allows.
 
+use orama_proto::credentials::OperatorScope;
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, Scope};
 
 use super::credential::{forbidden, unauthorized};
 
 /// Who may send a request. A token that was issued for an API key counts as that key. The scope `admin` includes all
-/// others.
+/// others but `keys`. A named operator with the scope `admin` counts as the admin token.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Policy {
     /// Everybody. Credentials are not read, so that a wrong one does not make a probe fail.
@@ -26,12 +27,42 @@ pub(crate) enum Policy {
     OwnerOrAdmin,
     /// An end user.
     User,
-    /// The operator.
+    /// The admin token.
     Admin,
+    /// The admin token, or a named operator with one of these scopes.
+    Operator(&'static [OperatorScope]),
 }
 
 impl Policy {
-    /// Checks a caller whose credential is valid, or who has none.
+    /// Checks a named operator, and returns the principal with which the handler runs.
+    pub(crate) fn admit_operator(self, scopes: &[OperatorScope]) -> Result<Principal, ApiError> {
+        if scopes.contains(&OperatorScope::Admin) {
+            self.check(&Principal::Admin)?;
+            return Ok(Principal::Admin);
+        }
+        let sufficient: &[OperatorScope] = match self {
+            // These routes are open to everybody, so the operator needs no privileges there.
+            Self::Public | Self::AnyCredential => return Ok(Principal::Anonymous),
+            Self::Operator(sufficient) => sufficient,
+            Self::Admin | Self::OwnerOrAdmin | Self::Optional => &[],
+            Self::Owner | Self::Key(_) | Self::Topic(_) | Self::User => {
+                return Err(forbidden(
+                    "an operator's token belongs to no namespace; use an API key of the namespace",
+                ));
+            }
+        };
+        if sufficient.iter().any(|scope| scopes.contains(scope)) {
+            return Ok(Principal::Admin);
+        }
+        let needed = [sufficient, &[OperatorScope::Admin]].concat();
+        Err(forbidden(&format!(
+            "this needs an operator with the scope {}; this operator has {}",
+            OperatorScope::join(&needed, " or "),
+            OperatorScope::join(scopes, ", "),
+        )))
+    }
+
+    /// Checks any other caller whose credential is valid, or who has none.
     pub(crate) fn check(self, principal: &Principal) -> Result<(), ApiError> {
         let is_end_user = principal.end_user().is_some();
         match self {
@@ -53,8 +84,10 @@ impl Policy {
             Self::User => Err(unauthorized(
                 "this endpoint needs an end user's token, not an API key",
             )),
-            Self::Admin if *principal == Principal::Admin => Ok(()),
-            Self::Admin => Err(forbidden("this needs the administrative token")),
+            Self::Admin | Self::Operator(_) if *principal == Principal::Admin => Ok(()),
+            Self::Admin | Self::Operator(_) => {
+                Err(forbidden("this needs the administrative token"))
+            }
         }
     }
 }

@@ -1,10 +1,11 @@
-//! Request and response bodies for namespaces, API keys and tokens.
+//! Request and response bodies for namespaces and tokens.
 
 use std::collections::BTreeMap;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::credentials::OperatorScope;
 use crate::{Scope, Timestamp};
 
 /// The body of `POST /v1/admin/namespaces`.
@@ -149,63 +150,6 @@ pub struct NamespaceList {
     pub count: usize,
 }
 
-/// The body of `POST /v1/admin/namespaces/{ns}/keys`.
-#[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
-pub struct CreateKeyRequest {
-    /// A human-readable label.
-    #[serde(default)]
-    pub label: String,
-    /// The key's scopes. Default: `admin`, which allows everything.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub scopes: Option<Vec<Scope>>,
-    /// Seconds until the key expires. By default it never expires.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expires_in: Option<u64>,
-}
-
-/// The response to `POST /v1/admin/namespaces/{ns}/keys`.
-#[derive(Clone, Serialize, Deserialize, JsonSchema)]
-pub struct CreateKeyResponse {
-    /// The key's public id.
-    pub id: String,
-    /// The namespace.
-    pub namespace: String,
-    /// The API key. It is shown only once.
-    pub api_key: String,
-    /// The key's scopes. Absent before release 0.2.9, which introduced scopes and expiry.
-    #[serde(default)]
-    pub scopes: Vec<Scope>,
-    /// When the key expires. Absent if it never does.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expires_at: Option<Timestamp>,
-}
-
-/// An API key in a list, without its secret value.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-pub struct KeyInfo {
-    /// The key's public id.
-    pub id: String,
-    /// A human-readable label.
-    pub label: String,
-    /// When it was created.
-    pub created_at: Timestamp,
-    /// The key's scopes. Absent before release 0.2.9, which introduced scopes and expiry.
-    #[serde(default)]
-    pub scopes: Vec<Scope>,
-    /// When the key expires. Absent if it never does.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub expires_at: Option<Timestamp>,
-}
-
-/// The response to `GET /v1/admin/namespaces/{ns}/keys`.
-#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
-pub struct KeyList {
-    /// The API keys, oldest first.
-    pub keys: Vec<KeyInfo>,
-    /// The number of API keys.
-    pub count: usize,
-}
-
 /// The body of `POST /v1/auth/tokens`, which issues a JWT for an end user. It is meant for backends that authenticate
 /// users themselves.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -243,6 +187,12 @@ pub struct MasterKeyStatus {
     /// The number of keys that this request rewrapped.
     #[serde(default)]
     pub rewrapped: u64,
+    /// When the oldest data key of any namespace was created. Absent if there are no namespaces.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub oldest_data_key_at: Option<Timestamp>,
+    /// The namespaces whose data key rotation is running or was interrupted.
+    #[serde(default)]
+    pub unfinished_rotations: Vec<String>,
 }
 
 /// The response to `GET /v1/auth/whoami`.
@@ -250,7 +200,7 @@ pub struct MasterKeyStatus {
 pub struct WhoAmI {
     /// Whether the request had a credential.
     pub authenticated: bool,
-    /// `api_key`, `jwt`, `admin` or empty.
+    /// `api_key`, `jwt`, `admin` for the admin token and named operators, or empty.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub method: String,
     /// The credential's namespace.
@@ -262,6 +212,12 @@ pub struct WhoAmI {
     /// The scopes of the API key. For a token, the scopes of the API key that it was issued for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<Scope>,
+    /// The name of a named operator.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operator: Option<String>,
+    /// The scopes of a named operator.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub operator_scopes: Vec<OperatorScope>,
     /// The token's `sub`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub subject: Option<String>,

@@ -400,7 +400,8 @@ fn commands() -> Vec<(&'static str, MetaCommand)> {
 #[test]
 fn golden_commands_of_the_metadata() {
     let mut golden = Golden::open("commands");
-    let commands = commands();
+    let mut commands = commands();
+    commands.extend(super::credentials::commands());
     has_every_variant(commands.iter().map(|(_, it)| it));
     has_every_variant(commands.iter().filter_map(|(_, it)| match it {
         MetaCommand::PutMember { member, .. } => Some(&member.state),
@@ -426,6 +427,10 @@ fn golden_replies_of_the_metadata() {
         (
             "canary",
             MetaResponse::Rejected(MetaRejection::Canary(what())),
+        ),
+        (
+            "exceeds-parent",
+            MetaResponse::Rejected(MetaRejection::ExceedsParent),
         ),
         ("done", MetaResponse::Done),
         ("unchanged", MetaResponse::Unchanged),

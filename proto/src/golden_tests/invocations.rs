@@ -202,7 +202,7 @@ fn golden_records_of_the_journal() {
     has_every_variant(&levels);
     for (sample, status) in statuses
         .into_iter()
-        .chain([("http", InvocationStatus::Success)])
+        .chain(["http", "key", "http-key"].map(|sample| (sample, InvocationStatus::Success)))
     {
         let value = InvocationRecord {
             id: "i-1".into(),
@@ -223,11 +223,16 @@ fn golden_records_of_the_journal() {
             memory_used_mb: 15,
             wasm_logs: levels.map(line).into(),
             dropped_log_lines: 16,
-            http: (sample == "http").then(|| HttpSummary {
+            http: sample.starts_with("http").then(|| HttpSummary {
                 status: Some(503),
                 ..HttpSummary::new("GET", "/cart")
             }),
+            key_id: sample.ends_with("key").then(|| "key_1-read".into()),
         };
+        assert_eq!(
+            InvocationRecord::decode(&value.encode().unwrap()).unwrap(),
+            value
+        );
         golden.holds(sample, &value.encode().unwrap(), |bytes| {
             InvocationRecord::decode(bytes).unwrap().encode().unwrap()
         });

@@ -210,6 +210,18 @@ fn journal(golden: &mut Golden) {
         ("journal-sizes", JournalRequest::Sizes),
         ("journal-uses", JournalRequest::Uses(namespace())),
         (
+            "journal-key-uses",
+            JournalRequest::KeyUses(Some(namespace())),
+        ),
+        (
+            "journal-note-key-uses",
+            JournalRequest::NoteUses(vec![(
+                namespace(),
+                UsedResource::ApiKey("key_1".into()),
+                Timestamp(7),
+            )]),
+        ),
+        (
             "journal-note-uses",
             JournalRequest::NoteUses(vec![(
                 namespace(),

@@ -61,10 +61,34 @@ async fn listings_show_the_last_use_of_functions_secrets_and_files() {
     let before = list().await;
     assert!(before[..3].iter().all(Value::is_string), "{before:?}");
     assert!(before[3..].iter().all(Value::is_null), "{before:?}");
+    // This key is used only on the node that restarts, and listed through the other.
+    let keys = "/v1/admin/namespaces/shop/keys";
+    let created = cluster
+        .node(0)
+        .admin(Method::POST, keys, None)
+        .await
+        .expect(201)
+        .json();
+    let last_key_use = async |cluster: &Cluster| {
+        let list = cluster
+            .node(0)
+            .admin(Method::GET, keys, None)
+            .await
+            .expect(200)
+            .json();
+        assert_eq!(list["keys"][1]["id"], created["id"]);
+        list["keys"][1]["last_used"].clone()
+    };
+    assert!(last_key_use(&cluster).await.is_null());
+    let key = other.with_credential(created["api_key"].as_str().unwrap());
+    key.get("/v1/auth/whoami").await.expect(200);
+    let key_used_at = last_key_use(&cluster).await;
+    assert!(key_used_at.is_string());
     // The times survive a restart.
     cluster.stop(1).await;
     cluster.start_node(1).await;
     assert_eq!(list().await, before);
+    assert_eq!(last_key_use(&cluster).await, key_used_at);
     let shown = orama.ok(&["secrets", "list", "--used"]).await;
     let old = shown.lines().find(|line| line.starts_with("OLD"));
     assert!(old.unwrap().trim_end().ends_with('-'), "{shown}");

@@ -297,7 +297,12 @@ async fn signed_file_urls_need_no_credential() {
     tenant
         .deploy(Deploy::new("url", &guests::c("answers")))
         .await;
-    assert_eq!(tenant.invoke("url", cid).await.json(), svg);
+    // A function's URL has another signature, which names no API key.
+    let by_function = tenant.invoke("url", cid).await.json();
+    let by_function = by_function.as_str().unwrap();
+    let unsigned = |url: &str| url.split_once("&signature=").unwrap().0.to_owned();
+    assert_eq!(unsigned(by_function), unsigned(&svg));
+    get(&node, SHOP_HOST, by_function, "").await.expect(200);
 
     let hour_url = url(&["--lives", "1h"]).await;
     let expiring_url = url(&["--lives", "1s"]).await;

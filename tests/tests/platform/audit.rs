@@ -111,7 +111,7 @@ async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
     #[rustfmt::skip]
     let operator_requests: Vec<(&str, Value, &[&str])> = vec![
         (&by_id, none.clone(), &revoked),
-        (&by_mistake, none.clone(), &["key.revoke NOT_FOUND"]),
+        (&by_mistake, none.clone(), &["key.revoke VALIDATION_FAILED"]),
         ("POST /v1/admin/namespaces/shop/tokens", json!({"subject": "bob"}), &["token.issue bob"]),
         ("POST /v1/admin/domains", json!({"domain": "shop.example", "namespace": "shop"}),
             &["domain.add shop.example"]),

@@ -23,9 +23,11 @@ async fn tenants_see_their_own_overviews_and_the_operator_sees_all() {
     files_by_name(&shop).await;
     warnings(&node).await;
 
+    // The tenant lists first, because its request is a use of its key.
+    let own_keys = shop.get("/v1/auth/keys").await.expect(200).json();
     let keys = node.admin(Method::GET, "/v1/admin/namespaces/shop/keys", None);
     let keys = keys.await.expect(200).json();
-    assert_eq!(shop.get("/v1/auth/keys").await.expect(200).json(), keys);
+    assert_eq!(own_keys, keys);
 }
 
 async fn stats(node: &Node, shop: &Tenant, other: &Tenant) {

@@ -377,3 +377,39 @@ async fn refresh_tokens_rotate_and_reuse_revokes_the_session() {
         .json();
     assert_eq!(rows["items"], json!([{"wallet": bob.address()}]));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sessions_survive_a_routine_rotation_but_no_retirement_or_revocation() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let enabled = json!({"enabled": true});
+    shop.json(Method::PUT, "/v1/auth/wallets", &enabled)
+        .await
+        .expect(200);
+    let refresh = async |session: &Value| {
+        let body = json!({"refresh_token": session["refresh_token"]});
+        post(&node, "refresh", &body).await
+    };
+    let rotate = async |retire_after: u64| {
+        let body = json!({"kind": "tokens", "retire_after": retire_after});
+        let path = "/v1/admin/signing-keys/rotate";
+        node.admin(Method::POST, path, Some(body)).await.expect(200);
+    };
+    let wallet = Wallet::ethereum(1);
+    let session = wallet.sign_in(&node).await;
+    rotate(3600).await;
+    let session = refresh(&session).await.expect(200).json();
+    rotate(0).await;
+    refresh(&session)
+        .await
+        .expect_error(Unauthorized, &["refresh token"]);
+
+    let session = wallet.sign_in(&node).await;
+    shop.call(Method::POST, "/v1/auth/revoke-tokens", "")
+        .await
+        .expect(200);
+    refresh(&session)
+        .await
+        .expect_error(Unauthorized, &["refresh token"]);
+    refresh(&wallet.sign_in(&node).await).await.expect(200);
+}

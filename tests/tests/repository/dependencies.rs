@@ -122,7 +122,7 @@ const ACTORS: &str = "
     invoke: admission budget errors hostfn instrumentation keyed_semaphore outbound runtime secrets
     push: database errors hostfn metadata outbound runtime secrets
     sockets: budget admission cache database errors hostfn instrumentation runtime
-    auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets
+    auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets storage
     events: admission database errors hostfn instrumentation invoke metadata runtime
     reports: database instrumentation invoke metadata storage
     admin: admission auth database errors instrumentation invoke metadata reports runtime secrets storage

@@ -6,7 +6,7 @@ use orama_proto::limits::CREDENTIAL_MAX_BYTES;
 use serde::Deserialize;
 use zeroize::Zeroizing;
 
-use super::{Identity, api_key, jwt};
+use super::{Identity, api_key, jwt, operator_token};
 
 impl Identity {
     /// Whether a function must not see this value of `Authorization` or `X-API-Key`. API keys and tokens are
@@ -44,7 +44,7 @@ fn has_key_or_token(text: &str) -> bool {
     let mut claims = text
         .split(|c| !is_token_char(c))
         .flat_map(|word| word.split('.').skip(1));
-    api_key::occurs_in(text) || claims.any(names_our_issuer)
+    api_key::occurs_in(text) || operator_token::occurs_in(text) || claims.any(names_our_issuer)
 }
 
 fn names_our_issuer(claims: &str) -> bool {
@@ -89,7 +89,8 @@ mod tests {
         let key = new_key(&Namespace::parse("shop").unwrap());
         let escaped = key.replace(':', "%3A");
         let jwt = token(jwt::ISSUER);
-        let platform_credentials: [&str; 5] = [&key, &escaped, &jwt, ADMIN[0], ADMIN[1]];
+        let operator = operator_token::new_token();
+        let platform_credentials: [&str; 6] = [&key, &escaped, &jwt, &operator, ADMIN[0], ADMIN[1]];
         for header in platform_credentials.into_iter().flat_map(headers_with) {
             assert!(identity.is_in_header(&header), "{header}");
         }

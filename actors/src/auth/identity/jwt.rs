@@ -20,6 +20,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::Rejection;
+use crate::metadata::Provenance;
 use crate::secrets::vault::hex;
 
 pub(super) const ISSUER: &str = "orama-gateway";
@@ -28,6 +29,8 @@ const AUDIENCE: &str = "gateway";
 const LIMITED_AUDIENCE: &str = "gateway/limited";
 /// Seconds by which the clocks of two nodes may differ.
 pub(super) const LEEWAY_SECS: u64 = 60;
+/// The length of a key id, which is a prefix of the public key's hash.
+pub(super) const KEY_ID_BYTES: usize = 8;
 /// Longest subject in characters.
 const SUBJECT_MAX_CHARS: usize = 256;
 /// The maximum number of custom claims in a token.
@@ -63,6 +66,9 @@ pub(crate) struct TokenBinding {
     /// The API key that the token was made for, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) key_id: Option<String>,
+    /// Releases before 0.3.1 leave it out, and ignore it.
+    #[serde(rename = "from", default, skip_serializing_if = "Provenance::is_empty")]
+    pub(crate) provenance: Provenance,
 }
 
 impl TokenBinding {
@@ -72,13 +78,13 @@ impl TokenBinding {
     }
 }
 
-/// Signs and verifies tokens.
+/// Signs and verifies tokens with one key.
 pub(super) struct Tokens {
     signing: EncodingKey,
     verifying: DecodingKey,
     validation: Validation,
     public: Vec<u8>,
-    kid: String,
+    pub(super) kid: String,
 }
 
 impl Tokens {
@@ -103,7 +109,7 @@ impl Tokens {
             signing: EncodingKey::from_ed_der(seed),
             verifying: DecodingKey::from_ed_der(&public),
             validation,
-            kid: hex(&digest.as_ref()[..8]),
+            kid: hex(&digest.as_ref()[..KEY_ID_BYTES]),
             public,
         })
     }
@@ -148,12 +154,8 @@ impl Tokens {
             })
     }
 
-    /// The claims of a token, if this cluster signed it and it is valid now.
-    pub(super) fn verify(&self, token: &str) -> Option<Claims> {
-        self.check(token).ok()
-    }
-
-    /// Like [`Self::verify`], but returns the reason. Expiry is reported only for a token with a valid signature.
+    /// The claims of a token, if this key signed it and it is valid now. Expiry is reported only for a token with a
+    /// valid signature.
     pub(super) fn check(&self, token: &str) -> Result<Claims, Rejection> {
         match jsonwebtoken::decode::<Claims>(token, &self.verifying, &self.validation) {
             Ok(data) if data.header.kid.as_deref() == Some(&*self.kid) => Ok(data.claims),
@@ -162,15 +164,15 @@ impl Tokens {
         }
     }
 
-    pub(super) fn jwks(&self) -> serde_json::Value {
-        serde_json::json!({ "keys": [{
+    pub(super) fn jwk(&self) -> serde_json::Value {
+        serde_json::json!({
             "kty": "OKP",
             "crv": "Ed25519",
             "use": "sig",
             "alg": "EdDSA",
             "kid": self.kid,
             "x": URL_SAFE_NO_PAD.encode(&self.public),
-        }]})
+        })
     }
 }
 
@@ -277,6 +279,12 @@ impl JwtVerifier for RingVerifier {
 mod tests {
     use super::*;
 
+    impl Tokens {
+        fn verify(&self, token: &str) -> Option<Claims> {
+            self.check(token).ok()
+        }
+    }
+
     fn tokens(seed: u8) -> Tokens {
         Tokens::new(&[seed; 32]).unwrap()
     }
@@ -287,6 +295,7 @@ mod tests {
         TokenBinding {
             born: Timestamp(1),
             key_id: None,
+            provenance: Provenance::default(),
         }
     }
     fn claims() -> Claims {
@@ -327,9 +336,9 @@ mod tests {
         let header = jsonwebtoken::decode_header(&*token).unwrap();
         assert_eq!(header.kid.as_deref(), Some(&*tokens.kid));
         assert_eq!(tokens.kid.len(), 16);
-        let jwks = tokens.jwks();
-        assert_eq!(jwks["keys"][0]["kid"], *tokens.kid);
-        assert_eq!(jwks["keys"][0]["x"].as_str().unwrap().len(), 43);
+        let jwk = tokens.jwk();
+        assert_eq!(jwk["kid"], *tokens.kid);
+        assert_eq!(jwk["x"].as_str().unwrap().len(), 43);
     }
 
     #[test]

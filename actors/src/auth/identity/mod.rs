@@ -1,21 +1,25 @@
-//! Credentials: API keys, end users' JWTs, OIDC tokens, wallets and the admin token.
+//! Credentials: API keys, end users' JWTs, OIDC tokens, wallets, the admin token and operators' tokens.
 //!
-//! They depend on the platform keys: a pepper for hashing credentials, and the seed of the signing key. These are
-//! replicated, wrapped by the master key, so that all nodes accept the same credentials.
+//! They depend on the platform keys: a pepper for hashing credentials, and the signing keys. These are replicated,
+//! wrapped by the master key, so that all nodes accept the same credentials.
 
 mod api_key;
 mod headers;
 mod jwt;
 mod keys;
 mod oidc_token;
+pub(crate) mod operator_token;
 mod passwords;
 mod sign_in_message;
 #[cfg(test)]
 mod tests;
+mod token_grant;
+mod token_keys;
 mod wallet;
 mod wallet_tokens;
 
 pub use api_key::mask_key;
+pub use token_grant::{TokenGrant, TokenRevoked};
 
 pub(crate) use api_key::{new_key, new_key_id};
 pub(crate) use keys::PlatformKeys;
@@ -30,16 +34,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use orama_proto::api::WhoAmI;
+use orama_proto::api::signing::SigningKeyInfo;
 use orama_proto::command::ApiKeyRecord;
-use orama_proto::invocation::Principal;
+use orama_proto::credentials::{OperatorRecord, Revocations, Signed};
+use orama_proto::invocation::{KEY_CLAIM, Principal};
 use orama_proto::limits::CREDENTIAL_MAX_BYTES;
 use orama_proto::{ApiError, ErrorCode, KeyLimits, Namespace, Timestamp};
 use ring::hmac;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
+use jwt::Claims;
 pub(crate) use jwt::TokenBinding;
-use jwt::{Claims, Tokens};
+use token_keys::TokenKeys;
+
+use crate::metadata::{Provenance, Standing};
 
 /// The purpose of the hashes of limited API keys.
 const LIMITED_KEY: &str = "limited key";
@@ -66,8 +75,13 @@ impl From<Rejection> for ApiError {
 pub(crate) trait Directory {
     fn api_key(&self, hash: &[u8; 32]) -> Option<Arc<ApiKeyRecord>>;
     fn has_key(&self, namespace: &Namespace, id: &str) -> bool;
-    /// When the namespace was created, if it exists.
-    fn created_at(&self, namespace: &Namespace) -> Option<Timestamp>;
+    fn operator(&self, hash: &[u8; 32]) -> Option<Arc<OperatorRecord>>;
+    /// Reads when the namespace was created and what it has revoked, if it exists.
+    fn read_issuer<T>(
+        &self,
+        namespace: &Namespace,
+        read: impl FnOnce(Timestamp, &Revocations) -> T,
+    ) -> Option<T>;
 }
 
 impl Directory for orama_cluster::MetaStore {
@@ -77,8 +91,15 @@ impl Directory for orama_cluster::MetaStore {
     fn has_key(&self, namespace: &Namespace, id: &str) -> bool {
         self.has_api_key(namespace, id)
     }
-    fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
-        self.namespace(namespace).map(|entry| entry.created_at)
+    fn operator(&self, hash: &[u8; 32]) -> Option<Arc<OperatorRecord>> {
+        self.operator_by_hash(hash)
+    }
+    fn read_issuer<T>(
+        &self,
+        namespace: &Namespace,
+        read: impl FnOnce(Timestamp, &Revocations) -> T,
+    ) -> Option<T> {
+        orama_cluster::MetaStore::read_issuer(self, namespace, read)
     }
 }
 
@@ -87,7 +108,7 @@ pub(crate) struct Identity {
     pepper: hmac::Key,
     /// Hashes of the admin tokens. There are several during a rotation.
     admin: Vec<[u8; 32]>,
-    tokens: Tokens,
+    tokens: TokenKeys,
 }
 
 impl Identity {
@@ -105,12 +126,21 @@ impl Identity {
         Ok(Self {
             admin,
             pepper,
-            tokens: Tokens::new(keys.seed())?,
+            tokens: TokenKeys::new(keys)?,
         })
     }
 
-    /// Checks a credential. A text with exactly two dots is a token; anything else is the operator's token or
-    /// an API key.
+    /// An identity that neither accepts nor signs tokens.
+    pub(crate) fn without_token_keys(&self) -> Self {
+        Self {
+            pepper: self.pepper.clone(),
+            admin: self.admin.clone(),
+            tokens: TokenKeys::default(),
+        }
+    }
+
+    /// Checks a credential. A text with exactly two dots is a token; anything else is the admin token, an
+    /// operator's token or an API key.
     ///
     /// # Errors
     /// `UNAUTHORIZED`, the same for every reason but expiry.
@@ -126,14 +156,17 @@ impl Identity {
         if let Some(Err(Rejection::Expired)) = token {
             return Err(Rejection::Expired.into());
         }
-        if let Some(Ok(claims)) = token {
+        if let Some(Ok((mut claims, _))) = token {
             let namespace = Namespace::parse(&claims.namespace).map_err(|_| unauthorized())?;
-            if !is_binding_valid(directory, &namespace, &claims) {
+            if standing(directory, &namespace, &claims) != Standing::Valid {
                 return Err(unauthorized());
             }
             let limits = claims.binding.as_ref().map(TokenBinding::key_limits);
             if limits.is_some_and(KeyLimits::have_expired) {
                 return Err(Rejection::Expired.into());
+            }
+            if let Some(key_id) = claims.binding.and_then(|binding| binding.key_id) {
+                claims.custom.insert(KEY_CLAIM.to_owned(), key_id);
             }
             return Ok(Principal::Jwt {
                 namespace,
@@ -146,6 +179,9 @@ impl Identity {
         let hash = self.hash(credential);
         if self.is_admin_hash(&hash) {
             return Ok(Principal::Admin);
+        }
+        if operator_token::is_well_formed(credential) {
+            return authenticate_operator(directory, credential);
         }
         let limited = || directory.api_key(&self.mac(LIMITED_KEY, credential.as_bytes()));
         match directory.api_key(&hash).or_else(limited) {
@@ -167,12 +203,12 @@ impl Identity {
     }
 
     /// Like [`Self::authenticate`], but retries after `confirm` if the credential may have just been created on another
-    /// node.
+    /// node. `current` returns the node's identity, which catching up may replace.
     ///
     /// # Errors
     /// `UNAUTHORIZED`, or the error of `confirm`.
     pub(crate) async fn authenticate_confirmed<F>(
-        &self,
+        current: impl Fn() -> Arc<Self>,
         directory: &impl Directory,
         credential: &str,
         confirm: impl FnOnce() -> F,
@@ -180,29 +216,32 @@ impl Identity {
     where
         F: Future<Output = Result<(), ApiError>>,
     {
-        match self.authenticate(directory, credential) {
-            Err(error) if !error.credential_expired && self.may_be_new(directory, credential) => {
+        // This comes first: a change that arrives between the two checks must not make a valid credential look old.
+        let may_be_new = current().may_be_new(directory, credential);
+        match current().authenticate(directory, credential) {
+            Err(error) if may_be_new && !error.credential_expired => {
                 confirm().await?;
-                self.authenticate(directory, credential)
+                current().authenticate(directory, credential)
             }
             result => result,
         }
     }
 
-    /// Whether a rejected credential may belong to a key or namespace that this node does not know yet. It is false for
-    /// malformed or badly signed credentials and wrong admin tokens, so that guessing puts no load on the leader.
+    /// Whether a credential may depend on something that this node does not know yet: an API key, operator,
+    /// namespace, signing key or epoch. It is false for malformed credentials, wrong signatures and wrong admin tokens.
     fn may_be_new(&self, directory: &impl Directory, credential: &str) -> bool {
         if credential.len() > CREDENTIAL_MAX_BYTES {
             return false;
         }
         if !looks_like_token(credential) {
-            return api_key::is_well_formed(credential);
+            return api_key::is_well_formed(credential)
+                || operator_token::is_well_formed(credential);
         }
         let Some(claims) = self.tokens.verify(credential) else {
-            return false;
+            return self.tokens.lacks_key_of(credential);
         };
         Namespace::parse(&claims.namespace)
-            .is_ok_and(|namespace| !is_binding_valid(directory, &namespace, &claims))
+            .is_ok_and(|namespace| standing(directory, &namespace, &claims) == Standing::Ahead)
     }
 
     /// The hash under which an API key is stored. A limited key is hashed differently, so that releases without key
@@ -244,20 +283,19 @@ impl Identity {
         custom: BTreeMap<String, String>,
         ttl: Duration,
     ) -> Result<Zeroizing<String>, ApiError> {
-        self.tokens.mint(namespace, binding, subject, custom, ttl)
+        let key = self.tokens.active()?;
+        key.jwt.mint(namespace, binding, subject, custom, ttl)
     }
 
-    /// The public key as a JWK set.
+    /// The public keys that still verify tokens, as a JWK set.
     pub(crate) fn jwks(&self) -> serde_json::Value {
-        self.tokens.jwks()
+        let keys: Vec<_> = self.tokens.verifying().map(|key| key.jwt.jwk()).collect();
+        serde_json::json!({ "keys": keys })
     }
 
-    /// The API key that a valid token was made for, if there is one.
-    pub(crate) fn key_of_token(&self, token: &str) -> Option<String> {
-        if !looks_like_token(token) || token.len() > CREDENTIAL_MAX_BYTES {
-            return None;
-        }
-        self.tokens.verify(token)?.binding?.key_id
+    /// The keys that still verify tokens, newest first.
+    pub(crate) fn token_keys(&self) -> impl Iterator<Item = &SigningKeyInfo> {
+        self.tokens.verifying().map(|key| &key.info)
     }
 
     /// The claims of a valid token, for its bearer.
@@ -281,25 +319,42 @@ impl Identity {
     }
 }
 
-/// Whether the namespace and the API key of a token still exist.
+fn authenticate_operator(directory: &impl Directory, token: &str) -> Result<Principal, ApiError> {
+    let operator = directory.operator(&operator_token::hash(token));
+    let operator = operator.ok_or_else(unauthorized)?;
+    if operator.expires_at.is_some_and(|at| at <= Timestamp::now()) {
+        return Err(Rejection::Expired.into());
+    }
+    Ok(Principal::Operator {
+        name: operator.name.clone(),
+        scopes: operator.scopes.clone(),
+    })
+}
+
+/// Whether the namespace of a token accepts it. A namespace or API key that is missing here may just have been created.
 ///
 /// A token whose subject is the namespace has management rights, so it must be bound to an API key. Releases before
 /// 0.2.3 issued such tokens without a binding, even to an end user with that name, so those are rejected.
-fn is_binding_valid(directory: &impl Directory, namespace: &Namespace, claims: &Claims) -> bool {
-    let Some(created_at) = directory.created_at(namespace) else {
-        return false;
-    };
-    let is_management_token = claims.sub == namespace.as_str();
-    match &claims.binding {
-        Some(binding) => {
-            let is_key_valid = match &binding.key_id {
-                Some(id) => directory.has_key(namespace, id),
-                None => !is_management_token,
-            };
-            binding.born == created_at && is_key_valid
-        }
-        None => !is_management_token && claims.iat + jwt::LEEWAY_SECS >= created_at.secs(),
+fn standing(directory: &impl Directory, namespace: &Namespace, claims: &Claims) -> Standing {
+    let binding = claims.binding.as_ref();
+    let key_id = binding.and_then(|binding| binding.key_id.as_deref());
+    if key_id.is_none() && claims.sub == namespace.as_str() {
+        return Standing::Revoked;
     }
+    if key_id.is_some_and(|id| !directory.has_key(namespace, id)) {
+        return Standing::Ahead;
+    }
+    let standing = directory.read_issuer(namespace, |created_at, revocations| match binding {
+        Some(binding) if binding.born == created_at => {
+            binding.provenance.standing(revocations, Signed::Tokens)
+        }
+        Some(_) => Standing::Ahead,
+        None if claims.iat + jwt::LEEWAY_SECS >= created_at.secs() => {
+            Provenance::default().standing(revocations, Signed::Tokens)
+        }
+        None => Standing::Revoked,
+    });
+    standing.unwrap_or(Standing::Ahead)
 }
 
 fn keyed_hash(pepper: &hmac::Key, text: &str) -> [u8; 32] {

@@ -60,9 +60,17 @@ impl PendingBatch {
             .await;
         let (mut batch, waiters) = shared.queue.take(std::mem::take(&mut self.spare));
         let topology = shared.options.meta.as_ref().map(|meta| meta.topology());
-        if topology.is_some_and(|it| !it.all_nodes_support(Release::RESPONSE_STATUS)) {
-            // An older node would skip the whole record.
+        let lacks = |release| {
+            topology
+                .as_ref()
+                .is_some_and(|it| !it.all_nodes_support(release))
+        };
+        // An older node would skip the whole record.
+        if lacks(Release::RESPONSE_STATUS) {
             batch.iter_mut().for_each(|record| record.http = None);
+        }
+        if lacks(Release::KEY_ROTATION) {
+            batch.iter_mut().for_each(|record| record.key_id = None);
         }
         self.is_busy = batch.len() > 1;
         self.batch = Arc::new(batch);
@@ -111,7 +119,7 @@ impl JournalActor {
         let written = tokio::task::spawn_blocking(move || shared.write_uses(&*sink));
         ctx.spawn(wrap_future(written).map(|written, _, _| {
             if let Ok(Err(error)) = written {
-                tracing::warn!(%error, "failed to write the last-use times of functions, secrets and files; retrying");
+                tracing::warn!(%error, "failed to write the last-use times; retrying");
             }
         }));
     }

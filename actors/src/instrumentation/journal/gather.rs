@@ -13,7 +13,8 @@ use orama_cluster::{
 use orama_proto::gather::{GATHER_VERSION, GatherRequest};
 use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::{
-    FunctionCalls, JOURNAL_VERSION, JournalQuery, JournalRange, JournalRequest, UsedResource,
+    FunctionCalls, JOURNAL_VERSION, JournalQuery, JournalRange, JournalRequest, KeyUse,
+    UsedResource,
 };
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::record::{self, RecordError};
@@ -196,6 +197,34 @@ impl Gather {
         Ok((merged, silent))
     }
 
+    /// Each member's last uses of the API keys of one namespace or of all, and the members whose uses are missing.
+    pub(super) async fn key_uses(
+        &self,
+        cluster: &Cluster,
+        namespace: Option<&Namespace>,
+    ) -> Result<(Vec<KeyUse>, Vec<String>), JournalError> {
+        let request = encode(&JournalRequest::KeyUses(namespace.cloned()))?;
+        let remote = call_others(cluster, request, RESPONSE_TIMEOUT, decode::<Vec<KeyUse>>);
+        let (local, (remote, silent)) =
+            futures::join!(self.local_key_uses(namespace.cloned()), remote);
+        let mut uses = local?;
+        uses.extend(remote.into_iter().flatten());
+        Ok((uses, silent))
+    }
+
+    async fn local_key_uses(
+        &self,
+        namespace: Option<Namespace>,
+    ) -> Result<Vec<KeyUse>, JournalError> {
+        let journal = self.journal.clone();
+        let store = self.store.clone();
+        blocking(move || {
+            journal.write_uses()?;
+            store.key_uses(namespace.as_ref())
+        })
+        .await
+    }
+
     async fn local_uses(
         &self,
         namespace: &Namespace,
@@ -297,6 +326,10 @@ impl Gather {
             JournalRequest::Uses(namespace) => {
                 let uses = self.local_uses(&namespace).await.map_err(log_and_decline)?;
                 record::encode(JOURNAL_VERSION, &uses)
+            }
+            JournalRequest::KeyUses(namespace) => {
+                let uses = self.local_key_uses(namespace).await;
+                record::encode(JOURNAL_VERSION, &uses.map_err(log_and_decline)?)
             }
             JournalRequest::NoteUses(uses) => {
                 self.journal.note_uses(uses);

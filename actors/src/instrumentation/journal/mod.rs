@@ -4,6 +4,7 @@
 mod actor;
 mod gather;
 mod handle;
+mod key_uses;
 mod metrics;
 mod pages;
 mod queue;
@@ -15,4 +16,5 @@ mod stats;
 
 pub(crate) use gather::{FLUSH_TIMEOUT, Gather};
 pub(crate) use handle::{Journal, JournalOptions};
+pub use key_uses::{KeyUses, LastKeyUses};
 pub use reader::LogReader;

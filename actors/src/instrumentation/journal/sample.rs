@@ -23,6 +23,7 @@ pub(super) fn record(id: &str) -> InvocationRecord {
         memory_used_mb: 0,
         wasm_logs: Vec::new(),
         dropped_log_lines: 0,
+        key_id: None,
         http: None,
     }
 }

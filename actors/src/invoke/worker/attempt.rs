@@ -138,6 +138,7 @@ impl Request {
                 path: http.path.filter(|_| logs_paths),
                 status: response_status,
             }),
+            key_id: self.principal.key_id().map(str::to_owned),
         }
     }
 }

@@ -118,7 +118,7 @@ fn is_privileged(principal: &Principal, namespace: &Namespace) -> bool {
             namespace: key_namespace,
             ..
         } => key_namespace == namespace && principal.has_scope(Scope::Admin),
-        Principal::Anonymous | Principal::Jwt { .. } => false,
+        Principal::Anonymous | Principal::Jwt { .. } | Principal::Operator { .. } => false,
     }
 }
 
@@ -162,7 +162,9 @@ pub(super) fn check_private_versions(
     let code = match principal {
         Principal::Admin | Principal::System => return Ok(()),
         Principal::ApiKey { namespace, .. } if *namespace == function.namespace => return Ok(()),
-        Principal::ApiKey { .. } | Principal::Jwt { .. } => ErrorCode::Forbidden,
+        Principal::ApiKey { .. } | Principal::Jwt { .. } | Principal::Operator { .. } => {
+            ErrorCode::Forbidden
+        }
         Principal::Anonymous => ErrorCode::Unauthorized,
     };
     let message = format!(

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use orama_proto::audit::{AuditRecord, OPERATOR};
+use orama_proto::audit::{AuditRecord, is_operator};
 
 /// The maximum number of buffered records from one tenant, and from all tenants.
 const PER_NAMESPACE: usize = 1_000;
@@ -32,7 +32,7 @@ impl Buffer {
             same_namespace.filter(|(other, _)| other.namespace == record.namespace);
         let has_room = if is_sampled {
             self.len() < SAMPLED_MAX
-        } else if record.actor == OPERATOR {
+        } else if is_operator(&record.actor) {
             self.len() < MAX
         } else {
             self.len() < FOR_TENANTS && same_namespace.count() < PER_NAMESPACE
@@ -104,7 +104,7 @@ mod tests {
             assert_eq!(fill(namespace, "key", false), PER_NAMESPACE);
         }
         assert_eq!(fill("t5", "key", false), PER_NAMESPACE - SAMPLED_MAX);
-        assert_eq!(fill("t1", OPERATOR, false), MAX - FOR_TENANTS);
+        assert_eq!(fill("t1", "operator:ada", false), MAX - FOR_TENANTS);
         buffer.remove_oldest(SAMPLED_MAX);
         assert_eq!(buffer.oldest(1)[0].0.actor, "key");
     }

@@ -151,7 +151,11 @@ pub(super) fn select(query: &AuditQuery, creation_times: &[Timestamp]) -> SqlQue
     let conditions = [
         condition("namespace = ?", query.namespace.as_ref()),
         condition("instr(action || '.', ? || '.') = 1", query.action.as_ref()),
-        condition("? IN (actor, actor_label)", query.principal.as_ref()),
+        // The last value is the actor up to its colon, so that `operator` also matches `operator:NAME`.
+        condition(
+            "? IN (actor, actor_label, substr(actor, 1, instr(actor || ':', ':') - 1))",
+            query.principal.as_ref(),
+        ),
         condition("resource = ?", query.resource.as_ref()),
         condition("request_id = ?", query.request_id.as_ref()),
         condition("(error != '') = ?", query.failed),

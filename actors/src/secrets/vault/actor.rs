@@ -11,7 +11,7 @@ use orama_proto::sealed::{SealedValue, WrappedKey};
 use zeroize::Zeroizing;
 
 use super::VaultError;
-use super::envelope::{self, DataKey, Purpose};
+use super::data_keys::DataKeys;
 use super::master::MasterKeys;
 
 /// The maximum number of messages in the queue of one vault. Further senders wait.
@@ -34,7 +34,7 @@ struct CachedKey {
     /// The wrapped key that it was made from. This changes with a rotation, and when the namespace is deleted
     /// and created again.
     wrapped: WrappedKey,
-    key: DataKey,
+    key: DataKeys,
     last_used: Instant,
 }
 
@@ -44,7 +44,7 @@ impl KeySlot {
         masters: &MasterKeys,
         entry: &NamespaceEntry,
         now: Instant,
-    ) -> Result<&DataKey, VaultError> {
+    ) -> Result<&DataKeys, VaultError> {
         let cached = match self.0.take() {
             Some(cached) if cached.wrapped == entry.data_key => CachedKey {
                 last_used: now,
@@ -52,7 +52,7 @@ impl KeySlot {
             },
             _ => CachedKey {
                 wrapped: entry.data_key.clone(),
-                key: envelope::unwrap_key(masters, Purpose::DataKey(&entry.name), &entry.data_key)?,
+                key: DataKeys::unwrap(masters, &entry.name, &entry.data_key)?,
                 last_used: now,
             },
         };
@@ -96,7 +96,7 @@ impl Vault {
         &mut self,
         entry: &NamespaceEntry,
         ctx: &mut Context<Self>,
-    ) -> Result<&DataKey, VaultError> {
+    ) -> Result<&DataKeys, VaultError> {
         self.stats.handled.fetch_add(1, Ordering::Relaxed);
         if !self.has_expiry_timer {
             self.has_expiry_timer = true;
@@ -149,7 +149,7 @@ impl Handler<Decrypt> for Vault {
     type Result = Result<Zeroizing<Vec<u8>>, VaultError>;
     fn handle(&mut self, message: Decrypt, ctx: &mut Self::Context) -> Self::Result {
         let key = self.key(&message.entry, ctx)?;
-        envelope::open(key, &message.entry.name, &message.name, &message.sealed)
+        key.open(&message.entry.name, &message.name, &message.sealed)
     }
 }
 
@@ -166,7 +166,7 @@ impl Handler<Encrypt> for Vault {
     type Result = Result<SealedValue, VaultError>;
     fn handle(&mut self, message: Encrypt, ctx: &mut Self::Context) -> Self::Result {
         let key = self.key(&message.entry, ctx)?;
-        envelope::seal(key, &message.entry.name, &message.name, &message.value)
+        key.seal(&message.entry.name, &message.name, &message.value)
     }
 }
 
@@ -205,9 +205,8 @@ mod tests {
 
     fn entry(masters: &MasterKeys) -> NamespaceEntry {
         let name = Namespace::parse("default").unwrap();
-        let key = envelope::new_data_key();
         NamespaceEntry {
-            data_key: envelope::wrap(masters, Purpose::DataKey(&name), key.as_slice()).unwrap(),
+            data_key: DataKeys::generate().wrap(masters, &name).unwrap(),
             name,
             created_at: Timestamp::now(),
         }
@@ -236,9 +235,11 @@ mod tests {
         let first = entry(&masters);
         let second = entry(&masters);
         let mut slot = KeySlot::default();
-        let a = slot.key(&masters, &first, Instant::now()).unwrap().clone();
-        let b = slot.key(&masters, &second, Instant::now()).unwrap().clone();
-        assert_ne!(a, b);
+        let first_keys = DataKeys::unwrap(&masters, &first.name, &first.data_key).unwrap();
+        let keys = slot.key(&masters, &first, Instant::now()).unwrap();
+        assert!(keys.includes_key_of(&first_keys));
+        let keys = slot.key(&masters, &second, Instant::now()).unwrap();
+        assert!(!keys.includes_key_of(&first_keys));
         let mut bad = first.clone();
         bad.data_key.ciphertext[0] ^= 1;
         assert!(slot.key(&masters, &bad, Instant::now()).is_err());

@@ -17,9 +17,9 @@ use super::random;
 const XNONCE_BYTES: usize = 24;
 const NONCE_BYTES: usize = 12;
 
-pub(crate) type DataKey = Zeroizing<[u8; KEY_BYTES]>;
+pub(super) type DataKey = Zeroizing<[u8; KEY_BYTES]>;
 
-pub(crate) fn new_data_key() -> DataKey {
+pub(super) fn new_data_key() -> DataKey {
     Zeroizing::new(random::bytes())
 }
 
@@ -84,14 +84,13 @@ pub(crate) fn wrap(
 ///
 /// # Errors
 /// [`VaultError::MasterKey`] if no master key decrypts it, or if it is corrupt.
-pub(crate) fn unwrap_key<const N: usize>(
+pub(crate) fn unwrap_bytes(
     masters: &MasterKeys,
     purpose: Purpose<'_>,
     wrapped: &WrappedKey,
-) -> Result<Zeroizing<[u8; N]>, VaultError> {
+) -> Result<Zeroizing<Vec<u8>>, VaultError> {
     opened(masters, purpose, wrapped)
-        .and_then(|(_, plaintext)| <[u8; N]>::try_from(plaintext.as_slice()).ok())
-        .map(Zeroizing::new)
+        .map(|(_, plaintext)| plaintext)
         .ok_or_else(|| VaultError::MasterKey {
             what: purpose.description(),
             key_id: wrapped.master_key_id.clone(),
@@ -140,13 +139,13 @@ fn value_aad(namespace: &Namespace, name: &SecretName, version: u64) -> Vec<u8> 
 ///
 /// # Errors
 /// [`VaultError::Unavailable`] if the input is too long for the cipher.
-pub(crate) fn seal(
+pub(super) fn seal(
     key: &DataKey,
     namespace: &Namespace,
     name: &SecretName,
+    version: u64,
     value: &[u8],
 ) -> Result<SealedValue, VaultError> {
-    let version = random::number();
     let nonce = random::bytes::<NONCE_BYTES>();
     let msg = value;
     let aad = &value_aad(namespace, name, version);
@@ -162,7 +161,7 @@ pub(crate) fn seal(
 
 /// # Errors
 /// [`VaultError::Damaged`] if the value was modified, or sealed with another namespace, name or key.
-pub(crate) fn open(
+pub(super) fn open(
     key: &DataKey,
     namespace: &Namespace,
     name: &SecretName,
@@ -197,7 +196,7 @@ mod tests {
         let key = new_data_key();
         let ns_a = ns("aa");
         let ns_b = ns("ab");
-        let sealed = seal(&key, &ns_a, &name("TOKEN"), b"value").unwrap();
+        let sealed = seal(&key, &ns_a, &name("TOKEN"), 1, b"value").unwrap();
         let opened = open(&key, &ns_a, &name("TOKEN"), &sealed).unwrap();
         assert_eq!(opened.as_slice(), b"value");
         assert!(open(&key, &ns_b, &name("TOKEN"), &sealed).is_err());
@@ -220,14 +219,14 @@ mod tests {
     fn associated_data_fields_are_length_prefixed() {
         assert_ne!(encode_aad(&[b"ab", b"c"]), encode_aad(&[b"a", b"bc"]));
         let key = new_data_key();
-        let sealed = seal(&key, &ns("ab"), &name("cd"), b"v").unwrap();
+        let sealed = seal(&key, &ns("ab"), &name("cd"), 1, b"v").unwrap();
         assert!(open(&key, &ns("abc"), &name("d"), &sealed).is_err());
     }
 
     #[test]
     fn decryption_fails_if_any_bit_is_flipped() {
         let key = new_data_key();
-        let sealed = seal(&key, &ns("aa"), &name("K"), b"0123456789").unwrap();
+        let sealed = seal(&key, &ns("aa"), &name("K"), 1, b"0123456789").unwrap();
         for byte in 0..sealed.ciphertext.len() {
             for bit in 0..8 {
                 let mut bad = sealed.clone();
@@ -245,9 +244,9 @@ mod tests {
     #[test]
     fn encrypting_a_value_twice_gives_different_ciphertexts() {
         let key = new_data_key();
-        let a = seal(&key, &ns("aa"), &name("K"), b"v").unwrap();
-        let b = seal(&key, &ns("aa"), &name("K"), b"v").unwrap();
-        assert!(a.nonce != b.nonce && a.ciphertext != b.ciphertext && a.version != b.version);
+        let a = seal(&key, &ns("aa"), &name("K"), 1, b"v").unwrap();
+        let b = seal(&key, &ns("aa"), &name("K"), 1, b"v").unwrap();
+        assert!(a.nonce != b.nonce && a.ciphertext != b.ciphertext);
     }
 
     #[test]
@@ -258,26 +257,24 @@ mod tests {
         let ns_b = ns("ab");
         let key = new_data_key();
         let wrapped = wrap(&masters_a, Purpose::DataKey(&ns_a), key.as_slice()).unwrap();
-        let opened = unwrap_key(&masters_a, Purpose::DataKey(&ns_a), &wrapped);
-        assert_eq!(opened, Ok(key));
+        let opened = unwrap_bytes(&masters_a, Purpose::DataKey(&ns_a), &wrapped);
+        assert_eq!(opened.unwrap().as_slice(), key.as_slice());
         for purpose in [Purpose::DataKey(&ns_b), Purpose::Platform] {
             assert!(matches!(
-                unwrap_key::<32>(&masters_a, purpose, &wrapped),
+                unwrap_bytes(&masters_a, purpose, &wrapped),
                 Err(VaultError::MasterKey { key_id, .. }) if key_id == "a"
             ));
         }
         assert!(matches!(
-            unwrap_key::<32>(&masters_b, Purpose::DataKey(&ns_a), &wrapped),
+            unwrap_bytes(&masters_b, Purpose::DataKey(&ns_a), &wrapped),
             Err(VaultError::MasterKey { key_id, .. }) if key_id == "a"
         ));
         assert!(matches!(
-            unwrap_key::<32>(&masters("a"), Purpose::DataKey(&ns_a), &wrapped),
+            unwrap_bytes(&masters("a"), Purpose::DataKey(&ns_a), &wrapped),
             Err(VaultError::MasterKey { .. })
         ));
-        // A key of the wrong length belongs to another kind of record.
-        assert!(unwrap_key::<64>(&masters_a, Purpose::DataKey(&ns_a), &wrapped).is_err());
         let mut flipped = wrapped.clone();
         flipped.ciphertext[0] ^= 1;
-        assert!(unwrap_key::<32>(&masters_a, Purpose::DataKey(&ns_a), &flipped).is_err());
+        assert!(unwrap_bytes(&masters_a, Purpose::DataKey(&ns_a), &flipped).is_err());
     }
 }

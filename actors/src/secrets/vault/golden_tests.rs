@@ -6,8 +6,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use zeroize::Zeroizing;
 
-use super::MasterKeys;
 use super::envelope::{self, Purpose};
+use super::{DataKeys, MasterKeys};
 use crate::golden::Golden;
 
 /// The version of the metadata's records, which is not tested here.
@@ -36,20 +36,17 @@ fn golden_envelopes_open() {
     let wrapped: WrappedKey = stored(golden, "data-key", || {
         envelope::wrap(&masters, purpose, &*key).unwrap()
     });
-    assert_eq!(
-        envelope::unwrap_key(&masters, purpose, &wrapped).unwrap(),
-        key
-    );
+    let data_keys = DataKeys::unwrap(&masters, &namespace, &wrapped).unwrap();
 
     let wrapped: WrappedKey = stored(golden, "platform-keys", || {
         envelope::wrap(&masters, Purpose::Platform, &[9; 64]).unwrap()
     });
-    let keys = envelope::unwrap_key::<64>(&masters, Purpose::Platform, &wrapped).unwrap();
+    let keys = envelope::unwrap_bytes(&masters, Purpose::Platform, &wrapped).unwrap();
     assert_eq!(*keys, [9; 64]);
 
     let sealed: SealedValue = stored(golden, "secret", || {
-        envelope::seal(&key, &namespace, &name, b"a value").unwrap()
+        envelope::seal(&key, &namespace, &name, 1, b"a value").unwrap()
     });
-    let value = envelope::open(&key, &namespace, &name, &sealed).unwrap();
+    let value = data_keys.open(&namespace, &name, &sealed).unwrap();
     assert_eq!(value.as_slice(), b"a value");
 }

@@ -275,7 +275,7 @@ impl Drop for WaitingCaller {
 
 #[cfg(test)]
 mod tests {
-    use super::super::envelope::{self, Purpose};
+    use super::super::DataKeys;
     use super::*;
     use orama_proto::Timestamp;
 
@@ -286,9 +286,7 @@ mod tests {
 
     fn entry(vaults: &Vaults, name: &str) -> Arc<NamespaceEntry> {
         let name = Namespace::parse(name).unwrap();
-        let key = envelope::new_data_key();
-        let purpose = Purpose::DataKey(&name);
-        let data_key = envelope::wrap(vaults.masters(), purpose, key.as_slice()).unwrap();
+        let data_key = DataKeys::generate().wrap(vaults.masters(), &name).unwrap();
         let created_at = Timestamp::now();
         Arc::new(NamespaceEntry {
             name,

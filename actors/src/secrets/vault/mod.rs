@@ -1,6 +1,7 @@
 //! Secrets: master keys, a data key for each namespace, encrypted values. See `OVERVIEW.md`.
 
 mod actor;
+mod data_keys;
 mod envelope;
 #[cfg(test)]
 mod golden_tests;
@@ -10,7 +11,8 @@ pub(crate) mod random;
 
 pub use master::MasterKeys;
 
-pub(crate) use envelope::{DataKey, Purpose, new_data_key, open, unwrap_key, wrap, wrapped_by};
+pub(crate) use data_keys::DataKeys;
+pub(crate) use envelope::{Purpose, unwrap_bytes, wrap, wrapped_by};
 pub(crate) use handle::{VaultOptions, Vaults};
 pub(crate) use master::{KEY_BYTES, hex};
 

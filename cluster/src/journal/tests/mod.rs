@@ -52,6 +52,7 @@ fn record(ns: &str, function: &str, ms: u64, counter: u64) -> InvocationRecord {
         memory_used_mb: 1,
         wasm_logs: Vec::new(),
         dropped_log_lines: 0,
+        key_id: None,
         http: None,
     }
 }

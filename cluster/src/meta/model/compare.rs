@@ -17,6 +17,9 @@ impl Model {
         self.used.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
         self.keys
             .sort_by(|a, b| (&a.namespace, &a.id).cmp(&(&b.namespace, &b.id)));
+        self.origins.sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
+        self.revocations.sort_by(|a, b| a.0.cmp(&b.0));
+        self.operators.sort_by(|a, b| a.name.cmp(&b.name));
         self.topology = self.topology.sorted();
         self.settings
             .sort_by(|a, b| (&a.0, &a.1).cmp(&(&b.0, &b.1)));
@@ -57,6 +60,14 @@ impl Model {
             actual
                 .keys
                 .extend(contents.keys.values().map(|k| ApiKeyRecord::clone(k)));
+            for (id, origin) in &contents.origins {
+                actual
+                    .origins
+                    .push((ns.clone(), id.clone(), (**origin).clone()));
+            }
+            if let Some(revocations) = contents.revocations.as_deref() {
+                actual.revocations.push((ns.clone(), revocations.clone()));
+            }
             for (name, value) in &contents.secrets {
                 actual
                     .secrets
@@ -78,6 +89,11 @@ impl Model {
             );
         }
         assert_eq!(catalog.keys_by_hash.len(), actual.keys.len());
+        for operator in catalog.operators.values() {
+            assert_eq!(catalog.operators_by_hash[&operator.hash], *operator);
+            actual.operators.push((**operator).clone());
+        }
+        assert_eq!(catalog.operators_by_hash.len(), actual.operators.len());
         let newest = self.deleted.iter().max().copied().unwrap_or(0);
         assert_eq!(catalog.newest_deleted, Timestamp(newest));
         actual.deleted.clone_from(&self.deleted);

@@ -3,10 +3,12 @@
 
 mod audit;
 mod compare;
+pub(super) mod credentials;
 mod functions;
 pub(super) mod topology;
 
 use orama_proto::command::{ApiKeyRecord, MetaCommand, MetaEnvelope, MetaResponse};
+use orama_proto::credentials::{ApiKeyOrigin, OperatorRecord, Revocations};
 use orama_proto::function::{FunctionOptions, FunctionStatus, FunctionVersion};
 use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::trigger::TriggerRecord;
@@ -25,6 +27,9 @@ pub(super) struct Model {
     /// Highest version ever used, and the id, of each name.
     used: Vec<(Namespace, FunctionName, u64, String)>,
     keys: Vec<ApiKeyRecord>,
+    origins: Vec<(Namespace, String, ApiKeyOrigin)>,
+    revocations: Vec<(Namespace, Revocations)>,
+    operators: Vec<OperatorRecord>,
     secrets: Vec<(Namespace, SecretName, SealedValue)>,
     settings: Vec<(Namespace, SecretName, SealedValue)>,
     triggers: Vec<TriggerRecord>,
@@ -46,6 +51,7 @@ pub(super) enum Kind {
     Exists,
     Conflict,
     Limit,
+    Forbidden,
 }
 
 impl From<&MetaResponse> for Kind {
@@ -60,6 +66,7 @@ impl From<&MetaResponse> for Kind {
             MetaResponse::Rejected(R::Exists { .. }) => Kind::Exists,
             MetaResponse::Rejected(R::Conflict { .. } | R::Canary(_)) => Kind::Conflict,
             MetaResponse::Rejected(R::LimitReached { .. }) => Kind::Limit,
+            MetaResponse::Rejected(R::ExceedsParent) => Kind::Forbidden,
         }
     }
 }
@@ -109,19 +116,8 @@ impl Model {
                 self.namespaces.push((namespace, data_key, created_at));
                 Kind::Done
             }
-            MetaCommand::CreateApiKey { key } => {
-                let is_duplicate = |k: &ApiKeyRecord| {
-                    k.hash == key.hash || (k.id == key.id && k.namespace == key.namespace)
-                };
-                if !self.has(&key.namespace) {
-                    Kind::Missing
-                } else if self.keys.iter().any(is_duplicate) {
-                    Kind::Exists
-                } else {
-                    self.keys.push(key);
-                    Kind::Done
-                }
-            }
+            MetaCommand::CreateApiKey { key } => self.create_key(key),
+            MetaCommand::Credentials(command) => self.credentials(command, at),
             MetaCommand::DeleteNamespace { namespace: ns }
             | MetaCommand::RewrapDataKey { namespace: ns, .. }
             | MetaCommand::RevokeApiKey { namespace: ns, .. }
@@ -139,6 +135,12 @@ impl Model {
             {
                 Kind::Missing
             }
+            MetaCommand::PutSecret { namespace, .. } if self.has_rotated(&namespace) => {
+                Kind::Conflict
+            }
+            MetaCommand::PutSetting {
+                namespace, value, ..
+            } if self.has_rotated(&namespace) && !value.nonce.is_empty() => Kind::Conflict,
             MetaCommand::DeployFunctionWith {
                 deploy,
                 options,
@@ -268,6 +270,8 @@ impl Model {
                 self.versions.retain(|v| v.namespace != namespace);
                 self.used.retain(|u| u.0 != namespace);
                 self.keys.retain(|k| k.namespace != namespace);
+                self.origins.retain(|o| o.0 != namespace);
+                self.revocations.retain(|r| r.0 != namespace);
                 self.secrets.retain(|s| s.0 != namespace);
                 self.settings.retain(|s| s.0 != namespace);
                 self.triggers.retain(|t| t.namespace != namespace);
@@ -292,16 +296,7 @@ impl Model {
                     Kind::Done
                 }
             }
-            MetaCommand::RevokeApiKey { namespace, key_id } => {
-                let before = self.keys.len();
-                self.keys
-                    .retain(|k| !(k.namespace == namespace && k.id == key_id));
-                if self.keys.len() < before {
-                    Kind::Done
-                } else {
-                    Kind::Missing
-                }
-            }
+            MetaCommand::RevokeApiKey { namespace, key_id } => self.revoke_key(&namespace, &key_id),
             MetaCommand::PutSecret {
                 namespace,
                 name,

@@ -243,7 +243,7 @@ pub(in crate::meta) fn commands() -> impl Strategy<Value = MetaCommand> {
             id,
             name: format!("n{name}"),
             addresses: vec!["/ip4/10.0.0.1/tcp/1".into(); addresses],
-            version: "1".into(),
+            version: "1.0.0".into(),
             state: NodeState::Active,
             joined_at: Timestamp(id.0),
         })

@@ -70,7 +70,8 @@ async fn a_full_audit_outbox_stops_tenants_but_not_the_operator() {
     propose_as(&meta, "key", deploy_in_other()).await.unwrap();
 
     for n in 4..30 {
-        let request = propose_as(&meta, OPERATOR, secret(n, 8)).await.unwrap();
+        let actor = [OPERATOR, "operator:ann"][n % 2];
+        let request = propose_as(&meta, actor, secret(n, 8)).await.unwrap();
         assert!(request.recorded && request.unstored.is_empty());
     }
     assert!(is_full(propose_as(&meta, "key", deploy_in_other()).await));

@@ -13,7 +13,7 @@ use super::super::ProposeError;
 use super::super::machine::{MetaMachine, decode_response};
 use super::super::model::topology::at_epoch;
 use super::super::model::{Kind, Model};
-use super::super::random_commands::{commands, deploy, envelope};
+use super::super::random_commands::{commands, credential_commands, deploy, envelope};
 use super::{Node, create, func, ns, put, secret};
 use orama_raft::Machine;
 use orama_raft::testing::state_hash;
@@ -39,10 +39,17 @@ pub(super) fn pairs(stored: &BTreeMap<Vec<u8>, Vec<u8>>) -> impl Iterator<Item =
     stored.iter().map(|(k, v)| (&k[..], &v[..]))
 }
 
+fn command_lists() -> impl Strategy<Value = Vec<MetaCommand>> {
+    prop_oneof![
+        3 => prop::collection::vec(commands(), 1..120),
+        1 => prop::collection::vec(credential_commands(), 1..200),
+    ]
+}
+
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(400))]
     #[test]
-    fn commands_match_the_reference_model(list in prop::collection::vec(commands(), 1..120)) {
+    fn commands_match_the_reference_model(list in command_lists()) {
         let one = MetaMachine::default();
         let two = MetaMachine::default();
         let mut stored = BTreeMap::new();

@@ -3,6 +3,7 @@
 mod audit;
 mod canary;
 mod commands;
+mod credentials;
 mod damage;
 mod restart;
 

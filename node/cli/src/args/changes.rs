@@ -51,7 +51,9 @@ impl Command {
             Self::Push(PushCommand::Config(command)) => !matches!(command, ConfigCommand::Get),
             Self::Auth(AuthCommand::Wallets(command)) => !matches!(command, WalletsCommand::Status),
             Self::Auth(AuthCommand::Issuers(command)) => !matches!(command, IssuersCommand::List),
-            Self::Key(KeyCommand::Create { .. } | KeyCommand::Revoke { .. }) => true,
+            Self::Key(KeyCommand::Create(_)) => true,
+            // A key's value names its own namespace.
+            Self::Key(KeyCommand::Revoke(args)) => !args.stdin,
             _ => false,
         }
     }

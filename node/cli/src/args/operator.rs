@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use clap::Subcommand;
-use orama_proto::Scope;
 use orama_proto::quantities::parse_duration;
 
 /// `orama namespace …`
@@ -59,38 +58,6 @@ pub enum NamespaceCommand {
         #[arg(long, short)]
         force: bool,
     },
-}
-
-/// `orama key …`
-#[derive(Debug, Subcommand)]
-pub enum KeyCommand {
-    /// Create an API key for a namespace and print it
-    Create {
-        /// A label, shown by `orama key list`
-        #[arg(long, default_value = "", hide_default_value = true)]
-        label: String,
-        /// Comma-separated scopes: admin (full access), deploy, invoke, publish, read [default: admin]
-        #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',', value_parser = scope)]
-        scopes: Vec<Scope>,
-        /// Key lifetime, such as 90d [default: no expiry]
-        #[arg(long, alias = "lives", value_name = "TIME", value_parser = lifetime)]
-        expires_in: Option<Duration>,
-    },
-    /// List the API keys of a namespace; the keys themselves are never shown
-    #[command(visible_alias = "ls")]
-    List,
-    /// Revoke an API key
-    Revoke {
-        /// The key id, from `orama key list`
-        id: String,
-        /// Skip the confirmation prompt
-        #[arg(long, short)]
-        force: bool,
-    },
-    /// Re-wrap every data key under the node's active master key
-    RotateMaster,
-    /// Show which master keys are still in use
-    MasterStatus,
 }
 
 /// `orama cluster …`
@@ -151,12 +118,7 @@ pub enum ClusterCommand {
     },
 }
 
-fn scope(text: &str) -> Result<Scope, String> {
-    let known = Scope::ALL.map(Scope::as_str).join(", ");
-    Scope::parse(text).ok_or(format!("expected one of {known}"))
-}
-
-fn lifetime(text: &str) -> Result<Duration, String> {
+pub fn lifetime(text: &str) -> Result<Duration, String> {
     parse_duration(text).ok_or_else(|| "expected a duration such as 12h or 90d".into())
 }
 

@@ -97,6 +97,9 @@ pub struct RestoreArgs {
     /// it is resumed
     #[arg(long = "as", value_name = "NAME")]
     new_name: Option<String>,
+    /// Share no API key or signing key with the cluster that was backed up, and print new API keys; for drills
+    #[arg(long)]
+    new_keys: bool,
 }
 
 /// Runs `orama backup …`.
@@ -123,7 +126,7 @@ pub async fn run(app: &mut App, args: BackupArgs) -> Result<()> {
 /// Runs `orama restore`.
 pub async fn restore(app: &mut App, args: RestoreArgs) -> Result<()> {
     let store = Store::open(&args.dir, BackupKey::from_variables(&app.vars)?)?;
-    restore::run(app, store, args.from, args.new_name).await
+    restore::run(app, store, args).await
 }
 
 /// Sends a record. A header carries the wrapping key, so that the node can decrypt the keys in the record.
@@ -131,11 +134,12 @@ async fn send<T: Serialize>(
     client: &Client,
     store: &Store,
     path: &[&str],
+    query: &[(&str, &str)],
     value: &T,
 ) -> Result<Response> {
     let body = record::encode(BACKUP_VERSION, value)
         .map_err(|error| CliError::Failed(format!("a record cannot be sent: {error}")))?;
-    let request = client.build_request(Method::POST, path, &[])?;
+    let request = client.build_request(Method::POST, path, query)?;
     let request = request.header(KEY_HEADER, store.key().header()?);
     client
         .send(request.timeout(TRANSFER_TIMEOUT).body(body))

@@ -18,8 +18,8 @@ use orama_proto::backup::{ChunkId, Manifest};
 use self::choice::choose;
 use self::database_file::restore_platform_database;
 use self::namespace::Target;
-use super::PLATFORM_DATABASE;
 use super::store::Store;
+use super::{PLATFORM_DATABASE, RestoreArgs};
 use crate::App;
 use crate::admin::admin_client;
 use crate::client::Client;
@@ -27,22 +27,17 @@ use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 
 /// Runs the command.
-pub async fn run(
-    app: &mut App,
-    store: Store,
-    from: Option<String>,
-    new_name: Option<String>,
-) -> Result<()> {
+pub async fn run(app: &mut App, store: Store, args: RestoreArgs) -> Result<()> {
     let (target, client) = admin_client(app)?;
     let only = target.named_namespace();
-    if new_name.is_some() && only.is_none() {
+    if args.new_name.is_some() && only.is_none() {
         return Err(CliError::Usage(
             "--as requires --namespace, which selects the namespace to rename".into(),
         ));
     }
-    let new_name = new_name.map(|name| Namespace::parse(&name)).transpose();
+    let new_name = args.new_name.as_deref().map(Namespace::parse).transpose();
     let new_name = new_name.map_err(|error| CliError::Usage(error.to_string()))?;
-    let (backup, mut manifest) = choose(app, &store, from, only)?;
+    let (backup, mut manifest) = choose(app, &store, args.from, only)?;
     if let Some(only) = only {
         let namespaces = &mut manifest.namespaces;
         namespaces.retain(|(name, _)| name.as_str() == only);
@@ -58,6 +53,7 @@ pub async fn run(
         is_copy: new_name
             .as_ref()
             .is_some_and(|name| Some(name.as_str()) != only),
+        with_new_keys: args.new_keys,
         restored: Vec::new(),
         new_keys: BTreeMap::new(),
         failed: Vec::new(),
@@ -78,6 +74,8 @@ struct Restore {
     is_single: bool,
     /// Whether that namespace gets another name.
     is_copy: bool,
+    /// Whether `--new-keys` was given.
+    with_new_keys: bool,
     restored: Vec<Namespace>,
     /// New API keys of namespaces whose old ones are not valid here.
     new_keys: BTreeMap<Namespace, String>,
@@ -94,11 +92,13 @@ impl Restore {
         new_name: Option<Namespace>,
     ) -> Result<()> {
         let existing = self.existing().await?;
-        if let Some(keys) = &manifest.cluster_keys
+        if self.with_new_keys {
+            self.ensure_new_keys(manifest).await?;
+        } else if let Some(keys) = &manifest.cluster_keys
             && !self.is_single
         {
             let path = ["admin", "restore", "keys"];
-            let response = super::send(&self.client, &self.store, &path, keys).await?;
+            let response = super::send(&self.client, &self.store, &path, &[], keys).await?;
             response.parse::<RestoredKeys>()?;
         }
         // Restore the platform database first, so that a backup taken during the rest of the restore includes it.
@@ -140,6 +140,22 @@ impl Restore {
             }
         }
         Ok(())
+    }
+
+    /// Makes sure that the cluster's keys differ from those of the backup, so that it restores no API key.
+    async fn ensure_new_keys(&self, manifest: &Manifest) -> Result<()> {
+        let Some(key_issuer) = self.store.cluster_of(manifest)? else {
+            return Err(CliError::Failed(
+                "no namespace of this backup can be read; `orama backup verify` lists the missing data".into(),
+            ));
+        };
+        let path = ["admin", "restore", "new-keys"];
+        match super::send(&self.client, &self.store, &path, &[], &key_issuer).await {
+            Err(CliError::Api(failure)) if failure.status == 404 => Err(CliError::Failed(
+                "--new-keys needs a cluster of release 0.3.1 or later; nothing was restored".into(),
+            )),
+            response => response.map(drop),
+        }
     }
 
     async fn existing(&self) -> Result<BTreeMap<String, NamespaceState>> {
@@ -188,7 +204,13 @@ impl Restore {
         name: &Namespace,
     ) -> Result<()> {
         let target = Target::new(&self.client, &self.store, old_name, name);
-        if let Some(key) = target.restore(app, chunks).await? {
+        // Without the backup's keys, the node cannot tell that the whole cluster is being restored.
+        let query: &[(&str, &str)] = if self.with_new_keys && !self.is_single {
+            &[("default_limits", "1")]
+        } else {
+            &[]
+        };
+        if let Some(key) = target.restore(app, chunks, query).await? {
             if !app.out.json() {
                 // Print the key immediately, because it is shown only once and a later namespace may fail.
                 app.out

@@ -129,6 +129,7 @@ mod tests {
             memory_used_mb: 0,
             wasm_logs: vec![],
             dropped_log_lines: 0,
+            key_id: None,
             http: None,
         }
     }

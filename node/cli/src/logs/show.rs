@@ -27,8 +27,12 @@ pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Re
     } else {
         String::new()
     };
+    let key = match &record.key_id {
+        Some(id) => format!(" key={}", printable(id)),
+        None => String::new(),
+    };
     out.line(format!(
-        "[{}] {:<7}  {name}request={} duration={}ms version={}{attempt} trigger={} input={}B output={}B memory={}MB{}",
+        "[{}] {:<7}  {name}request={} duration={}ms version={}{attempt} trigger={} input={}B output={}B memory={}MB{key}{}",
         format_timestamp(record.started_at),
         record.status.as_str(),
         printable(record.request_id.as_str()),
@@ -38,7 +42,7 @@ pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Re
         record.input_size,
         record.output_size,
         record.memory_used_mb,
-http_fields(record),
+        http_fields(record),
     ))?;
     for line in lines(record) {
         out.line(format!("    {line}"))?;

@@ -1,21 +1,15 @@
-//! `/v1/admin`: namespaces, keys, tokens, master keys, actors.
+//! `/v1/admin`: namespaces, tokens, master keys, actors.
 
 use orama_proto::api::node::ConsoleLink;
 use orama_proto::api::{
-    ActorList, CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest,
-    CreateNamespaceResponse, CreateTokenRequest, KeyInfo, KeyList, Message, NamespaceList,
-    Revocation,
+    ActorList, CreateNamespaceRequest, CreateNamespaceResponse, CreateTokenRequest, Message,
+    NamespaceList, Revocation,
 };
-use orama_proto::limits::JSON_BODY_MAX_BYTES;
-use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
+use orama_proto::{ApiError, Namespace};
 
 use super::{Api, HttpResult};
-use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
-
-/// The longest TTL of an API key that expires: ten years.
-const KEY_TTL_MAX_SECS: u64 = 3650 * 24 * 60 * 60;
 
 impl Api {
     pub(super) async fn list_namespaces(&self, call: &Call) -> HttpResult {
@@ -38,9 +32,13 @@ impl Api {
 
     pub(super) async fn create_namespace(&self, mut call: Call) -> HttpResult {
         let request: CreateNamespaceRequest = call.json("namespace").await?;
+        self.reauthenticate(&call)?;
         let namespace = Namespace::parse(&request.name)?;
         let admin = self.platform.admin();
-        let key = admin.create_namespace(&call.request_id, &namespace).await?;
+        let actor = self.actor(&call);
+        let key = admin
+            .create_namespace_by(&call.request_id, &namespace, &actor)
+            .await?;
         respond::created(&CreateNamespaceResponse {
             namespace: namespace.into(),
             api_key: key.as_str().to_owned(),
@@ -54,64 +52,13 @@ impl Api {
         self.revoked("Namespace deleted").await
     }
 
-    pub(super) async fn list_keys(&self, call: &Call) -> HttpResult {
-        self.await_consistency(call).await?;
-        self.key_list(&self.existing_namespace(call).await?)
-    }
-
-    pub(super) async fn own_keys(&self, call: &Call) -> HttpResult {
-        self.await_consistency(call).await?;
-        self.key_list(&call.namespace()?)
-    }
-
-    fn key_list(&self, namespace: &Namespace) -> HttpResult {
-        let records = self.platform.meta().api_keys(namespace);
-        let keys = records.iter().map(|key| KeyInfo {
-            id: key.id.clone(),
-            label: key.label.clone(),
-            created_at: key.created_at,
-            scopes: key.limits().scopes(),
-            expires_at: key.limits().expires_at(),
-        });
-        respond::ok(&KeyList {
-            count: keys.len(),
-            keys: keys.collect(),
-        })
-    }
-
-    pub(super) async fn create_key(&self, mut call: Call) -> HttpResult {
-        let namespace = self.existing_namespace(&call).await?;
-        let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
-        // Every field has a default, so the body may be empty.
-        let request = if body.is_empty() {
-            CreateKeyRequest::default()
-        } else {
-            parse_json("key", &body)?
-        };
-        let limits = key_limits(&request)?;
-        let auth = self.platform.auth();
-        let (record, key) = auth
-            .create_key(&call.request_id, &namespace, &request.label, limits)
-            .await?;
-        respond::created(&CreateKeyResponse {
-            id: record.id,
-            scopes: limits.scopes(),
-            expires_at: limits.expires_at(),
-            namespace: namespace.into(),
-            api_key: key.as_str().to_owned(),
-        })
-    }
-
-    pub(super) async fn revoke_key(&self, call: &Call) -> HttpResult {
-        let namespace = self.existing_namespace(call).await?;
-        let auth = self.platform.auth();
-        auth.revoke_key(&call.request_id, &namespace, call.capture(1))
-            .await?;
-        self.revoked("API key revoked").await
-    }
-
     /// The response to a change that revokes access. It lists the nodes that have not confirmed the change.
     pub(super) async fn revoked(&self, text: &str) -> HttpResult {
+        respond::ok(&self.revocation(text).await)
+    }
+
+    /// The body of [`Self::revoked`].
+    pub(super) async fn revocation(&self, text: &str) -> Revocation {
         let unconfirmed_nodes = self.platform.meta().unconfirmed_nodes().await;
         let message = if unconfirmed_nodes.is_empty() {
             text.to_owned()
@@ -121,17 +68,21 @@ impl Api {
                 unconfirmed_nodes.join(", ")
             )
         };
-        respond::ok(&Revocation {
+        Revocation {
             message,
             unconfirmed_nodes,
-        })
+        }
     }
 
     pub(super) async fn create_token(&self, mut call: Call) -> HttpResult {
         let namespace = self.existing_namespace(&call).await?;
         let request: CreateTokenRequest = call.json("token").await?;
         super::audited::name_resource(&request.subject);
-        let token = self.platform.auth().issue_token(&namespace, request)?;
+        self.reauthenticate(&call)?;
+        let token = self
+            .platform
+            .auth()
+            .issue_token(&namespace, None, request)?;
         respond::created(&token)
     }
 
@@ -143,6 +94,12 @@ impl Api {
     pub(super) async fn rotate_master_key(&self, call: &Call) -> HttpResult {
         let admin = self.platform.admin();
         respond::ok(&admin.rotate_master_key(&call.request_id).await?)
+    }
+
+    pub(super) async fn rotate_data_key(&self, call: &Call) -> HttpResult {
+        let namespace = self.existing_namespace(call).await?;
+        let admin = self.platform.admin();
+        respond::ok(&admin.rotate_data_key(&call.request_id, &namespace).await?)
     }
 
     pub(super) async fn actors(&self) -> HttpResult {
@@ -168,25 +125,6 @@ impl Api {
             )))
         }
     }
-}
-
-fn key_limits(request: &CreateKeyRequest) -> Result<KeyLimits, ApiError> {
-    let scopes = request.scopes.as_deref().unwrap_or(&[Scope::Admin]);
-    if scopes.is_empty() {
-        return Err(ApiError::validation("scopes must name at least one scope"));
-    }
-    let expires_at = match request.expires_in {
-        None => None,
-        Some(seconds @ 1..=KEY_TTL_MAX_SECS) => {
-            Some(Timestamp(Timestamp::now().0 + seconds * 1_000_000))
-        }
-        Some(seconds) => {
-            return Err(ApiError::validation(format!(
-                "expires_in must be between 1 and {KEY_TTL_MAX_SECS} seconds (got {seconds})"
-            )));
-        }
-    };
-    Ok(KeyLimits::new(scopes, expires_at))
 }
 
 pub(super) fn message(text: &str) -> HttpResult {

@@ -3,7 +3,7 @@
 use actix_web::HttpRequest;
 use actix_web::http::header::USER_AGENT;
 use orama_actors::reports::audit::AuditScope;
-use orama_proto::audit::{AuditRecord, OPERATOR};
+use orama_proto::audit::{AuditRecord, OPERATOR, operator_actor};
 use orama_proto::invocation::Principal;
 use orama_proto::{ErrorCode, Namespace, RequestId};
 
@@ -74,13 +74,26 @@ impl Api {
         });
     }
 
-    fn draft(&self, call: &Call, audit: Audit) -> AuditRecord {
-        let caller = self.caller(
+    /// The caller as the audit log names it: `operator`, `operator:NAME` or the id of an API key.
+    pub(super) fn actor(&self, call: &Call) -> String {
+        self.caller_of(call).actor
+    }
+
+    fn caller_of(&self, call: &Call) -> AuditRecord {
+        let mut record = self.caller(
             &call.request,
             &call.principal,
             call.client,
             &call.request_id,
         );
+        if let Some(name) = &call.operator {
+            record.actor = operator_actor(name);
+        }
+        record
+    }
+
+    fn draft(&self, call: &Call, audit: Audit) -> AuditRecord {
+        let caller = self.caller_of(call);
         let names_namespace = call.route.pattern.contains("{namespace}");
         let (namespace, resource) = match call.captures.split_first() {
             Some((name, rest)) if names_namespace => (Namespace::parse(name).ok(), rest),
@@ -109,11 +122,10 @@ impl Api {
             (_, Some(user)) => ("user".to_owned(), user.to_owned()),
             (Principal::ApiKey { namespace, key_id }, _) => key(namespace, key_id.clone()),
             (Principal::Jwt { namespace, .. }, _) => {
-                let auth = self.platform.auth();
-                let id = credential(request).and_then(|token| auth.key_of_token(token));
-                key(namespace, id.unwrap_or_else(|| "token".to_owned()))
+                key(namespace, principal.key_id().unwrap_or("token").to_owned())
             }
             (Principal::Admin, _) => (OPERATOR.to_owned(), String::new()),
+            (Principal::Operator { name, .. }, _) => (operator_actor(name), String::new()),
             (Principal::Anonymous | Principal::System, _) => ("anonymous".into(), String::new()),
         };
         let agent = request.headers().get(USER_AGENT);
@@ -192,7 +204,10 @@ impl Recording<'_> {
             outcome,
             Outcome::Failed(ErrorCode::ValidationFailed | ErrorCode::NotFound)
         );
-        if is_name_rejected || (!record.error.is_empty() && record.resource.starts_with("ak_")) {
+        let resembles_credential = ["ak_", "op_"]
+            .iter()
+            .any(|prefix| record.resource.starts_with(prefix));
+        if is_name_rejected || (!record.error.is_empty() && resembles_credential) {
             record.resource.clear();
             record.details.clear();
         }

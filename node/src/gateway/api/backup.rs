@@ -76,10 +76,22 @@ impl Api {
         let key = backup_key(&call)?;
         let body = call.read(BACKUP_RECORD_MAX_BYTES, "the record").await?;
         let wrapped: WrappedKey = decode(&body)?;
+        self.reauthenticate(&call)?;
         let request_id = &call.request_id;
         let admin = self.platform.admin();
         let valid = admin.restore_keys(request_id, &key, &wrapped).await?;
         respond::ok(&RestoredKeys { valid })
+    }
+
+    pub(super) async fn restore_with_new_keys(&self, mut call: Call) -> HttpResult {
+        let body = call.read(BACKUP_RECORD_MAX_BYTES, "the record").await?;
+        let key_issuer: [u8; 32] = decode(&body)?;
+        self.reauthenticate(&call)?;
+        let admin = self.platform.admin();
+        admin
+            .restore_with_new_keys(&call.request_id, key_issuer)
+            .await?;
+        message("The cluster shares no key with the backup")
     }
 
     pub(super) async fn restore_module(&self, mut call: Call) -> HttpResult {
@@ -100,8 +112,18 @@ impl Api {
             .large_body(&mut call, limit, namespace.as_str())
             .await?;
         let record: NamespaceRecord = decode(&body)?;
+        let with_default_limits = path::flag(call.request.query_string(), "default_limits")?;
+        self.reauthenticate(&call)?;
+        let actor = self.actor(&call);
         let admin = self.platform.admin();
-        let restored = admin.restore_namespace(&call.request_id, &namespace, &key, record);
+        let restored = admin.restore_namespace(
+            &call.request_id,
+            &namespace,
+            &key,
+            record,
+            &actor,
+            with_default_limits,
+        );
         let api_key = restored.await?;
         respond::created(&RestoredNamespace {
             namespace: namespace.into(),

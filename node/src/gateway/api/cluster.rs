@@ -8,6 +8,7 @@ use orama_cluster::membership::Departure;
 use orama_proto::api::{
     DataGroupsRequest, DrainRequest, LeaveRequest, LeaveResponse, RegisterValue, TransferRequest,
 };
+use orama_proto::backup::LAST_BACKUP;
 use orama_proto::limits::{DATA_GROUPS_MAX, JSON_BODY_MAX_BYTES};
 use orama_proto::{ApiError, GroupId, NodeId};
 
@@ -108,6 +109,19 @@ impl Api {
         let request = validate_register(call.json("register").await?)?;
         let admin = self.platform.admin();
         admin.set_register(group, call.capture(1), request).await?;
+        message("Register set")
+    }
+
+    pub(super) async fn get_last_backup(&self) -> HttpResult {
+        let (group, key) = LAST_BACKUP;
+        respond::ok(&self.platform.admin().register(group, key).await?)
+    }
+
+    pub(super) async fn set_last_backup(&self, mut call: Call) -> HttpResult {
+        let (group, key) = LAST_BACKUP;
+        let request = validate_register(call.json("register").await?)?;
+        let admin = self.platform.admin();
+        admin.set_register(group, key, request).await?;
         message("Register set")
     }
 }

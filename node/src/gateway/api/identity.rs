@@ -1,4 +1,4 @@
-//! `/v1/auth/…`: information about a credential, tokens, and the key that verifies them.
+//! `/v1/auth/…`: information about a credential, tokens, and the keys that verify them.
 
 use std::time::Duration;
 
@@ -17,6 +17,9 @@ const TOKEN_TTL_SECS: u64 = 900;
 
 impl Api {
     pub(super) fn who_am_i(&self, call: &Call) -> HttpResult {
+        if let Some(name) = &call.operator {
+            return respond::ok(&self.describe_operator(name)?);
+        }
         let credential = Credentials::find(call.request.headers())?
             .first
             .unwrap_or_default();
@@ -30,7 +33,7 @@ impl Api {
         };
         let identity = match &*call.principal {
             Principal::Anonymous | Principal::System => WhoAmI::default(),
-            Principal::Admin => identity_for("admin"),
+            Principal::Admin | Principal::Operator { .. } => identity_for("admin"),
             Principal::ApiKey { .. } => WhoAmI {
                 api_key: Some(mask_key(credential)),
                 expires_at: limits.and_then(KeyLimits::expires_at).map(Timestamp::secs),
@@ -77,7 +80,12 @@ impl Api {
         let namespace = call.namespace()?;
         let request: CreateTokenRequest = call.json("token").await?;
         super::audited::name_resource(&request.subject);
-        let token = self.platform.auth().issue_token(&namespace, request)?;
+        self.reauthenticate(&call)?;
+        let issuer = call.principal.key_id();
+        let token = self
+            .platform
+            .auth()
+            .issue_token(&namespace, issuer, request)?;
         respond::created(&token)
     }
 

@@ -17,8 +17,10 @@ mod functions;
 mod host_calls;
 mod identity;
 mod invoke;
+mod keys;
 mod logs;
 mod objects;
+mod operators;
 mod outcome;
 mod public_files;
 mod push;
@@ -26,6 +28,7 @@ mod quotas;
 mod read_consistency;
 mod request_body;
 mod secrets;
+mod signing_keys;
 mod static_assets;
 mod stats;
 mod status;
@@ -52,6 +55,7 @@ use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 use super::GatewayOptions;
 use super::client_address::ClientAddress;
 use super::console::SignIn;
+use super::credential::{self, Credentials};
 use super::health::Health;
 use super::path::FunctionRef;
 use super::pipeline::{Backend, Call};
@@ -92,9 +96,16 @@ impl Api {
         }
     }
 
-    /// Rejects a tenant's credential if this node has been cut off for too long, since it may have missed a revocation.
+    /// Checks the request's credential again. A handler that creates credentials calls this after reading the body,
+    /// because a client can delay the body until after its own credential is revoked.
+    fn reauthenticate(&self, call: &Call) -> Result<(), ApiError> {
+        let credentials = Credentials::find(call.request.headers())?;
+        credential::identify(credentials, |text| self.authenticate(text)).map(drop)
+    }
+
+    /// Rejects a revocable credential if this node has been cut off for too long, since it may have missed a revocation.
     fn unless_stale(&self, principal: Principal) -> Result<Principal, ApiError> {
-        if principal.namespace().is_some() && self.platform.cluster().is_stale() {
+        if !matches!(principal, Principal::Admin) && self.platform.cluster().is_stale() {
             let text =
                 "this node is cut off from its cluster and cannot verify credentials; try again";
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, text));
@@ -168,6 +179,11 @@ impl Backend for Api {
         if let Err(error) = self.check_limits(&call) {
             quotas::drain_small_body(&mut call).await;
             return Err(error);
+        }
+        if let Some(key_id) = call.principal.key_id()
+            && let Some(namespace) = call.principal.namespace()
+        {
+            self.platform.key_uses().record(namespace, key_id);
         }
         match call.route.kind {
             // Invocations have no audit record, and bypass the route table's boxed handler.

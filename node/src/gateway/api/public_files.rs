@@ -2,7 +2,7 @@
 
 use actix_web::http::header::{CONTENT_SECURITY_POLICY, X_FRAME_OPTIONS};
 use orama_actors::media_type;
-use orama_actors::storage::{self, PublicUrl};
+use orama_actors::storage::{self, PublicUrl, StorageError};
 use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{Namespace, Timestamp};
@@ -17,10 +17,11 @@ impl Api {
     pub(super) async fn file_url(&self, mut call: Call) -> HttpResult {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request: FileUrlRequest = parse_json("url", &body)?;
+        self.reauthenticate(&call)?;
         super::audited::name_resource(&request.cid);
         let namespace = call.namespace()?;
         let storage = self.platform.storage();
-        let url = storage.public_url(caller(&call, &namespace), request);
+        let url = storage.public_url(caller(&call, &namespace), call.principal.key_id(), request);
         respond::ok(&url.await.map_err(storage::api_error)?)
     }
 
@@ -38,9 +39,13 @@ impl Api {
             until,
         };
         let storage = self.platform.storage();
-        storage
-            .check_public_url(url, &signature)
-            .map_err(storage::api_error)?;
+        let check = || storage.check_public_url(url, &signature);
+        let mut checked = check();
+        if matches!(checked, Err(StorageError::UnknownSignature)) {
+            self.platform.meta().catch_up().await?;
+            checked = check();
+        }
+        checked.map_err(storage::api_error)?;
         let opened = storage.open(caller(call, &namespace), cid).await;
         let (record, file) = opened.map_err(storage::api_error)?;
         storage.record_read(&namespace, &record);

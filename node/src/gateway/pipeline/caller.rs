@@ -12,17 +12,27 @@ use crate::gateway::credential::{self, Credentials, forbidden, unauthorized};
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::routes::{Policy, ROUTES, Route, RouteKind, RouteMatch};
 
+/// A caller whom the route's policy has admitted.
+pub(super) struct Admitted {
+    pub(super) principal: Arc<Principal>,
+    pub(super) operator: Option<String>,
+    pub(super) host_namespace: Option<Namespace>,
+}
+
 impl<B: Backend> Pipeline<B> {
     /// Checks a request against the policy of its route.
     pub(super) async fn admit(
         &self,
         request: &HttpRequest,
         route: &Route,
-    ) -> Result<(Arc<Principal>, Option<Namespace>), ApiError> {
+    ) -> Result<Admitted, ApiError> {
         let policy = route.policy;
         if policy == Policy::Public {
-            let host_namespace = self.host_namespace(request).unwrap_or_default();
-            return Ok((self.anonymous.clone(), host_namespace));
+            return Ok(Admitted {
+                principal: self.anonymous.clone(),
+                operator: None,
+                host_namespace: self.host_namespace(request).unwrap_or_default(),
+            });
         }
         let in_query = if route.kind.is_socket() {
             credential::in_query(request.query_string())?
@@ -43,6 +53,13 @@ impl<B: Backend> Pipeline<B> {
             }
             result => result?,
         };
+        if let Some(Principal::Operator { name, scopes }) = caller {
+            return Ok(Admitted {
+                principal: Arc::new(policy.admit_operator(&scopes)?),
+                operator: Some(name),
+                host_namespace: self.host_namespace(request)?,
+            });
+        }
         let principal = caller.map_or_else(|| self.anonymous.clone(), Arc::new);
         policy.check(&principal)?;
         let host_namespace = self.host_namespace(request)?;
@@ -53,7 +70,11 @@ impl<B: Backend> Pipeline<B> {
                 "the host name and the credential select different namespaces",
             ));
         }
-        Ok((principal, host_namespace))
+        Ok(Admitted {
+            principal,
+            operator: None,
+            host_namespace,
+        })
     }
 
     /// The slow path of authentication, for credentials that the check against local metadata rejected.

@@ -51,11 +51,12 @@ fn secret_named_invoke_matches_the_secret_route() {
 }
 
 #[test]
-fn admin_routes_require_the_admin_token() {
+fn admin_routes_require_an_operator() {
     let is_admin = |r: &&Route| r.pattern.starts_with("/v1/admin/");
     assert!(ROUTES.iter().filter(is_admin).count() > 10);
     for route in ROUTES.iter().filter(is_admin) {
-        assert_eq!(route.policy, Policy::Admin, "{}", route.pattern);
+        let needs_operator = matches!(route.policy, Policy::Admin | Policy::Operator(_));
+        assert!(needs_operator, "{}", route.pattern);
     }
 }
 

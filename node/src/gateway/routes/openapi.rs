@@ -16,6 +16,7 @@ const ABOUT: &str = "Every response has an `X-Request-ID` header, and the body o
 
 /// Descriptions of the parameters in paths.
 const CAPTURES: &[(&str, &str)] = &[
+    ("operator", "The name of an operator."),
     ("cid", "A file's content id."),
     ("domain", "A host name."),
     ("event", "The event's id, as passed to the function."),
@@ -115,7 +116,7 @@ pub(super) fn generate() -> Value {
                 "admin": {
                     "type": "http",
                     "scheme": "bearer",
-                    "description": "The admin token, which is set on the nodes as `ORAMA_ADMIN_TOKEN`.",
+                    "description": "The admin token, which is set on the nodes as `ORAMA_ADMIN_TOKEN`, or the token of a named operator.",
                 },
             },
         },
@@ -202,7 +203,7 @@ fn security(policy: Policy) -> Value {
         Policy::Owner | Policy::Key(_) => json!([{"key": []}, {"keyHeader": []}]),
         Policy::OwnerOrAdmin => json!([{"key": []}, {"keyHeader": []}, {"admin": []}]),
         Policy::User => json!([{"user": []}]),
-        Policy::Admin => json!([{"admin": []}]),
+        Policy::Admin | Policy::Operator(_) => json!([{"admin": []}]),
     }
 }
 

@@ -4,6 +4,7 @@ use std::fmt::Write;
 use std::path::Path;
 
 use orama_proto::Scope;
+use orama_proto::credentials::OperatorScope;
 use serde_json::Value;
 
 use super::{Policy, ROUTES, Route, openapi};
@@ -23,9 +24,9 @@ on every endpoint that reads credentials, even where the credential is optional.
 |---|---|
 | key | An API key of the namespace, or a JWT issued for an API key |
 | user | The JWT of an end user, which can also invoke functions |
-| operator | The admin token |
+| operator | The admin token, or a [named operator](../operations/operators.md) with the scope `admin` or a scope that is listed |
 
-The [scope](../guides/authentication.md#api-keys) `admin` includes all other scopes.
+The [scope](../guides/authentication.md#api-keys) `admin` of an API key includes all other scopes but `keys`.
 
 Request and response bodies are JSON unless stated otherwise. Every response has an `X-Request-ID` header. Errors
 return an [ErrorEnvelope](#errorenvelope), and [errors.md](errors.md) explains the error codes.
@@ -46,6 +47,12 @@ fn access_text(policy: Policy) -> String {
         Policy::OwnerOrAdmin => "key with `admin`; operator".into(),
         Policy::User => "user".into(),
         Policy::Admin => "operator".into(),
+        Policy::Operator(scopes) => {
+            format!(
+                "operator, also with `{}`",
+                OperatorScope::join(scopes, "` or `")
+            )
+        }
     }
 }
 

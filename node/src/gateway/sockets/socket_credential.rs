@@ -9,6 +9,7 @@ use std::time::Duration;
 use actix_ws::{CloseCode, CloseReason};
 use bytes::Bytes;
 use orama_actors::Platform;
+use orama_actors::auth::TokenGrant;
 use orama_proto::invocation::Principal;
 use orama_proto::{ErrorCode, KeyLimits, Namespace, Timestamp};
 use parking_lot::RwLock;
@@ -45,6 +46,9 @@ pub(crate) struct SocketCredential {
     platform: Platform,
     namespace: Namespace,
     namespace_created_at: Option<Timestamp>,
+    /// Whether the caller is a named operator, whose token can be revoked.
+    is_named_operator: bool,
+    operator_expires_at: Option<Timestamp>,
     current: RwLock<Current>,
     renewed: Notify,
 }
@@ -54,8 +58,8 @@ struct Current {
     principal: Arc<Principal>,
     /// `None` for a client that needs no credential.
     credential: Option<Zeroizing<String>>,
-    /// The API key that the token was made for.
-    key_id: Option<String>,
+    /// Set if the credential is one of the cluster's own tokens. Shared, because idle sockets hold several copies.
+    grant: Option<Arc<TokenGrant>>,
     /// When the token expires, in Unix seconds. `None` if the credential is not a token.
     expires_at: Option<u64>,
 }
@@ -64,12 +68,13 @@ impl Current {
     fn new(platform: &Platform, principal: Arc<Principal>, credential: Option<String>) -> Self {
         let is_token = matches!(*principal, Principal::Jwt { .. });
         let token = credential.as_deref().filter(|_| is_token);
-        let key_id = token.and_then(|token| platform.auth().key_of_token(token));
-        // If `describe_token` fails, the token has expired since authentication, so its expiry is set to 0.
+        let grant = token.and_then(|token| platform.auth().token_grant(token));
+        // If `describe_token` fails, the token has expired or its key has retired since authentication, so its expiry
+        // is set to 0.
         let identity = token.map(|token| platform.auth().describe_token(token).unwrap_or_default());
         Self {
             principal,
-            key_id,
+            grant: grant.map(Arc::new),
             expires_at: identity.map(|identity| identity.expires_at.unwrap_or(0)),
             credential: credential.map(Zeroizing::new),
         }
@@ -82,12 +87,17 @@ impl Current {
             let seconds = at.saturating_add(RENEWAL_TIMEOUT.as_secs());
             Timestamp(seconds.saturating_mul(1_000_000))
         });
-        let Some(expiry) = key_expiry.into_iter().chain(token_expiry).min() else {
-            return std::future::pending().await;
-        };
-        while let remaining @ 1.. = expiry.0.saturating_sub(Timestamp::now().0) {
-            sleep(Duration::from_micros(remaining)).await;
-        }
+        sleep_until(key_expiry.into_iter().chain(token_expiry).min()).await;
+    }
+}
+
+/// Waits for a time on the wall clock, or for ever.
+async fn sleep_until(time: Option<Timestamp>) {
+    let Some(time) = time else {
+        return std::future::pending().await;
+    };
+    while let remaining @ 1.. = time.0.saturating_sub(Timestamp::now().0) {
+        sleep(Duration::from_micros(remaining)).await;
     }
 }
 
@@ -113,10 +123,14 @@ impl SocketCredential {
             }
         };
         let principal = Arc::clone(&call.principal);
+        let operator_name = call.operator.as_deref();
+        let operator = operator_name.and_then(|name| platform.meta().operator(name));
         Arc::new(Self {
             platform: platform.clone(),
             namespace: namespace.clone(),
             namespace_created_at: namespace_created_at(platform, namespace),
+            is_named_operator: operator_name.is_some(),
+            operator_expires_at: operator.and_then(|operator| operator.expires_at),
             current: RwLock::new(Current::new(platform, principal, credential)),
             renewed: Notify::new(),
         })
@@ -192,14 +206,16 @@ impl SocketCredential {
     ) -> CloseReason {
         loop {
             let current = self.current.read().clone();
+            let is_revocable = self.is_named_operator || current.principal.namespace().is_some();
             tokio::select! {
                 // Checks for a renewal first, so that a replaced token cannot close the socket.
                 biased;
                 () = self.renewed.notified() => {}
                 () = current.expires() => return expired(),
+                () = sleep_until(self.operator_expires_at) => return expired(),
                 reason = self.until_revoked(&current, &check_access) => return reason,
                 reason = self.until_provider_rejects(&current) => return reason,
-                () = self.platform.cluster().wait_until_stale(), if current.principal.namespace().is_some() => {
+                () = self.platform.cluster().wait_until_stale(), if is_revocable => {
                     return close_reason(CloseCode::Again, "this node is cut off from its cluster; reconnect");
                 }
             }
@@ -243,10 +259,14 @@ impl SocketCredential {
             if !is_operator && self.platform.meta().is_suspended(&self.namespace) {
                 return close_reason(REVOKED, "the namespace is suspended");
             }
-            let has_key = |id| self.platform.meta().has_api_key(&self.namespace, id);
-            if current.key_id.as_deref().is_some_and(|id| !has_key(id)) {
-                return close_reason(REVOKED, "the token's API key was revoked");
-            }
+            let checked = current
+                .grant
+                .as_ref()
+                .map(|grant| self.platform.auth().check_grant(grant));
+            let key_retires_at = match checked.transpose() {
+                Ok(retires_at) => retires_at.flatten(),
+                Err(revoked) => return close_reason(REVOKED, revoked.reason()),
+            };
             if let Err(reason) = check_access(&current.principal) {
                 return close_reason(REVOKED, reason);
             }
@@ -264,8 +284,13 @@ impl SocketCredential {
                 }
             }
             sleep(CHECK_INTERVAL).await;
-            if changes.changed().await.is_err() {
-                return std::future::pending().await;
+            tokio::select! {
+                changed = changes.changed() => {
+                    if changed.is_err() {
+                        return std::future::pending().await;
+                    }
+                }
+                () = sleep_until(key_retires_at) => {}
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Tests of the pipeline, with a small backend in place of a node.
 
 mod forms;
+mod operators;
 mod policy;
 mod responses;
 
@@ -12,6 +13,7 @@ use actix_web::{App, HttpRequest, HttpResponse, web};
 use bytes::Bytes;
 use orama_actors::budget::MemoryBudget;
 use orama_actors::invoke::BodyMemory;
+use orama_proto::credentials::OperatorScope;
 use orama_proto::error::ErrorEnvelope;
 use orama_proto::invocation::{KEY_CLAIM, Principal};
 use orama_proto::limits::MIB;
@@ -70,6 +72,10 @@ impl Backend for Fake {
             "owner.jwt.shop" => Ok(jwt("shop")),
             "admin" => Ok(Principal::Admin),
             "bob.jwt.shop" => Ok(jwt("bob")),
+            token if token.starts_with("operator-") => Ok(Principal::Operator {
+                name: "ada".into(),
+                scopes: token.split('-').filter_map(OperatorScope::parse).collect(),
+            }),
             id if id.starts_with("limited-") => Ok(Principal::ApiKey {
                 namespace: ns("shop"),
                 key_id: id.into(),

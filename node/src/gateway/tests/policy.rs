@@ -56,11 +56,11 @@ impl Caller {
             (Self::Anonymous, _) => reject_unless(allows_anonymous, 401),
             (Self::Key(_) | Self::OtherNamespace | Self::Operator, Policy::User) => Some(401),
             (Self::OtherNamespace, _) => Some(403),
-            (Self::Operator, Policy::OwnerOrAdmin) => None,
+            (Self::Operator, Policy::OwnerOrAdmin | Policy::Operator(_)) => None,
             (Self::Operator, _) => reject_unless(allows_anonymous || policy == Policy::Admin, 403),
             (Self::EndUser(_), Policy::User | Policy::Topic(_)) => None,
             (Self::EndUser(_), _) => reject_unless(allows_anonymous, 403),
-            (_, Policy::Admin) => Some(403),
+            (_, Policy::Admin | Policy::Operator(_)) => Some(403),
             (_, Policy::AnyCredential) => None,
             (Self::Key(key_scope) | Self::TokenOfKey(key_scope), _) => {
                 let has_required_scope = match policy {
@@ -69,7 +69,8 @@ impl Caller {
                     Policy::Topic(scope) => key_scope == scope,
                     _ => false,
                 };
-                reject_unless(has_required_scope || key_scope == Scope::Admin, 403)
+                let is_implied = key_scope == Scope::Admin && policy != Policy::Key(&[Scope::Keys]);
+                reject_unless(has_required_scope || is_implied, 403)
             }
         }
     }

@@ -1,8 +1,10 @@
 //! The operator's pages.
 
+use orama_proto::api::CreateKeyResponse;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::console::{self, Console};
-use orama_tests::{Deploy, Orama, guests};
+use orama_tests::{Deploy, Orama, await_record, guests};
+use reqwest::Method;
 use serde_json::json;
 
 const NEW_KEY: &str = "document.querySelector('dialog pre').innerText";
@@ -179,5 +181,81 @@ async fn operator_transfers_leadership_and_is_warned_about_a_lost_node() {
         "[...new Set([...document.querySelectorAll('td:nth-child(2)')].map(one => one.innerText))]";
     page.until(leaders, json!(["no leader"])).await;
     page.lacks("Transfer").await;
+    page.check().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn named_operators_see_their_name_and_only_what_their_scopes_allow() {
+    let node = console::node().start().await;
+    let shop = node.tenant("shop").await;
+    let create_operator = async |name: &str, scope: &str| {
+        let request = Some(json!({"name": name, "scopes": [scope]}));
+        let reply = node.admin(Method::POST, "/v1/admin/operators", request);
+        let created = reply.await.expect(201).json();
+        created["token"].as_str().unwrap().to_owned()
+    };
+    let ada = create_operator("ada", "admin").await;
+    let keys = "/v1/admin/namespaces/shop/keys";
+    let request = json!({"scopes": ["admin", "keys"]});
+    let as_ada = shop.with_credential(&ada);
+    let key = as_ada.json(Method::POST, keys, &request).await;
+    let key: CreateKeyResponse = key.expect(201).parse();
+    let developer = shop.with_credential(&key.api_key);
+    developer.deploy(Deploy::new("echo", &guests::echo())).await;
+    let request_id = developer.invoke("echo", "{}").await.request_id();
+    await_record(&developer, "echo", &request_id).await;
+
+    let mut page = Console::start(&node).await;
+    page.enter("credential", &create_operator("nightly", "backup").await)
+        .await;
+    page.press("Sign in").await;
+    page.sees("This token can only take backups").await;
+
+    // The browser logs every 403, so `check` fails if a page requests more than the scope allows.
+    page.sign_in(&create_operator("grace", "read").await).await;
+    page.sees("grace\nOperator: read").await;
+    for (path, shown, omitted) in [
+        ("cluster", "CPU by node", "Audit log"),
+        ("nodes", "Free disk", "Actions"),
+        ("groups", "Replicas", "Actions"),
+        ("backups", "Commands", "Backups by namespace"),
+        ("namespaces", "shop", "Create namespace"),
+        ("namespaces?tab=defaults", "Concurrency", "Edit limits"),
+        ("namespaces?name=shop", "Disk usage", "Suspend"),
+        (
+            "namespaces?name=shop&tab=keys",
+            "by operator:ada",
+            "Create key",
+        ),
+    ] {
+        page.visit(path).await;
+        page.sees(shown).await;
+        page.lacks(omitted).await;
+        page.check().await;
+    }
+    let (random_part, _) = key.api_key.split_once(':').unwrap();
+    let last_chars = &random_part[random_part.len() - 4..];
+    let row =
+        "[...document.querySelectorAll('tbody tr')[1].cells].map(cell => cell.innerText.trim())";
+    let row = page.value(row).await;
+    assert_eq!(row[1], key.id, "{row}");
+    assert_eq!(row[2], last_chars, "{row}");
+    assert!(row[3].as_str().unwrap().contains("keys"), "{row}");
+    assert_ne!(row[5], "–", "the key has been used: {row}");
+    page.visit("audit").await;
+    page.sees("You do not have access").await;
+    page.check().await;
+
+    page.expect_error("401");
+    let revoked = node.admin(Method::DELETE, "/v1/admin/operators/grace", None);
+    revoked.await.expect(200);
+    page.sees("The operator's token was revoked").await;
+    page.sign_in(&ada).await;
+    page.sees("ada\nOperator: admin").await;
+    page.sees("operator:ada").await;
+    page.sign_in(&shop.credential).await;
+    page.visit(&format!("invocation?request={request_id}"))
+        .await;
+    page.sees(&key.id).await;
     page.check().await;
 }

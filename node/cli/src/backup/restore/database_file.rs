@@ -122,7 +122,7 @@ pub(super) async fn restore_platform_database(
 ) -> Result<()> {
     let database = DatabaseFile::decrypt(store, chunks, PLATFORM_DATABASE)?;
     let path = ["admin", "restore", "platform"];
-    let merge = async |ops: Vec<SqlOp>| send(client, store, &path, &ops).await.map(drop);
+    let merge = async |ops: Vec<SqlOp>| send(client, store, &path, &[], &ops).await.map(drop);
     database
         .in_batches(SQL_TRANSACTION_OPS_MAX, read_dump, merge)
         .await

@@ -55,7 +55,8 @@ impl<'a> Target<'a> {
         [&namespace[..], last].concat()
     }
 
-    /// Restores everything. Returns a new API key if the old ones are not valid in this cluster.
+    /// Restores everything. Returns a new API key if the old ones are not valid in this cluster. `query` is sent with
+    /// the namespace's record.
     ///
     /// # Errors
     /// After an error the namespace stays in the state `restoring`.
@@ -63,10 +64,12 @@ impl<'a> Target<'a> {
         &self,
         app: &mut App,
         chunks: &[ChunkId],
+        query: &[(&str, &str)],
     ) -> Result<Option<String>> {
         let backup: NamespaceBackup = self.store.get_record(chunks, &self.owner)?;
         self.modules(&backup).await?;
-        let response = send(self.client, self.store, &self.path(&[]), &backup.record).await?;
+        let path = self.path(&[]);
+        let response = send(self.client, self.store, &path, query, &backup.record).await?;
         let restored: RestoredNamespace = response.parse()?;
         let mut parts = self.database(app, &backup).await?;
         for list in &backup.files {
@@ -127,7 +130,7 @@ impl<'a> Target<'a> {
                     parts.borrow_mut().insert(cid.clone());
                 }
             }
-            let sent = send(self.client, self.store, &path, &PlatformRows { rows }).await;
+            let sent = send(self.client, self.store, &path, &[], &PlatformRows { rows }).await;
             sent.map(drop)
         };
         database.in_batches(SQL_OPS_MAX, read_rows, write).await?;

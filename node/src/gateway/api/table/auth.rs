@@ -5,7 +5,8 @@ use orama_proto::api::auth::{
     WalletSession, WalletSettings,
 };
 use orama_proto::api::database::Done;
-use orama_proto::api::{CreateTokenRequest, KeyList, TokenResponse, WhoAmI};
+use orama_proto::api::{CreateTokenRequest, Revocation, TokenResponse, WhoAmI};
+use orama_proto::credentials::Signed;
 use serde_json::Value;
 
 use super::*;
@@ -21,9 +22,6 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/auth/whoami", AnyCredential, Audit::Read, LimitClass::Management)
         .calls("WhoAmI", handler!(|api, call| api.who_am_i(&call)))
         .returns("Returns the identity behind the request's credential.", &[(200, json::<WhoAmI>)]),
-    on(GET, "/v1/auth/keys", Owner, Audit::Read, LimitClass::Management)
-        .calls("OwnKeys", handler!(|api, call| api.own_keys(&call).await))
-        .returns("Lists the API keys of the namespace, without their secret values. Only the operator can change them.", &[(200, json::<KeyList>)]),
     on(POST, "/v1/auth/token", ANY_KEY, Audit::Sampled("token.exchange"), LimitClass::Standard)
         .calls("IssueToken", handler!(|api, call| api.issue_token(&call)))
         .returns("Exchanges an API key for a JWT that expires after 15 minutes.", &[(200, json::<TokenResponse>)]),
@@ -31,6 +29,12 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("IssueUsersToken", handler!(|api, call| api.issue_users_token(call).await))
         .takes(json::<CreateTokenRequest>)
         .returns("Issues a JWT for an end user whom your backend has authenticated.", &[(201, json::<TokenResponse>)]),
+    on(POST, "/v1/auth/revoke-tokens", OWNER_OR_KEYS, Audit::Change("token.revoke_all"), LimitClass::Standard)
+        .calls("RevokeTokens", handler!(|api, call| api.revoke_issued(&call, Signed::Tokens).await))
+        .returns("Invalidates all JWTs and wallet sessions that the namespace has issued, and closes their WebSockets.", &[(200, json::<Revocation>)]),
+    on(POST, "/v1/auth/revoke-urls", OWNER_OR_KEYS, Audit::Change("url.revoke_all"), LimitClass::Standard)
+        .calls("RevokeUrls", handler!(|api, call| api.revoke_issued(&call, Signed::Urls).await))
+        .returns("Invalidates all signed URLs of the namespace's files.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/auth/challenge", Public, END_USER, LimitClass::Standard)
         .calls("Challenge", handler!(|api, call| api.challenge(call).await))
         .takes(json::<ChallengeRequest>)

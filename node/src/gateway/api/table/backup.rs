@@ -8,35 +8,39 @@ use super::*;
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
-    on(GET, "/v1/admin/backup/keys", Admin, Audit::Request("backup.keys"), LimitClass::Standard)
+    on(GET, "/v1/admin/backup/keys", OPERATOR_BACKUP, Audit::Request("backup.keys"), LimitClass::Standard)
         .calls("BackupKeys", handler!(|api, call| api.backup_keys(&call).await))
         .with(&[BACKUP_KEY])
-        .returns("Exports the keys that hash API keys, encrypted with the backup key.", &[(200, content)]),
-    on(GET, "/v1/admin/backup/platform", Admin, Audit::Request("backup.platform"), LimitClass::Standard)
+        .returns("Exports the keys that hash API keys and sign URLs, encrypted with the backup key.", &[(200, content)]),
+    on(GET, "/v1/admin/backup/platform", OPERATOR_BACKUP, Audit::Request("backup.platform"), LimitClass::Standard)
         .calls("BackupPlatform", handler!(|api, _| api.backup_platform().await))
         .returns("Exports the platform's database, which holds usage and the audit log.", &[(200, database)]),
-    on(GET, "/v1/admin/backup/modules/{cid}", Admin, Audit::Sampled("backup.module"), LimitClass::Standard)
+    on(GET, "/v1/admin/backup/modules/{cid}", OPERATOR_BACKUP, Audit::Sampled("backup.module"), LimitClass::Standard)
         .calls("BackupModule", handler!(|api, call| api.backup_module(&call).await))
         .returns("Exports the module of a function.", &[(200, content)]),
-    on(GET, "/v1/admin/backup/namespaces/{namespace}", Admin, Audit::Request("namespace.backup"), LimitClass::Standard)
+    on(GET, "/v1/admin/backup/namespaces/{namespace}", OPERATOR_BACKUP, Audit::Request("namespace.backup"), LimitClass::Standard)
         .calls("BackupNamespace", handler!(|api, call| api.backup_namespace(&call).await))
         .with(&[BACKUP_KEY])
         .returns("Exports the functions, secrets and triggers of a namespace as one record.", &[(200, content)]),
-    on(GET, "/v1/admin/backup/namespaces/{namespace}/database", Admin, Audit::Request("backup.database"), LimitClass::Standard)
+    on(GET, "/v1/admin/backup/namespaces/{namespace}/database", OPERATOR_BACKUP, Audit::Request("backup.database"), LimitClass::Standard)
         .calls("BackupDatabase", handler!(|api, call| api.backup_database(&call).await))
         .returns("Exports the database of a namespace, including its queued events.", &[(200, database)]),
-    on(GET, "/v1/admin/backup/namespaces/{namespace}/files", Admin, Audit::Sampled("backup.file"), LimitClass::Standard)
+    on(GET, "/v1/admin/backup/namespaces/{namespace}/files", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFiles", handler!(|api, call| api.list_files(&api.as_owner(call).await?, true).await))
         .with(&[AFTER, query("snapshot_age", "Seconds since the database was exported. Leaves out content of KV and R2 that was freed well before that.")])
         .returns("Lists the files of a namespace.", &[(200, json::<FileList>)]),
-    on(GET, "/v1/admin/backup/namespaces/{namespace}/files/{cid}", Admin, Audit::Sampled("backup.file"), LimitClass::Standard)
+    on(GET, "/v1/admin/backup/namespaces/{namespace}/files/{cid}", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFile", handler!(|api, call| api.download(&api.as_owner(call).await?, false).await))
         .returns("Exports a file of a namespace.", &[(200, content)]),
     on(POST, "/v1/admin/restore/keys", Admin, Audit::Change("restore.keys"), LimitClass::Standard)
         .calls("RestoreKeys", handler!(|api, call| api.restore_keys(call).await))
         .with(&[BACKUP_KEY])
         .takes(content)
-        .returns("Makes an empty cluster accept the API keys of the cluster that was backed up.", &[(200, json::<RestoredKeys>)]),
+        .returns("Makes an empty cluster accept the API keys and signed URLs of the cluster that was backed up.", &[(200, json::<RestoredKeys>)]),
+    on(POST, "/v1/admin/restore/new-keys", Admin, Audit::Change("restore.keys"), LimitClass::Standard)
+        .calls("RestoreWithNewKeys", handler!(|api, call| api.restore_with_new_keys(call).await))
+        .takes(content)
+        .returns("Makes sure that the cluster shares no key with the cluster that was backed up.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/restore/platform", Admin, Audit::Sampled("restore.platform"), LimitClass::Standard)
         .calls("RestorePlatform", handler!(|api, call| api.restore_platform(call).await))
         .takes(content)
@@ -47,7 +51,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Uploads the module of a function, which must be restored within an hour.", &[(200, json::<RestoredModule>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}", Admin, Audit::FirstChange("namespace.restore"), LimitClass::Standard)
         .calls("RestoreNamespace", handler!(|api, call| api.restore_namespace(call).await))
-        .with(&[BACKUP_KEY])
+        .with(&[BACKUP_KEY, query("default_limits", "`1` gives an empty cluster the backup's default limits, even if it has new keys.")])
         .takes(content)
         .returns("Creates a paused namespace from an exported namespace record.", &[(201, json::<RestoredNamespace>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}/transaction", Admin, RESTORE_PART, LimitClass::Standard)

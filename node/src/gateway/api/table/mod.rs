@@ -23,8 +23,10 @@ mod database;
 mod events;
 mod functions;
 mod invoke;
+mod keys;
 mod namespaces;
 mod node;
+mod operators;
 mod parameters;
 mod pubsub;
 mod push;
@@ -35,6 +37,7 @@ mod workflows;
 use std::sync::LazyLock;
 
 use orama_proto::Scope;
+use orama_proto::credentials::OperatorScope;
 
 use crate::gateway::audit::Audit;
 use crate::gateway::policy::Policy::{
@@ -52,8 +55,13 @@ const ANY_KEY: Policy = Key(&Scope::ALL);
 const DEPLOY: Policy = Key(&[Scope::Deploy]);
 const DEPLOY_OR_READ: Policy = Key(&[Scope::Deploy, Scope::Read]);
 const INVOKE: Policy = Key(&[Scope::Invoke]);
+const OWNER_OR_KEYS: Policy = Key(&[Scope::Admin, Scope::Keys]);
 const PUBLISH: Policy = Key(&[Scope::Publish]);
 const READ: Policy = Key(&[Scope::Read]);
+const OPERATOR_BACKUP: Policy = Policy::Operator(&[OperatorScope::Backup]);
+const OPERATOR_READ: Policy = Policy::Operator(&[OperatorScope::Read]);
+const OPERATOR_READ_OR_BACKUP: Policy =
+    Policy::Operator(&[OperatorScope::Read, OperatorScope::Backup]);
 
 const APPLICATION: Audit = Audit::Exempt("application data, which changes at a high rate");
 const INVOCATION: Audit = Audit::Exempt("invocations are in the function's logs");
@@ -77,6 +85,8 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         storage::ROUTES,
         push::ROUTES,
         namespaces::ROUTES,
+        keys::ROUTES,
+        operators::ROUTES,
         backup::ROUTES,
         cluster::ROUTES,
         database::ROUTES,

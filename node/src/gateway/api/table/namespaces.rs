@@ -1,10 +1,10 @@
-//! Routes for namespaces and their limits, API keys and custom domains.
+//! Routes for namespaces and their limits, and custom domains.
 
 use orama_proto::api::quotas::{LimitList, RequestRateLimit, SetLimitsRequest};
 use orama_proto::api::sites::{DomainInfo, DomainList};
 use orama_proto::api::{
-    CreateKeyRequest, CreateKeyResponse, CreateNamespaceRequest, CreateNamespaceResponse,
-    CreateTokenRequest, KeyList, Message, NamespaceList, Revocation, TokenResponse,
+    CreateNamespaceRequest, CreateNamespaceResponse, CreateTokenRequest, Message, NamespaceList,
+    Revocation, TokenResponse,
 };
 
 use super::*;
@@ -18,7 +18,7 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("RequestRateLimit", handler!(|api, call| api.request_rate_limit(&call)))
         .returns("Returns the namespace's request limit. Only the operator can change it.", &[(200, json::<RequestRateLimit>)]),
 
-    on(GET, "/v1/admin/namespaces", Admin, Audit::Read, LimitClass::Standard)
+    on(GET, "/v1/admin/namespaces", OPERATOR_READ_OR_BACKUP, Audit::Read, LimitClass::Standard)
         .calls("ListNamespaces", handler!(|api, call| api.list_namespaces(&call).await))
         .returns("Lists all namespaces.", &[(200, json::<NamespaceList>)]),
     on(POST, "/v1/admin/namespaces", Admin, Audit::Change("namespace.create"), LimitClass::Standard)
@@ -40,35 +40,25 @@ pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/admin/namespaces/{namespace}/unsuspend", Admin, Audit::Change("namespace.unsuspend"), LimitClass::Standard)
         .calls("UnsuspendNamespace", handler!(|api, call| api.set_suspended(&call, false).await))
         .returns("Lifts the suspension of a namespace.", &[(200, json::<Message>)]),
-    on(GET, "/v1/admin/namespaces/{namespace}/limits", Admin, Audit::Read, LimitClass::Standard)
+    on(GET, "/v1/admin/namespaces/{namespace}/limits", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("Limits", handler!(|api, call| api.limits(&call).await))
         .returns("Returns the limits of a namespace and their current use.", &[(200, json::<LimitList>)]),
     on(PATCH, "/v1/admin/namespaces/{namespace}/limits", Admin, Audit::Change("limits.set"), LimitClass::Standard)
         .calls("SetLimits", handler!(|api, call| api.set_limits(call).await))
         .takes(json::<SetLimitsRequest>)
         .returns("Changes limits of a namespace, which override the defaults.", &[(200, json::<LimitList>)]),
-    on(GET, "/v1/admin/limits", Admin, Audit::Read, LimitClass::Standard)
+    on(GET, "/v1/admin/limits", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("Limits", handler!(|api, call| api.limits(&call).await))
         .returns("Returns the default limits of namespaces.", &[(200, json::<LimitList>)]),
     on(PATCH, "/v1/admin/limits", Admin, Audit::Change("limits.set"), LimitClass::Standard)
         .calls("SetLimits", handler!(|api, call| api.set_limits(call).await))
         .takes(json::<SetLimitsRequest>)
         .returns("Changes default limits. Each applies to every namespace separately.", &[(200, json::<LimitList>)]),
-    on(GET, "/v1/admin/namespaces/{namespace}/keys", Admin, Audit::Read, LimitClass::Standard)
-        .calls("ListKeys", handler!(|api, call| api.list_keys(&call).await))
-        .returns("Lists the API keys of a namespace, without their secret values.", &[(200, json::<KeyList>)]),
-    on(POST, "/v1/admin/namespaces/{namespace}/keys", Admin, Audit::Change("key.issue"), LimitClass::Standard)
-        .calls("CreateKey", handler!(|api, call| api.create_key(call).await))
-        .takes(json::<CreateKeyRequest>)
-        .returns("Creates an API key. The body is optional.", &[(201, json::<CreateKeyResponse>)]),
-    on(DELETE, "/v1/admin/namespaces/{namespace}/keys/{id}", Admin, Audit::Change("key.revoke"), LimitClass::Standard)
-        .calls("RevokeKey", handler!(|api, call| api.revoke_key(&call).await))
-        .returns("Revokes an API key.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/admin/namespaces/{namespace}/tokens", Admin, Audit::Request("token.issue"), LimitClass::Standard)
         .calls("CreateToken", handler!(|api, call| api.create_token(call).await))
         .takes(json::<CreateTokenRequest>)
         .returns("Issues a JWT for an end user of the namespace.", &[(201, json::<TokenResponse>)]),
-    on(GET, "/v1/admin/domains", Admin, Audit::Read, LimitClass::Standard)
+    on(GET, "/v1/admin/domains", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("ListDomains", handler!(|api, call| api.list_domains(&call).await))
         .returns("Lists the custom domains.", &[(200, json::<DomainList>)]),
     on(POST, "/v1/admin/domains", Admin, Audit::Change("domain.add"), LimitClass::Standard)

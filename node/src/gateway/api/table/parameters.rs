@@ -244,7 +244,7 @@ pub(super) const AUDIT_PARAMS: &[Parameter] = &[
     ),
     query(
         "principal",
-        "Only this actor: the id or label of an API key, or `operator`.",
+        "Only this actor: the id or label of an API key, `operator:NAME`, or `operator` for all operators.",
     ),
     query("resource", "Only this resource."),
     query("result", "`success` or `failure`."),

@@ -34,14 +34,14 @@ pub(super) const ROUTES: &[Route] = &[
         .with(AUDIT_PARAMS)
         .returns("Lists audit records, newest first: those of the key's namespace, or all of them for the operator.", &[(200, json::<AuditPage>)]),
 
-    on(GET, "/v1/admin/usage", Admin, Audit::Read, LimitClass::Standard)
+    on(GET, "/v1/admin/usage", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("Usage", handler!(|api, call| api.usage(&call).await))
         .returns("Returns the disk usage of each namespace.", &[(200, json::<UsageList>)]),
-    on(GET, "/v1/admin/usage/{month}", Admin, Audit::Read, LimitClass::Standard)
+    on(GET, "/v1/admin/usage/{month}", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("MonthlyUsage", handler!(|api, call| api.monthly_usage(&call).await))
         .with(USAGE_PARAMS)
         .returns("Reports what namespaces used in a month, including deleted namespaces.", &[(200, json::<UsageReport>)]),
-    on(GET, "/v1/admin/stats", Admin, Audit::Read, LimitClass::Standard)
+    on(GET, "/v1/admin/stats", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("ClusterStats", handler!(|api, call| api.cluster_stats(&call).await))
         .with(CLUSTER_STATS_PARAMS)
         .returns("Returns the traffic and the nodes' load for each minute of the last hour, and the busiest namespaces.", &[(200, json::<ClusterStats>)]),

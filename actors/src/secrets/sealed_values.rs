@@ -1,0 +1,93 @@
+//! Stores encrypted secrets and settings, while the namespace's data key may be rotating.
+
+use std::sync::Arc;
+
+use orama_cluster::{NamespaceEntry, ProposeError};
+use orama_proto::command::{MetaCommand, MetaRejection};
+use orama_proto::credentials::{CredentialCommand, SealedSlot};
+use orama_proto::sealed::SealedValue;
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, Namespace, RequestId, SecretName};
+use zeroize::Zeroizing;
+
+use super::api_error;
+use super::vault::Vaults;
+use crate::errors;
+use crate::metadata::Metadata;
+
+/// A rotation changes the stored data key twice, so only rotations in a tight loop can use up these attempts.
+const ATTEMPTS_MAX: usize = 32;
+
+/// Encrypts a value with the namespace's current data key, and stores it. It does not wait for the other nodes: call
+/// [`Metadata::settle`] after the last value.
+pub(crate) async fn store_sealed(
+    meta: &Metadata,
+    vaults: &Vaults,
+    request_id: &RequestId,
+    namespace: &Namespace,
+    slot: SealedSlot,
+    name: &SecretName,
+    value: &Zeroizing<Vec<u8>>,
+) -> Result<(), ApiError> {
+    let mut entry = meta.namespace_confirmed(namespace).await?;
+    for _ in 0..ATTEMPTS_MAX {
+        let sealed = vaults.seal(&entry, name, value).await;
+        let sealed = sealed.map_err(|error| api_error(&error))?;
+        let command = put_command(meta, &entry, slot, name.clone(), sealed);
+        match meta.propose(request_id, command).await {
+            Err(ProposeError::Rejected(MetaRejection::Conflict { .. })) => {
+                entry = entry_after_conflict(meta, &entry).await?;
+            }
+            result => return result.map(drop).map_err(errors::propose),
+        }
+    }
+    Err(errors::unavailable(
+        "the namespace's data key is being rotated repeatedly; nothing was changed",
+    ))
+}
+
+/// The entry that has replaced `stale`. A namespace that was deleted and created again counts as missing.
+async fn entry_after_conflict(
+    meta: &Metadata,
+    stale: &NamespaceEntry,
+) -> Result<Arc<NamespaceEntry>, ApiError> {
+    if meta.existing_namespace(&stale.name)?.data_key == stale.data_key {
+        meta.catch_up().await?;
+    }
+    let entry = meta.namespace(&stale.name);
+    let entry = entry.filter(|entry| entry.created_at == stale.created_at);
+    entry.ok_or_else(|| errors::not_found("namespace", stale.name.as_str()))
+}
+
+fn put_command(
+    meta: &Metadata,
+    entry: &NamespaceEntry,
+    slot: SealedSlot,
+    name: SecretName,
+    value: SealedValue,
+) -> MetaCommand {
+    let namespace = entry.name.clone();
+    if entry.data_key.has_rotated() || meta.topology().all_nodes_support(Release::KEY_ROTATION) {
+        return MetaCommand::Credentials(CredentialCommand::PutSealed {
+            namespace,
+            data_key: entry.data_key.clone(),
+            slot,
+            name,
+            value,
+            replaces: None,
+        });
+    }
+    // Older nodes know only these commands, which are rejected once the data key has rotated.
+    match slot {
+        SealedSlot::Secret => MetaCommand::PutSecret {
+            namespace,
+            name,
+            value,
+        },
+        SealedSlot::Setting => MetaCommand::PutSetting {
+            namespace,
+            name,
+            value,
+        },
+    }
+}

@@ -1,0 +1,91 @@
+//! `orama key …`: API keys, and the cluster's own keys.
+
+mod api_keys;
+mod data_keys;
+
+use clap::Subcommand;
+use orama_proto::api::MasterKeyStatus;
+
+use super::App;
+use super::admin::admin_client;
+use super::client::Response;
+use super::error::Result;
+use super::signing;
+use super::table::Table;
+
+/// `orama key …`
+#[derive(Debug, Subcommand)]
+pub enum KeyCommand {
+    /// Create an API key for a namespace and print it
+    ///
+    /// Without the admin token, this needs an API key with the scope `keys`. The new key is then its child: it has no
+    /// more scopes, expires no later, and is revoked with it.
+    Create(api_keys::CreateArgs),
+    /// List API keys; the keys themselves are never shown
+    #[command(visible_alias = "ls")]
+    List(api_keys::ListArgs),
+    /// Revoke API keys, with the keys that they created
+    Revoke(api_keys::RevokeArgs),
+    /// Re-wrap every data key under the node's active master key
+    RotateMaster,
+    /// Replace the data keys that encrypt secrets: of all namespaces, or of the one in --namespace
+    ///
+    /// Secrets stay available meanwhile. Repeat the command if it is interrupted.
+    RotateData,
+    /// Show which master keys are still in use, and the age of the data keys
+    MasterStatus,
+    /// Replace the keys that sign tokens and file URLs
+    ///
+    /// What the earlier keys signed works until they retire, including URLs without an expiry. API keys are not
+    /// affected.
+    RotateSigning(signing::RotateArgs),
+    /// Show the keys that sign and verify tokens and file URLs
+    SigningStatus,
+}
+
+pub async fn run(app: &mut App, command: KeyCommand) -> Result<()> {
+    match command {
+        KeyCommand::Create(args) => api_keys::create(app, args).await,
+        KeyCommand::List(args) => api_keys::list(app, args).await,
+        KeyCommand::Revoke(args) => api_keys::revoke(app, args).await,
+        KeyCommand::RotateMaster => {
+            let (_, client) = admin_client(app)?;
+            app.out
+                .progress("Re-wrapping data keys under the active master key...");
+            let path = ["admin", "master-key", "rotate"];
+            let body = serde_json::json!({});
+            let response = client.post(&path, &body).await?;
+            print_master_keys(app, &response, true)
+        }
+        KeyCommand::RotateData => data_keys::rotate(app).await,
+        KeyCommand::RotateSigning(args) => signing::rotate(app, args).await,
+        KeyCommand::SigningStatus => signing::status(app).await,
+        KeyCommand::MasterStatus => {
+            let (_, client) = admin_client(app)?;
+            let response = client.get(&["admin", "master-key"], &[]).await?;
+            print_master_keys(app, &response, false)
+        }
+    }
+}
+
+fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Result<()> {
+    app.out.response(response, |out, status: MasterKeyStatus| {
+        if rotated {
+            out.line(format!("Re-wrapped {} key(s).", status.rewrapped))?;
+        }
+        out.line(format!("Active master key: {}", status.active))?;
+        data_keys::print_status(out, &status)?;
+        let mut table = Table::new(&["MASTER KEY", "WRAPS", "STATE"]);
+        for (id, wraps) in &status.wrapped_by {
+            let state = if *id == status.active {
+                "active"
+            } else if *wraps > 0 {
+                "still needed"
+            } else {
+                "may be removed"
+            };
+            table.row([id.clone(), wraps.to_string(), state.to_owned()]);
+        }
+        out.table(&table, "Nothing is wrapped yet.")
+    })
+}

@@ -1,0 +1,317 @@
+//! `orama key create`, `list` and `revoke`, with the admin token or with an API key.
+
+use std::time::Duration;
+
+use clap::Args;
+use orama_proto::api::{
+    CreateKeyRequest, CreateKeyResponse, KeyInfo, KeyList, KeyRevocation, RevokeKeyRequest,
+};
+use orama_proto::{Scope, Timestamp};
+
+use crate::admin::{admin_client, parse_namespace, print_confirmation, scope_names};
+use crate::args::lifetime;
+use crate::client::{Client, Response};
+use crate::error::{ApiFailure, CliError, Result};
+use crate::output::{last_used, short_time};
+use crate::table::Table;
+use crate::target::Target;
+use crate::{App, prompt};
+
+const KEY_PREFIX: &str = "ak_";
+
+/// `orama key create`
+#[derive(Debug, Args)]
+pub struct CreateArgs {
+    /// A label, shown by `orama key list`
+    #[arg(long, default_value = "", hide_default_value = true)]
+    label: String,
+    /// Comma-separated scopes: admin (all but keys), deploy, invoke, publish, read, keys [default: admin, or the creating key's scopes without keys]
+    #[arg(long = "scope", value_name = "SCOPE", value_delimiter = ',', value_parser = scope)]
+    scopes: Vec<Scope>,
+    /// Key lifetime, such as 90d [default: no expiry, or that of the creating key]
+    #[arg(long, alias = "lives", value_name = "TIME", value_parser = lifetime)]
+    expires_in: Option<Duration>,
+}
+
+/// `orama key list`
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// List the keys of all namespaces, or of the one given by --namespace (requires the admin token)
+    #[arg(long)]
+    all: bool,
+    /// Only keys created by this operator or key, and keys whose creator is unknown; `operator` is the admin token
+    #[arg(long, value_name = "ACTOR", requires = "all")]
+    created_by: Option<String>,
+    /// Only keys created since this time: 12h (ago), 2026-01-31 or 2026-01-31T18:00:00Z
+    #[arg(long, value_name = "TIME", requires = "all")]
+    since: Option<String>,
+}
+
+/// `orama key revoke`
+#[derive(Debug, Args)]
+pub struct RevokeArgs {
+    /// The key ids, from `orama key list`
+    #[arg(value_name = "ID", required_unless_present = "stdin")]
+    ids: Vec<String>,
+    /// Read the key itself from stdin, and revoke it without asking
+    #[arg(long, conflicts_with = "ids")]
+    pub stdin: bool,
+    /// Also invalidate the user tokens and signed URLs that the key issued
+    #[arg(long)]
+    leaked: bool,
+    /// Skip the confirmation prompt
+    #[arg(long, short)]
+    force: bool,
+}
+
+fn scope(text: &str) -> Result<Scope, String> {
+    let known = Scope::ALL.map(Scope::as_str).join(", ");
+    Scope::parse(text).ok_or(format!("expected one of {known}"))
+}
+
+/// Calls an operator's routes if there is an admin token, and otherwise a tenant's routes with the API key.
+struct KeyClient {
+    target: Target,
+    client: Client,
+    is_operator: bool,
+}
+
+impl KeyClient {
+    fn new(app: &App) -> Result<Self> {
+        let target = app.target()?;
+        let admin_token = target.require_admin();
+        let is_operator = admin_token.is_ok();
+        let token = admin_token.or_else(|missing| target.credential().ok_or(missing))?;
+        Ok(Self {
+            client: Client::new(target.url.clone(), Some(token))?,
+            target,
+            is_operator,
+        })
+    }
+
+    /// The path of the namespace's keys.
+    fn path(&self) -> Result<Vec<&str>> {
+        if !self.is_operator {
+            return Ok(vec!["auth", "keys"]);
+        }
+        let namespace = self.target.namespace()?;
+        parse_namespace(namespace)?;
+        Ok(vec!["admin", "namespaces", namespace, "keys"])
+    }
+
+    async fn delete(&self, id: &str) -> Result<Response> {
+        let mut path = self.path()?;
+        path.push(id);
+        self.client.delete(&path).await
+    }
+
+    async fn revoke(&self, body: &RevokeKeyRequest) -> Result<Response> {
+        let root = if self.is_operator { "admin" } else { "auth" };
+        let path = [root, "keys", "revoke"];
+        self.client.post(&path, body).await.map_err(mention_release)
+    }
+
+    async fn revoke_id(&self, id: &str, leaked: bool) -> Result<Response> {
+        let namespace = self.target.namespace().ok();
+        // Older nodes have only this route.
+        if self.is_operator && namespace.is_some() && !leaked {
+            return self.delete(id).await;
+        }
+        let body = RevokeKeyRequest {
+            id: Some(id.to_owned()),
+            api_key: None,
+            namespace: namespace.map(str::to_owned),
+            leaked,
+        };
+        self.revoke(&body).await
+    }
+}
+
+/// Adds a hint to the errors with which an older node rejects a route that it lacks.
+fn mention_release(mut error: CliError) -> CliError {
+    if let CliError::Api(ApiFailure {
+        status: 404 | 405,
+        advice,
+        ..
+    }) = &mut error
+    {
+        *advice = Some(
+            "nothing was changed; if the gateway is older than 0.3.1, it lacks this feature".into(),
+        );
+    }
+    error
+}
+
+pub async fn create(app: &mut App, args: CreateArgs) -> Result<()> {
+    let keys = KeyClient::new(app)?;
+    let body = CreateKeyRequest {
+        label: args.label,
+        scopes: Some(args.scopes).filter(|scopes| !scopes.is_empty()),
+        expires_in: args.expires_in.map(|ttl| ttl.as_secs()),
+    };
+    let mut result = keys.client.post(&keys.path()?, &body).await;
+    if !keys.is_operator {
+        result = result.map_err(mention_release);
+    }
+    let response = result?;
+    let created: CreateKeyResponse = response.parse()?;
+    // An older gateway ignores scopes and expiry, and has created a key with full access.
+    if (body.scopes.is_some() || body.expires_in.is_some()) && created.scopes.is_empty() {
+        keys.delete(&created.id).await?;
+        return Err(CliError::Failed(format!(
+            "{} runs an older release that does not support key scopes or expiry; no key was created",
+            keys.client.url()
+        )));
+    }
+    let text = format!(
+        "Key {} of namespace {:?} created.\nAPI key (shown only now): {}",
+        created.id, created.namespace, created.api_key
+    );
+    app.out.body_or_line(&response, text)
+}
+
+pub async fn list(app: &mut App, args: ListArgs) -> Result<()> {
+    if args.all {
+        let response = fetch_all(app, &args).await?;
+        return print_list(app, &response, &args, "No API keys match.");
+    }
+    let keys = KeyClient::new(app)?;
+    let response = keys.client.get(&keys.path()?, &[]).await?;
+    let namespace = keys.target.namespace().unwrap_or_default();
+    print_list(
+        app,
+        &response,
+        &args,
+        &format!("No API keys in namespace {namespace:?}."),
+    )
+}
+
+async fn fetch_all(app: &mut App, args: &ListArgs) -> Result<Response> {
+    // The flag is only a filter here, so it must not conflict with an API key that the operator has set.
+    let namespace = app.global.namespace.take();
+    let (_, client) = admin_client(app)?;
+    let filters = [
+        ("namespace", namespace.as_deref()),
+        ("created_by", args.created_by.as_deref()),
+        ("since", args.since.as_deref()),
+    ];
+    let query: Vec<(&str, &str)> = filters
+        .into_iter()
+        .filter_map(|(name, value)| Some((name, value?)))
+        .collect();
+    let result = client.get(&["admin", "keys"], &query).await;
+    result.map_err(mention_release)
+}
+
+fn print_list(app: &mut App, response: &Response, args: &ListArgs, empty: &str) -> Result<()> {
+    let list: KeyList = response.parse()?;
+    let mut table = Table::new(&[
+        "ID",
+        "LABEL",
+        "CREATED",
+        "SCOPES",
+        "ENDS",
+        "KEY",
+        "CREATED BY",
+        "LAST USED",
+    ]);
+    for key in &list.keys {
+        table.row(row(key));
+    }
+    app.out
+        .json_or(&response.body, |out| out.table(&table, empty))?;
+    if list.last_used_incomplete {
+        app.out.warn(
+            "a node did not report its last uses, so a key may have been used later than shown",
+        );
+    }
+    if args.created_by.is_some() && list.keys.iter().any(|key| key.created_by.is_none()) {
+        app.out
+            .warn("the list includes keys from before release 0.3.1, whose creator is unknown");
+    }
+    Ok(())
+}
+
+fn row(key: &KeyInfo) -> [String; 8] {
+    let mut scopes = key.scopes.clone();
+    scopes.extend(key.manages_keys.then_some(Scope::Keys));
+    let expiry = match key.expires_at {
+        Some(at) if at <= Timestamp::now() => format!("{} (expired)", short_time(at)),
+        Some(at) => short_time(at),
+        None => "-".to_owned(),
+    };
+    let last_chars = key.last_chars.as_deref().unwrap_or_default();
+    [
+        key.id.clone(),
+        key.label.clone(),
+        short_time(key.created_at),
+        scope_names(&scopes),
+        expiry,
+        format!("{KEY_PREFIX}…{last_chars}:{}", key.namespace),
+        key.created_by.as_deref().unwrap_or("unknown").to_owned(),
+        last_used(key.last_used),
+    ]
+}
+
+pub async fn revoke(app: &mut App, args: RevokeArgs) -> Result<()> {
+    if args.ids.iter().any(|id| id.contains(KEY_PREFIX)) {
+        return Err(CliError::Usage(
+            "this is an API key, not the id of one, and nothing was revoked; pass the key on stdin to \
+             `orama key revoke --stdin --leaked`"
+                .into(),
+        ));
+    }
+    let keys = KeyClient::new(app)?;
+    if args.stdin {
+        return revoke_value(app, &keys, args.leaked).await;
+    }
+    let question = format!(
+        "Revoke {} of {}?",
+        args.ids.join(", "),
+        keys.target.location()
+    );
+    prompt::confirm(app, args.force, &question).await?;
+    let mut revoked = Vec::new();
+    let mut failure = None;
+    for id in &args.ids {
+        if revoked.contains(id) {
+            continue;
+        }
+        match keys.revoke_id(id, args.leaked).await {
+            Ok(response) => {
+                // An older node does not list descendants.
+                let result = response.parse::<KeyRevocation>().unwrap_or_default();
+                revoked.extend(result.descendants);
+                revoked.push(id.clone());
+                print_confirmation(app, &response, format!("Key {id:?} revoked."))?;
+            }
+            // One wrong id must not leave the remaining keys valid.
+            Err(error) => {
+                if let Some(earlier) = failure.replace(error.at(id)) {
+                    app.out.warn(earlier);
+                }
+            }
+        }
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+async fn revoke_value(app: &mut App, keys: &KeyClient, leaked: bool) -> Result<()> {
+    let value = prompt::credential(app, "API key to revoke").await?;
+    if !value.starts_with(KEY_PREFIX) {
+        return Err(CliError::Usage(format!(
+            "the input is not an API key, which starts with {KEY_PREFIX}; nothing was revoked"
+        )));
+    }
+    let body = RevokeKeyRequest {
+        api_key: Some(value.as_str().to_owned()),
+        leaked,
+        ..RevokeKeyRequest::default()
+    };
+    let response = keys.revoke(&body).await?;
+    print_confirmation(app, &response, "Key revoked.".to_owned())
+}
+
+#[cfg(test)]
+#[path = "api_keys_tests.rs"]
+mod tests;
