@@ -537,6 +537,23 @@ def commands() -> None:
     objects = render(*bucket, "restore.enabled=true", "backup.serviceAccount.name=mine")
     account = objects[f"Job/{name}-restore"]["spec"]["template"]["spec"]["serviceAccountName"]
     check(account == "mine" and "ServiceAccount/mine" not in objects, "an existing ServiceAccount")
+
+    def token_sources(pod: dict) -> set[tuple[str, str]]:
+        variables = [v for one in pod["initContainers"] + pod["containers"] for v in one["env"]]
+        sources = [v["valueFrom"]["secretKeyRef"] for v in variables if v["name"] == "ORAMA_ADMIN_TOKEN"]
+        return {(source["name"], source["key"]) for source in sources}
+
+    admin = {(f"{name}-keys", "admin-token")}
+    for secret, expected in [("", admin), ("nightly", {("nightly", "ORAMA_ADMIN_TOKEN")})]:
+        objects = render(*bucket, "backup.enabled=true", f"backup.tokenSecret={secret}")
+        pod = objects[f"CronJob/{name}-backup"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]
+        check(token_sources(pod) == expected, f"the backup's token: {token_sources(pod)}")
+        check(token_sources(objects[f"Pod/{name}-test"]["spec"]) == admin, "the Helm test's token")
+    objects = render(*bucket, "restore.enabled=true", "restore.newKeys=true", "backup.tokenSecret=nightly")
+    template = objects[f"Job/{name}-restore"]["spec"]["template"]
+    check(token_sources(template["spec"]) == admin, "a restore uses an operator that the new cluster lacks")
+    check(steps(objects, template)[-1] == "restore s3://b/p --new-keys", "a drill keeps the original keys")
+
     refused("backup.enabled=true", bucket[1], saying="exactly one location")
     refused("backup.enabled=true", *bucket, "backup.existingClaim=disk", saying="exactly one location")
     refused("restore.enabled=true", bucket[0], saying="ORAMA_BACKUP_KEY")

@@ -82,7 +82,7 @@ fullnameOverride: ""
 secrets:
   # An existing Secret with these keys:
   #   master-key: 32 bytes in base64, or id:base64 pairs separated by commas
-  #   admin-token
+  #   admin-token: two tokens separated by a space during a rotation
   #   cluster-secret: unless cluster.enabled is false; two values separated by a comma during a rotation
   # When empty, the chart generates a Secret at the first install and keeps it on upgrade and uninstall.
   #
@@ -183,6 +183,9 @@ backup:
   # A Secret whose keys become environment variables: ORAMA_BACKUP_KEY and, for a bucket, AWS_ACCESS_KEY_ID,
   # AWS_SECRET_ACCESS_KEY, AWS_REGION and AWS_ENDPOINT_URL.
   existingSecret: ""
+  # A Secret whose key ORAMA_ADMIN_TOKEN holds the token of an operator with the scope `backup`. When empty, backups
+  # use the admin token. A restore always uses the admin token.
+  tokenSecret: ""
   # The remaining keys apply to the backup pods and to the restore pod.
   resources: {}
   # Their own ServiceAccount, for example with an IAM role for the bucket. By default they use that of the namespace.
@@ -203,6 +206,8 @@ restore:
   enabled: false
   # A name from `orama backup list`. Defaults to the newest backup.
   from: ""
+  # For drills: shares no API key or signing key with the original cluster. The Job's log shows the new API keys.
+  newKeys: false
 
 persistence:
   # Volume size per member. Each database has up to three replicas. A replica needs the size of the database, a

@@ -23,7 +23,8 @@ spec:
 {{- end -}}
 
 {{- /* The pod spec. `steps` lists the name and arguments of each command. Each step is a container of its own,
-because the image has no shell. `withBackup` adds the backup's Secret, variables and volumes. */}}
+because the image has no shell. `withBackup` adds the backup's Secret, variables and volumes. `tokenSecret` names a
+Secret whose token replaces the admin token. */}}
 {{- define "orama.commandPod" -}}
 restartPolicy: Never
 automountServiceAccountToken: false
@@ -93,8 +94,8 @@ tolerations:
     - name: ORAMA_ADMIN_TOKEN
       valueFrom:
         secretKeyRef:
-          name: {{ include "orama.secretName" . | quote }}
-          key: admin-token
+          name: {{ .tokenSecret | default (include "orama.secretName" .) | quote }}
+          key: {{ empty .tokenSecret | ternary "admin-token" "ORAMA_ADMIN_TOKEN" }}
   {{- if .withBackup }}
     {{- with .Values.backup.extraEnv }}
     {{- toYaml . | nindent 4 }}

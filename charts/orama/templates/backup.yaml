@@ -31,12 +31,15 @@ spec:
       # Each attempt reuses the data that the previous attempt wrote.
       backoffLimit: 3
       template:
-        {{- include "orama.backupPod" (merge (dict "steps" $steps) .) | nindent 8 }}
+        {{- include "orama.backupPod" (merge (dict "steps" $steps "tokenSecret" $backup.tokenSecret) .) | nindent 8 }}
 {{- end }}
 {{- if .Values.restore.enabled }}
 {{- $restore := list "restore" "restore" $place }}
 {{- with .Values.restore.from }}
 {{- $restore = concat $restore (list "--from" .) }}
+{{- end }}
+{{- if .Values.restore.newKeys }}
+{{- $restore = append $restore "--new-keys" }}
 {{- end }}
 {{- $steps := list (list "wait" "cluster" "status" "--wait=30m") $restore }}
 apiVersion: batch/v1
