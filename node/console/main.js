@@ -10,6 +10,8 @@ import { empty, errorState, header } from "./ui/page.js";
 
 const app = /** @type {HTMLElement} */ (document.getElementById("app"));
 const HEARTBEAT_MILLIS = 10_000;
+/** @type {Partial<Record<Permission, string>>} */
+const TOKENS = { operator: "an operator's token with full access", observer: "an operator's token" };
 const imported = new Set();
 let visit = new AbortController();
 let shownPath = "";
@@ -70,9 +72,7 @@ async function page(route, view) {
     imported.add(route);
     return module.default(view);
   }
-  const needs = route.needs.map((need) =>
-    need === "operator" ? "the admin token" : `an API key with the scope ${need}`,
-  );
+  const needs = route.needs.map((need) => TOKENS[need] ?? `an API key with the scope ${need}`);
   const signIn = h("a.button", { href: link("sign-in") }, "Sign in");
   return [header(route.title), empty("You do not have access", `This page needs ${needs.join(", or ")}.`, signIn)];
 }

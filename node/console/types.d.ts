@@ -28,8 +28,8 @@ declare global {
   type Attributes = { [name: string]: unknown; style?: Record<string, string | number> };
   type ElementOf<S> = HTMLElementTagNameMap[Tag<S> & keyof HTMLElementTagNameMap];
   type Tone = "good" | "warn" | "bad" | "info" | "neutral";
-  /** A scope of the API key, or `operator` for the admin token. */
-  type Permission = Schemas["Scope"] | "operator";
+  /** A scope of the API key, `operator` for an operator with full access, or `observer` for any operator. */
+  type Permission = Schemas["Scope"] | "operator" | "observer";
 
   interface SendOptions {
     params?: Query;

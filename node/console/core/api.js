@@ -1,5 +1,5 @@
 // The client of the public API.
-import { credential, events, signOut } from "./session.js";
+import { credential, events, operatorName, signOut } from "./session.js";
 
 /** How long the node may take for a trivial request. */
 const TIMEOUT_MILLIS = 5000;
@@ -98,7 +98,8 @@ export function client(signal, credentialKind) {
     }
     if (response.ok || options.anyStatus) return response;
     if (response.status === 401 && secret && secret === credential(kind)) {
-      const reason = kind === "key" ? "API key was revoked or has expired" : "admin token has changed";
+      const revocable = kind === "key" ? "API key" : operatorName() && "operator's token";
+      const reason = revocable ? `${revocable} was revoked or has expired` : "admin token has changed";
       signOut([kind], `The ${reason}. Sign in again.`);
     }
     throw new ApiError(response.status, await response.json().catch(() => ({})));

@@ -3,7 +3,7 @@ import { button } from "../ui/form.js";
 import { icon } from "../ui/icons.js";
 import { fill, h } from "./dom.js";
 import { ROUTES, SECTIONS } from "./routes.js";
-import { can, credential, events, namespace, scopes, signOut } from "./session.js";
+import { can, credential, events, namespace, operatorName, operatorScopes, scopes, signOut } from "./session.js";
 import { link } from "./view.js";
 
 const root = document.documentElement;
@@ -33,6 +33,10 @@ events.addEventListener("connection", (event) => {
   fill(banner, !isBack && [icon("warning"), "The node is not responding. This page will continue when it is back."]);
 });
 
+/** @param {string} name @param {string} label @param {string[]} granted */
+const identity = (name, label, granted) =>
+  name && h("div.identity", h("strong", name), h("span", `${label}: ${granted.join(", ")}`));
+
 /** @param {import("./routes.js").Route} [current] */
 export function drawSidebar(current) {
   /** @param {string} path @param {string} title */
@@ -55,8 +59,10 @@ export function drawSidebar(current) {
     button("Switch between light and dark", switchTheme, { icon: "theme", kind: "icon" }),
     button("Sign out", () => signOut(["key", "admin"]), { icon: "sign-out", kind: "icon" }),
   );
-  const identity =
-    namespace() && h("div.identity", h("strong", namespace()), h("span", `Scopes: ${scopes().join(", ")}`));
-  fill(sidebar, identity, sections, h("div.last", missing && entry("sign-in", missing), tools));
+  const identities = [
+    identity(namespace(), "Scopes", scopes()),
+    identity(operatorName(), "Operator", operatorScopes()),
+  ];
+  fill(sidebar, identities, sections, h("div.last", missing && entry("sign-in", missing), tools));
   openMenu(false);
 }

@@ -24,11 +24,11 @@ const table = [
   ["Security", "secrets", "Secrets", ["admin"], () => import("../pages/secrets/index.js")],
   ["Security", "access", "Access", ["read"], () => import("../pages/access/index.js")],
   ["Security", "audit", "Audit log", ["admin", "operator"], () => import("../pages/audit/index.js")],
-  ["Operator", "cluster", "Cluster", ["operator"], () => import("../pages/operator/cluster.js")],
-  ["Operator", "nodes", "Nodes", ["operator"], () => import("../pages/operator/nodes.js")],
-  ["Operator", "groups", "Raft groups", ["operator"], () => import("../pages/operator/groups.js")],
-  ["Operator", "namespaces", "Namespaces", ["operator"], () => import("../pages/operator/namespaces.js")],
-  ["Operator", "backups", "Backups", ["operator"], () => import("../pages/operator/backups.js")],
+  ["Operator", "cluster", "Cluster", ["observer"], () => import("../pages/operator/cluster.js")],
+  ["Operator", "nodes", "Nodes", ["observer"], () => import("../pages/operator/nodes.js")],
+  ["Operator", "groups", "Raft groups", ["observer"], () => import("../pages/operator/groups.js")],
+  ["Operator", "namespaces", "Namespaces", ["observer"], () => import("../pages/operator/namespaces.js")],
+  ["Operator", "backups", "Backups", ["observer"], () => import("../pages/operator/backups.js")],
 ];
 
 export const SECTIONS = ["Monitor", "Data", "Security", "Operator"];

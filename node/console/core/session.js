@@ -17,16 +17,25 @@ export const namespace = () => stored.key?.identity.namespace ?? "";
 
 export const scopes = () => stored.key?.identity.scopes ?? [];
 
+/** The name of the operator. The admin token has none. */
+export const operatorName = () => stored.admin?.identity.operator ?? "";
+
+export const operatorScopes = () => stored.admin?.identity.operator_scopes ?? [];
+
+/** @param {Permission} need */
+function has(need) {
+  if (need === "observer") return !!stored.admin;
+  if (need === "operator") return !!stored.admin && (!operatorName() || operatorScopes().includes("admin"));
+  return scopes().includes(need) || (need !== "keys" && scopes().includes("admin"));
+}
+
 /**
- * Whether the tab has any of these permissions. The scope `admin` includes the other scopes.
+ * Whether the tab has any of these permissions. The scope `admin` includes the other scopes, except `keys`.
  * @param {Permission[]} permissions
  */
-export const can = (...permissions) =>
-  permissions.some((need) =>
-    need === "operator" ? stored.admin : scopes().includes(need) || scopes().includes("admin"),
-  );
+export const can = (...permissions) => permissions.some(has);
 
-/** Checks an API key or the admin token with the node, and keeps it. @param {string} secret */
+/** Checks an API key, the admin token or an operator's token with the node, and keeps it. @param {string} secret */
 export async function signIn(secret) {
   if (!/^[!-~]+$/.test(secret)) throw new Error("This is not an API key or an admin token.");
   const response = await fetch("/v1/auth/whoami", { headers: { authorization: `Bearer ${secret}` } }).catch(() => {
@@ -36,6 +45,8 @@ export async function signIn(secret) {
   const identity = await response.json();
   if (!response.ok) throw new Error(identity.message);
   if (identity.method !== "admin" && !identity.scopes) throw new Error("This token belongs to an end user.");
+  if (identity.operator && !["admin", "read"].some((scope) => identity.operator_scopes.includes(scope)))
+    throw new Error("This token can only take backups.");
   stored[identity.method === "admin" ? "admin" : "key"] = { secret, identity };
   save();
 }

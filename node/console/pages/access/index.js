@@ -6,7 +6,7 @@ import { providersCard, walletsCard } from "./sign-in.js";
 /** @param {View} view */
 export default function access(view) {
   const { current, element } = tabs(view, { keys: "API keys", users: "End-user sign-in" });
-  const keys = () => (can("admin", "operator") ? keysCard(view, namespace()) : keyCommands(namespace()));
+  const keys = () => (can("admin", "observer") ? keysCard(view, namespace()) : keyCommands(namespace()));
   return [
     header("Access", { about: `Who can call the namespace ${namespace()}.` }),
     element,

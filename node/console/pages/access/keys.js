@@ -1,4 +1,4 @@
-// The API keys of a namespace. Only the operator creates and revokes them.
+// The API keys of a namespace. In the console, only an operator creates and revokes them.
 import {
   ago,
   badge,
@@ -27,7 +27,8 @@ const SCOPES = {
   invoke: "invoke functions",
   publish: "publish messages",
   deploy: "deploy and roll back",
-  admin: "everything in the namespace",
+  admin: "everything in the namespace, except API keys",
+  keys: "create and revoke API keys",
 };
 const DAY_SECONDS = 86_400;
 const EXPIRY_DAYS = { 1: "In 1 day", 30: "In 30 days", 90: "In 90 days", 365: "In 1 year", "": "Never" };
@@ -46,10 +47,17 @@ export function showNewKey(key, title = "New API key") {
 const expiry = ({ expires_at }) =>
   expires_at && Date.parse(expires_at) < Date.now() ? badge("expired", "warn") : ago(expires_at);
 
+/** @param {Schemas["KeyInfo"]} key */
+const scopesOf = ({ scopes = [], manages_keys }) => (manages_keys ? [...scopes, "keys"] : scopes);
+
+/** @param {Schemas["KeyInfo"]} key */
+const creation = ({ created_at, created_by }) => [ago(created_at), created_by && h("div.muted", "by ", created_by)];
+
 /** @param {View} view @param {string} namespace */
 export function keysCard(view, namespace) {
   const isOperator = can("operator");
   const path = "/v1/admin/namespaces/{namespace}/keys";
+  const fetchKeys = () => (can("observer") ? view.api.get(path, { namespace }) : view.api.get("/v1/auth/keys"));
 
   function create() {
     const boxes = Object.entries(SCOPES).map(([scope, about]) =>
@@ -75,7 +83,7 @@ export function keysCard(view, namespace) {
     const consequence = [
       "Requests to ",
       h("strong", namespace),
-      ` with the key ${id}, or with its tokens, will get 401.`,
+      ` with the key ${id}, its tokens or the keys that it created will get 401.`,
     ];
     if (!(await confirm("Revoke key", label || id, consequence, action))) return;
     toast("API key revoked");
@@ -84,18 +92,15 @@ export function keysCard(view, namespace) {
 
   const list = table(view, {
     label: "API keys",
-    load: async () => (await (isOperator ? view.api.get(path, { namespace }) : view.api.get("/v1/auth/keys"))).keys,
+    load: async () => (await fetchKeys()).keys,
     empty: empty("No API keys", "Choose Create key to give someone access to this namespace."),
     columns: [
       { title: "Label", cell: ({ label }) => h("strong", text(label || "–", 40)), sort: ({ label }) => label },
       { title: "ID", class: "optional", cell: ({ id }) => h("span.mono", id) },
-      { title: "Scopes", cell: ({ scopes }) => scopes?.map((scope) => [badge(scope), " "]) },
-      {
-        title: "Created",
-        class: "optional",
-        cell: ({ created_at }) => ago(created_at),
-        sort: ({ created_at }) => created_at,
-      },
+      { title: "Ends in", class: "optional", cell: ({ last_chars }) => h("span.mono", last_chars ?? "–") },
+      { title: "Scopes", cell: (key) => scopesOf(key).map((scope) => [badge(scope), " "]) },
+      { title: "Created", class: "optional", cell: creation, sort: ({ created_at }) => created_at },
+      { title: "Last used", cell: ({ last_used }) => ago(last_used, "–"), sort: ({ last_used }) => last_used ?? "" },
       { title: "Expires", cell: expiry },
       isOperator && {
         title: "Actions",
@@ -112,7 +117,7 @@ export function keysCard(view, namespace) {
 /** @param {string} namespace */
 export const keyCommands = (namespace) =>
   card("Create or revoke an API key", [
-    h("p.muted", "This needs the admin token. Add it to this tab, or ask the operator to run:"),
+    h("p.muted", "This needs the admin token in this tab. An operator, or a key with the scope keys, can also run:"),
     code(`orama key create --namespace ${namespace} --label LABEL --scope read,invoke --expires-in 90d`),
     code(`orama key revoke --namespace ${namespace} ID`),
   ]);

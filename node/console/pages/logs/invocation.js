@@ -107,6 +107,7 @@ export default async function invocation(view) {
     Memory: `${record.memory_used_mb} MiB`,
     "Input and output": `${format.bytes(record.input_size)}, ${format.bytes(record.output_size)}`,
     Caller: record.caller_wallet,
+    "API key": record.key_id,
   });
   const lines = record.wasm_logs.map((entry) => logLine(entry, 1000));
   const log = [

@@ -1,5 +1,5 @@
 // Backups: the time of the last backup, and the commands. The CLI takes backups, so the list comes from the audit log.
-import { ago, card, code, empty, format, h, header, notice, region, table } from "../../ui.js";
+import { ago, can, card, code, empty, format, h, header, notice, region, table } from "../../ui.js";
 import { resultBadge } from "../audit/index.js";
 import { warningNotice } from "./warnings.js";
 
@@ -20,8 +20,8 @@ async function lastBackup(view) {
 }
 
 /** @param {View} view */
-export default function backups(view) {
-  const exports = table(view, {
+function exportsTable(view) {
+  return table(view, {
     label: "Backups",
     async load(before) {
       const query = { action: "namespace.backup", before, limit: 20 };
@@ -36,10 +36,15 @@ export default function backups(view) {
       { title: "Result", cell: resultBadge },
     ],
   });
+}
+
+/** @param {View} view */
+export default function backups(view) {
+  const exports = can("operator") && card("Backups by namespace", exportsTable(view));
   const commands = Object.entries(COMMANDS).map(([purpose, command]) => h("div.stack.tight", purpose, code(command)));
   return [
     header("Backups", { about: "The CLI takes encrypted, incremental backups while the cluster runs." }),
     region(view, () => lastBackup(view), 10_000),
-    h("div.columns", card("Backups by namespace", exports), card("Commands", commands)),
+    h("div.columns", exports, card("Commands", commands)),
   ];
 }

@@ -1,5 +1,5 @@
 // Raft groups: their leaders and replicas.
-import { badge, button, field, format, formDialog, h, header, select, table, text, toast } from "../../ui.js";
+import { badge, button, can, field, format, formDialog, h, header, select, table, text, toast } from "../../ui.js";
 import { REFRESH_MILLIS } from "./load.js";
 import { clusterStatus, unusableReplica } from "./status.js";
 
@@ -89,7 +89,7 @@ export default function groups(view) {
         sort: ({ last }) => last,
       },
       { title: "Applied", class: "number optional", cell: ({ applied }) => format.number(applied) },
-      { title: "Actions", class: "actions", cell: transferButton },
+      can("operator") && { title: "Actions", class: "actions", cell: transferButton },
     ],
   });
   const about = "The group meta replicates functions, keys and settings. The data groups replicate the databases.";

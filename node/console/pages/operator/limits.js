@@ -1,5 +1,5 @@
 // The limits of a namespace, or the defaults, with their use and a form to change them.
-import { button, card, checkbox, field, format, formDialog, h, input, meter, table, toast } from "../../ui.js";
+import { button, can, card, checkbox, field, format, formDialog, h, input, meter, table, toast } from "../../ui.js";
 import { REFRESH_MILLIS } from "./load.js";
 
 /** @type {Record<string, [title: string, example: string]>} */
@@ -78,5 +78,5 @@ export function limitsCard(view, namespace) {
     ],
   });
   const title = namespace ? "Limits" : "Limits of each namespace that has no value of its own";
-  return card(title, list, button("Edit limits", edit, { icon: "edit", kind: "small" }));
+  return card(title, list, can("operator") && button("Edit limits", edit, { icon: "edit", kind: "small" }));
 }

@@ -2,6 +2,7 @@
 import {
   badge,
   button,
+  can,
   card,
   code,
   confirm,
@@ -81,7 +82,7 @@ export async function namespacePage(view, name) {
   const info = (await view.api.get("/v1/admin/namespaces")).namespaces.find((item) => item.name === name);
   if (!info) throw new Error(`There is no namespace named ${name}.`);
   const { suspended } = info;
-  const actions = [
+  const actions = can("operator") && [
     h("a.button", { href: link("audit", { tab: "all", namespace: name }) }, "Audit log"),
     !suspended && button("Open as developer", () => openAsDeveloper(view, name)),
     button(suspended ? "Lift suspension" : "Suspend", () => switchSuspension(view, info), {

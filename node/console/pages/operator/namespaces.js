@@ -1,6 +1,7 @@
 // Namespaces: who uses the CPU now and this month, and the default limits.
 import {
   button,
+  can,
   empty,
   field,
   fill,
@@ -116,7 +117,7 @@ export default function namespaces(view) {
   const name = view.query.get("name");
   if (name) return namespacePage(view, name);
   const { current, element } = tabs(view, { usage: "Usage", defaults: "Default limits" });
-  const actions = button("Create namespace", () => create(view), { icon: "plus", kind: "primary" });
+  const actions = can("operator") && button("Create namespace", () => create(view), { icon: "plus", kind: "primary" });
   return [
     header("Namespaces", { about: "Each tenant has a namespace. The busiest is listed first.", actions }),
     element,

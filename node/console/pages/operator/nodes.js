@@ -1,5 +1,5 @@
 // Nodes: the state, load, disk and version of members and workers.
-import { badge, button, confirm, format, h, header, region, table, text, toast } from "../../ui.js";
+import { badge, button, can, confirm, format, h, header, region, table, text, toast } from "../../ui.js";
 import { nodeCharts, REFRESH_MILLIS } from "./load.js";
 import { clusterStatus } from "./status.js";
 import { problemsOf, warningNotice } from "./warnings.js";
@@ -65,7 +65,7 @@ export default function nodes(view) {
         sort: ({ free_bytes }) => free_bytes ?? -1,
       },
       { title: "Version", cell: ({ version }) => version },
-      {
+      can("operator") && {
         title: "Actions",
         class: "actions",
         cell(node) {
