@@ -2,6 +2,7 @@
 
 mod bucket;
 mod copy;
+mod credentials;
 mod forget;
 mod mock_s3;
 mod retention;

@@ -1,10 +1,13 @@
 //! Black-box tests of clusters: bootstrap, resizing, upgrades, failover and recovery.
 
+mod after_a_leak;
 mod alerts;
 mod audit;
 mod backup;
 mod basics;
+mod credentials_upgrade;
 mod data_groups;
+mod data_keys;
 mod default_groups;
 mod deploys;
 mod erasure;

@@ -1,6 +1,7 @@
 //! Black-box tests of the platform's other features: authentication, pub/sub, the cache, files, the CLI, shutdown,
 //! crashes and damaged disks.
 
+mod api_keys;
 mod audit;
 mod cache;
 mod cli;
@@ -17,10 +18,12 @@ mod metering;
 mod oidc;
 mod opentelemetry;
 mod operations;
+mod operators;
 mod permissions;
 mod pubsub;
 mod rate_limits;
 mod shutdown;
+mod signing;
 mod storage;
 mod tenant_isolation;
 mod tenants;
