@@ -89,11 +89,18 @@ fn replace_data_key(
     let namespace = &record.name;
     let live = DataKeys::unwrap(masters, namespace, &record.data_key)?;
     let throwaway = DataKeys::generate();
-    for (name, sealed) in record.secrets.iter_mut().chain(&mut record.settings) {
-        // A setting without a nonce is not encrypted.
-        if !sealed.nonce.is_empty() {
-            let value = live.open(namespace, name, sealed)?;
-            *sealed = throwaway.seal(namespace, name, &value)?;
+    for values in [&mut record.secrets, &mut record.settings] {
+        for (name, sealed) in std::mem::take(values) {
+            // A setting without a nonce is not encrypted.
+            if sealed.nonce.is_empty() {
+                values.push((name, sealed));
+            } else if let Ok(value) = live.open(namespace, &name, &sealed) {
+                let sealed = throwaway.seal(namespace, &name, &value)?;
+                values.push((name, sealed));
+            } else {
+                // Functions cannot read it either, and it must not keep the namespace's other data out of the backup.
+                tracing::warn!(%namespace, %name, "a damaged secret is left out of a backup: set it again");
+            }
         }
     }
     record.data_key = throwaway.wrap(backup, namespace)?;
@@ -125,7 +132,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_backup_during_a_rotation_has_every_value_and_no_live_key() {
+    fn a_backup_during_a_rotation_has_every_readable_value_and_no_live_key() {
         let masters = MasterKeys::parse(&MasterKeys::generate()).unwrap();
         let backup = MasterKeys::parse(&MasterKeys::generate()).unwrap();
         let shop = Namespace::parse("shop").unwrap();
@@ -135,13 +142,14 @@ mod tests {
         let old_value = previous.seal(&shop, &name, b"old").unwrap();
         let new_value = rotating.seal(&shop, &name, b"new").unwrap();
         let flag = (SecretName::parse("paused").unwrap(), SealedValue::flag());
+        let damaged = (SecretName::parse("DAMAGED").unwrap(), old_value.clone());
         let mut record = NamespaceRecord {
             name: shop.clone(),
             created_at: Timestamp(1),
             data_key: rotating.wrap(&masters, &shop).unwrap(),
             key_issuer: [0; 32],
             functions: Vec::new(),
-            secrets: vec![(name.clone(), old_value.clone())],
+            secrets: vec![damaged, (name.clone(), old_value.clone())],
             settings: vec![(name.clone(), new_value.clone()), flag.clone()],
             triggers: Vec::new(),
             api_keys: Vec::new(),
@@ -155,6 +163,7 @@ mod tests {
         let open = |sealed: &SealedValue| keys.open(&shop, &name, sealed);
         assert_eq!(open(&record.secrets[0].1).unwrap().as_slice(), b"old");
         assert_eq!(open(&record.settings[0].1).unwrap().as_slice(), b"new");
+        assert_eq!(record.secrets.len(), 1);
         assert_eq!(record.settings[1], flag);
         assert!(open(&old_value).is_err());
         assert!(open(&new_value).is_err());
