@@ -32,7 +32,7 @@ impl Deployer {
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let cid = self.store_module(wasm, None).await?;
         self.prepare_everywhere(&Preparation::for_module(cid)).await;
-        let proof = Some(self.proof(namespace, cid));
+        let proof = self.proof(namespace, cid);
         Ok(StoredModule { cid, proof })
     }
 
@@ -47,7 +47,7 @@ impl Deployer {
         let namespace_semaphore = self.namespace_permits.for_key(namespace);
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let cid = self.store_assets(archive, false).await?.cid;
-        let proof = Some(self.proof(namespace, cid));
+        let proof = self.proof(namespace, cid);
         Ok(StoredModule { cid, proof })
     }
 
@@ -127,10 +127,15 @@ impl Deployer {
 
     /// Proves that a namespace has uploaded a module. Without it, anyone who knows the content id of another tenant's
     /// module could run and read that module.
-    fn proof(&self, namespace: &Namespace, module: ContentId) -> String {
+    fn proofs(&self, namespace: &Namespace, module: ContentId) -> Vec<String> {
         // Credentials contain no newline, so this hash cannot collide with a credential's.
         let text = format!("module\n{namespace}\n{module}");
-        hex(&self.auth.credentials.current().hash(&text))
+        let keys = self.auth.credentials.current();
+        keys.proofs(&text).map(|proof| hex(&proof)).collect()
+    }
+
+    fn proof(&self, namespace: &Namespace, module: ContentId) -> Option<String> {
+        self.proofs(namespace, module).into_iter().next()
     }
 
     fn check_ownership(
@@ -138,9 +143,9 @@ impl Deployer {
         namespace: &Namespace,
         module: &StoredModule,
     ) -> Result<(), ApiError> {
-        let proof = self.proof(namespace, module.cid);
         let given_proof = module.proof.as_deref().unwrap_or_default();
-        if proof.as_bytes().ct_eq(given_proof.as_bytes()).into()
+        let is_given = |proof: &String| proof.as_bytes().ct_eq(given_proof.as_bytes()).into();
+        if self.proofs(namespace, module.cid).iter().any(is_given)
             || self.meta.has_module(namespace, module.cid)
         {
             return Ok(());

@@ -271,6 +271,18 @@ impl Identity {
         keyed_hash(&self.pepper, credential)
     }
 
+    /// The valid proofs of a text, newest first. They rotate with the token keys. Releases before 0.3.1 use the pepper,
+    /// so it stands in for the original key.
+    pub(crate) fn proofs<'a>(&'a self, text: &'a str) -> impl Iterator<Item = [u8; 32]> + 'a {
+        self.tokens.verifying().map(move |key| {
+            if key.info.is_original() {
+                self.hash(text)
+            } else {
+                keyed_hash(&key.mac, text)
+            }
+        })
+    }
+
     /// Signs a token for an end user of the namespace.
     ///
     /// # Errors
@@ -357,9 +369,9 @@ fn standing(directory: &impl Directory, namespace: &Namespace, claims: &Claims) 
     standing.unwrap_or(Standing::Ahead)
 }
 
-fn keyed_hash(pepper: &hmac::Key, text: &str) -> [u8; 32] {
+fn keyed_hash(key: &hmac::Key, text: &str) -> [u8; 32] {
     let mut out = [0; 32];
-    out.copy_from_slice(hmac::sign(pepper, text.as_bytes()).as_ref());
+    out.copy_from_slice(hmac::sign(key, text.as_bytes()).as_ref());
     out
 }
 

@@ -355,3 +355,21 @@ fn operator_token_is_valid_until_it_expires() {
     assert_eq!(check(None, &unknown), Err(unauthorized()));
     assert!(identity.may_be_new(&RevokingDirectory::default(), &unknown));
 }
+
+#[test]
+fn proofs_of_uploads_stop_depending_on_the_pepper_after_a_rotation() {
+    let proofs = |keys: &PlatformKeys| {
+        let identity = Identity::new(keys, "operator").unwrap();
+        Vec::from_iter(identity.proofs("module"))
+    };
+    let mut keys = PlatformKeys::generate();
+    let original = proofs(&keys);
+    let now = Timestamp::now();
+    keys.rotate(Signed::Tokens, now, Duration::from_secs(3600))
+        .unwrap();
+    assert_eq!(proofs(&keys)[1..], original);
+    keys.rotate(Signed::Tokens, now, Duration::ZERO).unwrap();
+    assert_eq!(proofs(&keys).len(), 1);
+    assert_ne!(proofs(&keys), original);
+    assert_ne!(proofs(&keys), proofs(&keys.for_backup()));
+}

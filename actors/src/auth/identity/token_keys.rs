@@ -13,8 +13,8 @@ use crate::errors;
 pub(super) struct TokenKey {
     pub(super) info: SigningKeyInfo,
     pub(super) jwt: Tokens,
-    /// Signs the refresh tokens of wallet sessions.
-    pub(super) refresh: hmac::Key,
+    /// Signs the refresh tokens of wallet sessions, and the proofs of uploads.
+    pub(super) mac: hmac::Key,
 }
 
 /// Newest first. Empty on a node that cannot unwrap the cluster's keys.
@@ -27,7 +27,7 @@ impl TokenKeys {
         for key in keys.signing_keys(Signed::Tokens) {
             let jwt = Tokens::new(key.secret.as_slice())?;
             let secret = hmac::Key::new(hmac::HMAC_SHA256, key.secret.as_slice());
-            let refresh = hmac::sign(&secret, b"refresh tokens");
+            let mac = hmac::sign(&secret, b"refresh tokens");
             derived.push(TokenKey {
                 info: SigningKeyInfo {
                     kind: Signed::Tokens,
@@ -36,7 +36,7 @@ impl TokenKeys {
                     retires_at: key.retires_at,
                 },
                 jwt,
-                refresh: hmac::Key::new(hmac::HMAC_SHA256, refresh.as_ref()),
+                mac: hmac::Key::new(hmac::HMAC_SHA256, mac.as_ref()),
             });
         }
         Ok(Self(derived))

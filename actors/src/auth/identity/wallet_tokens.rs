@@ -135,7 +135,7 @@ impl Identity {
 }
 
 fn refresh_mac(key: &TokenKey, body: &str, epoch: Timestamp) -> hmac::Tag {
-    hmac::sign(&key.refresh, format!("{} {body}", epoch.0).as_bytes())
+    hmac::sign(&key.mac, format!("{} {body}", epoch.0).as_bytes())
 }
 
 #[cfg(test)]
