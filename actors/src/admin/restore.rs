@@ -40,8 +40,8 @@ impl Admin {
     /// Gives an empty cluster the backup's keys, so that the backed-up API keys and URLs stay valid. Its token key is
     /// new, even if the backup has one. Returns whether the backed-up API keys are valid.
     ///
-    /// A cluster that has a namespace keeps its own keys. So does the original cluster, which may have retired the
-    /// backup's URL key since.
+    /// A cluster that has a namespace keeps its own keys. So does one with the backup's pepper, which may have retired
+    /// the backup's URL key since, unless that key is newer than its own.
     pub async fn restore_keys(
         &self,
         request_id: &RequestId,
@@ -53,11 +53,12 @@ impl Admin {
         let current = self.stored_keys()?;
         let cluster_keys = PlatformKeys::unwrap(self.vaults.masters(), &current)
             .map_err(|error| secrets::api_error(&error))?;
-        if cluster_keys.pepper() == keys.pepper() {
+        let has_same_pepper = cluster_keys.pepper() == keys.pepper();
+        if has_same_pepper && !keys.has_newer_url_key_than(&cluster_keys) {
             return Ok(true);
         }
         if !self.meta.namespace_entries().is_empty() {
-            return Ok(false);
+            return Ok(has_same_pepper);
         }
         let is_upgraded = self.meta.require_everywhere(Release::KEY_ROTATION).is_ok();
         let keys = keys.restored(is_upgraded);

@@ -118,6 +118,12 @@ impl PlatformKeys {
         wrapped.ciphertext.len() > SHORT_FORM_BYTES + TAG_BYTES
     }
 
+    /// Whether the key that signs URLs was created after that of `other`. An original key is the oldest.
+    pub(crate) fn has_newer_url_key_than(&self, other: &Self) -> bool {
+        let created_at = |keys: &Self| keys.urls.first().and_then(|key| key.created_at);
+        created_at(self) > created_at(other)
+    }
+
     /// Adds a key that signs from now on. All earlier keys of its kind retire within `retire_after`. With zero they are
     /// dropped, so that their retirement depends on no node's clock.
     pub(crate) fn rotate(

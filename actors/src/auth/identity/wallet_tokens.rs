@@ -216,6 +216,9 @@ mod tests {
         let mut past_retirement = keys.clone();
         keys.rotate(Signed::Tokens, Timestamp::now(), hour).unwrap();
         assert!(is_valid(&keys, &old, FIRST_EPOCH));
+        // As the manual warns, a backup can sign for such a session until the key retires.
+        let from_backup = signed_with_pepper(&identity(&keys.for_backup()), &token);
+        assert_eq!(from_backup, old);
 
         past_retirement
             .rotate(Signed::Tokens, Timestamp::ago(2 * hour), hour)

@@ -8,13 +8,15 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::time::Duration;
 
+use orama_proto::api::node::Version;
 use orama_proto::api::objects::PARTS_FLAG;
 use orama_proto::api::storage::FileList;
-use orama_proto::api::{NamespaceList, NamespaceState, RegisterValue};
+use orama_proto::api::{ClusterStatus, NamespaceList, NamespaceState, RegisterValue, WhoAmI};
 use orama_proto::backup::{
     BACKUP_VERSION, ChunkId, LAST_BACKUP, Manifest, NamespaceBackup, NamespaceRecord, StoredFile,
 };
 use orama_proto::limits::{FILES_LISTED, OBJECT_BACKUP_MAX_SECS};
+use orama_proto::topology::Release;
 use orama_proto::{NameError, Namespace, Timestamp, record};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
@@ -46,6 +48,7 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<()> {
             )));
         }
     }
+    let mut release = oldest_release(&client).await?;
     let mut run = BackupRun {
         client: &client,
         store,
@@ -60,7 +63,7 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<()> {
     let mut failed = Vec::new();
     let mut any_copied = false;
     if cluster_keys.is_some() {
-        namespaces = not_yet_restored(store, &names)?;
+        namespaces = not_yet_restored(store, &names, &mut release)?;
     }
     for (name, state) in names {
         let copied = match state {
@@ -86,7 +89,9 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<()> {
                     .warn(format_args!("{name} was not backed up: {error}"));
                 let last_copy = last_copy(store, |manifest| {
                     let mut namespaces = manifest.namespaces.into_iter();
-                    namespaces.find_map(|(known, chunks)| (known == name).then_some(chunks))
+                    let (_, chunks) = namespaces.find(|(known, _)| *known == name)?;
+                    release = release.min(Release::from_version(&manifest.release));
+                    Some(chunks)
                 })?;
                 failed.push(name.clone());
                 namespaces.extend(last_copy.map(|chunks| (name, chunks)));
@@ -119,7 +124,7 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<()> {
     let manifest = Manifest {
         begun_at,
         ended_at: Timestamp::now(),
-        release: env!("CARGO_PKG_VERSION").to_owned(),
+        release: release.to_string(),
         cluster_keys,
         namespaces,
         platform_database,
@@ -160,6 +165,22 @@ pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<()> {
     }
 }
 
+/// The oldest release among the CLI and the nodes that may serve the backup. It decides which keys the backup has.
+async fn oldest_release(client: &Client) -> Result<Release> {
+    let node: Version = client.get(&["version"], &[]).await?.parse()?;
+    let mut versions = vec![node.version];
+    let caller: WhoAmI = client.get(&["auth", "whoami"], &[]).await?.parse()?;
+    // The scope `backup` cannot list the nodes, but named operators exist only once all nodes keep live keys out.
+    if caller.operator.is_none() {
+        let status: ClusterStatus = client.get(&["admin", "cluster"], &[]).await?.parse()?;
+        let nodes = status.nodes.into_iter().chain(status.workers);
+        versions.extend(nodes.map(|node| node.version));
+    }
+    let own = Release::from_version(env!("CARGO_PKG_VERSION"));
+    let releases = versions.iter().map(|text| Release::from_version(text));
+    Ok(releases.fold(own, Release::min))
+}
+
 /// Records a complete backup in the cluster, which exports its age as a metric.
 async fn record_in_cluster(client: &Client, begun_at: Timestamp) -> Result<()> {
     let (group, key) = LAST_BACKUP;
@@ -173,10 +194,11 @@ async fn record_in_cluster(client: &Client, begun_at: Timestamp) -> Result<()> {
 }
 
 /// The namespaces that an unfinished restore has not reached yet. The new backup must carry them over, because the
-/// restore continues from the newest backup.
+/// restore continues from the newest backup. Lowers `release` to that of the backup that has them.
 fn not_yet_restored(
     store: &Store,
     present: &BTreeMap<Namespace, NamespaceState>,
+    release: &mut Release,
 ) -> Result<Vec<(Namespace, Vec<ChunkId>)>> {
     let is_restoring = |name: &Namespace| present.get(name) == Some(&NamespaceState::Restoring);
     if present.keys().any(is_restoring) {
@@ -186,6 +208,9 @@ fn not_yet_restored(
             let mut namespaces = manifest.namespaces;
             if is_full && namespaces.iter().any(|(name, _)| is_restoring(name)) {
                 namespaces.retain(|(name, _)| !present.contains_key(name));
+                if !namespaces.is_empty() {
+                    *release = Release::from_version(&manifest.release).min(*release);
+                }
                 return Ok(namespaces);
             }
         }
@@ -196,7 +221,7 @@ fn not_yet_restored(
 /// Searches earlier backups, newest first, and returns the first chunks that `find` selects.
 fn last_copy(
     store: &Store,
-    find: impl Fn(Manifest) -> Option<Vec<ChunkId>>,
+    mut find: impl FnMut(Manifest) -> Option<Vec<ChunkId>>,
 ) -> Result<Option<Vec<ChunkId>>> {
     for backup in store.backups()?.iter().rev() {
         if let Some(chunks) = find(store.manifest(backup)?) {

@@ -91,6 +91,8 @@ async fn a_restored_cluster_cannot_sign_a_token_that_production_accepts() {
     let output = job.run(&["backup", &dir]).await.expect_code(0);
     assert!(!output.stderr.contains("could not"), "{output:?}");
     assert!(production.metric("orama_backup_age_seconds").await >= 0.0);
+    let listed = job.json(&["backup", "list", &dir]).await;
+    assert_eq!(listed["backups"][0]["release"], env!("CARGO_PKG_VERSION"));
 
     let copy = Node::start().await;
     operator(&copy).ok(&["restore", &dir]).await;
@@ -114,6 +116,17 @@ async fn a_restored_cluster_cannot_sign_a_token_that_production_accepts() {
     assert_eq!(download_status(&production, &from_copy).await, 403);
     let new_url = shop.signed_url(&shop.tenant).await;
     assert_eq!(download_status(&production, &new_url).await, 200);
+
+    // A standby adopts the URL key of a newer backup, but only once it is empty.
+    orama.ok(&["backup", &dir]).await;
+    let orama = operator(&copy);
+    orama.run(&["restore", &dir]).await;
+    assert_eq!(download_status(&copy, &from_copy).await, 200);
+    orama.ok(&["namespace", "delete", "shop", "--force"]).await;
+    orama.ok(&["restore", &dir]).await;
+    assert_eq!(download_status(&copy, &from_copy).await, 403);
+    assert_eq!(download_status(&copy, &new_url).await, 200);
+    assert_token_keys_differ(&production, &copy).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -232,6 +245,11 @@ async fn a_backup_of_release_0_2_18_restores_without_its_token_key() {
     assert_reads_secret(&node.client_for(&shop.tenant)).await;
     assert_eq!(download_status(&node, &url).await, 200);
     assert_token_keys_differ(&older, &node).await;
+
+    // The node decides which keys a backup has, so a newer CLI records the node's release.
+    operator(&older).ok(&["backup", &dir]).await;
+    let listed = operator(&older).json(&["backup", "list", &dir]).await;
+    assert_eq!(listed["backups"][1]["release"], "0.2.18");
 }
 
 /// Release 0.2.18 installs whichever token key a backup has, so it shows what the backup contains.
