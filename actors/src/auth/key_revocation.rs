@@ -5,6 +5,7 @@ use std::sync::Arc;
 use orama_proto::api::KeyRevocation;
 use orama_proto::command::{ApiKeyRecord, MetaCommand};
 use orama_proto::credentials::CredentialCommand;
+use orama_proto::limits::LEAKED_KEYS_PER_NAMESPACE;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, KeyLimits, Namespace, RequestId, Scope};
 
@@ -55,18 +56,11 @@ impl Auth {
         };
         let has_origin = self.meta.api_key_origin(namespace, id).is_some();
         let descendants = self.meta.api_key_descendants(namespace, id);
-        let command = if request.leaked {
-            MetaCommand::Credentials(CredentialCommand::RevokeLeakedKey {
-                namespace: namespace.clone(),
-                key_id: id.to_owned(),
-            })
+        if request.leaked {
+            self.revoke_leaked_key(request_id, namespace, id).await?;
         } else {
-            MetaCommand::RevokeApiKey {
-                namespace: namespace.clone(),
-                key_id: id.to_owned(),
-            }
-        };
-        self.meta.change(request_id, command).await?;
+            self.remove_key(request_id, namespace, id).await?;
+        }
         Ok(KeyRevocation {
             id: id.to_owned(),
             namespace: namespace.to_string(),
@@ -75,6 +69,51 @@ impl Auth {
             may_have_untracked_credentials: request.leaked && !has_origin,
             ..KeyRevocation::default()
         })
+    }
+
+    async fn remove_key(
+        &self,
+        request_id: &RequestId,
+        namespace: &Namespace,
+        id: &str,
+    ) -> Result<(), ApiError> {
+        let command = MetaCommand::RevokeApiKey {
+            namespace: namespace.clone(),
+            key_id: id.to_owned(),
+        };
+        self.meta.change(request_id, command).await
+    }
+
+    async fn revoke_leaked_key(
+        &self,
+        request_id: &RequestId,
+        namespace: &Namespace,
+        id: &str,
+    ) -> Result<(), ApiError> {
+        let command = MetaCommand::Credentials(CredentialCommand::RevokeLeakedKey {
+            namespace: namespace.clone(),
+            key_id: id.to_owned(),
+        });
+        // The only conflict is a full list of leaked keys, which must not keep the key itself valid.
+        match self.meta.change(request_id, command).await {
+            Err(error) if error.code == ErrorCode::Conflict => {}
+            result => return result,
+        }
+        let state = match self.key_with_id(namespace, id) {
+            Some(key) => {
+                self.remove_key(request_id, namespace, &key.id).await?;
+                "is revoked"
+            }
+            None => "does not exist",
+        };
+        Err(ApiError::new(
+            ErrorCode::Conflict,
+            format!(
+                "API key {id} {state}, but its user tokens and signed URLs remain valid, because the namespace has \
+                 reached the limit of {LEAKED_KEYS_PER_NAMESPACE} leaked keys; to invalidate them, {}",
+                revoke_all_advice(namespace.as_str())
+            ),
+        ))
     }
 
     fn find_key(&self, request: &RevokeKey<'_>) -> Result<Option<Arc<ApiKeyRecord>>, ApiError> {
@@ -144,6 +183,13 @@ impl Auth {
         if !request.leaked || !is_key_id(id) {
             return Err(errors::not_found("API key", id));
         }
+        // The scopes of a missing key are unknown, and invented ids would fill the list of leaked keys.
+        if request.caller.is_some_and(|key| !key.allow(Scope::Admin)) {
+            return Err(ApiError::new(
+                ErrorCode::Forbidden,
+                "no key has this id; revoking it as leaked also needs the scope admin",
+            ));
+        }
         let namespace = request.namespace.ok_or_else(|| {
             ApiError::validation(
                 "no key has this id; if it was revoked earlier, name its namespace",
@@ -151,6 +197,14 @@ impl Auth {
         })?;
         Ok((namespace, id))
     }
+}
+
+/// Tells a user how to invalidate all tokens and signed URLs of a namespace.
+pub fn revoke_all_advice(namespace: &str) -> String {
+    format!(
+        "run `orama auth revoke-tokens --namespace {namespace}` and `orama storage revoke-urls --namespace {namespace}` \
+         with an API key of that namespace (an operator creates one with `orama key create --namespace {namespace}`)"
+    )
 }
 
 /// An API key may revoke only keys whose scopes it has itself.

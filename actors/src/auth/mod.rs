@@ -25,7 +25,7 @@ use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, Timestamp};
 
 pub use identity::{TokenGrant, TokenRevoked, mask_key};
-pub use key_revocation::{KeySelector, RevokeKey};
+pub use key_revocation::{KeySelector, RevokeKey, revoke_all_advice};
 pub use tokens::EndUsers;
 pub use topic_access::TopicUse;
 pub use wallet_sign_in::SignInSite;

@@ -1,5 +1,6 @@
 //! `orama auth …`: a credential is stored only after the gateway accepted it.
 
+use orama_proto::Scope;
 use orama_proto::api::{CreateTokenRequest, TokenResponse, WhoAmI};
 use orama_proto::credentials::OperatorScope;
 use serde_json::json;
@@ -151,7 +152,9 @@ async fn whoami(app: &mut App) -> Result<()> {
         let scopes = if identity.operator.is_some() {
             Some(OperatorScope::join(&identity.operator_scopes, ","))
         } else {
-            (!identity.scopes.is_empty()).then(|| scope_names(&identity.scopes))
+            let mut scopes = identity.scopes;
+            scopes.extend(identity.manages_keys.then_some(Scope::Keys));
+            (!scopes.is_empty()).then(|| scope_names(&scopes))
         };
         for (label, value) in [
             ("Operator:   ", identity.operator),

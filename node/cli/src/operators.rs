@@ -37,7 +37,7 @@ pub enum OperatorCommand {
     /// List the operators; their tokens are never shown
     #[command(visible_alias = "ls")]
     List {
-        /// Only those that this actor created: operator:NAME, or `operator` for the admin token
+        /// Only those that this operator created; `operator` is the admin token
         #[arg(long, value_name = "ACTOR")]
         created_by: Option<String>,
         /// Only those created since this time: 12h (ago), 2026-01-31 or 2026-01-31T18:00:00Z

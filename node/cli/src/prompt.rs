@@ -12,6 +12,8 @@ use super::target::Token;
 
 /// The size limit of a reply to a prompt.
 const LINE_MAX_BYTES: u64 = 64 * 1024;
+/// The size limit of a piped list of credentials.
+const CREDENTIALS_MAX_BYTES: usize = 1024 * 1024;
 
 /// Asks for confirmation before something is deleted.
 ///
@@ -64,6 +66,17 @@ pub async fn credential(app: &mut App, question: &str) -> Result<Token> {
         return Err(CliError::Usage("no credential was given".into()));
     }
     Ok(text)
+}
+
+/// Reads one credential from the terminal without showing it, or all of a piped stdin.
+pub async fn credentials(app: &mut App, question: &str) -> Result<Token> {
+    if std::io::stdin().is_terminal() {
+        return credential(app, question).await;
+    }
+    let bytes = Zeroizing::new(stdin_bytes(CREDENTIALS_MAX_BYTES)?);
+    let text = crate::text::decode(&bytes)
+        .map_err(|e| CliError::Failed(format!("cannot read stdin: {e}")))?;
+    Ok(Zeroizing::new(text.into_owned()))
 }
 
 /// Switches the terminal's echo with stty, which every system with a terminal has. Returns whether that worked.

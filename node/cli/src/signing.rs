@@ -87,7 +87,8 @@ pub(super) async fn revoke_urls(app: &mut App, force: bool) -> Result<()> {
 
 async fn revoke(app: &mut App, force: bool, route: &str, what: &str) -> Result<()> {
     let client = app.client()?;
-    let question = format!("Revoke all {what} of the namespace? This cannot be undone.");
+    let location = app.target()?.location();
+    let question = format!("Revoke all {what} of {location}? This cannot be undone.");
     prompt::confirm(app, force, &question).await?;
     let response = client.post(&["auth", route], &serde_json::json!({})).await;
     let response = response.map_err(explain_404)?;

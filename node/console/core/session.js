@@ -15,7 +15,10 @@ export const credential = (kind) => stored[kind]?.secret;
 /** The namespace of the API key. */
 export const namespace = () => stored.key?.identity.namespace ?? "";
 
-export const scopes = () => stored.key?.identity.scopes ?? [];
+export function scopes() {
+  const listed = stored.key?.identity.scopes ?? [];
+  return stored.key?.identity.manages_keys ? [...listed, "keys"] : listed;
+}
 
 /** The name of the operator. The admin token has none. */
 export const operatorName = () => stored.admin?.identity.operator ?? "";
@@ -44,7 +47,8 @@ export async function signIn(secret) {
   if (response.status === 401) throw new Error("The node does not accept this key or token.");
   const identity = await response.json();
   if (!response.ok) throw new Error(identity.message);
-  if (identity.method !== "admin" && !identity.scopes) throw new Error("This token belongs to an end user.");
+  if (identity.method !== "admin" && !identity.scopes && !identity.manages_keys)
+    throw new Error("This token belongs to an end user.");
   if (identity.operator && !["admin", "read"].some((scope) => identity.operator_scopes.includes(scope)))
     throw new Error("This token can only take backups.");
   stored[identity.method === "admin" ? "admin" : "key"] = { secret, identity };

@@ -209,9 +209,13 @@ pub struct WhoAmI {
     /// The API key, masked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<String>,
-    /// The scopes of the API key. For a token, the scopes of the API key that it was issued for.
+    /// The scopes of the API key, or of the key that the token was issued for. It omits `keys`, which older clients
+    /// cannot parse.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub scopes: Vec<Scope>,
+    /// Whether the API key also has the scope `keys`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub manages_keys: bool,
     /// The name of a named operator.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub operator: Option<String>,

@@ -145,7 +145,7 @@ settings! {
     /// least 1.5 times the round trip between them
     raft_heartbeat: flag("TIME").default("150ms") => Duration,
         duration(millis(150)..=millis(750), "must be a duration from 150ms to 750ms");
-    /// Reject tenants' credentials with 503 after this long without a quorum, since they may have been revoked
+    /// Return 503 to tenants and named operators after this long without a quorum, since they may have been revoked
     // Less than the minimum would reject requests during an ordinary election.
     max_credential_staleness: flag("TIME").default("off") => Option<Duration>,
         unless_off(duration(secs(5)..secs(DAY + 1), "must be off, or a duration from 5s to 24h such as 1m"));

@@ -5,7 +5,7 @@ use std::process::Stdio;
 use orama_proto::Scope;
 use orama_proto::api::{CreateKeyResponse, KeyList, KeyRevocation};
 use orama_proto::error::ErrorCode::{Conflict, Forbidden, NotFound, ValidationFailed};
-use orama_proto::limits::KEY_LINEAGE_MAX;
+use orama_proto::limits::{KEY_LINEAGE_MAX, LEAKED_KEYS_PER_NAMESPACE};
 use orama_tests::{Deploy, Node, Orama, Reply, Tenant, await_record, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
@@ -79,6 +79,13 @@ async fn a_child_key_never_exceeds_its_parent_and_is_revoked_with_it() {
     let limits = json!({"scopes": ["read", "keys"], "expires_in": 3600});
     let parent = Key::from_operator(&node, &shop, limits).await;
     let cli = Orama::for_tenant(&parent.client);
+    let identity = parent.client.whoami().await;
+    assert!(identity.manages_keys && identity.scopes == [Scope::Read]);
+    assert!(cli.ok(&["auth", "whoami"]).await.contains("keys"));
+    let token = parent.client.call(Method::POST, "/v1/auth/token", "").await;
+    let token = shop.with_credential(token.expect(200).json()["access_token"].as_str().unwrap());
+    let by_token = token.call(Method::POST, "/v1/auth/keys", "").await;
+    by_token.expect_error(Forbidden, &["a token cannot"]);
     let created = cli.json(&["key", "create", "--label", "reports"]).await;
     let child = Key::new(&shop, serde_json::from_value(created).unwrap());
     assert_eq!(child.created.scopes, [Scope::Read]);
@@ -144,6 +151,7 @@ async fn a_key_revokes_only_keys_of_its_namespace_whose_scopes_it_has() {
         (json!({"id": foreign.id(), "namespace": "other"}), Forbidden),
         (json!({"id": foreign.id()}), NotFound),
         (json!({"api_key": foreign.created.api_key}), NotFound),
+        (json!({"id": "key_0123456789ab", "leaked": true}), Forbidden),
         (json!({"id": "typo", "leaked": true}), NotFound),
         (json!({"id": reader.created.api_key}), ValidationFailed),
         (json!({"id": reader.id(), "leak": true}), ValidationFailed),
@@ -207,9 +215,58 @@ async fn a_leaked_key_is_revoked_by_its_value_or_after_a_plain_revocation() {
     let output = cli
         .ok(&["key", "revoke", id, "-n", "shop", "--leaked", "--force"])
         .await;
-    assert!(output.contains("revoked earlier"), "{output}");
+    for words in [
+        "revoked earlier",
+        "If it was a key of this namespace",
+        "revoke-tokens --namespace shop",
+    ] {
+        assert!(output.contains(words), "{output}");
+    }
     assert_eq!(status(&user_of_retired).await, 401);
     assert!(!node.log().contains(&leaked.created.api_key));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn every_piped_key_is_revoked_despite_a_wrong_line() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let blog = node.tenant("blog").await;
+    let cli = operator(&node, node.admin_token());
+    let file = cli.home().join("leaked.txt");
+    let input = format!(
+        "\u{feff}{}\r\n\r\nswordfish\r\n{}",
+        shop.credential, blog.credential
+    );
+    std::fs::write(&file, input).unwrap();
+    let mut command = cli.command(cli.home(), &["key", "revoke", "--stdin", "--leaked"]);
+    command.stdin(std::fs::File::open(file).unwrap());
+    let output = command.output().await.unwrap();
+    assert_eq!(output.status.code(), Some(2), "{output:?}");
+    let errors = String::from_utf8(output.stderr).unwrap();
+    assert!(
+        errors.contains("line 3") && !errors.contains("swordfish"),
+        "{errors}"
+    );
+    assert_eq!([status(&shop).await, status(&blog).await], [401, 401]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_is_revoked_even_if_the_list_of_leaked_keys_is_full() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let key = Key::from_operator(&node, &shop, json!({})).await;
+    let user = key.user().await;
+    let revoke = async |id: &str| -> Reply {
+        let body = json!({"id": id, "namespace": "shop", "leaked": true});
+        node.admin(Method::POST, "/v1/admin/keys/revoke", Some(body))
+            .await
+    };
+    for number in 0..LEAKED_KEYS_PER_NAMESPACE {
+        revoke(&format!("key_{number:012x}")).await.expect(200);
+    }
+    let words = ["is revoked", "remain valid", "revoke-urls --namespace shop"];
+    revoke(key.id()).await.expect_error(Conflict, &words);
+    assert_eq!([status(&key.client).await, status(&user).await], [401, 200]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

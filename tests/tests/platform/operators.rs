@@ -83,6 +83,7 @@ async fn an_operator_acts_under_its_name_until_it_is_revoked() {
     assert_eq!(names(&node, "since=1h").await, ["ada", "bob"]);
     assert_eq!(names(&node, "created_by=operator").await, ["ada"]);
     assert_eq!(names(&node, "created_by=operator:ada").await, ["bob"]);
+    assert_eq!(names(&node, "created_by=ada").await, ["bob"]);
     assert!(names(&node, "since=2200-01-01").await.is_empty());
     assert_eq!(
         audited(&node, "action=operator.create&principal=operator").await,

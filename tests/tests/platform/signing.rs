@@ -250,7 +250,9 @@ async fn tenant_revokes_all_its_tokens_or_urls() {
 
     let orama = Orama::for_tenant(&shop.owner);
     let mut socket = shop.socket(&before).await;
-    orama.ok(&["auth", "revoke-tokens", "--force"]).await;
+    let output = orama.ok(&["auth", "revoke-tokens", "--force"]).await;
+    let expected = format!("of namespace \"{}\"", shop.owner.namespace);
+    assert!(output.contains(&expected), "{output}");
     assert_eq!(shop.statuses(&before).await, [401, 200]);
     key_token.get("/v1/functions").await.expect(401);
     assert_eq!(socket.next().await, REVOKED);

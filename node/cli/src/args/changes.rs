@@ -51,9 +51,9 @@ impl Command {
             Self::Push(PushCommand::Config(command)) => !matches!(command, ConfigCommand::Get),
             Self::Auth(AuthCommand::Wallets(command)) => !matches!(command, WalletsCommand::Status),
             Self::Auth(AuthCommand::Issuers(command)) => !matches!(command, IssuersCommand::List),
-            Self::Key(KeyCommand::Create(_)) => true,
-            // A key's value names its own namespace.
-            Self::Key(KeyCommand::Revoke(args)) => !args.stdin,
+            Self::Auth(AuthCommand::RevokeTokens { .. }) | Self::Key(KeyCommand::Create(_)) => true,
+            // A key's value names its own namespace, and an operator's login does not limit the search for a leaked id.
+            Self::Key(KeyCommand::Revoke(args)) => !args.stdin && !args.leaked,
             _ => false,
         }
     }
@@ -78,6 +78,23 @@ impl FunctionCommand {
                 DeadLettersCommand::List { .. } | DeadLettersCommand::Show { .. }
             ),
             _ => true,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use clap::Parser;
+
+    use crate::args::Cli;
+
+    #[test]
+    fn revoking_all_tokens_or_urls_announces_the_namespace() {
+        for words in [
+            ["orama", "auth", "revoke-tokens"],
+            ["orama", "storage", "revoke-urls"],
+        ] {
+            assert!(Cli::try_parse_from(words).unwrap().command.changes_data());
         }
     }
 }

@@ -1,5 +1,6 @@
 //! `orama key create`, `list` and `revoke`, with the admin token or with an API key.
 
+use std::collections::HashSet;
 use std::time::Duration;
 
 use clap::Args;
@@ -53,12 +54,12 @@ pub struct RevokeArgs {
     /// The key ids, from `orama key list`
     #[arg(value_name = "ID", required_unless_present = "stdin")]
     ids: Vec<String>,
-    /// Read the key itself from stdin, and revoke it without asking
+    /// Read the keys themselves from stdin, one per line, and revoke them without asking
     #[arg(long, conflicts_with = "ids")]
     pub stdin: bool,
     /// Also invalidate the user tokens and signed URLs that the key issued
     #[arg(long)]
-    leaked: bool,
+    pub leaked: bool,
     /// Skip the confirmation prompt
     #[arg(long, short)]
     force: bool,
@@ -111,8 +112,31 @@ impl KeyClient {
         self.client.post(&path, body).await.map_err(mention_release)
     }
 
+    /// The namespace in which ids are looked up, or `None` for all.
+    fn namespace_of_ids(&self, leaked: bool) -> Option<&str> {
+        // `--leaked` accepts an unknown id, so the namespace of a stored login would hide a mistake.
+        if self.is_operator && leaked {
+            return self.target.named_namespace();
+        }
+        self.target.namespace().ok()
+    }
+
+    async fn revoke_value(&self, value: &str, leaked: bool) -> Result<Response> {
+        if !value.starts_with(KEY_PREFIX) {
+            return Err(CliError::Usage(format!(
+                "this is not an API key, which starts with {KEY_PREFIX}"
+            )));
+        }
+        let body = RevokeKeyRequest {
+            api_key: Some(value.to_owned()),
+            leaked,
+            ..RevokeKeyRequest::default()
+        };
+        self.revoke(&body).await
+    }
+
     async fn revoke_id(&self, id: &str, leaked: bool) -> Result<Response> {
-        let namespace = self.target.namespace().ok();
+        let namespace = self.namespace_of_ids(leaked);
         // Older nodes have only this route.
         if self.is_operator && namespace.is_some() && !leaked {
             return self.delete(id).await;
@@ -263,13 +287,14 @@ pub async fn revoke(app: &mut App, args: RevokeArgs) -> Result<()> {
     }
     let keys = KeyClient::new(app)?;
     if args.stdin {
-        return revoke_value(app, &keys, args.leaked).await;
+        return revoke_values(app, &keys, args.leaked).await;
     }
-    let question = format!(
-        "Revoke {} of {}?",
-        args.ids.join(", "),
-        keys.target.location()
-    );
+    let gateway = keys.target.key();
+    let location = match keys.namespace_of_ids(args.leaked) {
+        Some(namespace) => format!("of {namespace} at {gateway}"),
+        None => format!("at {gateway}"),
+    };
+    let question = format!("Revoke {} {location}?", args.ids.join(", "));
     prompt::confirm(app, args.force, &question).await?;
     let mut revoked = Vec::new();
     let mut failure = None;
@@ -277,39 +302,57 @@ pub async fn revoke(app: &mut App, args: RevokeArgs) -> Result<()> {
         if revoked.contains(id) {
             continue;
         }
-        match keys.revoke_id(id, args.leaked).await {
-            Ok(response) => {
-                // An older node does not list descendants.
-                let result = response.parse::<KeyRevocation>().unwrap_or_default();
-                revoked.extend(result.descendants);
-                revoked.push(id.clone());
-                print_confirmation(app, &response, format!("Key {id:?} revoked."))?;
-            }
-            // One wrong id must not leave the remaining keys valid.
-            Err(error) => {
-                if let Some(earlier) = failure.replace(error.at(id)) {
-                    app.out.warn(earlier);
-                }
-            }
+        let result = keys.revoke_id(id, args.leaked).await.and_then(|response| {
+            // An older node does not list descendants.
+            let revocation = response.parse::<KeyRevocation>().unwrap_or_default();
+            revoked.extend(revocation.descendants);
+            revoked.push(id.clone());
+            print_confirmation(app, &response, format!("Key {id:?} revoked."))
+        });
+        if let Err(error) = result {
+            defer(app, &mut failure, error.at(id));
         }
     }
     failure.map_or(Ok(()), Err)
 }
 
-async fn revoke_value(app: &mut App, keys: &KeyClient, leaked: bool) -> Result<()> {
-    let value = prompt::credential(app, "API key to revoke").await?;
-    if !value.starts_with(KEY_PREFIX) {
-        return Err(CliError::Usage(format!(
-            "the input is not an API key, which starts with {KEY_PREFIX}; nothing was revoked"
-        )));
+async fn revoke_values(app: &mut App, keys: &KeyClient, leaked: bool) -> Result<()> {
+    let input = prompt::credentials(app, "API key to revoke").await?;
+    let lines = distinct_lines(&input);
+    if lines.is_empty() {
+        return Err(CliError::Usage("no API key was given".into()));
     }
-    let body = RevokeKeyRequest {
-        api_key: Some(value.as_str().to_owned()),
-        leaked,
-        ..RevokeKeyRequest::default()
-    };
-    let response = keys.revoke(&body).await?;
-    print_confirmation(app, &response, "Key revoked.".to_owned())
+    let mut failure = None;
+    for (number, value) in lines {
+        let result = keys
+            .revoke_value(value, leaked)
+            .await
+            .and_then(|response| print_confirmation(app, &response, "Key revoked.".to_owned()));
+        if let Err(error) = result {
+            defer(app, &mut failure, error.at(format!("line {number}")));
+        }
+    }
+    failure.map_or(Ok(()), Err)
+}
+
+/// The trimmed lines with their numbers, without blank and repeated ones.
+fn distinct_lines(input: &str) -> Vec<(usize, &str)> {
+    let mut seen = HashSet::new();
+    // Concatenated files have a byte order mark each.
+    let lines = input
+        .lines()
+        .map(|line| line.trim_start_matches('\u{feff}').trim());
+    (1..)
+        .zip(lines)
+        .filter(|(_, line)| !line.is_empty() && seen.insert(*line))
+        .collect()
+}
+
+/// Keeps an error for the exit code, and prints the previous one. One failure must not leave the remaining keys valid.
+fn defer(app: &mut App, failure: &mut Option<CliError>, error: CliError) {
+    if let Some(earlier) = failure.replace(error) {
+        app.out.warn(earlier);
+    }
 }
 
 #[cfg(test)]

@@ -29,6 +29,8 @@ async fn a_leak_is_never_reported_as_revoked_by_an_older_node() {
     );
     assert_eq!(outcome.requests.len(), 1);
     assert!(outcome.requests[0].starts_with("POST /v1/admin/keys/revoke "));
+    // The stored login has a namespace, which the operator did not name.
+    assert!(!outcome.requests[0].contains(r#""namespace""#));
 }
 
 #[tokio::test]
@@ -40,4 +42,13 @@ async fn revoking_continues_after_a_wrong_id_and_skips_descendants() {
     assert!(outcome.result.unwrap_err().to_string().contains("typo"));
     assert_eq!(outcome.out, "parent revoked\n");
     assert_eq!(outcome.requests.len(), 2);
+}
+
+#[test]
+fn piped_keys_may_have_byte_order_marks_crlf_and_blank_lines() {
+    let input = "\u{feff}ak_a\r\n\r\n ak_b \n\u{feff}ak_a\nak_c";
+    assert_eq!(
+        super::distinct_lines(input),
+        [(1, "ak_a"), (3, "ak_b"), (5, "ak_c")]
+    );
 }

@@ -5,8 +5,9 @@ use std::time::Duration;
 use orama_actors::auth::mask_key;
 use orama_proto::api::{CreateTokenRequest, TokenResponse, WhoAmI};
 use orama_proto::invocation::Principal;
-use orama_proto::{KeyLimits, Timestamp};
+use orama_proto::{KeyLimits, Scope, Timestamp};
 
+use super::keys::scopes_without_keys;
 use super::{Api, HttpResult};
 use crate::gateway::credential::{Credentials, forbidden};
 use crate::gateway::pipeline::Call;
@@ -49,8 +50,11 @@ impl Api {
                     .unwrap_or_else(|| identity_for("jwt"))
             },
         };
-        let scopes = limits.map(KeyLimits::scopes).unwrap_or_default();
-        respond::ok(&WhoAmI { scopes, ..identity })
+        respond::ok(&WhoAmI {
+            scopes: limits.map(scopes_without_keys).unwrap_or_default(),
+            manages_keys: limits.is_some_and(|limits| limits.allow(Scope::Keys)),
+            ..identity
+        })
     }
 
     /// Issues a token for the API key itself. Its subject is the namespace, and it has the limits of the key.

@@ -1,10 +1,11 @@
 //! Lists, creates and revokes API keys, for operators and for keys with the scope `keys`.
 
-use orama_actors::auth::{KeySelector, RevokeKey};
+use orama_actors::auth::{KeySelector, RevokeKey, revoke_all_advice};
 use orama_proto::api::{
     CreateKeyRequest, CreateKeyResponse, KeyInfo, KeyList, KeyRevocation, RevokeKeyRequest,
 };
 use orama_proto::audit::OPERATOR;
+use orama_proto::invocation::Principal;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
 
@@ -86,6 +87,12 @@ impl Api {
     }
 
     pub(super) async fn create_key(&self, mut call: Call) -> HttpResult {
+        // The new key would outlive the token.
+        if matches!(&*call.principal, Principal::Jwt { .. }) {
+            return Err(forbidden(
+                "a token cannot create an API key; use the API key itself",
+            ));
+        }
         let namespace = self.namespace_of_keys(&call).await?;
         let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
         self.reauthenticate(&call)?;
@@ -184,13 +191,13 @@ impl Api {
     }
 }
 
-/// Whether a key matches a filter by creator. A key whose creator is unknown matches, so that nobody overlooks it.
-fn may_have_created(wanted: &str, created_by: Option<&str>) -> bool {
+/// Whether a key or an operator matches a filter by creator. An unknown creator matches, so that nobody overlooks it.
+pub(super) fn may_have_created(wanted: &str, created_by: Option<&str>) -> bool {
     created_by
         .is_none_or(|actor| actor == wanted || actor.split_once(':') == Some((OPERATOR, wanted)))
 }
 
-fn scopes_without_keys(limits: KeyLimits) -> Vec<Scope> {
+pub(super) fn scopes_without_keys(limits: KeyLimits) -> Vec<Scope> {
     let mut scopes = limits.scopes();
     scopes.retain(|scope| *scope != Scope::Keys);
     scopes
@@ -250,14 +257,20 @@ fn describe(result: &KeyRevocation, leaked: bool) -> String {
         ));
     }
     if leaked {
-        sentences.push("The user tokens and signed URLs that it issued are now invalid".to_owned());
+        let subject = if result.existed {
+            "The"
+        } else {
+            "If it was a key of this namespace, the"
+        };
+        sentences.push(format!(
+            "{subject} user tokens and signed URLs that it issued are now invalid"
+        ));
     }
     if result.may_have_untracked_credentials {
-        sentences.push(
-            "Warning: any that it issued before the upgrade to 0.3.1 name no key and stay valid; to invalidate them, \
-             run `orama auth revoke-tokens` and `orama storage revoke-urls`"
-                .to_owned(),
-        );
+        sentences.push(format!(
+            "Warning: any that it issued before the upgrade to 0.3.1 name no key and stay valid; to invalidate them, {}",
+            revoke_all_advice(&result.namespace)
+        ));
     }
     sentences.join(". ")
 }

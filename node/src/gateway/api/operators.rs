@@ -6,6 +6,7 @@ use orama_proto::api::operators::{
 };
 use orama_proto::{ApiError, Timestamp};
 
+use super::keys::may_have_created;
 use super::logs::{reject_unknown_parameters, time};
 use super::{Api, HttpResult};
 use crate::gateway::credential::unauthorized;
@@ -36,7 +37,10 @@ impl Api {
         let created_by = created_by.as_deref();
         let operators: Vec<OperatorInfo> = records
             .iter()
-            .filter(|record| created_by.is_none_or(|actor| record.created_by == actor))
+            .filter(|record| {
+                created_by
+                    .is_none_or(|actor| may_have_created(actor, Some(record.created_by.as_str())))
+            })
             .filter(|record| since.is_none_or(|since| record.created_at >= since))
             .map(|record| OperatorInfo::from(record.as_ref()))
             .collect();

@@ -61,10 +61,11 @@ impl Api {
         let auth = self.platform.auth();
         auth.revoke_issued(&call.request_id, &namespace, kind)
             .await?;
-        let text = match kind {
-            Signed::Tokens => "All tokens revoked",
-            Signed::Urls => "All signed URLs revoked",
+        let what = match kind {
+            Signed::Tokens => "tokens",
+            Signed::Urls => "signed URLs",
         };
-        self.revoked(text).await
+        let text = format!("All {what} of namespace \"{namespace}\" revoked");
+        self.revoked(&text).await
     }
 }

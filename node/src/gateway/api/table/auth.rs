@@ -29,10 +29,10 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("IssueUsersToken", handler!(|api, call| api.issue_users_token(call).await))
         .takes(json::<CreateTokenRequest>)
         .returns("Issues a JWT for an end user whom your backend has authenticated.", &[(201, json::<TokenResponse>)]),
-    on(POST, "/v1/auth/revoke-tokens", OWNER_OR_KEYS, Audit::Change("token.revoke_all"), LimitClass::Standard)
+    on(POST, "/v1/auth/revoke-tokens", OWNER_OR_KEYS, Audit::Change("token.revoke_all"), LimitClass::Management)
         .calls("RevokeTokens", handler!(|api, call| api.revoke_issued(&call, Signed::Tokens).await))
         .returns("Invalidates all JWTs and wallet sessions that the namespace has issued, and closes their WebSockets.", &[(200, json::<Revocation>)]),
-    on(POST, "/v1/auth/revoke-urls", OWNER_OR_KEYS, Audit::Change("url.revoke_all"), LimitClass::Standard)
+    on(POST, "/v1/auth/revoke-urls", OWNER_OR_KEYS, Audit::Change("url.revoke_all"), LimitClass::Management)
         .calls("RevokeUrls", handler!(|api, call| api.revoke_issued(&call, Signed::Urls).await))
         .returns("Invalidates all signed URLs of the namespace's files.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/auth/challenge", Public, END_USER, LimitClass::Standard)
@@ -73,3 +73,16 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("DeleteIssuer", handler!(|api, call| api.delete_issuer(&call).await))
         .returns("Removes an OIDC provider.", &[(200, json::<IssuerList>)]),
 ];
+
+#[cfg(test)]
+mod tests {
+    use super::{LimitClass, ROUTES};
+
+    #[test]
+    fn a_flood_does_not_prevent_revoking_all_tokens_or_urls() {
+        for path in ["/v1/auth/revoke-tokens", "/v1/auth/revoke-urls"] {
+            let route = ROUTES.iter().find(|route| route.pattern == path).unwrap();
+            assert_eq!(route.limit_class, LimitClass::Management);
+        }
+    }
+}

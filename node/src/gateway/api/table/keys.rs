@@ -29,7 +29,7 @@ pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/auth/keys", KEYS, Audit::Change("key.issue"), LimitClass::Management)
         .calls("CreateOwnKey", handler!(|api, call| api.create_key(call).await))
         .takes(json::<CreateKeyRequest>)
-        .returns("Creates a child of the caller's API key, which cannot have more scopes or expire later. The body is optional.", &[(201, json::<CreateKeyResponse>)]),
+        .returns("Creates a child of the caller's API key, which cannot have more scopes or expire later. A token cannot create keys. The body is optional.", &[(201, json::<CreateKeyResponse>)]),
     on(POST, "/v1/auth/keys/revoke", KEYS, Audit::Change("key.revoke"), LimitClass::Management)
         .calls("FindAndRevokeOwnKey", handler!(|api, call| api.revoke_key(call).await))
         .takes(json::<RevokeKeyRequest>)
