@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::sql::{Database, first_column};
-use orama_tests::{Deploy, PATIENCE, Tenant, guests, orama_binary, size};
+use orama_tests::{Deploy, PATIENCE, Tenant, eventually, guests, orama_binary, size};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -91,6 +91,28 @@ async fn await_finished(tenant: &Tenant, run: u64) -> Value {
         }
         assert!(began.elapsed() < PATIENCE, "run {run} cannot be read");
         tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+}
+
+/// Waits until `is_done` accepts the number of steps that these nodes have recorded. Thousands of steps take many
+/// minutes on a busy machine, so only a standstill fails.
+async fn await_steps(cluster: &Cluster, nodes: &[usize], is_done: impl AsyncFn(f64) -> bool) {
+    let mut previous = 0.0;
+    let mut advanced_at = Instant::now();
+    loop {
+        let mut steps = 0.0;
+        for &i in nodes {
+            steps += cluster.node(i).metric("orama_workflow_steps_total").await;
+        }
+        if is_done(steps).await {
+            return;
+        }
+        if steps > previous {
+            previous = steps;
+            advanced_at = Instant::now();
+        }
+        assert!(advanced_at.elapsed() < PATIENCE, "stuck at {steps} steps");
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
 }
 
@@ -202,20 +224,18 @@ async fn large_runs_complete_despite_a_failover() {
         let input = json!({"count": count, "parallel": run == 1});
         client.submit(0, &path, &[], input).await;
     }
-    let began = Instant::now();
-    let leader = loop {
-        let mut steps = 0.0;
-        for i in 0..3 {
-            steps += cluster.node(i).metric("orama_workflow_steps_total").await;
-        }
-        match cluster.leader(0, group).await {
-            Some(leader) if steps >= count as f64 => break leader,
-            _ => assert!(began.elapsed() < PATIENCE, "only {steps} steps"),
-        }
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    };
+    await_steps(&cluster, &[0, 1, 2], async |steps| steps >= count as f64).await;
+    let find_leader = async || cluster.leader(0, group).await.ok_or("no leader".to_owned());
+    let leader = eventually(find_leader).await;
     cluster.kill(leader);
-    client.await_count("SELECT count(*) FROM totals", 2).await;
+    let survivors = [(leader + 1) % 3, (leader + 2) % 3];
+    let database = Database::for_tenant(&client.0[survivors[0]]);
+    await_steps(&cluster, &survivors, async |_| {
+        let rows = database.query("SELECT count(*) FROM totals", Vec::new());
+        let totals = rows.await.ok();
+        totals.and_then(|rows| first_column(&rows).as_u64()) >= Some(2)
+    })
+    .await;
     for run in [0, 1] {
         let details = await_finished(&client.0[(leader + 1) % 3], run).await;
         assert_eq!(details["output"], count, "{}", details["run"]);
