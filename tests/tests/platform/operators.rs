@@ -160,7 +160,8 @@ async fn revocation_and_expiry_close_an_operators_sockets() {
     shop.deploy(Deploy::new("echo", &guests::echo())).await;
     let ada = create(&node, "ada", "admin").await;
     let mut socket = open_socket(&node, &ada.credential).await.unwrap();
-    assert_eq!(socket.exchange("hi").await, "hi");
+    let response = socket.exchange("hi").await;
+    assert!(response.contains(r#""output":"hi""#), "{response}");
     revoke(&node, "ada").await;
     assert_eq!(socket.next().await, Err(Some(4403)));
 

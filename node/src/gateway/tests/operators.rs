@@ -36,7 +36,7 @@ const BACKUP: &[&str] = &[
     "GET /v1/admin/backup/namespaces/{namespace}/files/{cid}",
     "GET /v1/admin/backup/platform",
     "GET /v1/admin/namespaces",
-    "PUT /v1/admin/cluster/groups/1/registers/last-backup",
+    "PUT /v1/admin/cluster/groups/data-1/registers/last-backup",
 ];
 
 fn name(route: &Route) -> String {

@@ -65,10 +65,10 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("TransferGroup", handler!(|api, call| api.transfer_group(call).await))
         .takes(json::<TransferRequest>)
         .returns("Transfers the leadership of a Raft group to a node.", &[(200, json::<Message>)]),
-    on(GET, "/v1/admin/cluster/groups/1/registers/last-backup", Admin, Audit::Read, LimitClass::Standard)
+    on(GET, "/v1/admin/cluster/groups/data-1/registers/last-backup", Admin, Audit::Read, LimitClass::Standard)
         .calls("GetLastBackup", handler!(|api, _| api.get_last_backup().await))
         .returns("Reads when the last complete backup started, in Unix microseconds.", &[(200, json::<RegisterValue>)]),
-    on(PUT, "/v1/admin/cluster/groups/1/registers/last-backup", OPERATOR_BACKUP, Audit::Exempt("the backup's exports are recorded"), LimitClass::Standard)
+    on(PUT, "/v1/admin/cluster/groups/data-1/registers/last-backup", OPERATOR_BACKUP, Audit::Exempt("the backup's exports are recorded"), LimitClass::Standard)
         .calls("SetLastBackup", handler!(|api, call| api.set_last_backup(call).await))
         .takes(json::<RegisterValue>)
         .returns("Records when a complete backup started, for the warning and the metric about its age.", &[(200, json::<Message>)]),
