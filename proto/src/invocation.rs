@@ -246,13 +246,14 @@ pub enum Principal {
     /// The platform itself, for triggers and schedules.
     System,
     /// A named operator, until the gateway has checked its scopes. It never reaches a guest, a peer or a queue.
+    #[serde(skip)]
     Operator {
         name: String,
         scopes: Vec<OperatorScope>,
     },
 }
 
-/// The claim that holds the key's id in a token issued for an API key with scopes or an expiry date.
+/// The claim that holds the key's id in a token that was issued for an API key.
 pub const KEY_CLAIM: &str = "key_id";
 
 impl Principal {
