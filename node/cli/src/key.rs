@@ -9,7 +9,7 @@ use orama_proto::api::MasterKeyStatus;
 use super::App;
 use super::admin::admin_client;
 use super::client::Response;
-use super::error::Result;
+use super::error::{CliError, Result};
 use super::signing;
 use super::table::Table;
 
@@ -34,7 +34,7 @@ pub enum KeyCommand {
     RotateData,
     /// Show which master keys are still in use, and the age of the data keys
     MasterStatus,
-    /// Replace the keys that sign tokens and file URLs
+    /// Replace the keys that sign tokens and file URLs, for the whole cluster
     ///
     /// What the earlier keys signed works until they retire, including URLs without an expiry. API keys are not
     /// affected.
@@ -43,7 +43,31 @@ pub enum KeyCommand {
     SigningStatus,
 }
 
+impl KeyCommand {
+    /// Why the command takes no `--namespace`, if it takes none.
+    fn namespace_error(&self) -> Option<&'static str> {
+        match self {
+            Self::Create(_) | Self::List(_) | Self::Revoke(_) | Self::RotateData => None,
+            Self::RotateSigning(_) => Some(
+                "signing keys belong to the whole cluster, and nothing was rotated; remove --namespace, or run \
+                 `orama auth revoke-tokens` and `orama storage revoke-urls` for one namespace",
+            ),
+            Self::SigningStatus => {
+                Some("signing keys belong to the whole cluster; remove --namespace")
+            }
+            Self::RotateMaster | Self::MasterStatus => {
+                Some("the master key belongs to the whole cluster; remove --namespace")
+            }
+        }
+    }
+}
+
 pub async fn run(app: &mut App, command: KeyCommand) -> Result<()> {
+    if app.global.namespace.is_some()
+        && let Some(message) = command.namespace_error()
+    {
+        return Err(CliError::Usage(message.into()));
+    }
     match command {
         KeyCommand::Create(args) => api_keys::create(app, args).await,
         KeyCommand::List(args) => api_keys::list(app, args).await,
@@ -88,4 +112,23 @@ fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Resul
         }
         out.table(&table, "Nothing is wrapped yet.")
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::harness::run_mocked;
+
+    #[tokio::test]
+    async fn commands_for_the_whole_cluster_reject_a_namespace() {
+        for command in [
+            "rotate-signing",
+            "signing-status",
+            "rotate-master",
+            "master-status",
+        ] {
+            let outcome = run_mocked(&["key", command, "--namespace", "shop"], vec![]).await;
+            let message = outcome.result.unwrap_err().to_string();
+            assert!(message.contains("whole cluster"), "{command}: {message}");
+        }
+    }
 }

@@ -238,6 +238,13 @@ async fn every_piped_key_is_revoked_despite_a_wrong_line() {
         shop.credential, blog.credential
     );
     std::fs::write(&file, input).unwrap();
+    node.tenant("other").await;
+    let mut elsewhere = cli.command(cli.home(), &["key", "revoke", "--stdin", "-n", "other"]);
+    elsewhere.stdin(std::fs::File::open(&file).unwrap());
+    let output = elsewhere.output().await.unwrap();
+    assert_eq!(output.status.code(), Some(4), "{output:?}");
+    assert_eq!([status(&shop).await, status(&blog).await], [200, 200]);
+
     let mut command = cli.command(cli.home(), &["key", "revoke", "--stdin", "--leaked"]);
     command.stdin(std::fs::File::open(file).unwrap());
     let output = command.output().await.unwrap();

@@ -54,7 +54,7 @@ pub struct RevokeArgs {
     /// The key ids, from `orama key list`
     #[arg(value_name = "ID", required_unless_present = "stdin")]
     ids: Vec<String>,
-    /// Read the keys themselves from stdin, one per line, and revoke them without asking
+    /// Read the keys themselves from stdin, one per line, and revoke them without asking; --namespace limits this to its keys
     #[arg(long, conflicts_with = "ids")]
     pub stdin: bool,
     /// Also invalidate the user tokens and signed URLs that the key issued
@@ -128,9 +128,10 @@ impl KeyClient {
             )));
         }
         let body = RevokeKeyRequest {
+            id: None,
             api_key: Some(value.to_owned()),
+            namespace: self.target.named_namespace().map(str::to_owned),
             leaked,
-            ..RevokeKeyRequest::default()
         };
         self.revoke(&body).await
     }
