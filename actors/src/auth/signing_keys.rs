@@ -26,7 +26,8 @@ impl Auth {
         Ok(keys.token_keys().chain(url_keys).cloned().collect())
     }
 
-    /// Adds a signing key for each kind, in one change. The earlier keys retire within `retire_after`.
+    /// Adds a signing key for each kind, in one change. The key that was signing retires after `retire_after`.
+    /// Zero retires all earlier keys.
     pub async fn rotate_signing_keys(
         &self,
         request_id: &RequestId,

@@ -20,7 +20,7 @@ pub struct RotateArgs {
     /// The key to rotate: tokens or urls [default: both]
     #[arg(value_parser = kind)]
     kind: Option<Signed>,
-    /// How long the earlier keys still verify, such as 24h or 365d [default: 30d]
+    /// How long the replaced key still verifies, such as 24h or 365d; earlier keys keep their time [default: 30d]
     #[arg(long, value_name = "TIME", value_parser = whole_seconds)]
     retire_after: Option<u64>,
     /// Retire all earlier keys at once, after a leak: what they signed is rejected, and its WebSockets close

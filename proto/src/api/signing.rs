@@ -13,7 +13,8 @@ pub struct RotateSigningRequest {
     /// The kind of key to rotate. Default: both.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kind: Option<Signed>,
-    /// The seconds after which all earlier keys of that kind have retired. 0 retires them at once. Default: 30 days.
+    /// The seconds after which the key that was signing retires. Earlier keys keep their time, except that 0 retires
+    /// all of them at once. Default: 30 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retire_after: Option<u64>,
 }

@@ -131,16 +131,16 @@ async fn earlier_keys_verify_until_they_retire_and_then_their_sockets_close() {
     assert_eq!(shop.statuses(&first).await, ACCEPTED);
     assert_eq!(shop.statuses(&second).await, ACCEPTED);
 
-    // A shorter time applies to all earlier keys, and only to those of the kind that rotates.
+    // A shorter time applies only to the key that was signing, and only to the kind that rotates.
     let orama = shop.operator();
-    let mut socket = shop.socket(&first).await;
+    let mut socket = shop.socket(&second).await;
     orama
         .ok(&["key", "rotate-signing", "tokens", "--retire-after", "2s"])
         .await;
     assert_eq!(socket.next().await, REVOKED);
-    assert_eq!(shop.statuses(&first).await, [401, 200]);
+    assert_eq!(shop.statuses(&first).await, ACCEPTED);
     assert_eq!(shop.statuses(&second).await, [401, 200]);
-    assert_eq!(shop.published_keys().await.len(), 1);
+    assert_eq!(shop.published_keys().await.len(), 2);
     let third = shop.issue(&shop.owner).await;
     orama
         .ok(&["key", "rotate-signing", "urls", "--retire-after", "1s"])
@@ -150,10 +150,12 @@ async fn earlier_keys_verify_until_they_retire_and_then_their_sockets_close() {
         statuses => Err(format!("{statuses:?}")),
     })
     .await;
+    assert_eq!(shop.statuses(&first).await, ACCEPTED);
 
     let fourth = shop.issue(&shop.owner).await;
     let mut socket = shop.socket(&fourth).await;
     orama.ok(&["key", "rotate-signing", "--retire-now"]).await;
+    assert_eq!(shop.statuses(&first).await, REJECTED);
     assert_eq!(shop.statuses(&fourth).await, REJECTED);
     assert_eq!(socket.next().await, REVOKED);
     assert_eq!(

@@ -124,8 +124,8 @@ impl PlatformKeys {
         created_at(self) > created_at(other)
     }
 
-    /// Adds a key that signs from now on. All earlier keys of its kind retire within `retire_after`. With zero they are
-    /// dropped, so that their retirement depends on no node's clock.
+    /// Adds a key that signs from now on. The key that was signing retires after `retire_after`, and earlier keys keep
+    /// their time. With zero, all keys of the kind are dropped, so that their retirement depends on no node's clock.
     pub(crate) fn rotate(
         &mut self,
         kind: Signed,
@@ -144,9 +144,8 @@ impl PlatformKeys {
             return Err(TooManyKeys(kind));
         }
         let micros = u64::try_from(retire_after.as_micros()).unwrap_or(u64::MAX);
-        let latest = Timestamp(now.0.saturating_add(micros));
-        for key in &mut *keys {
-            key.retires_at = Some(key.retires_at.map_or(latest, |at| at.min(latest)));
+        if let Some(signing) = keys.first_mut() {
+            signing.retires_at = Some(Timestamp(now.0.saturating_add(micros)));
         }
         keys.insert(0, SigningKey::generate(Some(now)));
         Ok(())
@@ -348,7 +347,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_key_verifies_longer_than_any_rotation_allowed(
+        fn each_key_verifies_for_the_time_that_its_own_rotation_gave_it(
             steps in prop::collection::vec((any::<bool>(), 0..50u64, 0..100u64), 1..30),
         ) {
             let mut keys = PlatformKeys::generate();
@@ -358,17 +357,16 @@ mod tests {
             for (is_tokens, pause, retire_after) in steps {
                 let kind = if is_tokens { Signed::Tokens } else { Signed::Urls };
                 now += pause;
-                let before = secrets(&keys, kind);
+                let signing = secrets(&keys, kind)[0];
                 if keys.rotate(kind, Timestamp(now), Duration::from_micros(retire_after)).is_err() {
                     continue;
                 }
-                deadlines.extend(before.into_iter().map(|secret| (secret, now + retire_after)));
+                deadlines.push((signing, now + retire_after));
                 keys = PlatformKeys::decode(&keys.encode()).unwrap();
                 prop_assert_eq!(keys.pepper(), pepper.as_slice());
                 for key in keys.tokens.iter().chain(&keys.urls) {
-                    let own = deadlines.iter().filter(|(secret, _)| *secret == *key.secret);
-                    let earliest = own.map(|(_, deadline)| Timestamp(*deadline)).min();
-                    prop_assert_eq!(key.retires_at, earliest);
+                    let own = deadlines.iter().find(|(secret, _)| *secret == *key.secret);
+                    prop_assert_eq!(key.retires_at, own.map(|(_, deadline)| Timestamp(*deadline)));
                     prop_assert!(key.verifies_at(Timestamp(now)));
                 }
             }
