@@ -30,6 +30,7 @@ mod input;
 mod interrupt;
 mod key;
 mod logs;
+mod missing_route;
 mod new_file;
 pub mod node_settings;
 mod objects;

@@ -10,6 +10,7 @@ use orama_proto::credentials::Signed;
 use super::App;
 use super::admin::{admin_client, print_confirmation};
 use super::error::{CliError, Result};
+use super::missing_route;
 use super::output::short_time;
 use super::prompt;
 use super::storage::whole_seconds;
@@ -43,7 +44,8 @@ pub(super) async fn rotate(app: &mut App, args: RotateArgs) -> Result<()> {
         retire_after: args.retire_now.then_some(0).or(args.retire_after),
     };
     let path = ["admin", "signing-keys", "rotate"];
-    let response = client.post(&path, &request).await.map_err(explain_404)?;
+    let response = client.post(&path, &request).await;
+    let response = missing_route::explain(&client, response).await?;
     app.out
         .response(&response, |out, rotation: SigningRotation| {
             out.line(rotation.message)?;
@@ -54,7 +56,7 @@ pub(super) async fn rotate(app: &mut App, args: RotateArgs) -> Result<()> {
 pub(super) async fn status(app: &mut App) -> Result<()> {
     let (_, client) = admin_client(app)?;
     let response = client.get(&["admin", "signing-keys"], &[]).await;
-    let response = response.map_err(explain_404)?;
+    let response = missing_route::explain(&client, response).await?;
     app.out.response(&response, |out, list: SigningKeyList| {
         out.table(&table(&list.keys), "No signing keys.")
     })
@@ -86,19 +88,39 @@ pub(super) async fn revoke_urls(app: &mut App, force: bool) -> Result<()> {
 }
 
 async fn revoke(app: &mut App, force: bool, route: &str, what: &str) -> Result<()> {
-    let client = app.client()?;
-    let location = app.target()?.location();
+    let target = app.target()?;
+    let client = match app.client() {
+        Err(CliError::NoCredential(_)) if target.require_admin().is_ok() => {
+            let namespace = target.namespace().unwrap_or("NAME");
+            return Err(CliError::NoCredential(format!(
+                "this command needs an API key of the namespace, not an operator's token; create one with \
+                 `orama key create --namespace {namespace}`"
+            )));
+        }
+        result => result?,
+    };
+    let location = target.location();
     let question = format!("Revoke all {what} of {location}? This cannot be undone.");
     prompt::confirm(app, force, &question).await?;
     let response = client.post(&["auth", route], &serde_json::json!({})).await;
-    let response = response.map_err(explain_404)?;
+    let response = missing_route::explain(&client, response).await?;
     print_confirmation(app, &response, format!("All {what} revoked."))
 }
 
-fn explain_404(error: CliError) -> CliError {
-    if matches!(&error, CliError::Api(failure) if failure.status == 404) {
-        error.and("this command needs release 0.3.1 or later on every node")
-    } else {
-        error
+#[cfg(test)]
+mod tests {
+    use crate::harness::run_mocked;
+
+    #[tokio::test]
+    async fn an_operator_is_told_to_create_a_key_of_the_namespace() {
+        for [group, command] in [["auth", "revoke-tokens"], ["storage", "revoke-urls"]] {
+            // The unused response keeps the gateway listening.
+            let outcome = run_mocked(&[group, command, "-n", "shop"], vec![(200, "{}")]).await;
+            let message = outcome.result.unwrap_err().to_string();
+            assert!(
+                message.contains("`orama key create --namespace shop`"),
+                "{message}"
+            );
+        }
     }
 }

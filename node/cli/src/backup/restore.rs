@@ -151,9 +151,12 @@ impl Restore {
         };
         let path = ["admin", "restore", "new-keys"];
         match super::send(&self.client, &self.store, &path, &[], &key_issuer).await {
-            Err(CliError::Api(failure)) if failure.status == 404 => Err(CliError::Failed(
-                "--new-keys needs a cluster of release 0.3.1 or later; nothing was restored".into(),
-            )),
+            Err(error) if crate::missing_route::is_cause(&self.client, &error).await => {
+                Err(CliError::Failed(
+                    "--new-keys needs a cluster of release 0.3.1 or later; nothing was restored"
+                        .into(),
+                ))
+            }
             response => response.map(drop),
         }
     }

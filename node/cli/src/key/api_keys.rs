@@ -12,11 +12,11 @@ use orama_proto::{Scope, Timestamp};
 use crate::admin::{admin_client, parse_namespace, print_confirmation, scope_names};
 use crate::args::lifetime;
 use crate::client::{Client, Response};
-use crate::error::{ApiFailure, CliError, Result};
+use crate::error::{CliError, Result};
 use crate::output::{last_used, short_time};
 use crate::table::Table;
 use crate::target::Target;
-use crate::{App, prompt};
+use crate::{App, missing_route, prompt};
 
 const KEY_PREFIX: &str = "ak_";
 
@@ -109,7 +109,8 @@ impl KeyClient {
     async fn revoke(&self, body: &RevokeKeyRequest) -> Result<Response> {
         let root = if self.is_operator { "admin" } else { "auth" };
         let path = [root, "keys", "revoke"];
-        self.client.post(&path, body).await.map_err(mention_release)
+        let result = self.client.post(&path, body).await;
+        missing_route::explain(&self.client, result).await
     }
 
     /// The namespace in which ids are looked up, or `None` for all.
@@ -152,21 +153,6 @@ impl KeyClient {
     }
 }
 
-/// Adds a hint to the errors with which an older node rejects a route that it lacks.
-fn mention_release(mut error: CliError) -> CliError {
-    if let CliError::Api(ApiFailure {
-        status: 404 | 405,
-        advice,
-        ..
-    }) = &mut error
-    {
-        *advice = Some(
-            "nothing was changed; if the gateway is older than 0.3.1, it lacks this feature".into(),
-        );
-    }
-    error
-}
-
 pub async fn create(app: &mut App, args: CreateArgs) -> Result<()> {
     let keys = KeyClient::new(app)?;
     let body = CreateKeyRequest {
@@ -176,7 +162,7 @@ pub async fn create(app: &mut App, args: CreateArgs) -> Result<()> {
     };
     let mut result = keys.client.post(&keys.path()?, &body).await;
     if !keys.is_operator {
-        result = result.map_err(mention_release);
+        result = missing_route::explain(&keys.client, result).await;
     }
     let response = result?;
     let created: CreateKeyResponse = response.parse()?;
@@ -225,7 +211,7 @@ async fn fetch_all(app: &mut App, args: &ListArgs) -> Result<Response> {
         .filter_map(|(name, value)| Some((name, value?)))
         .collect();
     let result = client.get(&["admin", "keys"], &query).await;
-    result.map_err(mention_release)
+    missing_route::explain(&client, result).await
 }
 
 fn print_list(app: &mut App, response: &Response, args: &ListArgs, empty: &str) -> Result<()> {

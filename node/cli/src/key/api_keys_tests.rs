@@ -1,6 +1,7 @@
 //! Tests of `orama key revoke` against a scripted gateway.
 
 use crate::harness::run_mocked;
+use crate::missing_route::tests::version;
 
 const NOT_FOUND: &str = r#"{"error":"not found"}"#;
 
@@ -18,7 +19,8 @@ async fn a_key_given_as_an_id_is_neither_sent_nor_printed() {
 #[tokio::test]
 async fn a_leak_is_never_reported_as_revoked_by_an_older_node() {
     let words = ["key", "revoke", "key_1", "--leaked", "--force"];
-    let outcome = run_mocked(&words, vec![(404, NOT_FOUND)]).await;
+    let older = version("0.2.18");
+    let outcome = run_mocked(&words, vec![(404, NOT_FOUND), (200, older.as_str())]).await;
     assert!(
         outcome
             .result
@@ -27,7 +29,7 @@ async fn a_leak_is_never_reported_as_revoked_by_an_older_node() {
             .unwrap()
             .contains("0.3.1")
     );
-    assert_eq!(outcome.requests.len(), 1);
+    assert_eq!(outcome.requests.len(), 2);
     assert!(outcome.requests[0].starts_with("POST /v1/admin/keys/revoke "));
     // The stored login has a namespace, which the operator did not name.
     assert!(!outcome.requests[0].contains(r#""namespace""#));
