@@ -1,5 +1,6 @@
 //! `orama operator …`: creates, lists and revokes named operators.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use clap::Subcommand;
@@ -130,8 +131,31 @@ async fn list(app: &mut App, created_by: Option<&str>, since: Option<&str>) -> R
                 expires,
             ]);
         }
-        out.table(&table, "No operators.")
-    })
+        let empty = if query.is_empty() {
+            "No operators."
+        } else {
+            "No operators match."
+        };
+        out.table(&table, empty)
+    })?;
+    if created_by.is_some() && response.parse::<OperatorList>()?.operators.is_empty() {
+        let all: OperatorList = client.get(&PATH, &[]).await?.parse()?;
+        let creators = all.operators.into_iter().map(|it| it.created_by);
+        warn_of_no_match(app, creators);
+    }
+    Ok(())
+}
+
+/// Names the creators that exist, because a mistyped `--created-by` would otherwise look like an all-clear.
+pub(super) fn warn_of_no_match(app: &mut App, creators: impl Iterator<Item = String>) {
+    let creators: BTreeSet<String> = creators.collect();
+    if creators.is_empty() {
+        return;
+    }
+    let names = Vec::from_iter(creators).join(", ");
+    app.out.warn(format_args!(
+        "nothing of this creator matches; the creators that exist are: {names}"
+    ));
 }
 
 async fn revoke(app: &mut App, name: &str, force: bool) -> Result<()> {

@@ -1,8 +1,11 @@
 //! Request and response bodies for API keys.
 
+use std::collections::HashMap;
+
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::limits::KEY_LINEAGE_MAX;
 use crate::{Scope, Timestamp};
 
 /// The body of `POST /v1/admin/namespaces/{ns}/keys` and `POST /v1/auth/keys`.
@@ -81,6 +84,27 @@ pub struct KeyList {
     /// Whether a node did not report its last uses, so that a key may have been used later than listed.
     #[serde(default)]
     pub last_used_incomplete: bool,
+}
+
+impl KeyList {
+    /// The keys that match, and their descendants, in the order of the list.
+    pub fn with_descendants(&self, is_match: impl Fn(&KeyInfo) -> bool) -> Vec<KeyInfo> {
+        let mut by_id = HashMap::new();
+        for key in &self.keys {
+            by_id.insert((key.namespace.as_str(), key.id.as_str()), key);
+        }
+        let mut found = Vec::new();
+        for key in &self.keys {
+            let lineage = std::iter::successors(Some(key), |&child| {
+                let parent = child.parent.as_deref()?;
+                by_id.get(&(child.namespace.as_str(), parent)).copied()
+            });
+            if lineage.take(KEY_LINEAGE_MAX).any(&is_match) {
+                found.push(key.clone());
+            }
+        }
+        found
+    }
 }
 
 /// The body of `POST /v1/admin/keys/revoke` and `POST /v1/auth/keys/revoke`. It has either `id` or `api_key`.

@@ -126,6 +126,21 @@ async fn a_child_key_never_exceeds_its_parent_and_is_revoked_with_it() {
             .ends_with(&format!("{last_chars}:shop"))
     );
 
+    let root = operator(&node, node.admin_token());
+    let by_operator = root
+        .ok(&["key", "list", "--all", "--created-by", "operator"])
+        .await;
+    // Without a terminal, the command stops at its question.
+    let asked = cli
+        .run(&["key", "revoke", parent.id()])
+        .await
+        .expect_code(2);
+    assert!(asked.stderr.contains("reports"), "{asked:?}");
+    for key in chain.iter().chain([&child]) {
+        assert!(by_operator.contains(key.id()), "{by_operator}");
+        assert!(asked.stderr.contains(key.id()), "{asked:?}");
+    }
+
     let output = cli.ok(&["key", "revoke", parent.id(), "--force"]).await;
     for key in chain.iter().chain([&parent, &child]) {
         assert!(output.contains(key.id()), "{output}");
@@ -314,6 +329,17 @@ async fn keys_are_listed_across_namespaces_by_creator_and_date() {
         names(&list(&["--since", newest.as_str()]).await),
         ["shop ci"]
     );
+    let table = cli.ok(&["key", "list", "--all"]).await;
+    assert!(table.contains("NAMESPACE"), "{table}");
+    let keys = cli
+        .run(&["key", "list", "--all", "--created-by", "adda"])
+        .await;
+    assert!(
+        keys.stderr.contains("are: operator, operator:ada"),
+        "{keys:?}"
+    );
+    let operators = cli.run(&["operator", "list", "--created-by", "adda"]).await;
+    assert!(operators.stderr.contains("are: operator"), "{operators:?}");
     let misspelt = node.admin(Method::GET, "/v1/admin/keys?creator=ada", None);
     misspelt.await.expect(400);
 }

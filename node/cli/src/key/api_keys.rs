@@ -7,7 +7,7 @@ use clap::Args;
 use orama_proto::api::{
     CreateKeyRequest, CreateKeyResponse, KeyInfo, KeyList, KeyRevocation, RevokeKeyRequest,
 };
-use orama_proto::{Scope, Timestamp};
+use orama_proto::{KeyLimits, Scope, Timestamp};
 
 use crate::admin::{admin_client, parse_namespace, print_confirmation, scope_names};
 use crate::args::lifetime;
@@ -16,7 +16,7 @@ use crate::error::{CliError, Result};
 use crate::output::{last_used, short_time};
 use crate::table::Table;
 use crate::target::Target;
-use crate::{App, missing_route, prompt};
+use crate::{App, missing_route, operators, prompt};
 
 const KEY_PREFIX: &str = "ak_";
 
@@ -40,7 +40,7 @@ pub struct ListArgs {
     /// List the keys of all namespaces, or of the one given by --namespace (requires the admin token)
     #[arg(long)]
     all: bool,
-    /// Only keys created by this operator or key, and keys whose creator is unknown; `operator` is the admin token
+    /// Only keys created by this operator or key, their descendants, and keys whose creator is unknown; `operator` is the admin token
     #[arg(long, value_name = "ACTOR", requires = "all")]
     created_by: Option<String>,
     /// Only keys created since this time: 12h (ago), 2026-01-31 or 2026-01-31T18:00:00Z
@@ -122,6 +122,16 @@ impl KeyClient {
         self.target.namespace().ok()
     }
 
+    /// The keys among which ids are looked up.
+    async fn candidates(&self, leaked: bool) -> Result<KeyList> {
+        let path = if self.is_operator && self.namespace_of_ids(leaked).is_none() {
+            vec!["admin", "keys"]
+        } else {
+            self.path()?
+        };
+        self.client.get(&path, &[]).await?.parse()
+    }
+
     async fn revoke_value(&self, value: &str, leaked: bool) -> Result<Response> {
         if !value.starts_with(KEY_PREFIX) {
             return Err(CliError::Usage(format!(
@@ -183,8 +193,7 @@ pub async fn create(app: &mut App, args: CreateArgs) -> Result<()> {
 
 pub async fn list(app: &mut App, args: ListArgs) -> Result<()> {
     if args.all {
-        let response = fetch_all(app, &args).await?;
-        return print_list(app, &response, &args, "No API keys match.");
+        return list_all(app, &args).await;
     }
     let keys = KeyClient::new(app)?;
     let response = keys.client.get(&keys.path()?, &[]).await?;
@@ -197,7 +206,7 @@ pub async fn list(app: &mut App, args: ListArgs) -> Result<()> {
     )
 }
 
-async fn fetch_all(app: &mut App, args: &ListArgs) -> Result<Response> {
+async fn list_all(app: &mut App, args: &ListArgs) -> Result<()> {
     // The flag is only a filter here, so it must not conflict with an API key that the operator has set.
     let namespace = app.global.namespace.take();
     let (_, client) = admin_client(app)?;
@@ -206,17 +215,27 @@ async fn fetch_all(app: &mut App, args: &ListArgs) -> Result<Response> {
         ("created_by", args.created_by.as_deref()),
         ("since", args.since.as_deref()),
     ];
-    let query: Vec<(&str, &str)> = filters
+    let mut query: Vec<(&str, &str)> = filters
         .into_iter()
         .filter_map(|(name, value)| Some((name, value?)))
         .collect();
     let result = client.get(&["admin", "keys"], &query).await;
-    missing_route::explain(&client, result).await
+    let response = missing_route::explain(&client, result).await?;
+    print_list(app, &response, args, "No API keys match.")?;
+    let list: KeyList = response.parse()?;
+    // Keys of unknown creators match any name.
+    if args.created_by.is_some() && list.keys.iter().all(|key| key.created_by.is_none()) {
+        query.retain(|(name, _)| *name == "namespace");
+        let all: KeyList = client.get(&["admin", "keys"], &query).await?.parse()?;
+        let creators = all.keys.into_iter().filter_map(|key| key.created_by);
+        operators::warn_of_no_match(app, creators);
+    }
+    Ok(())
 }
 
 fn print_list(app: &mut App, response: &Response, args: &ListArgs, empty: &str) -> Result<()> {
     let list: KeyList = response.parse()?;
-    let mut table = Table::new(&[
+    let mut columns = vec![
         "ID",
         "LABEL",
         "CREATED",
@@ -225,7 +244,9 @@ fn print_list(app: &mut App, response: &Response, args: &ListArgs, empty: &str) 
         "KEY",
         "CREATED BY",
         "LAST USED",
-    ]);
+    ];
+    columns.extend(args.all.then_some("NAMESPACE"));
+    let mut table = Table::new(&columns);
     for key in &list.keys {
         table.row(row(key));
     }
@@ -243,7 +264,7 @@ fn print_list(app: &mut App, response: &Response, args: &ListArgs, empty: &str) 
     Ok(())
 }
 
-fn row(key: &KeyInfo) -> [String; 8] {
+fn row(key: &KeyInfo) -> [String; 9] {
     let mut scopes = key.scopes.clone();
     scopes.extend(key.manages_keys.then_some(Scope::Keys));
     let expiry = match key.expires_at {
@@ -261,6 +282,7 @@ fn row(key: &KeyInfo) -> [String; 8] {
         format!("{KEY_PREFIX}…{last_chars}:{}", key.namespace),
         key.created_by.as_deref().unwrap_or("unknown").to_owned(),
         last_used(key.last_used),
+        key.namespace.clone(),
     ]
 }
 
@@ -281,6 +303,15 @@ pub async fn revoke(app: &mut App, args: RevokeArgs) -> Result<()> {
         Some(namespace) => format!("of {namespace} at {gateway}"),
         None => format!("at {gateway}"),
     };
+    if !args.force {
+        match keys.candidates(args.leaked).await {
+            Ok(list) => print_descendants(app, &list, &args.ids),
+            // A failed list must not keep a leaked key valid.
+            Err(error) => app.out.warn(format_args!(
+                "cannot list the descendants, which are revoked too: {error}"
+            )),
+        }
+    }
     let question = format!("Revoke {} {location}?", args.ids.join(", "));
     prompt::confirm(app, args.force, &question).await?;
     let mut revoked = Vec::new();
@@ -301,6 +332,25 @@ pub async fn revoke(app: &mut App, args: RevokeArgs) -> Result<()> {
         }
     }
     failure.map_or(Ok(()), Err)
+}
+
+/// Shows which other keys are revoked with the keys of these ids.
+fn print_descendants(app: &mut App, list: &KeyList, ids: &[String]) {
+    let named: HashSet<&str> = ids.iter().map(|id| KeyLimits::unique_part(id)).collect();
+    let is_named = |key: &KeyInfo| named.contains(KeyLimits::unique_part(&key.id));
+    let mut table = Table::new(&["ID", "LABEL", "LAST USED"]);
+    for key in list.with_descendants(is_named) {
+        if !is_named(&key) {
+            table.row([key.id, key.label, last_used(key.last_used)]);
+        }
+    }
+    if table.is_empty() {
+        return;
+    }
+    app.out.progress("These descendants are revoked too:");
+    for line in table.render() {
+        app.out.progress(line);
+    }
 }
 
 async fn revoke_values(app: &mut App, keys: &KeyClient, leaked: bool) -> Result<()> {

@@ -36,12 +36,12 @@ impl Api {
         let since = since.map(|text| time(&text, "since")).transpose()?;
         self.await_consistency(call).await?;
         let mut list = self.key_list(namespace.as_ref()).await;
-        list.keys.retain(|key| {
-            since.is_none_or(|since| key.created_at >= since)
-                && creator
-                    .as_deref()
-                    .is_none_or(|creator| may_have_created(creator, key.created_by.as_deref()))
-        });
+        if let Some(creator) = creator.as_deref() {
+            list.keys =
+                list.with_descendants(|key| may_have_created(creator, key.created_by.as_deref()));
+        }
+        list.keys
+            .retain(|key| since.is_none_or(|since| key.created_at >= since));
         list.count = list.keys.len();
         respond::ok(&list)
     }

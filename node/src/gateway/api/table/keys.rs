@@ -13,7 +13,7 @@ const FILTERS: &[Parameter] = &[
     query("namespace", "Only keys of this namespace."),
     query(
         "created_by",
-        "Only keys of this creator: an operator's name, `operator` for the admin token, or a key's id. Keys whose creator is unknown are included.",
+        "Only keys of this creator: an operator's name, `operator` for the admin token, or a key's id. Their descendants, and keys whose creator is unknown, are included.",
     ),
     query(
         "since",
