@@ -39,8 +39,13 @@ impl Auth {
         request_id: &RequestId,
         request: RevokeKey<'_>,
     ) -> Result<KeyRevocation, ApiError> {
-        if request.leaked {
-            self.meta.require_everywhere(Release::KEY_ROTATION)?;
+        if request.leaked
+            && let Err(mut error) = self.meta.require_everywhere(Release::KEY_ROTATION)
+        {
+            error.message = "nothing was revoked, and the key is still valid, because some nodes run an older release; \
+                             revoke it without --leaked now, and repeat with its id and --leaked after the upgrade"
+                .to_owned();
+            return Err(error);
         }
         let mut found = self.find_key(&request)?;
         if found.is_none() {

@@ -120,7 +120,7 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
             outcome_unknown("the leader did not respond")
         }
         ProposeError::UpgradeRequired(_) => unavailable(
-            "nodes of an older release are still members of this cluster; this works once all are upgraded",
+            "some nodes of this cluster still run an older release; this works once all are upgraded",
         ),
         ProposeError::AuditBacklog => unavailable(
             "too many changes wait for the audit log, whose database cannot be written now; nothing was changed",

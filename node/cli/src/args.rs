@@ -162,7 +162,7 @@ pub enum Command {
     /// Check cluster health and manage nodes (requires the admin token)
     #[command(subcommand, arg_required_else_help = true)]
     Cluster(ClusterCommand),
-    /// Take an online backup of the cluster or of one namespace (requires the admin token)
+    /// Take an online backup of the cluster or of one namespace (requires the admin token, or the scope `backup`)
     ///
     /// A backup holds databases with their queued events, functions, secrets, triggers, files and API keys, all
     /// encrypted with the key in ORAMA_BACKUP_KEY. Backups are incremental: data that the destination already has is

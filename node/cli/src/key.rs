@@ -97,6 +97,13 @@ fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Resul
         if rotated {
             out.line(format!("Re-wrapped {} key(s).", status.rewrapped))?;
         }
+        if rotated && status.rewrapped == 0 {
+            out.line(format!(
+                "Nothing changed: the active master key, {:?}, already wraps every key. The first key in \
+                 ORAMA_MASTER_KEY is the one that wraps, so put a new key first and restart every node.",
+                status.active
+            ))?;
+        }
         out.line(format!("Active master key: {}", status.active))?;
         data_keys::print_status(out, &status)?;
         let mut table = Table::new(&["MASTER KEY", "WRAPS", "STATE"]);
@@ -117,6 +124,20 @@ fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Resul
 #[cfg(test)]
 mod tests {
     use crate::harness::run_mocked;
+
+    #[tokio::test]
+    async fn a_premature_rotation_says_which_master_key_wraps() {
+        let status = r#"{"active":"old","wrapped_by":{"old":2},"rewrapped":0}"#;
+        let outcome = run_mocked(&["key", "rotate-master"], vec![(200, status)]).await;
+        outcome.result.unwrap();
+        for words in [
+            "Nothing changed",
+            "\"old\"",
+            "first key in ORAMA_MASTER_KEY",
+        ] {
+            assert!(outcome.out.contains(words), "{}", outcome.out);
+        }
+    }
 
     #[tokio::test]
     async fn commands_for_the_whole_cluster_reject_a_namespace() {

@@ -89,6 +89,8 @@ async fn rotation_waits_for_the_last_upgrade_and_keeps_older_credentials_until_t
         let output = operator.run(&Vec::from_iter(command.split(' '))).await;
         assert_ne!(output.code, 0, "{command}: {output:?}");
         assert!(output.all().contains("older"), "{command}: {output:?}");
+        let warns = output.all().contains("the key is still valid");
+        assert_eq!(warns, command.contains("--leaked"), "{command}: {output:?}");
     }
     assert_statuses(&cluster, &issued, [200, 200]).await;
 

@@ -104,6 +104,8 @@ async fn a_child_key_never_exceeds_its_parent_and_is_revoked_with_it() {
 
     let only_keys = json!({"scopes": ["keys"]});
     let mut chain = vec![parent.child(only_keys.clone()).await];
+    let without_scopes = chain[0].try_child(json!({})).await;
+    without_scopes.expect_error(ValidationFailed, &["only its parent's scopes"]);
     while chain.len() < KEY_LINEAGE_MAX - 1 {
         let next = chain.last().unwrap().child(only_keys.clone()).await;
         chain.push(next);

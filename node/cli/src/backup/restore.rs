@@ -243,6 +243,12 @@ impl Restore {
                      `orama namespace resume NAME`. Resume a namespace only once it no longer runs anywhere else.",
                 )?;
             }
+            if count > 0 && self.with_new_keys {
+                app.out.line(
+                    "A drill stays paused: do not resume it, or its schedules and queued events run with the secrets \
+                     of production.",
+                )?;
+            }
         }
         match self.failed.len() {
             0 if self.platform_failed => Err(CliError::Failed(format!(

@@ -213,6 +213,12 @@ fn key_limits(
         Some(scopes) => scopes.clone(),
         None => scopes_without_keys(inherited),
     };
+    if scopes.is_empty() && request.scopes.is_none() {
+        return Err(ApiError::validation(
+            "a child can have only its parent's scopes, and this key has only keys, which is not passed on by default; \
+             name that scope, or use a parent that also has the scopes that the child needs",
+        ));
+    }
     if scopes.is_empty() {
         return Err(ApiError::validation("scopes must name at least one scope"));
     }

@@ -211,6 +211,10 @@ async fn a_drill_with_new_keys_shares_no_credential_with_production() {
     assert_token_keys_differ(&production, &drill).await;
     let limits = orama.ok(&defaults).await;
     assert!(limits.contains("123"), "{limits}");
+
+    orama.ok(&["namespace", "delete", "shop", "--force"]).await;
+    let output = orama.ok(&restore).await;
+    assert!(output.contains("A drill stays paused"), "{output}");
 }
 
 async fn run_older_cli(node: &Node, args: &[&str]) {
