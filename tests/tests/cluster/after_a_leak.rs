@@ -105,6 +105,7 @@ impl Production {
         page::assert_has("| `ORAMA_ADMIN_TOKEN` | `NEW` | `NEW` |");
         page::assert_has("| `ORAMA_CLUSTER_SECRET` | `OLD,NEW` | `NEW` |");
         page::assert_has("| `ORAMA_MASTER_KEY` | `old:OLD,new:NEW` | `new:NEW,old:OLD` |");
+        page::assert_has("Before the very first restart, send it with the old admin");
         await_spare(&self.cluster, 0, OLD_ADMIN_TOKEN, 0).await;
         let both_secrets = format!("{SECRET},{NEW_CLUSTER_SECRET}");
         for (cluster_secret, master_keys) in [
