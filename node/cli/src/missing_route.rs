@@ -1,6 +1,6 @@
 //! Tells a route that a gateway from before release 0.3.1 lacks from a resource that does not exist. Both return 404.
 
-use orama_proto::api::Version;
+use orama_proto::api::node::Version;
 use orama_proto::topology::Release;
 
 use super::client::{Client, Response};
