@@ -100,7 +100,7 @@ fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Resul
         if rotated && status.rewrapped == 0 {
             out.line(format!(
                 "Nothing changed: the active master key, {:?}, already wraps every key. The first key in \
-                 ORAMA_MASTER_KEY is the one that wraps, so put a new key first and restart every node.",
+                 ORAMA_MASTER_KEY is the one that wraps. For a new key, put it first and restart every node.",
                 status.active
             ))?;
         }
