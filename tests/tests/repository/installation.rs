@@ -44,10 +44,17 @@ async fn smoke_test(program: &Path, script: &str) {
 #[tokio::test]
 async fn from_a_git_url_the_binary_installs_and_runs() {
     let dir = tempfile::tempdir().unwrap();
+    let mut cargo = Command::new(env!("CARGO"));
+    // The test runner sets these. Build scripts watch them, so this build and the next would both compile ring again.
+    for (name, _) in std::env::vars() {
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            cargo.env_remove(name);
+        }
+    }
     // Install the committed code, as a user would. This reuses the compiled dependencies, and does not replace the
     // binary under test.
     run_ok(
-        Command::new(env!("CARGO"))
+        cargo
             .args(["install", "--locked", "--debug", "--no-track", "--git"])
             .arg(format!("file://{}", root().display()))
             .arg("orama-node")
