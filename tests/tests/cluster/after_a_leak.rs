@@ -144,8 +144,12 @@ async fn revoke_operators_and_keys(orama: &Orama, leak: &Leak) {
     let actor = "operator:mallory";
     let by_actor = Step::new("orama key list --all --created-by ACTOR").with("ACTOR", actor);
     let listed: KeyList = serde_json::from_value(by_actor.json(orama).await).unwrap();
-    let planted = listed.keys.iter().filter(|key| key.created_by.is_some());
-    assert_eq!(Vec::from_iter(planted.map(|key| &key.id)), [planted_id]);
+    let planted = Vec::from_iter(listed.keys.iter().filter(|key| key.created_by.is_some()));
+    let [parent, child] = planted[..] else {
+        panic!("expected the planted key and its child: {planted:?}");
+    };
+    assert_eq!(&parent.id, planted_id);
+    assert_eq!(child.parent.as_ref(), Some(planted_id));
     let revoke = Step::new("orama key revoke ID --leaked --namespace NAME")
         .with("ID", planted_id)
         .with("NAME", "shop");
