@@ -8,6 +8,7 @@ use std::process::{Command, Output};
 
 use orama_tests::documented::run;
 use orama_tests::{orama_binary, target_dir};
+use serde_json::Value;
 
 fn root() -> PathBuf {
     let here = Path::new(env!("CARGO_MANIFEST_DIR"));
@@ -41,6 +42,21 @@ async fn smoke_test(program: &Path, script: &str) {
     }
 }
 
+/// Removes what cargo compiled from a git checkout. It assumes that a checkout never changes, so it would reuse these
+/// files for the next commit with the same version.
+fn remove_checkout_artifacts(messages: &[u8]) {
+    for line in String::from_utf8_lossy(messages).lines() {
+        let message: Value = serde_json::from_str(line).unwrap();
+        let manifest = message["manifest_path"].as_str().unwrap_or_default();
+        if manifest.contains("/git/checkouts/") {
+            for file in message["filenames"].as_array().into_iter().flatten() {
+                // Cargo has already moved the binary.
+                let _ = fs::remove_file(file.as_str().unwrap());
+            }
+        }
+    }
+}
+
 #[tokio::test]
 async fn from_a_git_url_the_binary_installs_and_runs() {
     let dir = tempfile::tempdir().unwrap();
@@ -53,26 +69,30 @@ async fn from_a_git_url_the_binary_installs_and_runs() {
     }
     // Install the committed code, as a user would. This reuses the compiled dependencies, and does not replace the
     // binary under test.
-    run_ok(
-        cargo
-            .args(["install", "--locked", "--debug", "--no-track", "--git"])
-            .arg(format!("file://{}", root().display()))
-            .arg("orama-node")
-            // Disable optimisation: it takes minutes, and this binary runs only for seconds.
-            .args(
-                [
-                    "proto", "sql", "mesh", "raft", "cluster", "web", "actors", "node",
-                ]
-                .map(|name| format!("--config=profile.dev.package.orama-{name}.opt-level=0")),
-            )
-            .arg("--config=profile.dev.incremental=false")
-            .arg("--root")
-            .arg(dir.path())
-            .arg("--target-dir")
-            .arg(dir.path().join("target"))
-            .env("CARGO_BUILD_BUILD_DIR", target_dir())
-            .current_dir(dir.path()),
-    );
+    let output = cargo
+        .args(["install", "--locked", "--debug", "--no-track", "--git"])
+        .arg(format!("file://{}", root().display()))
+        .arg("orama-node")
+        // Disable optimisation: it takes minutes, and this binary runs only for seconds.
+        .args(
+            [
+                "proto", "sql", "mesh", "raft", "cluster", "web", "actors", "node",
+            ]
+            .map(|name| format!("--config=profile.dev.package.orama-{name}.opt-level=0")),
+        )
+        .arg("--config=profile.dev.incremental=false")
+        .arg("--message-format=json-render-diagnostics")
+        .arg("--root")
+        .arg(dir.path())
+        .arg("--target-dir")
+        .arg(dir.path().join("target"))
+        .env("CARGO_BUILD_BUILD_DIR", target_dir())
+        .current_dir(dir.path())
+        .output()
+        .unwrap();
+    remove_checkout_artifacts(&output.stdout);
+    let errors = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{errors}");
     let script = format!(
         "orama dev >dev.log 2>&1 &\nuntil grep -q 'Orama is running' dev.log; do sleep 0.1; done\n{SMOKE_TEST}"
     );
