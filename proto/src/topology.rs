@@ -81,6 +81,8 @@ gates! {
     PRIVATE_VERSIONS = (0, 2, 19);
     /// Introduced the rotation of signing keys and data keys, named operators, and the origins of API keys.
     KEY_ROTATION = (0, 3, 1);
+    /// Introduced streaming request bodies, and HTTP requests that outlast the function's timeout.
+    STREAMING_REQUESTS = (0, 3, 2);
 }
 
 impl Release {

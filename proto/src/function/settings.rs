@@ -248,6 +248,10 @@ settings! {
     read_consistency: ReadConsistency, since READ_SESSIONS;
     /// While the stable version has this setting, a version other than it or its canary needs an API key.
     private_versions: bool, since PRIVATE_VERSIONS;
+    /// Whether the function starts while a large request body is still arriving, and reads it as a stream.
+    stream_request: bool, since STREAMING_REQUESTS;
+    /// Whether an HTTP request lasts while its client is connected. The timeout then limits its CPU time.
+    long_requests: bool, since STREAMING_REQUESTS;
 }
 
 /// The default consistency of a function's SQL reads.
