@@ -8,13 +8,17 @@
 
 typedef struct File {
     struct File *next;
-    // Freed when the file has been compiled, so that the snapshot does not hold it.
+    // Freed when the file has been compiled, unless it is shared.
     char *text;
     uint32_t length;
+    // Whether functions point into the text.
+    bool is_shared;
     char name[];
 } File;
 
 static File *files;
+// The file whose functions are being compiled, if they keep their source text.
+static File *compiling;
 bool drops_source;
 
 static const char *next_text(const uint8_t **at, uint32_t *length) {
@@ -80,6 +84,21 @@ static char *resolve(JSContext *js, const char *importer, const char *specifier,
     return NULL;
 }
 
+static bool contains(const File *file, const void *at) { return (uintptr_t)at - (uintptr_t)file->text < file->length; }
+
+char *keep_source(JSContext *js, const uint8_t *start, size_t length) {
+    if (!compiling || !contains(compiling, start)) return js_strndup(js, (const char *)start, length);
+    compiling->is_shared = true;
+    return (char *)start;
+}
+
+void free_source(JSRuntime *runtime, char *source) {
+    if (!source) return;
+    for (File *file = files; file; file = file->next)
+        if (file->is_shared && contains(file, source)) return;
+    js_free_rt(runtime, source);
+}
+
 static JSModuleDef *compile(JSContext *js, const char *name, void *opaque) {
     File *file = find(name);
     if (!file || !file->text) {
@@ -88,11 +107,15 @@ static JSModuleDef *compile(JSContext *js, const char *name, void *opaque) {
     }
     // QuickJS finishes a module's functions before it compiles the module's imports.
     drops_source = after(name, RUNTIME);
+    compiling = drops_source ? NULL : file;
     JSValue module = JS_Eval(js, file->text, file->length, name, JS_EVAL_TYPE_MODULE | JS_EVAL_FLAG_COMPILE_ONLY);
     drops_source = false;
+    compiling = NULL;
     if (JS_IsException(module)) return NULL;
-    free(file->text);
-    file->text = NULL;
+    if (!file->is_shared) {
+        free(file->text);
+        file->text = NULL;
+    }
     // The context keeps the module.
     JS_FreeValue(js, module);
     return JS_VALUE_GET_PTR(module);
