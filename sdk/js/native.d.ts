@@ -10,6 +10,12 @@ declare module "orama:native" {
     decode(bytes: Uint8Array): string;
     decode(bytes: Uint8Array, strictly: boolean): string | undefined;
     encode(text: string): Uint8Array<ArrayBuffer>;
+    /** The offset of the first match at or after `from`, or -1. */
+    indexOf(bytes: Uint8Array, pattern: string, from: number): number;
+    /** Whether the invocation's input is a streamed request body. */
+    isInputStreamed(): boolean;
+    /** The next chunk of that body. Null at the end, and undefined if nothing has arrived. Throws if it has failed. */
+    readInput(capacity: number): Uint8Array<ArrayBuffer> | null | undefined;
     write(descriptor: number, data: string | Uint8Array): void;
     exit(code: number): never;
     /** The monotonic clock, in milliseconds. */
@@ -35,7 +41,11 @@ declare module "orama:native" {
     onlyContentType(headers: unknown): string | undefined;
     /** From engine/operations.c. Null at the end, and undefined if no frame has arrived. */
     readFrame(descriptor: number): { kind: number; data: Uint8Array<ArrayBuffer> } | null | undefined;
-    /** Waits until a descriptor is readable or the time is up, and returns the readable ones. */
+    /** Writes to an operation's input. Returns how many bytes it had room for, or -1 if it takes no more. */
+    send(descriptor: number, bytes: Uint8Array): number;
+    /** Ends an operation's input. */
+    shutdown(descriptor: number): void;
+    /** Waits until a descriptor is readable, a negated one is writable, or the time is up. Returns the ready ones. */
     poll(descriptors: number[], milliseconds: number): number[];
     close(descriptor: number): void;
     /** Returns the promise's value, or `pending` if it has not settled. Throws if it is rejected. */
@@ -68,6 +78,7 @@ declare const URL: typeof import("./runtime/url.js").URL;
 declare const URLSearchParams: typeof import("./runtime/search-params.js").URLSearchParams;
 type AbortSignal = import("./runtime/events.js").AbortSignal;
 type Blob = InstanceType<typeof Blob>;
+type ReadableStream = import("./runtime/streams/readable.js").ReadableStream;
 type Request = Omit<InstanceType<typeof Request>, "client">;
 type Response = InstanceType<typeof Response>;
 type BufferSource = ArrayBuffer | ArrayBufferView;

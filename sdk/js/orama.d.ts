@@ -239,8 +239,11 @@ declare module "orama" {
 
   /** The namespace's file storage. Files are addressed by content ID (CID). */
   export const storage: {
-    /** Stores a file and returns its content ID. The name is only a label. */
-    put(name: string, content: string | BufferSource | Blob): Promise<string>;
+    /**
+     * Stores a file and returns its content ID. The name is only a label. A stream may be larger than the function's
+     * memory. If it fails, nothing is stored.
+     */
+    put(name: string, content: string | BufferSource | Blob | ReadableStream): Promise<string>;
     /** Reads a whole file, or a byte range of it. */
     get(cid: string, part?: { from?: number; length?: number }): Promise<Uint8Array<ArrayBuffer> | undefined>;
     /**

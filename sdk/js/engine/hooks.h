@@ -27,5 +27,9 @@ bool is_sloppy(const char *file);
 // Whether functions are compiled without their source text.
 extern bool drops_source;
 
+// Returns the source text to keep for a function that is being compiled. It has no terminating zero.
+char *keep_source(JSContext *js, const uint8_t *start, size_t length);
+void free_source(JSRuntime *runtime, char *source);
+
 // Takes a callback, or undefined, and returns one that runs in the current context of `AsyncLocalStorage`.
 JSValue with_async_context(JSContext *js, JSValue callback);

@@ -33,7 +33,17 @@ JSValue bytes_adopt(JSContext *js, uint8_t *start, size_t length) {
     return array;
 }
 
+static bool input_is_streamed(void) {
+    __wasi_fdstat_t stat;
+    return __wasi_fd_fdstat_get(0, &stat) == 0 && stat.fs_filetype == __WASI_FILETYPE_SOCKET_STREAM;
+}
+
+// Returns null for a streamed request body, which the runtime reads with `readInput`.
 JSValue read_input(JSContext *js) {
+    if (input_is_streamed()) {
+        (void)__wasi_fd_fdstat_set_flags(0, __WASI_FDFLAGS_NONBLOCK);
+        return JS_NULL;
+    }
     uint8_t *input = NULL;
     size_t length = 0;
     // A read that does not fill the buffer has reached the end.
@@ -44,6 +54,32 @@ JSValue read_input(JSContext *js) {
         if ((length += read) < capacity) break;
     }
     return bytes_adopt(js, input, length);
+}
+
+FUNCTION(is_input_streamed) { return JS_NewBool(js, input_is_streamed()); }
+
+static void *resize_buffer(JSRuntime *runtime, void *opaque, void *start, size_t length) {
+    return js_realloc_rt(runtime, start, length);
+}
+
+// readInput(capacity): the next chunk of a streamed request body, null at its end, or undefined if nothing has arrived.
+FUNCTION(read_input_chunk) {
+    uint32_t capacity;
+    if (JS_ToUint32(js, &capacity, arguments[0])) return JS_EXCEPTION;
+    uint8_t *start = js_malloc(js, capacity);
+    if (!start) return JS_EXCEPTION;
+    __wasi_size_t length;
+    __wasi_errno_t error = __wasi_fd_read(0, &(__wasi_iovec_t){start, capacity}, 1, &length);
+    if (error || length == 0) {
+        js_free(js, start);
+        if (error == __WASI_ERRNO_AGAIN) return JS_UNDEFINED;
+        if (!error) return JS_NULL;
+        return JS_ThrowTypeError(js, "the request body is incomplete: the client has disconnected, is too slow, or has "
+                                     "exceeded the size limit");
+    }
+    // The array takes over the buffer, without a copy.
+    uint8_t *shrunk = js_realloc_rt(JS_GetRuntime(js), start, length);
+    return JS_NewUint8Array(js, shrunk ? shrunk : start, length, resize_buffer, NULL, false);
 }
 
 void write_all(int descriptor, const uint8_t *start, size_t length) {
@@ -104,6 +140,22 @@ FUNCTION(encode) {
     JSValue array = JS_NewUint8ArrayCopy(js, bytes.start, bytes.length);
     bytes_free(js, &bytes);
     return array;
+}
+
+// indexOf(bytes, pattern, from): the offset of the first match at or after `from`, or -1.
+FUNCTION(index_of) {
+    uint32_t from;
+    Bytes bytes, pattern;
+    if (JS_ToUint32(js, &from, arguments[2]) || !bytes_of(js, arguments[0], &bytes)) return JS_EXCEPTION;
+    JSValue offset = JS_EXCEPTION;
+    if (bytes_of(js, arguments[1], &pattern)) {
+        const uint8_t *match = NULL;
+        if (from < bytes.length) match = memmem(bytes.start + from, bytes.length - from, pattern.start, pattern.length);
+        offset = JS_NewInt32(js, match ? match - bytes.start : -1);
+        bytes_free(js, &pattern);
+    }
+    bytes_free(js, &bytes);
+    return offset;
 }
 
 // write(descriptor, data)
@@ -218,6 +270,7 @@ void add_system_functions(JSContext *js, JSValueConst object) {
         {"exit", 1, exit_with}, {"now", 0, now},       {"sleep", 1, sleep_for},
         {"fill", 1, fill},     {"random", 0, random_number}, {"runJobs", 0, run_jobs},
         {"resultOf", 2, result_of}, {"atTopLevel", 0, is_at_top_level}, {"toObject", 2, to_object},
+        {"isInputStreamed", 0, is_input_streamed}, {"readInput", 1, read_input_chunk}, {"indexOf", 3, index_of},
     };
     for (size_t i = 0; i < COUNT(functions); i++) {
         JSValue function = JS_NewCFunction(js, functions[i].function, functions[i].name, functions[i].arguments);

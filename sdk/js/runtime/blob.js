@@ -5,6 +5,11 @@ import { ReadableStream, streamOf } from "./streams/readable.js";
 
 /** Returns a blob's bytes without copying them. Callers must not modify them. */
 export let contentOf;
+/**
+ * Gives a new blob its bytes without copying them. Callers must not modify them afterwards.
+ * @type {<T extends Blob>(blob: T, bytes: Uint8Array) => T}
+ */
+export let withContent;
 
 const mediaType = (type) => (/^[ -~]*$/.test((type = `${type}`)) ? type.toLowerCase() : "");
 const textOf = (bytes) => decode(bytes).replace(/^\ufeff/, "");
@@ -22,6 +27,10 @@ export class Blob {
 
   static {
     contentOf = (blob) => blob.#bytes;
+    withContent = (blob, bytes) => {
+      blob.#bytes = bytes;
+      return blob;
+    };
   }
 
   /** @param {any} parts @param {any} options */
@@ -38,7 +47,8 @@ export class Blob {
       return part instanceof Blob ? part.#bytes : bytesOf(part);
     };
     this.#type = mediaType(type);
-    this.#bytes = concat(list.map(bytes));
+    // Blobs are immutable, so a `File` that only names one shares its bytes.
+    this.#bytes = list.length === 1 && list[0] instanceof Blob ? list[0].#bytes : concat(list.map(bytes));
   }
 
   get size() {

@@ -1,5 +1,5 @@
 // The base class of `Request` and `Response`: a body that can be read once.
-import { Blob, contentOf } from "./blob.js";
+import { Blob, contentOf, withContent } from "./blob.js";
 import { bytesOf, concat, decode, encode, isBinary, tag } from "./bytes.js";
 import { FormData, readForm, writeForm } from "./form-data.js";
 import { URLSearchParams } from "./search-params.js";
@@ -8,6 +8,8 @@ import { ReadableStream, stateOf, streamOf } from "./streams/readable.js";
 import { tee } from "./streams/tee.js";
 
 export const PLAIN_TEXT = "text/plain;charset=UTF-8";
+/** A longer array is rejected without asking the host for memory, which would hide that a body was too large. */
+const ALLOCATION_MAX_BYTES = 2 ** 31 - 2 ** 20;
 
 /** Returns a body's content (null, a string, bytes or a stream) and its content type, if it has one. */
 export function extract(body) {
@@ -17,18 +19,27 @@ export function extract(body) {
     if (body instanceof Blob) return [contentOf(body).slice(), body.type];
     if (body instanceof FormData) return writeForm(body);
     if (body instanceof URLSearchParams) return [`${body}`, "application/x-www-form-urlencoded;charset=UTF-8"];
-    if (body instanceof ReadableStream) {
-      if (body.locked || stateOf(body).isDisturbed) throw unusable();
-      return [body];
-    }
+    if (body instanceof ReadableStream) return [checkUnread(body)];
   }
   return [`${body}`, PLAIN_TEXT];
 }
 
 /** Whether the content is a stream. This is much faster than `instanceof`, and most bodies are not streams. */
-const isStream = (content) => content?.locked !== undefined;
+export const isStream = (content) => content?.locked !== undefined;
 const unusable = () => new TypeError("Body is unusable: Body has already been read");
-const asBytes = (content) => (typeof content === "string" ? encode(content) : content);
+export const asBytes = (content) => (typeof content === "string" ? encode(content) : content);
+
+/** Returns the stream, or throws if it cannot be a body. @param {ReadableStream} stream */
+export function checkUnread(stream) {
+  if (stream.locked || stateOf(stream).isDisturbed) throw unusable();
+  return stream;
+}
+
+/** Returns a chunk of a body's stream, or throws if it is not bytes. @param {unknown} value */
+export function checkChunk(value) {
+  if (!(value instanceof Uint8Array)) throw new TypeError("Received non-Uint8Array chunk");
+  return value;
+}
 
 function asText(content) {
   const text = typeof content === "string" ? content.toWellFormed() : decode(content);
@@ -39,13 +50,12 @@ function asText(content) {
 export function eachChunk(stream, onChunk) {
   const source = stateOf(stream);
   const { promise, resolve, reject } = deferred();
-  const read = () => source.read(request);
+  // It must not refer to itself: a cycle would keep the buffer of `onChunk` until the next garbage collection.
   const request = {
     chunk(value) {
       try {
-        if (!(value instanceof Uint8Array)) throw new TypeError("Received non-Uint8Array chunk");
-        onChunk(value);
-        later(read);
+        onChunk(checkChunk(value));
+        later(() => source.read(this));
       } catch (error) {
         reject(error);
       }
@@ -54,14 +64,27 @@ export function eachChunk(stream, onChunk) {
     error: reject,
   };
   source.lock();
-  read();
+  source.read(request);
   return promise;
 }
 
-async function collect(stream) {
-  const chunks = [];
-  await eachChunk(stream, (chunk) => chunks.push(chunk));
-  return concat(chunks);
+/**
+ * Reads a whole stream. If its length is known, that needs memory for one copy of it, and otherwise for two.
+ * @param {ReadableStream} stream
+ */
+export async function collect(stream) {
+  const { length = 0 } = stateOf(stream);
+  const expected = new Uint8Array(length > 0 ? Math.min(length, ALLOCATION_MAX_BYTES) : 0);
+  let filled = 0;
+  /** @type {Uint8Array[]} */
+  const excess = [];
+  await eachChunk(stream, (chunk) => {
+    if (excess.length > 0 || filled + chunk.length > expected.length) return excess.push(chunk);
+    expected.set(chunk, filled);
+    filled += chunk.length;
+  });
+  if (excess.length === 0 && filled === expected.length) return expected;
+  return concat([expected.subarray(0, filled), ...excess]);
 }
 
 export let setContent, hasContent;
@@ -93,7 +116,6 @@ export class Body {
       body.#checkUsable();
       if (!isStream(body.#content)) return body.#content?.slice() ?? null;
       const [original, copy] = tee(stateOf(body.#content), true);
-      original.length = copy.length = stateOf(body.#content).length;
       body.#content = new ReadableStream(original);
       return new ReadableStream(copy);
     };
@@ -153,9 +175,10 @@ export class Body {
 
   /** @this {Body & Pick<Response, "headers">} */
   blob() {
-    return this.#read(
-      (content) => new Blob([content], { type: this.headers.get("content-type")?.replaceAll("; ", ";") ?? "" }),
-    );
+    return this.#read((content) => {
+      const type = this.headers.get("content-type")?.replaceAll("; ", ";") ?? "";
+      return withContent(new Blob([], { type }), asBytes(content));
+    });
   }
 
   /** @this {Body & Pick<Response, "headers">} */

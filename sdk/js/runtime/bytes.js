@@ -23,14 +23,6 @@ export function concat(chunks) {
   return result;
 }
 
-/** Returns a string with one character for each byte. */
-export function latin1(bytes) {
-  let text = "";
-  for (let at = 0; at < bytes.length; at += 8192)
-    text += String.fromCharCode.apply(null, bytes.subarray(at, at + 8192));
-  return text;
-}
-
 /** Makes classes look like Web IDL interfaces: their members are enumerable, and `Symbol.toStringTag` is their name. */
 export function tag(...classes) {
   for (const { name, prototype } of classes) {

@@ -2,51 +2,83 @@
 import sourceMap from "./source-map.js";
 
 const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-/** The fields of a mapping: line and column in the bundle, then the original file, line and column. */
-const STRIDE = 5;
+const [COMMA, SEMICOLON] = [44, 59];
 const IN_BUNDLE = /function\.bundle\.js:(\d+):(\d+)/g;
+/** A cursor is a mapping and the offset in `mappings` after it. These are the indexes of its fields. */
+const [LINE, COLUMN, SOURCE, SOURCE_LINE, SOURCE_COLUMN, OFFSET, CURSOR_LENGTH] = [0, 1, 2, 3, 4, 5, 6];
+/** The least distance in `mappings` between two checkpoints. */
+const CHECKPOINT_DISTANCE = 128;
 
-/** Decoded before the snapshot is taken, so that invocations do not pay for it. */
-const mappings = sourceMap?.mappings ? readMappings(sourceMap.mappings) : [];
+const digits = new Int8Array(128);
+for (let value = 0; value < 64; value++) digits[BASE64.charCodeAt(value)] = value;
 
-/** Decodes the `mappings` of a source map: deltas in base64 VLQ. */
-function readMappings(text) {
-  const values = new Int8Array(128);
-  for (let value = 0; value < 64; value++) values[BASE64.charCodeAt(value)] = value;
-  const fields = [];
-  const sums = [0, 0, 0, 0, 0];
-  text.split(";").forEach((segments, line) => {
-    sums[0] = 0;
-    for (const segment of segments.split(",")) {
-      let field = 0;
-      for (let at = 0, number = 0, shift = 0; at < segment.length; at++) {
-        const digit = values[segment.charCodeAt(at)];
-        number |= (digit & 31) << shift;
-        shift += 5;
-        if (digit & 32) continue;
-        sums[field++] += number & 1 ? -(number >> 1) : number >> 1;
-        number = shift = 0;
+/** Differences in base64 VLQ. They stay encoded, because a large bundle has a million mappings. */
+const mappings = sourceMap?.mappings ?? "";
+/** Cursors from which a lookup decodes, one after the other. The first is before all mappings. */
+const checkpoints = readCheckpoints();
+
+function readCheckpoints() {
+  const cursors = new Int32Array((Math.floor(mappings.length / CHECKPOINT_DISTANCE) + 1) * CURSOR_LENGTH);
+  const cursor = [0, 0, 0, 0, 0, 0];
+  let end = CURSOR_LENGTH;
+  for (; advance(cursor, cursor[OFFSET] + CHECKPOINT_DISTANCE); end += CURSOR_LENGTH) cursors.set(cursor, end);
+  return cursors.subarray(0, end);
+}
+
+/**
+ * Moves the cursor to the next mapping that ends at `minOffset` or later. Returns false if there is none.
+ * @param {number[]} cursor
+ * @param {number} minOffset
+ */
+function advance(cursor, minOffset) {
+  const { length } = mappings;
+  let field = COLUMN;
+  for (let at = cursor[OFFSET], number = 0, shift = 0; at <= length; at++) {
+    const code = at < length ? mappings.charCodeAt(at) : COMMA;
+    if (code === COMMA || code === SEMICOLON) {
+      if (field > SOURCE_COLUMN && at >= minOffset) {
+        cursor[OFFSET] = at;
+        return true;
       }
-      if (field >= 4) fields.push(line, sums[0], sums[1], sums[2], sums[3]);
+      field = COLUMN;
+      if (code === COMMA) continue;
+      cursor[LINE]++;
+      cursor[COLUMN] = 0;
+      continue;
     }
-  });
-  return new Int32Array(fields);
+    const digit = digits[code];
+    number |= (digit & 31) << shift;
+    shift += 5;
+    if (digit & 32) continue;
+    // A segment may have another number, for a name.
+    if (field <= SOURCE_COLUMN) cursor[field++] += number & 1 ? -(number >> 1) : number >> 1;
+    number = shift = 0;
+  }
+  return false;
 }
 
 /** Maps a position in the bundle to the original source. Lines and columns count from 1. */
 function original(position, line, column) {
-  let [low, high] = [0, mappings.length / STRIDE];
+  /** @type {(cursors: ArrayLike<number>, at: number) => boolean} */
+  const isBefore = (cursors, at) => (cursors[at + LINE] - (line - 1) || cursors[at + COLUMN] - (column - 1)) <= 0;
+  let [low, high] = [1, checkpoints.length / CURSOR_LENGTH];
   while (low < high) {
     const middle = (low + high) >> 1;
-    const isBefore = (mappings[middle * STRIDE] - (line - 1) || mappings[middle * STRIDE + 1] - (column - 1)) <= 0;
-    if (isBefore) low = middle + 1;
+    if (isBefore(checkpoints, middle * CURSOR_LENGTH)) low = middle + 1;
     else high = middle;
   }
-  // For an unmapped position, use the first mapping on the same line, or else the previous mapping.
-  const isBeforeFirst = mappings[(low - 1) * STRIDE] !== line - 1 && mappings[low * STRIDE] === line - 1;
-  const at = (isBeforeFirst ? low : low - 1) * STRIDE;
-  if (at < 0) return position;
-  return `${sourceMap?.sources[mappings[at + 2]]}:${mappings[at + 3] + 1}:${mappings[at + 4] + 1}`;
+  const cursor = [...checkpoints.subarray((low - 1) * CURSOR_LENGTH, low * CURSOR_LENGTH)];
+  let found = low > 1 ? cursor.slice() : undefined;
+  while (advance(cursor, 0)) {
+    if (!isBefore(cursor, 0)) {
+      // For an unmapped position, use the first mapping on the same line, or else the previous mapping.
+      if (cursor[LINE] === line - 1 && found?.[LINE] !== line - 1) found = cursor;
+      break;
+    }
+    found = cursor.slice();
+  }
+  if (!found) return position;
+  return `${sourceMap?.sources[found[SOURCE]]}:${found[SOURCE_LINE] + 1}:${found[SOURCE_COLUMN] + 1}`;
 }
 
 /** Returns the descriptor of an own or inherited property, whose `value` can be read without calling a getter. */

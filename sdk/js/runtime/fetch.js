@@ -1,17 +1,21 @@
 // `fetch`. With `compatibility: workers`, a request is an operation and its body a stream. Otherwise the host
-// buffers the whole response, and no JavaScript runs in the meantime.
-import { host } from "orama:native";
-import { consume } from "./body.js";
+// buffers the whole response, and no JavaScript runs in the meantime. A request whose own body is streamed is always an
+// operation.
+import { host, system } from "orama:native";
+import { asBytes, isStream, takeContent } from "./body.js";
 import { concat, decode, encode } from "./bytes.js";
 import { afterDueTimers, isWorkers } from "./loop.js";
 import { Operation } from "./operations.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Request, signalOf } from "./request.js";
 import { fetchedResponse } from "./response.js";
+import { Upload } from "./upload.js";
 
 /** Headers that are not forwarded, because a proxied request inherits them from the incoming connection. */
 const DROPPED_HEADERS = ["host", "content-length", "connection", "transfer-encoding", "accept-encoding"];
 const WITHOUT_BODY = [204, 205, 304];
+/** The largest request body that the host takes in one piece, and can send again after a redirect. */
+const BUFFERED_MAX_BYTES = 8 * 1024 * 1024;
 /** A body is read ahead by this much, so that a small body frees its descriptor even if it is never read. */
 const READ_AHEAD = { highWaterMark: 65536, size: (chunk) => chunk.length + 128 };
 
@@ -26,11 +30,14 @@ export async function fetch(input, init) {
   signal?.throwIfAborted();
   const url = request.url.split("#")[0];
   if (url.startsWith("data:")) return dataResponse(url, method);
-  let body = consume(request);
-  if (typeof body === "object" && "then" in body) body = await body;
+  let body = takeContent(request) ?? "";
+  // A character of a string takes up to three bytes.
+  if (isStream(body) || body.length > BUFFERED_MAX_BYTES / 3) body = await bufferedIfSmall(asBytes(body), signal);
   signal?.throwIfAborted();
   const headers = [...request.headers].filter(([name]) => !DROPPED_HEADERS.includes(name));
   const head = { method, url, headers, redirect };
+  if (body instanceof Upload)
+    return streamed(start({ ...head, stream: true, length: body.length }, ""), method, signal, body);
   // Not awaited, so that the request's body is freed now that the host has a copy.
   if (isWorkers()) return streamed(start(head, body), method, signal);
 
@@ -40,6 +47,21 @@ export async function fetch(input, init) {
   signal?.throwIfAborted();
   if (result instanceof Error) throw result;
   return result;
+}
+
+/**
+ * Returns the body as bytes, or as an upload if it has to be streamed.
+ * @param {Uint8Array | ReadableStream} content
+ * @param {AbortSignal} [signal]
+ */
+async function bufferedIfSmall(content, signal) {
+  if (content instanceof Uint8Array && content.length <= BUFFERED_MAX_BYTES) return content;
+  const upload = new Upload(content);
+  // The stream may come from the client, who may wait for the response before it sends more.
+  if (upload.isOpen && system.isInputStreamed()) return upload;
+  const bytes = await upload.buffer(BUFFERED_MAX_BYTES);
+  if (signal?.aborted) upload.cancel(signal.reason);
+  return bytes ?? upload;
 }
 
 const start = (head, body) => new Operation(host.fetch_start(JSON.stringify(head), body));
@@ -71,16 +93,22 @@ function collected(operation, method) {
   }
 }
 
-async function streamed(operation, method, signal) {
+/** @param {Upload} [upload] The request's body, which is sent while the response is awaited and read. */
+async function streamed(operation, method, signal, upload) {
   let controller;
-  const close = () => {
+  /** @type {{ reason: unknown } | undefined} Set if the signal aborts, or the request's body fails. */
+  let stopped;
+  const close = (reason) => {
     operation.cancel();
+    upload?.cancel(reason);
     signal?.removeEventListener("abort", abort);
   };
-  const abort = () => {
-    close();
-    controller?.error(signal.reason);
+  const stop = (reason) => {
+    stopped = { reason };
+    close(reason);
+    controller?.error(reason);
   };
+  const abort = () => stop(signal.reason);
   const next = async () => {
     let frame;
     try {
@@ -89,13 +117,14 @@ async function streamed(operation, method, signal) {
       close();
       throw failure(/** @type {Error} */ (error).message);
     }
-    signal?.throwIfAborted();
+    if (stopped) throw stopped.reason;
     return frame;
   };
   signal?.addEventListener("abort", abort);
+  upload?.sendTo(operation).catch(stop);
 
   const head = JSON.parse(decode((await next()).data));
-  signal?.throwIfAborted();
+  if (stopped) throw stopped.reason;
   if (method === "HEAD" || WITHOUT_BODY.includes(head.status)) {
     close();
     return responseOf(head, null);

@@ -1,7 +1,7 @@
 // `FormData`, and its multipart and URL-encoded body formats.
 import { system } from "orama:native";
-import { Blob, File, contentOf } from "./blob.js";
-import { concat, decode, encode, latin1, tag } from "./bytes.js";
+import { Blob, File, contentOf, withContent } from "./blob.js";
+import { concat, decode, encode, tag } from "./bytes.js";
 import { PairList, URLSearchParams, wellFormed } from "./search-params.js";
 
 function entry(value, name) {
@@ -56,6 +56,7 @@ function parameter(header, key) {
   }
 }
 
+/** The files of the form share `bytes`. */
 export function readForm(bytes, type) {
   const form = new FormData();
   if (/^application\/x-www-form-urlencoded\b/i.test(type)) {
@@ -66,13 +67,13 @@ export function readForm(bytes, type) {
   if (!boundary)
     throw new TypeError('Content-Type is not "multipart/form-data" or "application/x-www-form-urlencoded"');
   const parseError = () => new TypeError("Failed to parse body as FormData");
-  // Offsets in this string equal byte offsets.
-  const text = latin1(bytes);
-  let at = text.indexOf(`--${boundary}`);
+  const delimiter = `--${boundary}`;
+  const delimiterBytes = encode(delimiter).length;
+  let at = system.indexOf(bytes, delimiter, 0);
   if (at < 0) throw parseError();
-  for (at += 2 + boundary.length; !text.startsWith("--", at); ) {
-    const headEnd = text.indexOf("\r\n\r\n", at);
-    const end = text.indexOf(`\r\n--${boundary}`, headEnd + 2);
+  for (at += delimiterBytes; decode(bytes.subarray(at, at + 2)) !== "--"; ) {
+    const headEnd = system.indexOf(bytes, "\r\n\r\n", at);
+    const end = system.indexOf(bytes, `\r\n${delimiter}`, headEnd + 2);
     if (headEnd < 0 || end < 0) throw parseError();
     const head = decode(bytes.subarray(at, headEnd));
     const disposition = /^content-disposition:(.*)/im.exec(head)?.[1] ?? "";
@@ -80,8 +81,11 @@ export function readForm(bytes, type) {
     if (name === undefined) throw parseError();
     const content = bytes.subarray(headEnd + 4, end);
     const type = /^content-type:(.*)/im.exec(head)?.[1].trim() ?? "text/plain";
-    form.append(name, fileName === undefined ? decode(content) : new File([content], fileName, { type }));
-    at = end + 4 + boundary.length;
+    form.append(
+      name,
+      fileName === undefined ? decode(content) : withContent(new File([], fileName, { type }), content),
+    );
+    at = end + 2 + delimiterBytes;
   }
   return form;
 }

@@ -1,14 +1,16 @@
 // Loads the script, and calls its handlers. ../engine/main.c calls this file's exports.
 import { host, system } from "orama:native";
 import "./globals.js";
+import { collect } from "./body.js";
 import { decode } from "./bytes.js";
 import { openLog } from "./console.js";
 import { consumeQueue, crons } from "./declared.js";
 import { deferFailure } from "./environment.js";
 import { forgetEntrypoint, handlersOf, uncalledHandlers } from "./handlers.js";
-import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, settle, settleAll } from "./loop.js";
+import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
 import { Failure, jsonOrBytes } from "./platform.js";
 import { report } from "./report.js";
+import { streamedBody } from "./request-body.js";
 import { Response } from "./response.js";
 import { finish, forgetRequest, isDisconnect, warmUp, serve, stopWatching, watchClient } from "./serve.js";
 import { Socket, socketClient, textOrBytes } from "./sockets.js";
@@ -74,7 +76,10 @@ export function load() {
   );
 }
 
-/** Runs an invocation. Returns its exit code, or exits with it if the instance must not serve another. */
+/**
+ * Runs an invocation. Returns its exit code, or exits with it if the instance must not serve another. The input is null
+ * if it is a streamed request body.
+ */
 export function call(input) {
   let code = 0;
   try {
@@ -86,7 +91,7 @@ export function call(input) {
     else if (trigger === WEBSOCKET && handlers.frame)
       finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
     else if (handlers.fetch) serve(input, handlers.fetch);
-    else if (handlers.json) finish(handlers.json(jsonOf(input)), output);
+    else if (handlers.json) finish(handlers.json(jsonOf(input ?? runUntil(collect(streamedBody())))), output);
     else throw new TypeError("the script has no handler `fetch`");
   } catch (error) {
     if (isDisconnect(error)) settle();

@@ -1,4 +1,4 @@
-// The host's asynchronous operations. Each is a descriptor from which frames are read.
+// The host's asynchronous operations. Each is a descriptor from which frames are read. Some also have an input.
 import { system } from "orama:native";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
@@ -8,7 +8,10 @@ const FAILURE = 0;
 
 /** @typedef {{ kind: number, data: Uint8Array<ArrayBuffer> }} Frame */
 
-/** @type {Map<number, () => void>} The callback that `poll` runs when a descriptor is readable. */
+/**
+ * The callback that `poll` runs when a descriptor is readable, or when a negated descriptor is writable.
+ * @type {Map<number, () => void>}
+ */
 const waiting = new Map();
 /** The descriptor in `waiting` that does not keep the invocation alive, if there is one. */
 let passiveDescriptor;
@@ -23,6 +26,19 @@ export function onEnd(descriptor, callback, keepsAlive = true) {
   if (!keepsAlive) passiveDescriptor = descriptor;
 }
 
+/**
+ * Resolves when `poll` finds the descriptor ready, or after `stopWaiting`.
+ * @param {number} descriptor Negated to wait for room to write.
+ * @returns {Promise<void>}
+ */
+export const ready = (descriptor) => new Promise((resolve) => waiting.set(descriptor, resolve));
+
+/** Ends the wait of `ready`, if there is one. @param {number} descriptor */
+export function stopWaiting(descriptor) {
+  waiting.get(descriptor)?.();
+  waiting.delete(descriptor);
+}
+
 /** Stops an operation, and the wait for it. */
 export function close(descriptor) {
   system.close(descriptor);
@@ -33,6 +49,7 @@ export function close(descriptor) {
 export class Operation {
   /** @type {((frame: undefined) => void) | undefined} Resolves the latest call of `next`. */
   #resolve;
+  #hasWaitedForRoom = false;
   /** 0 once it is closed. */
   descriptor;
 
@@ -83,10 +100,33 @@ export class Operation {
     }
   }
 
+  /**
+   * Writes to the operation's input, and waits while that is full. Resolves to false if the operation takes no more
+   * input, in which case `next` has the response or the reason. One call at a time.
+   * @param {Uint8Array} bytes
+   */
+  async write(bytes) {
+    while (this.descriptor) {
+      const count = bytes.length > 0 ? system.send(this.descriptor, bytes) : 0;
+      if (count < 0) return false;
+      if (count === bytes.length) return true;
+      bytes = bytes.subarray(count);
+      this.#hasWaitedForRoom = true;
+      await ready(-this.descriptor);
+    }
+    return false;
+  }
+
+  /** Marks the input as complete. An operation that is cancelled before this discards its input. */
+  endInput() {
+    if (this.descriptor) system.shutdown(this.descriptor);
+  }
+
   /** Stops the operation and closes its descriptor, which also happens at its end and when it fails. */
   cancel() {
     if (!this.descriptor) return;
     if (waiting.has(this.descriptor)) this.#resolve?.(undefined);
+    if (this.#hasWaitedForRoom) stopWaiting(-this.descriptor);
     close(this.descriptor);
     this.descriptor = 0;
   }
@@ -104,13 +144,13 @@ export const isWaiting = () => waiting.size > 0;
  * @param {number} [timeout] In milliseconds.
  */
 export function poll(timeout = Infinity) {
-  const ready = system.poll([...waiting.keys()], timeout);
-  for (let at = 0; at < ready.length; at++) {
-    const callback = waiting.get(ready[at]);
-    waiting.delete(ready[at]);
+  const descriptors = system.poll([...waiting.keys()], timeout);
+  for (let at = 0; at < descriptors.length; at++) {
+    const callback = waiting.get(descriptors[at]);
+    waiting.delete(descriptors[at]);
     callback?.();
   }
-  return ready.length > 0;
+  return descriptors.length > 0;
 }
 
 /** Forgets the calls of `next` at the end of an invocation, when the host cancels the operations. */

@@ -1,10 +1,14 @@
 // The module "orama". ../orama.d.ts declares and documents it.
 import { host } from "orama:native";
+import { contentOf } from "./blob.js";
+import { asBytes } from "./body.js";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { isWorkers } from "./loop.js";
 import { Operation } from "./operations.js";
 import { OramaError, done, duration, jsonOrBytes, parsed, payload, readAs, seconds, textOf } from "./platform.js";
 import { afterWrites } from "./sql-queue.js";
+import { ReadableStream } from "./streams/readable.js";
+import { Upload } from "./upload.js";
 
 export { db, sql } from "./database.js";
 export { waitUntil } from "./loop.js";
@@ -39,11 +43,32 @@ export const cache = {
     ttl ? afterWrites().cache_incr_ttl(key, by, seconds(ttl)) : afterWrites().cache_incr_by(key, by),
 };
 
+/** The most that `storage_put` takes. */
+const PUT_MAX_BYTES = 32 * 1024 * 1024;
+
+/** Stores a file piece by piece, and returns its content ID. @param {string} name @param {Upload} upload */
+async function putStreamed(name, upload) {
+  const request = JSON.stringify({ op: "file", name: `${name}`.toWellFormed(), length: upload.length });
+  const operation = new Operation(afterWrites().object_start(request, ""));
+  const result = operation.next().catch((error) => {
+    throw new OramaError(`storage.put failed: ${error.message}`);
+  });
+  try {
+    const [frame] = await Promise.all([result, upload.sendTo(operation)]);
+    return JSON.parse(decode(/** @type {import("./operations.js").Frame} */ (frame).data));
+  } finally {
+    operation.cancel();
+    upload.cancel();
+  }
+}
+
 /** @type {typeof import("orama").storage} */
 export const storage = {
   async put(name, content) {
-    if (content instanceof Blob) content = await content.bytes();
-    return decode(done("storage.put", afterWrites().storage_put(name, payload(content))));
+    if (content instanceof ReadableStream) return putStreamed(name, new Upload(content));
+    const data = content instanceof Blob ? contentOf(content) : payload(content);
+    if (data.length > PUT_MAX_BYTES) return putStreamed(name, new Upload(asBytes(data)));
+    return decode(done("storage.put", afterWrites().storage_put(name, data)));
   },
 
   async get(cid, { from = 0, length } = {}) {

@@ -5,6 +5,7 @@ import { decode, tag } from "./bytes.js";
 import { AbortSignal } from "./events.js";
 import { Headers, headersFrom, listsOf, lowerToken } from "./headers.js";
 import { isWorkers } from "./loop.js";
+import { streamedBody } from "./request-body.js";
 import { dictionary } from "./streams/arguments.js";
 import { URL } from "./url.js";
 
@@ -56,7 +57,7 @@ function checkedMethod(method) {
   return METHODS.includes(upper) ? upper : `${method}`;
 }
 
-/** Builds the request of the invocation. `head` is the result of `get_http_request`. */
+/** Builds the request of the invocation. `head` is the result of `get_http_request`. A null `body` is streamed. */
 export let incomingRequest;
 /** Returns the request's abort signal, if it has one. */
 export let signalOf;
@@ -81,7 +82,8 @@ export class Request extends Body {
       const request = new Request(EMPTY);
       request.#head = head ?? { method: "POST", url: "http://function/", headers: {} };
       if (isWorkers()) request.#options = hasCf ? { ...INCOMING_OPTIONS, cf: { ...CF } } : INCOMING_OPTIONS;
-      if (body.length > 0) setContent(request, body);
+      if (body === null) setContent(request, streamedBody(request.headers.get("content-length")));
+      else if (body.length > 0) setContent(request, body);
       return request;
     };
     signalOf = (request) => request.#signal;

@@ -1,8 +1,9 @@
 // A Workers KV namespace. Applications match on Cloudflare's error messages, so the common ones are the same.
+import { collect } from "../body.js";
 import { decode, encode, isBinary } from "../bytes.js";
 import { isObject } from "../streams/arguments.js";
 import { ReadableStream } from "../streams/readable.js";
-import { bodyOf, call, readAll, text, upload } from "./objects.js";
+import { bodyOf, call, text, upload } from "./objects.js";
 
 const [KEY_MAX_BYTES, METADATA_MAX_BYTES, VALUE_MAX_BYTES] = [512, 1024, 25 * 1024 * 1024];
 
@@ -38,7 +39,7 @@ function expiryOf({ expiration, expirationTtl }) {
 /** @param {import("./objects.js").Info} info @param {string} type */
 async function readValue(info, type) {
   if (type === "stream") return bodyOf(info);
-  const bytes = info.content ?? (await readAll(bodyOf(info), info.size));
+  const bytes = info.content ?? (await collect(bodyOf(info)));
   if (type === "text") return decode(bytes);
   if (type === "json") return JSON.parse(decode(bytes));
   if (type === "arrayBuffer") return bytes.buffer;

@@ -1,8 +1,8 @@
 // The host's object stores, on which KV and R2 are built.
 import { host } from "orama:native";
-import { eachChunk } from "../body.js";
 import { bytesOf, concat, decode, encode } from "../bytes.js";
 import { Operation } from "../operations.js";
+import { ByteSource } from "../streams/byte-source.js";
 import { ReadableStream, sized, stateOf, streamOf } from "../streams/readable.js";
 
 const CHUNK_BYTES = 512 * 1024;
@@ -59,14 +59,6 @@ export function bodyOf({ content, version, size }, offset = 0, length = size) {
   return sized(new ReadableStream({ type: "bytes", pull, cancel: () => operation?.cancel() }), length);
 }
 
-/** Needs half the memory of `Response.bytes`. @param {ReadableStream} body @param {number} length */
-export async function readAll(body, length) {
-  const bytes = new Uint8Array(length);
-  let at = 0;
-  await eachChunk(body, (chunk) => (bytes.set(chunk, at), (at += chunk.length)));
-  return bytes;
-}
-
 /**
  * Stores a string, bytes or a stream. If the stream fails or `checkSize` throws, nothing is stored.
  * @param {object} request @param {any} value @param {(size: number) => void} [checkSize]
@@ -81,6 +73,8 @@ export async function upload(request, value, checkSize) {
     // Otherwise a retry would replace the value with the unread rest of the stream.
     throw new TypeError("The stream is locked or has already been read. A retry needs a new stream.");
   }
+  // A byte stream hands its chunks over. Any other source may reuse its buffer.
+  const ownsChunks = value instanceof ReadableStream && stateOf(value) instanceof ByteSource;
   const pending = [];
   let [size, sent] = [0, 0];
   let operation;
@@ -88,7 +82,7 @@ export async function upload(request, value, checkSize) {
   try {
     for await (const chunk of value)
       for (let rest = bytesOf(chunk); rest.length > 0; rest = rest.subarray(CHUNK_BYTES)) {
-        pending.push(rest.slice(0, CHUNK_BYTES));
+        pending.push(ownsChunks ? rest.subarray(0, CHUNK_BYTES) : rest.slice(0, CHUNK_BYTES));
         size += Math.min(rest.length, CHUNK_BYTES);
         checkSize?.(size);
         if (size - sent < CHUNK_BYTES) continue;

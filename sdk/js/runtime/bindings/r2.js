@@ -1,9 +1,10 @@
 // An R2 bucket. A multipart upload is the key `ID` in a second store, and its parts are the keys `ID/NUMBER`.
 import { Blob, contentOf } from "../blob.js";
+import { collect } from "../body.js";
 import { bytesOf, decode, isBinary } from "../bytes.js";
 import { digest, randomBytes } from "../crypto/primitives.js";
 import { stateOf } from "../streams/readable.js";
-import { bodyOf, call, readAll, text, upload } from "./objects.js";
+import { bodyOf, call, text, upload } from "./objects.js";
 import { HTTP_FIELDS, check, checksumOf, conditionOf, keyOf, metadataOf, rangeOf, satisfies } from "./r2-options.js";
 
 const PART_MIN_BYTES = 5 * 1024 * 1024;
@@ -43,13 +44,11 @@ class R2Object {
 
 class R2ObjectBody extends R2Object {
   #body;
-  #length;
 
   /** @param {Info} info @param {Range} range */
   constructor(info, range) {
     super(info, range);
     this.#body = bodyOf(info, range.offset, range.length);
-    this.#length = range.length;
   }
 
   get body() {
@@ -62,7 +61,7 @@ class R2ObjectBody extends R2Object {
 
   async bytes() {
     if (this.bodyUsed || this.#body.locked) throw new TypeError("Body has already been used.");
-    return readAll(this.#body, this.#length);
+    return collect(this.#body);
   }
 
   async arrayBuffer() {

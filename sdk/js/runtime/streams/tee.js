@@ -80,6 +80,7 @@ export function tee(source, copies = false) {
       isBytes ? 0 : 1,
     ).start(),
   );
+  if (!source.isDisturbed) for (const branch of branches) branch.length = source.length;
   upon(closed.promise, undefined, (error) => {
     for (const branch of branches) branch.fail(error);
     ended();
