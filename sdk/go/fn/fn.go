@@ -23,6 +23,8 @@ import (
 	"io"
 	"os"
 	"runtime"
+
+	"orama/fn/internal/input"
 )
 
 // Run passes the input to handler and sends its result to the caller, both as raw bytes.
@@ -32,10 +34,28 @@ import (
 //
 // With `reuse: true` in function.yaml, Run calls handler for one invocation after another, and may never return.
 func Run(handler func(input []byte) ([]byte, error)) {
+	serve(func() error { return run(os.Stdin, os.Stdout, handler) })
+}
+
+// RunReader is like Run, but passes the input as a reader. With `stream_request: true` in function.yaml, a large
+// request body is read as it arrives. A body that breaks off never ends with io.EOF: Read returns another error, or,
+// with TinyGo, the invocation is stopped.
+func RunReader(handler func(input io.Reader) ([]byte, error)) {
+	serve(func() error {
+		output, err := handler(input.Open())
+		if err != nil {
+			return err
+		}
+		return writeOutput(os.Stdout, output)
+	})
+}
+
+// serve runs one invocation, or several if the instance is reused.
+func serve(invoke func() error) {
 	goroutines := runtime.NumGoroutine()
 	for {
 		code := 0
-		if err := run(os.Stdin, os.Stdout, handler); err != nil {
+		if err := invoke(); err != nil {
 			var line string
 			code, line = exitStatus(err)
 			// The previous line may lack its newline.
@@ -83,6 +103,10 @@ func run(in io.Reader, out io.Writer, handler func([]byte) ([]byte, error)) erro
 	if err != nil {
 		return err
 	}
+	return writeOutput(out, output)
+}
+
+func writeOutput(out io.Writer, output []byte) error {
 	if len(output) == 0 {
 		return nil
 	}

@@ -89,6 +89,18 @@ func postToNode(call any, result *nodeResult) error {
 	return json.Unmarshal(body, result)
 }
 
+// storeFile reads all of the content first, because a forwarded call is one request.
+func storeFile(name string, content io.Reader, length int64) (string, error) {
+	data, err := io.ReadAll(content)
+	if err != nil {
+		return "", err
+	}
+	if length >= 0 && int64(len(data)) != length {
+		return "", fmt.Errorf("the content has %d bytes, not %d", len(data), length)
+	}
+	return StoragePut(name, data)
+}
+
 // A native pointer does not fit into a packed result, so byte results are stored here under a handle.
 var pending = struct {
 	sync.Mutex

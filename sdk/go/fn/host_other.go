@@ -134,6 +134,10 @@ func nextInvocation(exitCode uint32) uint32 {
 	return 0
 }
 
+func objectStart(request unsafe.Pointer, requestLen uint32, data unsafe.Pointer, dataLen uint32) uint32 {
+	return 0
+}
+
 func pubsubPublish(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint32 {
 	return uint32(onNode("pubsub_publish", at(topic, topicLen), at(data, dataLen)).Number)
 }

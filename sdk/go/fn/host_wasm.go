@@ -106,6 +106,9 @@ func logInfo(message unsafe.Pointer, messageLen uint32)
 //go:wasmimport env next_invocation
 func nextInvocation(exitCode uint32) uint32
 
+//go:wasmimport env object_start
+func objectStart(request unsafe.Pointer, requestLen uint32, data unsafe.Pointer, dataLen uint32) uint32
+
 //go:wasmimport env pubsub_publish
 func pubsubPublish(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint32
 

@@ -1,6 +1,10 @@
 package fn
 
-import "time"
+import (
+	"fmt"
+	"io"
+	"time"
+)
 
 // StoragePut stores a file and returns its content ID, which the whole namespace can use to read it. The name is a
 // human-readable label.
@@ -12,6 +16,16 @@ func StoragePut(name string, content []byte) (string, error) {
 		return "", &Error{Call: "storage put", Message: "not stored; the log has the reason"}
 	}
 	return string(cid), nil
+}
+
+// StoragePutReader is like StoragePut for content that need not fit into memory. The length is -1 if it is unknown.
+// Nothing is stored if the reader fails, or yields another number of bytes.
+func StoragePutReader(name string, content io.Reader, length int64) (string, error) {
+	cid, err := storeFile(name, content, length)
+	if err != nil {
+		return "", fmt.Errorf("storing %q: %w", name, err)
+	}
+	return cid, nil
 }
 
 // StorageGet reads a whole file. Use StorageRead to read a large file in parts.

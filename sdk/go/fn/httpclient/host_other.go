@@ -2,9 +2,6 @@
 
 package httpclient
 
-import (
-	"errors"
-	"io"
-)
+import "errors"
 
-func start(_, _ []byte) (io.ReadCloser, error) { return nil, errors.ErrUnsupported }
+func start(_, _ []byte) (operation, error) { return nil, errors.ErrUnsupported }

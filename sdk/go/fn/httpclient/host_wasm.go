@@ -3,9 +3,9 @@ package httpclient
 import (
 	"crypto/tls"
 	"errors"
-	"io"
 	"net/http"
 	"os"
+	"syscall"
 	"unsafe"
 )
 
@@ -22,7 +22,7 @@ func init() {
 //go:wasmimport env fetch_start
 func fetchStart(request unsafe.Pointer, requestLen uint32, body unsafe.Pointer, bodyLen uint32) uint32
 
-func start(head, body []byte) (io.ReadCloser, error) {
+func start(head, body []byte) (operation, error) {
 	descriptor := fetchStart(
 		unsafe.Pointer(unsafe.SliceData(head)), uint32(len(head)),
 		unsafe.Pointer(unsafe.SliceData(body)), uint32(len(body)),
@@ -30,6 +30,14 @@ func start(head, body []byte) (io.ReadCloser, error) {
 	if descriptor == 0 {
 		return nil, errors.New("too many open requests: an invocation can have 1000; close each response's body")
 	}
-	// The descriptor is non-blocking, so a read parks only its goroutine, and the scheduler polls for it.
-	return os.NewFile(uintptr(descriptor), "response"), nil
+	// The descriptor is non-blocking, so a read or a write parks only its goroutine, and the scheduler polls for it.
+	return &file{os.NewFile(uintptr(descriptor), "response"), int(descriptor)}, nil
 }
+
+type file struct {
+	*os.File
+	descriptor int
+}
+
+// CloseWrite is harmless after Close, because the platform does not reuse descriptors.
+func (f *file) CloseWrite() error { return syscall.Shutdown(f.descriptor, syscall.SHUT_WR) }

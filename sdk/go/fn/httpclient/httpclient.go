@@ -3,8 +3,8 @@
 //
 //	import _ "orama/fn/httpclient"
 //
-// Response bodies stream, other goroutines run while a request waits, and its context cancels it. In native tests,
-// requests use the network as usual. The package requires the standard Go compiler.
+// Responses and large request bodies stream, other goroutines run while a request waits, and its context cancels it.
+// In native tests, requests use the network as usual. The package requires the standard Go compiler.
 package httpclient
 
 import (
@@ -12,22 +12,27 @@ import (
 	"encoding/binary"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"io"
 	"net/http"
 	"runtime"
 	"strconv"
+	"sync/atomic"
+
+	"orama/fn/internal/input"
 )
 
 // Transport sends requests through the platform. Use it where a library would create its own http.Transport.
 type Transport struct{}
 
-const (
-	// The kind of frame that holds the message of a failure.
-	failure = 0
-	// The platform's limit for the body of a request.
-	bodyMax = 8 << 20
-)
+// The kind of frame that holds the message of a failure.
+const failure = 0
+
+// operation is a request in progress. Writes send the rest of its body, reads yield its frames, and Close cancels it.
+type operation interface {
+	io.ReadWriteCloser
+	// CloseWrite ends the request's body.
+	CloseWrite() error
+}
 
 // native is separate from http.DefaultTransport, which a program may set to Transport{}.
 var native = &http.Transport{}
@@ -37,20 +42,28 @@ func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	if runtime.GOOS != "wasip1" {
 		return native.RoundTrip(request)
 	}
-	head, content, err := encode(request)
+	content, rest, err := splitBody(request, input.IsStreamed())
 	if err != nil {
 		return nil, err
 	}
+	frames, err := begin(request, content, rest != nil)
+	if err != nil {
+		if rest != nil {
+			rest.Close()
+		}
+		return nil, err
+	}
+	// Closing the descriptor cancels the request, and wakes the goroutines that use it.
 	ctx := request.Context()
-	if ctx.Err() != nil {
-		return nil, context.Cause(ctx)
-	}
-	frames, err := start(head, content)
-	if err != nil {
-		return nil, err
-	}
-	// Closing the descriptor cancels the request, and wakes the goroutine that reads it.
 	stream := &body{ctx: ctx, frames: frames, stop: context.AfterFunc(ctx, func() { frames.Close() })}
+	if rest != nil {
+		go func() {
+			if err := upload(frames, rest); err != nil {
+				stream.uploadErr.Store(&err)
+				frames.Close()
+			}
+		}()
+	}
 	response, err := stream.response(request)
 	if err != nil || response.Body == http.NoBody {
 		stream.Close()
@@ -58,16 +71,10 @@ func (Transport) RoundTrip(request *http.Request) (*http.Response, error) {
 	return response, err
 }
 
-// encode returns the arguments of the host function fetch_start.
-func encode(request *http.Request) (head, content []byte, err error) {
-	if request.Body != nil {
-		defer request.Body.Close()
-		if content, err = io.ReadAll(io.LimitReader(request.Body, bodyMax+1)); err != nil {
-			return nil, nil, err
-		}
-		if len(content) > bodyMax {
-			return nil, nil, fmt.Errorf("the request's body has more than %d bytes", bodyMax)
-		}
+// begin calls the host function fetch_start.
+func begin(request *http.Request, content []byte, isStreamed bool) (operation, error) {
+	if ctx := request.Context(); ctx.Err() != nil {
+		return nil, context.Cause(ctx)
 	}
 	headers := [][2]string{}
 	for name, values := range request.Header {
@@ -76,10 +83,20 @@ func encode(request *http.Request) (head, content []byte, err error) {
 		}
 	}
 	// http.Client follows redirects itself.
-	head, err = json.Marshal(map[string]any{
+	fields := map[string]any{
 		"method": request.Method, "url": request.URL.String(), "headers": headers, "redirect": "manual",
-	})
-	return head, content, err
+	}
+	if isStreamed {
+		fields["stream"] = true
+		if request.ContentLength > 0 {
+			fields["length"] = request.ContentLength
+		}
+	}
+	head, err := json.Marshal(fields)
+	if err != nil {
+		return nil, err
+	}
+	return start(head, content)
 }
 
 // body reads the data of an operation's frames.
@@ -91,6 +108,8 @@ type body struct {
 	remaining int
 	// err, once set, is returned by every later Read.
 	err error
+	// uploadErr is the error of the request's body, which has cancelled the operation.
+	uploadErr atomic.Pointer[error]
 }
 
 // response reads the first frame.
@@ -170,6 +189,8 @@ func (b *body) Read(buffer []byte) (int, error) {
 func (b *body) fail(err error) error {
 	if err != io.EOF && b.ctx.Err() != nil {
 		err = context.Cause(b.ctx)
+	} else if uploadErr := b.uploadErr.Load(); err != io.EOF && uploadErr != nil {
+		err = *uploadErr
 	}
 	b.err = err
 	b.Close()

@@ -6,8 +6,8 @@
 //	}
 //
 // Paths, including those of redirects, are relative to the function's name. With `stream: true` in function.yaml,
-// http.Flusher streams the response. The package requires the standard Go compiler, because TinyGo lacks parts of
-// net/http.
+// http.Flusher streams the response. With `stream_request: true`, a large request body is read as it arrives. The
+// package requires the standard Go compiler, because TinyGo lacks parts of net/http.
 package web
 
 import (
@@ -17,21 +17,28 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"strconv"
 	"strings"
 
 	"orama/fn"
+	"orama/fn/internal/input"
 )
 
 // Serve passes the incoming HTTP request to a handler and sends the handler's response to the caller.
 func Serve(handler http.Handler) {
-	fn.Run(func(body []byte) ([]byte, error) {
+	fn.RunReader(func(body io.Reader) ([]byte, error) {
 		incoming, ok := fn.Incoming()
 		if !ok {
 			return nil, fmt.Errorf("this function must be invoked by an HTTP request")
 		}
-		request, err := asRequest(incoming, body)
+		request, err := asRequest(incoming)
 		if err != nil {
 			return nil, fn.Fail(http.StatusBadRequest, "the path is not valid")
+		}
+		if input.IsStreamed() {
+			setStreamedBody(request, body)
+		} else if err := setBufferedBody(request, body); err != nil {
+			return nil, fmt.Errorf("reading the input: %w", err)
 		}
 		writer := response{prefix: incoming.Prefix, headers: http.Header{}}
 		handler.ServeHTTP(&writer, request)
@@ -42,7 +49,7 @@ func Serve(handler http.Handler) {
 // The host functions, which tests replace.
 var setResponse, stream = fn.SetResponseHeaders, fn.Stream
 
-func asRequest(incoming fn.IncomingRequest, body []byte) (*http.Request, error) {
+func asRequest(incoming fn.IncomingRequest) (*http.Request, error) {
 	target := incoming.Path
 	if incoming.Query != "" {
 		target += "?" + incoming.Query
@@ -58,23 +65,37 @@ func asRequest(incoming fn.IncomingRequest, body []byte) (*http.Request, error) 
 	// As in net/http, these describe the request itself and are not in its headers.
 	delete(headers, "Host")
 	delete(headers, "Transfer-Encoding")
-	var content io.ReadCloser = http.NoBody
-	if len(body) > 0 {
-		content = io.NopCloser(bytes.NewReader(body))
-	}
 	return &http.Request{
-		Method:        incoming.Method,
-		URL:           address,
-		Proto:         "HTTP/1.1",
-		ProtoMajor:    1,
-		ProtoMinor:    1,
-		Header:        headers,
-		Body:          content,
-		ContentLength: int64(len(body)),
-		Host:          incoming.Host,
-		RemoteAddr:    net.JoinHostPort(incoming.Client, "0"), // Functions do not learn the port.
-		RequestURI:    target,
+		Method:     incoming.Method,
+		URL:        address,
+		Proto:      "HTTP/1.1",
+		ProtoMajor: 1,
+		ProtoMinor: 1,
+		Header:     headers,
+		Body:       http.NoBody,
+		Host:       incoming.Host,
+		RemoteAddr: net.JoinHostPort(incoming.Client, "0"), // Functions do not learn the port.
+		RequestURI: target,
 	}, nil
+}
+
+func setBufferedBody(request *http.Request, body io.Reader) error {
+	content, err := io.ReadAll(body)
+	if len(content) > 0 {
+		request.Body = io.NopCloser(bytes.NewReader(content))
+		request.ContentLength = int64(len(content))
+	}
+	return err
+}
+
+func setStreamedBody(request *http.Request, body io.Reader) {
+	length, err := strconv.ParseInt(request.Header.Get("Content-Length"), 10, 64)
+	if err != nil {
+		length = -1
+		request.TransferEncoding = []string{"chunked"}
+	}
+	request.Body = io.NopCloser(body)
+	request.ContentLength = length
 }
 
 // Once a response has started, at most this many bytes are buffered until the next Flush.

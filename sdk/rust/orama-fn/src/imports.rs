@@ -36,6 +36,7 @@ host_functions! {
     fn log_error(message: *const u8, message_len: usize);
     fn log_info(message: *const u8, message_len: usize);
     fn next_invocation(exit_code: u32) -> u32;
+    fn object_start(request: *const u8, request_len: usize, data: *const u8, data_len: usize) -> u32;
     fn pubsub_publish(topic: *const u8, topic_len: usize, data: *const u8, data_len: usize) -> u32;
     fn pubsub_publish_batch(messages: *const u8, messages_len: usize) -> u32;
     fn push_send_v2(user: *const u8, user_len: usize, message: *const u8, message_len: usize) -> u64;

@@ -26,6 +26,7 @@ mod base64;
 mod cache;
 mod context;
 pub mod db;
+mod descriptor;
 mod durable;
 mod error;
 mod host;
@@ -48,6 +49,7 @@ use std::io::{Read, Write};
 pub use auth::*;
 pub use cache::*;
 pub use context::*;
+pub use descriptor::Input;
 pub use durable::*;
 pub use error::{fail, Error, Failure, Result};
 pub use http::*;
@@ -75,8 +77,29 @@ pub fn handle<E: Display>(handler: impl FnOnce(Json) -> std::result::Result<Json
 /// Like [`run`], but with `reuse: true` in function.yaml it calls `handler` for one invocation after another, and
 /// may never return.
 pub fn serve<E: Display>(mut handler: impl FnMut(Vec<u8>) -> std::result::Result<Vec<u8>, E>) {
+    repeat(|| invocation(&mut handler));
+}
+
+/// Like [`serve`], with the input and output of [`handle`].
+pub fn serve_json<E: Display>(mut handler: impl FnMut(Json) -> std::result::Result<Json, E>) {
+    serve(|input| with_json(&input, &mut handler));
+}
+
+/// Like [`run`], but passes the input as a reader. With `stream_request: true` in function.yaml, a large request
+/// body is read as it arrives.
+pub fn run_reader<E: Display>(handler: impl FnOnce(Input) -> std::result::Result<Vec<u8>, E>) {
+    exit_on_failure(finish(handler(Input::open())));
+}
+
+/// Like [`serve`], with the input of [`run_reader`].
+pub fn serve_reader<E: Display>(mut handler: impl FnMut(Input) -> std::result::Result<Vec<u8>, E>) {
+    repeat(|| finish(handler(Input::open())));
+}
+
+/// Runs invocations for as long as the instance is reused. `invoke` returns an exit code.
+fn repeat(mut invoke: impl FnMut() -> i32) {
     loop {
-        let code = invocation(&mut handler);
+        let code = invoke();
         // Neither buffered output nor a failure that was handled may reach the next invocation.
         let _ = std::io::stdout().flush();
         error::forget();
@@ -87,24 +110,23 @@ pub fn serve<E: Display>(mut handler: impl FnMut(Vec<u8>) -> std::result::Result
     }
 }
 
-/// Like [`serve`], with the input and output of [`handle`].
-pub fn serve_json<E: Display>(mut handler: impl FnMut(Json) -> std::result::Result<Json, E>) {
-    serve(|input| with_json(&input, &mut handler));
-}
-
-/// Runs one invocation, and returns its exit code.
+/// Runs one invocation with all of its input, and returns its exit code.
 fn invocation<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<Vec<u8>, E>) -> i32 {
     let mut input = Vec::new();
-    let result = std::io::stdin()
-        .read_to_end(&mut input)
-        .map_err(|e| format!("reading the input: {e}"))
-        // `{:#}` includes the cause chain of an anyhow error.
-        .and_then(|_| handler(input).map_err(|e| format!("{e:#}")))
-        .and_then(|output| {
-            let mut stdout = std::io::stdout().lock();
-            let written = stdout.write_all(&output).and_then(|()| stdout.flush());
-            written.map_err(|e| format!("writing the output: {e}"))
-        });
+    match std::io::stdin().read_to_end(&mut input) {
+        Ok(_) => finish(handler(input)),
+        Err(error) => finish(Err(format!("reading the input: {error}"))),
+    }
+}
+
+/// Sends the result of a handler, and returns the exit code.
+fn finish<E: Display>(result: std::result::Result<Vec<u8>, E>) -> i32 {
+    // `{:#}` includes the cause chain of an anyhow error.
+    let result = result.map_err(|e| format!("{e:#}")).and_then(|output| {
+        let mut stdout = std::io::stdout().lock();
+        let written = stdout.write_all(&output).and_then(|()| stdout.flush());
+        written.map_err(|e| format!("writing the output: {e}"))
+    });
     let Err(problem) = result else {
         return 0;
     };

@@ -1,8 +1,11 @@
+use std::io::{self, Read};
 use std::time::Duration;
 
 use crate::cache::seconds;
+use crate::descriptor::{Operation, FAILURE};
 use crate::host::{call, check_success, take_result};
-use crate::{Error, Result};
+use crate::streaming::length_field;
+use crate::{Error, Json, Result};
 
 /// Stores a file and returns its content ID, which the whole namespace can use to read it. The name is a
 /// human-readable label.
@@ -14,6 +17,49 @@ pub fn storage_put(name: &str, content: impl AsRef<[u8]>) -> Result<String> {
             "storage put",
             "not stored; the log has the reason",
         )),
+    }
+}
+
+/// Like [`storage_put`], for content that need not fit into memory. Nothing is stored if the reader fails, or yields
+/// another number of bytes than `length`.
+pub fn storage_put_reader(
+    name: &str,
+    mut content: impl Read,
+    length: Option<u64>,
+) -> Result<String> {
+    let storage_error = |error: io::Error| Error::new("storage put", error.to_string());
+    if cfg!(target_family = "wasm") {
+        return stream_file(name, &mut content, length).map_err(storage_error);
+    }
+    // In native tests, a forwarded call is one request.
+    let mut bytes = Vec::new();
+    content.read_to_end(&mut bytes).map_err(storage_error)?;
+    if let Some(length) = length.filter(|&length| length != bytes.len() as u64) {
+        let message = format!("the content has {} bytes, not {length}", bytes.len());
+        return Err(Error::new("storage put", message));
+    }
+    storage_put(name, bytes)
+}
+
+fn stream_file(name: &str, content: &mut dyn Read, length: Option<u64>) -> io::Result<String> {
+    let mut fields = vec![
+        ("op".to_owned(), "file".into()),
+        ("name".to_owned(), name.into()),
+    ];
+    fields.extend(length.map(length_field));
+    let request = Json::Object(fields).to_string();
+    let mut operation = Operation::new(call!(object_start(request, "")))?;
+    operation.send(content)?;
+    // The only frame: its kind and length, and then its data.
+    let mut header = [0; 5];
+    operation.read_exact(&mut header)?;
+    let data = io::read_to_string(operation)?;
+    if header[0] == FAILURE {
+        return Err(io::Error::other(data));
+    }
+    match Json::parse(data.as_bytes()) {
+        Ok(Json::Text(cid)) => Ok(cid),
+        _ => Err(io::Error::other("invalid platform response")),
     }
 }
 

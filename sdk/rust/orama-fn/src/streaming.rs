@@ -1,12 +1,10 @@
-//! Outbound HTTP requests whose response is read as it arrives.
+//! Outbound HTTP requests whose bodies are streamed.
 
 use std::io::{self, Read};
 
+use crate::descriptor::{Operation, FAILURE};
 use crate::host::call;
-use crate::{object, Error, Json, Request, Result};
-
-/// The kind of frame that holds the message of a failure.
-const FAILURE: u8 = 0;
+use crate::{Error, Json, Request, Result};
 
 /// The response of [`fetch_stream`]. Reading it yields the body, and dropping it closes the connection.
 #[derive(Debug)]
@@ -15,7 +13,7 @@ pub struct StreamingResponse {
     pub status: u16,
     /// Canonical header names such as `Content-Type`, and values. A name may repeat.
     pub headers: Vec<(String, String)>,
-    frames: Descriptor,
+    frames: Operation,
     /// The unread length of the current frame.
     remaining: usize,
     /// Why the body is incomplete. Every further read fails too.
@@ -25,27 +23,47 @@ pub struct StreamingResponse {
 /// Like [`fetch`](crate::fetch), but returns as soon as the headers have arrived. The body has no size limit, and
 /// only the function's timeout applies.
 pub fn fetch_stream(request: Request<'_>) -> Result<StreamingResponse> {
+    let response = start(request, Vec::new()).and_then(StreamingResponse::receive);
+    response.map_err(fetch_error)
+}
+
+/// Like [`fetch_stream`], but sends `body` while it is being read, so it need not fit into memory. It follows
+/// `request.body`, which is usually empty and has at most 8 MiB. `length` is the `Content-Length` of both; with `None`
+/// the request is chunked.
+///
+/// If `body` fails, the request is aborted, and the server does not receive a complete body. A redirect that would
+/// send the body again (307 or 308) is an error.
+pub fn fetch_upload(
+    request: Request<'_>,
+    mut body: impl Read,
+    length: Option<u64>,
+) -> Result<StreamingResponse> {
+    let mut fields = vec![("stream".to_owned(), true.into())];
+    fields.extend(length.map(length_field));
+    let mut operation = start(request, fields).map_err(fetch_error)?;
+    operation.send(&mut body).map_err(fetch_error)?;
+    StreamingResponse::receive(operation).map_err(fetch_error)
+}
+
+/// The declared length of an operation's input.
+pub(crate) fn length_field(length: u64) -> (String, Json) {
+    let length = i64::try_from(length).unwrap_or(i64::MAX);
+    ("length".to_owned(), length.into())
+}
+
+fn fetch_error(error: io::Error) -> Error {
+    Error::new("fetch", error.to_string())
+}
+
+fn start(request: Request<'_>, mut fields: Vec<(String, Json)>) -> io::Result<Operation> {
     let pair = |&(name, value): &(&str, &str)| Json::Array(vec![name.into(), value.into()]);
     let headers = Json::Array(request.headers.iter().map(pair).collect());
-    let head = object! { "method": request.method, "url": request.url, "headers": headers };
-    let head = head.to_string();
+    fields.push(("method".to_owned(), request.method.into()));
+    fields.push(("url".to_owned(), request.url.into()));
+    fields.push(("headers".to_owned(), headers));
+    let head = Json::Object(fields).to_string();
     let body = request.body;
-    let frames = match call!(fetch_start(head, body)) {
-        0 if cfg!(target_family = "wasm") => Err("too many open responses: the limit is 1000"),
-        0 => Err("the platform returned no response"),
-        number => Ok(Descriptor(number)),
-    };
-    let mut response = StreamingResponse {
-        status: 0,
-        headers: Vec::new(),
-        frames: frames.map_err(|problem| Error::new("fetch", problem))?,
-        remaining: 0,
-        failure: None,
-    };
-    let head = response.read_head();
-    let head = head.map_err(|error| Error::new("fetch", error.to_string()))?;
-    (response.status, response.headers) = crate::http::status_and_headers(&head);
-    Ok(response)
+    Operation::new(call!(fetch_start(head, body)))
 }
 
 impl StreamingResponse {
@@ -54,6 +72,20 @@ impl StreamingResponse {
         let mut headers = self.headers.iter();
         let found = headers.find(|(key, _)| key.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.as_str())
+    }
+
+    /// Waits for the status and headers.
+    fn receive(frames: Operation) -> io::Result<Self> {
+        let mut response = Self {
+            status: 0,
+            headers: Vec::new(),
+            frames,
+            remaining: 0,
+            failure: None,
+        };
+        let head = response.read_head()?;
+        (response.status, response.headers) = crate::http::status_and_headers(&head);
+        Ok(response)
     }
 
     fn read_head(&mut self) -> io::Result<Json> {
@@ -95,60 +127,5 @@ impl Read for StreamingResponse {
         let read = self.frames.read(&mut buffer[..length])?;
         self.remaining -= read;
         Ok(read)
-    }
-}
-
-/// The WASI descriptor of an operation.
-#[derive(Debug)]
-#[cfg_attr(not(target_family = "wasm"), allow(dead_code))]
-struct Descriptor(u32);
-
-#[cfg(target_family = "wasm")]
-#[link(wasm_import_module = "wasi_snapshot_preview1")]
-extern "C" {
-    fn fd_read(fd: u32, buffers: *const [usize; 2], count: usize, read: *mut usize) -> i32;
-    fn fd_close(fd: u32) -> i32;
-    fn poll_oneoff(
-        subscription: *const [u64; 6],
-        events: *mut [u64; 4],
-        count: usize,
-        stored: *mut usize,
-    ) -> i32;
-}
-
-#[cfg(target_family = "wasm")]
-impl Read for Descriptor {
-    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        const AGAIN: i32 = 6;
-        const FD_READ: u64 = 1;
-        let buffers = [buffer.as_mut_ptr() as usize, buffer.len()];
-        // WASI's `subscription`: user data, the kind of event, the descriptor, and padding.
-        let subscription = [0, FD_READ, self.0.into(), 0, 0, 0];
-        let mut count = 0;
-        loop {
-            // SAFETY: the platform writes only to the buffer and to `count`.
-            match unsafe { fd_read(self.0, &buffers, 1, &mut count) } {
-                0 => return Ok(count),
-                // SAFETY: the arrays have the sizes of one subscription and one event.
-                AGAIN => unsafe { poll_oneoff(&subscription, &mut [0; 4], 1, &mut count) },
-                errno => return Err(io::Error::from_raw_os_error(errno)),
-            };
-        }
-    }
-}
-
-#[cfg(target_family = "wasm")]
-impl Drop for Descriptor {
-    fn drop(&mut self) {
-        // SAFETY: nothing else has this descriptor.
-        unsafe { fd_close(self.0) };
-    }
-}
-
-/// Native tests never get a descriptor.
-#[cfg(not(target_family = "wasm"))]
-impl Read for Descriptor {
-    fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
-        Err(io::ErrorKind::Unsupported.into())
     }
 }
