@@ -89,6 +89,13 @@ if [ "$(cat .build/wrangler/installed 2>/dev/null)" != "$wrangler" ]; then
         npm install --prefix .build/wrangler --silent --no-audit --no-fund --ignore-scripts "$wrangler"
     echo "$wrangler" >.build/wrangler/installed
 fi
+# Turborepo's client, which uploads a large artifact to a Worker in the full check.
+turbo=turbo@2.11.14
+if [ "$mode" = --full ] && [ "$(cat .build/turbo/installed 2>/dev/null)" != "$turbo" ]; then
+    mkdir -p .build/turbo
+    npm install --prefix .build/turbo --silent --no-audit --no-fund --ignore-scripts "$turbo"
+    echo "$turbo" >.build/turbo/installed
+fi
 # The proxies of the guides. Unpacked, because installing a package would start a web server on this machine.
 unpack() {
     part="$(mktemp -d)"

@@ -8,7 +8,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_actors::budget::MemoryBudget;
-use orama_actors::runtime::{Call, Compiler, ImportTable, PreparedModule, Runtime, RuntimeOptions};
+use orama_actors::runtime::{
+    Call, Compiler, ImportTable, ModuleLimits, PreparedModule, Runtime, RuntimeOptions,
+};
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
@@ -68,6 +70,7 @@ async fn run(runtime: &Runtime, module: &Arc<PreparedModule>) {
         memory: None,
         slow_lane: Arc::default(),
         activity: None,
+        long_requests: None,
     };
     runtime.run(module, call).await.result.unwrap();
 }
@@ -97,7 +100,10 @@ async fn resident_memory_stays_within_the_warm_limit() {
         compiler: Compiler::InProcess,
         max_instances: SLOTS as u32,
         warm_memory: WARM,
-        max_loaded_modules: 1_000,
+        module_limits: ModuleLimits {
+            bytes: 1 << 30,
+            files: 1_000,
+        },
         memory: MemoryBudget::register(1 << 30, &registry).unwrap(),
     };
     let runtime = Runtime::new(options, ImportTable::default(), &registry).unwrap();

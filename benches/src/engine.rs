@@ -7,7 +7,7 @@ use orama_actors::budget::MemoryBudget;
 use orama_actors::outbound::{Egress, Outbound};
 use orama_actors::platform::HostServices;
 use orama_actors::runtime::{
-    Call, Compiler, Outcome, PreparedModule, Runtime, RuntimeOptions, SlowLane, Start,
+    Call, Compiler, ModuleLimits, Outcome, PreparedModule, Runtime, RuntimeOptions, SlowLane, Start,
 };
 use orama_proto::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::gather::Program;
@@ -45,7 +45,10 @@ impl Engine {
             compiler: Compiler::InProcess,
             max_instances: 8,
             warm_memory: 32 << 20,
-            max_loaded_modules: 16,
+            module_limits: ModuleLimits {
+                bytes: 1 << 30,
+                files: 1_000,
+            },
             memory: MemoryBudget::register(1 << 30, &registry)?,
         };
         let outbound = Outbound::new(egress, Arc::new(Arc::default), &registry)?;
@@ -107,6 +110,7 @@ impl Engine {
             memory: None,
             slow_lane: Arc::clone(&self.slow_lane),
             activity: None,
+            long_requests: None,
         }
     }
 

@@ -46,9 +46,11 @@ pub const ASSET_ARCHIVES_SEARCHED: usize = 3;
 pub const DEPLOY_FIELD_MAX_BYTES: usize = 256 * KIB;
 /// Largest JSON body of an administrative or secrets call.
 pub const JSON_BODY_MAX_BYTES: usize = 512 * KIB;
-/// Largest invocation body: default.
+/// Largest buffered invocation body: default.
 pub const INVOKE_BODY_MAX_BYTES: usize = 10 * MIB;
-/// Largest invocation body that a node can be configured to accept.
+/// Largest streamed invocation body: default.
+pub const STREAMED_BODY_MAX_BYTES: usize = 100 * MIB;
+/// Largest buffered invocation body that a node can be configured to accept.
 pub const INVOKE_BODY_LARGEST_BYTES: usize = 128 * MIB;
 /// Memory for the bodies of all requests of a node together: default.
 pub const BODY_MEMORY_BYTES: usize = 256 * MIB;
@@ -248,7 +250,7 @@ pub const PINS_PER_NAMESPACE: usize = 1_000;
 /// callers get one [`EVENTS_SHARE`].
 pub const ANONYMOUS_CALLS_SHARE: u64 = 32;
 
-/// Largest body of a function's outbound HTTP request, and of the decompressed response.
+/// Largest body of a function's outbound HTTP request, and of the decompressed response, unless they are streamed.
 pub const FETCH_BODY_MAX_BYTES: usize = 8 * MIB;
 /// The timeout of such a request in seconds, including redirects.
 pub const FETCH_MAX_SECS: u64 = 30;
@@ -288,7 +290,7 @@ pub const CACHE_TTL_MAX_SECS: u64 = 10 * 365 * 86_400;
 pub const CACHE_SCAN_MAX: usize = 10_000;
 
 /// Largest file of a namespace.
-pub const FILE_MAX_BYTES: u64 = 1 << 30;
+pub const FILE_MAX_BYTES: u64 = 5 << 30;
 /// Longest name of a file.
 pub const FILE_NAME_MAX_BYTES: usize = 255;
 /// How many nodes store each file, if there are that many.

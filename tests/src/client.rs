@@ -191,8 +191,9 @@ impl Deploy {
         self.metadata.insert(key.into(), value);
         self
     }
-    /// Sets the timeout.
-    pub fn timeout(self, seconds: u32) -> Self {
+    /// Sets or replaces the timeout.
+    pub fn timeout(mut self, seconds: u32) -> Self {
+        self.fields.retain(|(name, _)| name != "timeout_seconds");
         self.field("timeout_seconds", seconds)
     }
     /// Sets the memory limit.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncBufRead, AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinHandle;
 
@@ -106,13 +106,14 @@ async fn serve(
         }
     };
     let mut request = RecordedRequest::parse(&String::from_utf8_lossy(&bytes[..head_len]));
-    let length: usize = request.header("content-length").parse().unwrap_or(0);
-    while bytes.len() < head_len + 4 + length {
-        if socket.read_buf(&mut bytes).await? == 0 {
-            return Ok(());
-        }
+    let rest = bytes.split_off(head_len + 4);
+    let mut reader = BufReader::new(AsyncReadExt::chain(rest.as_slice(), &mut socket));
+    if request.header("transfer-encoding") == "chunked" {
+        request.bytes = read_chunks(&mut reader).await?;
+    } else {
+        request.bytes = vec![0; request.header("content-length").parse().unwrap_or(0)];
+        reader.read_exact(&mut request.bytes).await?;
     }
-    request.bytes = bytes.split_off(head_len + 4);
     request.body = String::from_utf8_lossy(&request.bytes).into_owned();
     let (status, body) = handler(&request);
     recorded.lock().push(request);
@@ -121,4 +122,22 @@ async fn serve(
         "HTTP/1.1 {status} X\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}"
     );
     socket.write_all(response.as_bytes()).await
+}
+
+/// Reads a chunked body. Fails if the connection closes before the last chunk.
+async fn read_chunks(reader: &mut (impl AsyncBufRead + Unpin)) -> std::io::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    loop {
+        let mut line = String::new();
+        reader.read_line(&mut line).await?;
+        let length = usize::from_str_radix(line.trim(), 16).map_err(std::io::Error::other)?;
+        let start = body.len();
+        body.resize(start + length, 0);
+        reader.read_exact(&mut body[start..]).await?;
+        // The line break after the chunk.
+        reader.read_exact(&mut [0; 2]).await?;
+        if length == 0 {
+            return Ok(body);
+        }
+    }
 }

@@ -37,9 +37,6 @@ use crate::keyed_semaphore::KeyedSemaphore;
 use crate::metadata::Metadata;
 use crate::runtime::Runtime;
 
-/// Loaded modules that are kept in memory.
-pub(crate) const LOADED_MODULES_MAX: usize = 512;
-
 orama_proto::metrics! {
     struct Metrics {
         /// Finished deploys, by result.

@@ -13,11 +13,12 @@ use orama_proto::gather::Program;
 use orama_proto::{ContentId, FunctionName, Namespace};
 use tokio::task::JoinSet;
 
-use super::{Deployer, LOADED_MODULES_MAX};
+use super::Deployer;
 use crate::runtime::wants_snapshot;
 
-/// Modules that are loaded in advance. The rest are only stored, and load with their first invocation.
-const WARM_MAX: usize = LOADED_MODULES_MAX / 2;
+/// Modules that are loaded in advance, which may mean compiling them. The rest are only stored, and load with their
+/// first invocation.
+const WARM_MAX: usize = 256;
 /// Modules that are fetched and compiled at once.
 const CONCURRENCY: usize = 2;
 /// How long a starting node loads modules before it reports that it is ready anyway.
@@ -50,6 +51,7 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
     let is_single_node = strong.cluster.mesh().is_none();
     let mut changes = strong.meta.changes();
     let warm = strong.warm.clone();
+    let warm_max = WARM_MAX.min(strong.runtime.module_capacity() / 2);
     drop(strong);
     let started_at = Instant::now();
     let mut plan = Plan::default();
@@ -65,7 +67,7 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
             };
             let scan_started_at = Instant::now();
             plan.set_jobs(
-                needed_modules(&deployer.meta, is_single_node),
+                needed_modules(&deployer.meta, is_single_node, warm_max),
                 scan_started_at,
             );
             drop(deployer);
@@ -164,8 +166,8 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
 
 /// The modules that this node should have, the most important first. A single node has no peer to fetch from, so it
 /// lists only the modules to load.
-fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
-    let mut jobs = modules_to_warm(meta.active_functions(), WARM_MAX);
+fn needed_modules(meta: &MetaStore, is_single_node: bool, warm_max: usize) -> Vec<Job> {
+    let mut jobs = modules_to_warm(meta.active_functions(), warm_max);
     if !is_single_node {
         let warm_cids: HashSet<_> = jobs.iter().map(|job| job.cid).collect();
         let blobs = meta.referenced_blobs().into_iter();

@@ -145,6 +145,7 @@ impl Deployer {
         let mut warnings = Vec::new();
         for function in &functions {
             warnings.extend(self.top_level_warning(function));
+            warnings.extend(self.memory_warning(function));
             warnings.extend(self.uncalled_handlers(function));
             warnings.extend(self.public_versions_warning(function));
             warnings.extend(

@@ -190,12 +190,14 @@ impl Deployer {
             canary,
             ..
         } = function;
+        // Other modules may have evicted it since it was compiled, and the checks need it.
+        let module = self.runtime.load(wasm_cid).await;
+        let module = module.map_err(errors::module_at_deploy)?;
         self.check_top_level(namespace, &spec, &wasm_cid)?;
         self.check_queue_handler(&spec, &wasm_cid)?;
         let queue = self.events.queue();
         queue.check_consumers(namespace, &name, &spec.options.queue_consumers)?;
         let mut origin = self.origin(namespace, &name, principal, &triggers);
-        let module = self.runtime.loaded(&wasm_cid);
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));
         self.keep_private_versions(namespace, &name, origin.engine.as_deref(), &mut spec);
         let triggers = self.wanted_triggers(namespace, &name, triggers)?;

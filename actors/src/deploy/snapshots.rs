@@ -6,6 +6,7 @@ use std::time::Instant;
 
 use orama_proto::function::{FunctionSpec, FunctionVersion, StartInfo};
 use orama_proto::gather::Program;
+use orama_proto::limits::{MEMORY_MAX_MB, MIB};
 use orama_proto::{ApiError, ContentId, Namespace};
 use tokio::sync::mpsc;
 
@@ -83,6 +84,28 @@ impl Deployer {
         Some(format!(
             "function {name} runs its top-level code in every invocation, because {reason}; \
              reading it in a handler is faster"
+        ))
+    }
+
+    /// Warns if a script's snapshot leaves less than a quarter of the function's memory for its invocations.
+    pub(super) fn memory_warning(&self, function: &FunctionVersion) -> Option<String> {
+        let module = self.runtime.loaded(&function.wasm_cid)?;
+        module.script.as_ref()?;
+        let used = module.initial_memory_bytes();
+        if used <= function.spec.memory_limit_bytes() / 4 * 3 {
+            return None;
+        }
+        let name = &function.name;
+        let used_mb = used.div_ceil(MIB);
+        let limit_mb = function.spec.memory_limit_mb;
+        let remedy = if limit_mb < MEMORY_MAX_MB {
+            format!("raise `memory` in function.yaml, up to {MEMORY_MAX_MB}")
+        } else {
+            "make the script smaller".to_owned()
+        };
+        Some(format!(
+            "function {name} has little memory left for an invocation, because its code and top level take \
+             {used_mb} of its {limit_mb} MB; {remedy}"
         ))
     }
 

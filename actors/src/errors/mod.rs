@@ -6,6 +6,7 @@ mod module;
 use orama_cluster::{JournalError, ProposeError};
 use orama_proto::command::MetaRejection;
 use orama_proto::log_limiter::LogLimiter;
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, RequestId};
 
 use crate::runtime::GuestError;
@@ -56,6 +57,9 @@ pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionN
             ErrorCode::Timeout,
             describe(format!("{error} (limit {} s)", after.as_secs())),
         ),
+        GuestError::LongRequest(_) => {
+            ApiError::new(ErrorCode::Timeout, describe(error.to_string()))
+        }
         GuestError::Exit { .. }
         | GuestError::Trap(_)
         | GuestError::Memory { .. }
@@ -63,6 +67,7 @@ pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionN
             ErrorCode::FunctionExecutionFailed,
             describe(error.to_string()),
         ),
+        GuestError::RequestBody(error) => error.clone().into(),
         GuestError::NodeMemory => {
             // Not retryable: the function has already started, so a retry would run it twice.
             unavailable_without_retry(describe(error.to_string()))
@@ -118,6 +123,13 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
         ProposeError::Unknown(cause) => {
             tracing::warn!(cause, "the outcome of a change is unknown");
             outcome_unknown("the leader did not respond")
+        }
+        // Wrangler projects get these keys by default, so their authors may not know them.
+        ProposeError::UpgradeRequired(release) if release == Release::STREAMING_REQUESTS => {
+            unavailable(
+                "some nodes of this cluster still run an older release; this works once all are upgraded, or with \
+             `stream_request: false` and `long_requests: false` in function.yaml",
+            )
         }
         ProposeError::UpgradeRequired(_) => unavailable(
             "some nodes of this cluster still run an older release; this works once all are upgraded",

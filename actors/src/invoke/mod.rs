@@ -23,7 +23,8 @@ pub struct Invoke {
     pub name: FunctionName,
     /// The version; `None` for the latest active one.
     pub version: Option<u64>,
-    /// The canary that the gateway chose. It runs in place of `version`, even if it has just been aborted.
+    /// The canary that the gateway chose, or the version for which it streams the body. It runs in place of `version`,
+    /// even if it has just been aborted or replaced.
     pub canary: Option<Arc<FunctionVersion>>,
     /// The caller.
     pub principal: Arc<Principal>,

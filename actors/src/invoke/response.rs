@@ -58,6 +58,7 @@ fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice)
     let allowed = guest.function.spec.options.raw_http_response || guest.http_request.is_some();
     match read_response(caller, allowed, status, headers, body) {
         Ok(response) => {
+            caller.data().check_body_fits();
             caller.data_mut().http = Some(response);
             1
         }

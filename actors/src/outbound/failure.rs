@@ -5,6 +5,8 @@ use std::error::Error;
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX};
 
 use super::BlockedAddress;
+use super::upload::STALL_TIMEOUT;
+use crate::runtime::operations::InputError;
 
 /// A request that got no complete response.
 #[derive(Debug, thiserror::Error)]
@@ -39,6 +41,9 @@ pub enum Problem {
     /// The response did not end in time.
     #[error("no complete response within {FETCH_MAX_SECS} s")]
     Timeout,
+    /// The server stopped reading a streamed body.
+    #[error("the server read nothing of the body for {} s", STALL_TIMEOUT.as_secs())]
+    Stalled,
     /// The response is larger than the limit.
     #[error("the response has more than {FETCH_BODY_MAX_BYTES} bytes")]
     TooLarge,
@@ -57,7 +62,7 @@ impl Problem {
             Self::Request(_) => "invalid_request",
             Self::Blocked(_) | Self::Mesh(_) | Self::Port(..) => "blocked_address",
             Self::Redirects => "too_many_redirects",
-            Self::Busy | Self::Timeout => "timeout",
+            Self::Busy | Self::Timeout | Self::Stalled => "timeout",
             Self::TooLarge => "response_too_large",
             Self::NotSetUp | Self::Failed(_) => "failed",
         }
@@ -80,6 +85,9 @@ impl Failure {
         loop {
             if let Some(blocked) = cause.downcast_ref::<BlockedAddress>() {
                 return blocked.clone().into();
+            }
+            if let Some(incomplete) = cause.downcast_ref::<InputError>() {
+                return Self::new(status, Problem::Request(incomplete.to_string()));
             }
             match cause.downcast_ref() {
                 Some(Problem::Redirects) => return Self::new(0, Problem::Redirects),

@@ -11,6 +11,7 @@ use orama_proto::limits::{FETCH_BODY_MAX_BYTES, KIB};
 use orama_proto::traceparent::TraceParent;
 use reqwest::header::HeaderMap;
 use serde::Serialize;
+use tokio::time::Instant;
 use wasmtime::Caller;
 
 use super::streaming::fetch_start;
@@ -75,8 +76,17 @@ async fn fetch(
     };
     let span = trace(caller.data(), &mut request);
     let function = caller.data().function.clone();
+    let timed_from = if function.spec.options.long_requests {
+        // Only the invocation's own limit applies, because a language model may take minutes to respond.
+        Instant::from(caller.data().deadline.at)
+    } else {
+        Instant::now()
+    };
+    let deadline = timed_from + outbound.timeout;
     let exchange = async {
-        let result = outbound.send(&function.namespace, request).await;
+        let result = outbound
+            .send_until(&function.namespace, request, deadline)
+            .await;
         let status = result.as_ref().map(|response| response.status);
         span.end_fetch(status.map_err(|failure| failure.problem.error_type()));
         result

@@ -47,7 +47,7 @@ impl Running<'_> {
             Ok(_) => "answered",
             Err(Problem::Blocked(_) | Problem::Mesh(_) | Problem::Port(..)) => "closed",
             Err(Problem::Request(_)) => "refused",
-            Err(Problem::Timeout | Problem::Busy) => "late",
+            Err(Problem::Timeout | Problem::Busy | Problem::Stalled) => "late",
             Err(_) => "failed",
         };
         self.result = Some(result);

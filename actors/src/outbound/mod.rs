@@ -12,6 +12,7 @@ mod streaming;
 pub(crate) mod tcp;
 #[cfg(test)]
 pub(crate) mod tests;
+mod upload;
 mod websocket;
 
 use std::cell::Cell;
@@ -32,6 +33,7 @@ use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, timeout_at};
 
 use crate::keyed_semaphore::KeyedSemaphore;
+use crate::runtime::operations::Input;
 use metrics::Metrics;
 use resolver::{Lookup, Resolver};
 
@@ -116,6 +118,7 @@ pub struct Outbound {
     namespaces: KeyedSemaphore<Namespace>,
     /// The timeout of a request.
     timeout: Duration,
+    stall_timeout: Duration,
     metrics: Metrics,
 }
 
@@ -144,6 +147,7 @@ impl Outbound {
             node_slots: Semaphore::new(FETCHES_MAX),
             namespaces: KeyedSemaphore::new(FETCHES_PER_NAMESPACE),
             timeout: Duration::from_secs(FETCH_MAX_SECS),
+            stall_timeout: upload::STALL_TIMEOUT,
             metrics: Metrics::register(registry)?,
         })
     }
@@ -155,6 +159,15 @@ impl Outbound {
     /// No complete response arrived. An HTTP error status is not an error.
     pub async fn send(&self, namespace: &Namespace, request: Request) -> Result<Response, Failure> {
         let deadline = Instant::now() + self.timeout;
+        self.send_until(namespace, request, deadline).await
+    }
+
+    async fn send_until(
+        &self,
+        namespace: &Namespace,
+        request: Request,
+        deadline: Instant,
+    ) -> Result<Response, Failure> {
         let mut running = self.metrics.begin();
         let result = self.exchange(namespace, request, deadline).await;
         running.record(&result);
@@ -181,12 +194,13 @@ impl Outbound {
         Ok(())
     }
 
-    /// Checks and sends a request, and waits for the head of its response. `deadline` limits the wait for a slot, and
-    /// in [`Mode::Buffered`] also the wait for the response.
+    /// Checks and sends a request, and waits for the head of its response. `input` is a streamed body. `deadline`
+    /// limits the wait for a slot, and in [`Mode::Buffered`] also the wait for the response.
     async fn begin(
         &self,
         namespace: &Namespace,
         request: Request,
+        input: Option<Input>,
         mode: Mode,
         deadline: Instant,
     ) -> Result<OpenResponse<'_>, Failure> {
@@ -202,7 +216,8 @@ impl Outbound {
             headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
             headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
         }
-        if request.body.is_empty() && [Method::POST, Method::PUT, Method::PATCH].contains(&method) {
+        let has_body = input.is_some() || !request.body.is_empty();
+        if !has_body && [Method::POST, Method::PUT, Method::PATCH].contains(&method) {
             // Some servers require a length even for an empty body.
             headers.insert(CONTENT_LENGTH, HeaderValue::from_static("0"));
         }
@@ -214,16 +229,16 @@ impl Outbound {
         }
         self.egress.check_url(&url)?;
         let host = url.host_str().unwrap_or_default().to_owned();
-        match timeout_at(deadline, members::is_mesh(&self.members, self.lookup, &url)).await {
+        let start_by = deadline.min(Instant::now() + self.timeout);
+        match timeout_at(start_by, members::is_mesh(&self.members, self.lookup, &url)).await {
             Ok(false) => {}
             Ok(true) => return Err(Failure::new(0, Problem::Mesh(host))),
             Err(_) => return Err(Failure::new(0, Problem::Timeout)),
         }
 
-        let _slots = self.slots(namespace, deadline).await?;
+        let _slots = self.slots(namespace, start_by).await?;
 
-        // Apple's push service requires HTTP/2, and its responses are too small to stall a shared connection.
-        let (client, kind) = if mode == Mode::Buffered || host.ends_with(".push.apple.com") {
+        let (client, kind) = if may_use_http2(mode, &host, input.as_ref()) {
             (&self.client, Mode::Buffered)
         } else {
             (&self.client_for_streams, mode)
@@ -231,7 +246,10 @@ impl Outbound {
         let client = client.get_or_try_init(|| self.make_client(kind)).await?;
         let is_idempotent = [Method::GET, Method::HEAD].contains(&method);
         let mut builder = client.request(method, url).headers(headers);
-        if !request.body.is_empty() {
+        let watcher = input.as_ref().map(Input::watcher);
+        if let Some(input) = input {
+            builder = upload::attach(builder, input);
+        } else if has_body {
             builder = builder.body(request.body);
         }
         // Retry idempotent requests once, because a server may close a keep-alive connection just as it is reused.
@@ -260,7 +278,7 @@ impl Outbound {
             Mode::Buffered => timeout_at(deadline, response)
                 .await
                 .map_err(|_| Failure::new(0, Problem::Timeout))?,
-            _ => response.await,
+            _ => upload::unless_stalled(response, watcher, self.stall_timeout).await?,
         };
         Ok(OpenResponse {
             response: response.map_err(|error| Failure::from_reqwest(0, &host, &error))?,
@@ -288,7 +306,7 @@ impl Outbound {
         deadline: Instant,
     ) -> Result<Response, Failure> {
         let mut open_response = self
-            .begin(namespace, request, Mode::Buffered, deadline)
+            .begin(namespace, request, None, Mode::Buffered, deadline)
             .await?;
         let OpenResponse { response, host, .. } = &mut open_response;
         let status = response.status().as_u16();
@@ -322,6 +340,13 @@ impl Outbound {
             not_set_up()
         })
     }
+}
+
+/// Whether a request may share an HTTP/2 connection with other namespaces.
+fn may_use_http2(mode: Mode, host: &str, input: Option<&Input>) -> bool {
+    // Apple's push service requires HTTP/2, and its responses are too small to stall a shared connection. A streamed
+    // body, however, would occupy one of the connection's streams for as long as the guest likes.
+    mode == Mode::Buffered || (input.is_none() && host.ends_with(".push.apple.com"))
 }
 
 fn install_crypto_provider() {

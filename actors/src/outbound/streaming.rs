@@ -1,11 +1,15 @@
-//! `fetch_start`: a request as an operation, whose response arrives as a head and then chunks.
+//! `fetch_start`: a request as an operation, whose response arrives as a head and then chunks. Its body may be
+//! the operation's input.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use futures::TryStreamExt;
 use orama_proto::Namespace;
 use orama_proto::limits::FETCH_BODY_MAX_BYTES;
+use reqwest::header::LOCATION;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use wasmtime::Caller;
@@ -18,7 +22,7 @@ use crate::instrumentation::telemetry::Span;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
-use crate::runtime::operations::{self, BufferReservation, Failed, Frames};
+use crate::runtime::operations::{self, BufferReservation, Failed, Frames, Input};
 
 /// The kinds of frames.
 pub(super) const HEAD: u8 = 1;
@@ -35,6 +39,11 @@ struct RequestHead {
     headers: Vec<(String, String)>,
     #[serde(default)]
     redirect: Redirect,
+    /// Whether the body continues in the operation's input.
+    #[serde(default)]
+    stream: bool,
+    /// The length of the whole streamed body.
+    length: Option<u64>,
 }
 
 #[derive(Deserialize, Default, Clone, Copy, PartialEq, Eq)]
@@ -60,6 +69,8 @@ struct ResponseHead<'a> {
 pub(super) struct Pending {
     pub(super) request: Request,
     redirect: Redirect,
+    is_streamed: bool,
+    length: Option<u64>,
     namespace: Namespace,
     span: Span,
     _memory: BufferReservation,
@@ -81,49 +92,66 @@ impl Pending {
         if !caller.data().in_call {
             return Err(Failed(NOT_IN_CALL.into()));
         }
+        let head = text(caller, "the JSON of the request", head, 2 * TEXT_MAX_BYTES)?;
+        let size = head.len();
+        // Report only the column, because the parser's message may quote a credential.
+        let head: RequestHead = serde_json::from_str(&head).map_err(|error| {
+            let column = error.column();
+            format!("the request must be JSON such as {{\"url\":\"…\",\"headers\":[[\"a\",\"b\"]]}}: see column {column}")
+        })?;
+        // This also limits the first part of a streamed body. The client takes that at once, so its progress is not
+        // visible, and after an early response a slow server can keep it in memory beyond the invocation.
         if body.len as usize > FETCH_BODY_MAX_BYTES {
             return Err(Failed(format!(
                 "the body has {} bytes, the limit is {FETCH_BODY_MAX_BYTES}",
                 body.len
             )));
         }
-        let head = text(caller, "the JSON of the request", head, 2 * TEXT_MAX_BYTES)?;
-        let size = head.len() + body.len as usize;
-        // Report only the column, because the parser's message may quote a credential.
-        let head: RequestHead = serde_json::from_str(&head).map_err(|error| {
-            let column = error.column();
-            format!("the request must be JSON such as {{\"url\":\"…\",\"headers\":[[\"a\",\"b\"]]}}: see column {column}")
-        })?;
+        if !head.stream && head.length.is_some() {
+            return Err(Failed("`length` needs `stream`".into()));
+        }
         let size = size + head.headers.capacity() * size_of::<(String, String)>();
         let _memory = operations::hold(caller.data_mut(), size)?;
+        let body = if body.len == 0 {
+            Bytes::new()
+        } else {
+            let held = operations::hold(caller.data_mut(), body.len as usize)?;
+            held.attach(bytes(caller, body, FETCH_BODY_MAX_BYTES)?)
+        };
         let mut request = Request {
             method: head.method,
             url: head.url,
             headers: head.headers,
-            body: bytes(caller, body, FETCH_BODY_MAX_BYTES)?,
+            body,
         };
         Ok(Self {
             span: trace(caller.data(), &mut request),
             namespace: caller.data().function.namespace.clone(),
             redirect: head.redirect,
+            is_streamed: head.stream,
+            length: head.length,
             request,
             _memory,
         })
     }
 
     /// Sends the request and waits for the response headers. The invocation's slot is then released, so that unread
-    /// bodies do not block other requests.
+    /// bodies do not block other requests. A request with an `input` takes none, because it waits for the guest.
     pub(super) async fn send<'a>(
         self,
         outbound: &'a Outbound,
         frames: &Frames,
+        input: Option<Input>,
         mode: Mode,
     ) -> Result<(OpenResponse<'a>, Running<'a>), Failure> {
-        let _slot = frames.slot().await;
+        let _slot = match input {
+            Some(_) => None,
+            None => frames.slot().await,
+        };
         let mut running = outbound.metrics.begin();
         let deadline = Instant::now() + outbound.timeout;
         let open_response = outbound
-            .begin(&self.namespace, self.request, mode, deadline)
+            .begin(&self.namespace, self.request, input, mode, deadline)
             .await;
         running.record(&open_response);
         let status = open_response
@@ -144,22 +172,48 @@ pub(super) async fn fetch_start(
     let pending = Pending::read(&mut caller, head, body);
     let guest = caller.data_mut();
     Ok(match pending {
-        Ok(pending) => operations::start(guest, |frames| fetch(outbound, pending, frames)),
+        Ok(mut pending) if pending.is_streamed => {
+            let first = std::mem::take(&mut pending.request.body);
+            operations::start_with_input(guest, first, pending.length, |frames, input| {
+                fetch(outbound, pending, Some(input), frames)
+            })
+        }
+        Ok(pending) => operations::start(guest, |frames| fetch(outbound, pending, None, frames)),
         Err(failed) => operations::fail(guest, failed),
     })
 }
 
-async fn fetch(outbound: Arc<Outbound>, pending: Pending, frames: Frames) -> Result<(), Failed> {
+async fn fetch(
+    outbound: Arc<Outbound>,
+    pending: Pending,
+    mut input: Option<Input>,
+    frames: Frames,
+) -> Result<(), Failed> {
+    // The head alone would complete a request of length 0, so it waits for the end of the input.
+    if let Some(mut empty) = input.take_if(|input| input.length() == Some(0)) {
+        empty.try_next().await?;
+    }
+    let is_streamed = input.is_some();
     let redirect = pending.redirect;
     let is_head_request = pending.request.method.eq_ignore_ascii_case("HEAD");
     let mode = Mode::Stream {
         follows_redirects: redirect == Redirect::Follow,
     };
-    let (mut open_response, mut running) = pending.send(&outbound, &frames, mode).await?;
+    let (mut open_response, mut running) = pending.send(&outbound, &frames, input, mode).await?;
     let status = open_response.response.status().as_u16();
     if redirect == Redirect::Error && matches!(status, 301..=303 | 307 | 308) {
         return Err(Failed(format!(
             "the response is a redirect ({status}), and `redirect` is \"error\""
+        )));
+    }
+    // The client follows only the redirects that drop the body, and returns the others.
+    if is_streamed
+        && redirect == Redirect::Follow
+        && matches!(status, 301 | 302 | 307 | 308)
+        && open_response.response.headers().contains_key(LOCATION)
+    {
+        return Err(Failed(format!(
+            "the response is a redirect ({status}), but a streamed body cannot be sent again"
         )));
     }
     frames.send(HEAD, head(&open_response)).await?;

@@ -111,7 +111,9 @@ async fn run(
         (SEC_WEBSOCKET_VERSION.to_string(), "13".to_owned()),
     ]);
     // `open_response` keeps the concurrency slots until the connection ends.
-    let (open_response, _running) = pending.send(&outbound, &frames, Mode::WebSocket).await?;
+    let (open_response, _running) = pending
+        .send(&outbound, &frames, None, Mode::WebSocket)
+        .await?;
     let status = open_response.response.status();
     let host = &open_response.host;
     let accept = open_response.response.headers().get(SEC_WEBSOCKET_ACCEPT);

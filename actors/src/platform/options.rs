@@ -23,6 +23,8 @@ pub struct PlatformOptions {
     pub max_queued_per_namespace: usize,
     /// How long an invocation waits for a slot.
     pub max_queue_wait: Duration,
+    /// The longest time of an HTTP request that may pass its function's timeout.
+    pub max_request_duration: Duration,
     pub cpu: crate::admission::cpu::CpuOptions,
     /// The memory that functions, compilers and the bodies of requests share, in bytes.
     pub memory: u64,
@@ -30,6 +32,8 @@ pub struct PlatformOptions {
     pub body_memory_bytes: usize,
     /// The memory that stays resident for reuse by later instances, in bytes.
     pub warm_memory: u64,
+    /// The memory for loaded modules, in bytes.
+    pub module_memory: u64,
     /// The size limit of a namespace's database, counted in pages of 4 KiB.
     pub database_max_bytes: u64,
     /// The size limit of all files of a namespace.

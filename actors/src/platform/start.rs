@@ -26,7 +26,7 @@ use crate::auth::tokens::EndUsers;
 use crate::budget::MemoryBudget;
 use crate::cache::Cache;
 use crate::database::Sql;
-use crate::deploy::{Deployer, LOADED_MODULES_MAX};
+use crate::deploy::Deployer;
 use crate::events::Events;
 use crate::instrumentation::journal::{Gather, Journal, JournalOptions, KeyUses, LogReader};
 use crate::instrumentation::metering::Metering;
@@ -43,7 +43,7 @@ use crate::reports::platform_db::PlatformDb;
 use crate::reports::stats::Statistics;
 use crate::reports::storage_usage::StorageUsage;
 use crate::reports::usage::Usage;
-use crate::runtime::{self, Runtime, RuntimeOptions};
+use crate::runtime::{self, ModuleLimits, Runtime, RuntimeOptions};
 use crate::secrets::vault::{VaultError, VaultOptions, Vaults};
 use crate::secrets::{MasterKeys, Secrets};
 use crate::sockets::Clients;
@@ -195,13 +195,15 @@ impl Platform {
         };
         let host_for_tests = HostForTests::new(&services);
         let host_functions = host_functions(services);
+        let max_instances = instances(options.max_running, memory);
+        let module_memory = usize::try_from(options.module_memory).unwrap_or(usize::MAX);
         let runtime = Runtime::new(
             RuntimeOptions {
                 compiled_dir: options.compiled_dir.clone(),
                 compiler: options.compiler.clone(),
-                max_instances: instances(options.max_running, memory),
+                max_instances,
                 warm_memory: usize::try_from(options.warm_memory).unwrap_or(usize::MAX),
-                max_loaded_modules: LOADED_MODULES_MAX,
+                module_limits: ModuleLimits::for_process(module_memory, max_instances),
                 memory: Arc::clone(&budget),
             },
             host_functions,
@@ -244,6 +246,12 @@ impl Platform {
             )?),
             cpu,
             quotas: quotas.clone(),
+            long_requests: worker::long_request_rules(
+                options.max_request_duration,
+                cluster.meta().clone(),
+                quotas.clone(),
+                registry,
+            )?,
             workers: Workers::new(),
             telemetry,
             journal: journal.clone(),

@@ -11,7 +11,9 @@ use orama_proto::invocation::{InvocationStatus, Lineage, LogLine, Principal, Tri
 use orama_proto::{RequestId, Timestamp};
 
 use super::HttpExchange;
+use super::request_body::BodyError;
 use super::slices::{Activity, SlowLane};
+use super::time_limit::{LongRequestLimit, LongRequests};
 use crate::budget::Reservation;
 
 pub struct Call {
@@ -33,6 +35,8 @@ pub struct Call {
     pub slow_lane: Arc<SlowLane>,
     /// Shows whether the guest is waiting. Set if its CPU time is measured.
     pub activity: Option<Arc<Activity>>,
+    /// Set if the call may last longer than its function's timeout.
+    pub long_requests: Option<Arc<LongRequests>>,
 }
 
 impl Call {
@@ -51,6 +55,9 @@ pub enum GuestError {
     /// The guest ran out of time.
     #[error("function execution timeout")]
     Timeout { after: Duration },
+    /// A request that may pass its timeout reached another limit.
+    #[error("function execution timeout: {0}")]
+    LongRequest(LongRequestLimit),
     /// The guest exited with a non-zero code.
     #[error("the function exited with code {code}{}", detail_suffix(detail))]
     Exit {
@@ -71,6 +78,9 @@ pub enum GuestError {
     /// The node had no more memory for the guest, because others use it.
     #[error("this node has no more memory for it now; its side effects so far are not rolled back")]
     NodeMemory,
+    /// The guest failed because its streamed request body did, or did not fit into its memory.
+    #[error(transparent)]
+    RequestBody(BodyError),
     /// The guest wrote more than it may.
     #[error("output too large: the limit is {limit} bytes")]
     OutputTooLarge { limit: usize },

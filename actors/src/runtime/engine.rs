@@ -93,14 +93,12 @@ fn pool(max_instances: u32, share: WarmShares, scan: Enabled) -> PoolingAllocati
         _ => share.memory,
     };
     let warm_slots = u32::try_from(share.full_slots()).unwrap_or(u32::MAX);
-    let spare_stacks = SPARE_STACKS.min(max_instances.saturating_mul(STACKS_PER_INSTANCE));
     let mut pool = PoolingAllocationConfig::new();
     // A script is two instances: its state and its engine.
     pool.total_core_instances(max_instances.saturating_mul(2))
         .total_memories(max_instances)
         .total_tables(max_instances)
-        // A host function that hands bytes to a guest calls its allocator on a second fiber.
-        .total_stacks(max_instances.saturating_mul(2).saturating_add(spare_stacks))
+        .total_stacks(stacks(max_instances))
         .total_gc_heaps(0)
         .max_unused_warm_slots(warm_slots.min(max_instances))
         .max_memory_size(MAX_MEMORY_BYTES)
@@ -110,4 +108,16 @@ fn pool(max_instances: u32, share: WarmShares, scan: Enabled) -> PoolingAllocati
         .table_keep_resident(share.table)
         .pagemap_scan(scan);
     pool
+}
+
+fn stacks(max_instances: u32) -> u32 {
+    let spare_stacks = SPARE_STACKS.min(max_instances.saturating_mul(STACKS_PER_INSTANCE));
+    // A host function that hands bytes to a guest calls its allocator on a second fiber.
+    max_instances.saturating_mul(2).saturating_add(spare_stacks)
+}
+
+/// The memory mappings of a full pool. A stack has a guard page. A linear memory has its image, a part before and
+/// after that, and a guard.
+pub(super) fn mappings(max_instances: u32) -> usize {
+    2 * stacks(max_instances) as usize + 4 * max_instances as usize
 }

@@ -1,13 +1,17 @@
 //! The HTTP request that started a guest, and the response on its way to the client while the guest runs.
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use bytes::Bytes;
+use orama_proto::ApiError;
 use orama_proto::http::HttpHead;
 use orama_proto::limits::KIB;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
+
+use super::request_body::RequestBody;
 
 /// The backpressure threshold: the guest blocks while this many bytes are unread.
 const UNREAD_MAX_BYTES: usize = 64 * KIB;
@@ -73,6 +77,8 @@ struct State {
     /// Whether the response began with a head, and not as a whole.
     is_stream: bool,
     client_has_left: bool,
+    /// When the response ended or the client left, whichever came first.
+    closed_at: Option<Instant>,
     /// Whether the running guest continues after its client disconnects.
     survives: bool,
     peer: Option<Arc<str>>,
@@ -84,6 +90,8 @@ struct State {
 pub struct HttpExchange {
     /// [`orama_proto::http::RequestHead`] as JSON, if the function reads it.
     pub(crate) request: Option<Arc<str>>,
+    /// Set if the request body is still arriving when the guest starts.
+    body: Option<Arc<RequestBody>>,
     streams: bool,
     state: Mutex<State>,
     readable: Notify,
@@ -94,17 +102,23 @@ pub struct HttpExchange {
 impl HttpExchange {
     /// For a client that gets the whole response when the guest has ended.
     pub fn new(request: Arc<str>) -> Arc<Self> {
-        Self::with(Some(request), false)
+        Self::with(Some(request), None, false)
     }
 
     /// For a client that takes the response in parts, if the guest sends any.
     pub fn streaming(request: Option<Arc<str>>) -> Arc<Self> {
-        Self::with(request, true)
+        Self::with(request, None, true)
     }
 
-    fn with(request: Option<Arc<str>>, streams: bool) -> Arc<Self> {
+    /// For a request whose body may be streamed. With `streams`, the client takes the response in parts.
+    pub fn with(
+        request: Option<Arc<str>>,
+        body: Option<Arc<RequestBody>>,
+        streams: bool,
+    ) -> Arc<Self> {
         Arc::new(Self {
             request,
+            body,
             streams,
             ..Self::default()
         })
@@ -124,6 +138,24 @@ impl HttpExchange {
 
     pub(crate) fn streams(&self) -> bool {
         self.streams
+    }
+
+    /// The request body, if it is streamed.
+    pub(crate) fn body(&self) -> Option<&Arc<RequestBody>> {
+        self.body.as_ref()
+    }
+
+    /// When the guest last received bytes of a streamed body, or else when the stream began. `None` if the body is not
+    /// streamed.
+    pub(crate) fn body_progress(&self) -> Option<Instant> {
+        Some(self.body()?.last_read())
+    }
+
+    /// The error that the client gets in place of a response with this status. Frameworks respond with 500 to a body
+    /// that failed or did not fit, which hides the cause and blames the function.
+    pub fn error_in_place_of(&self, status: u16) -> Option<ApiError> {
+        let body = self.body().filter(|_| status >= 500)?;
+        body.guest_error().map(ApiError::from)
     }
 
     /// Whether a part was sent. Then no other response can be given.
@@ -173,14 +205,19 @@ impl HttpExchange {
             ResponsePart::End { is_complete } => state.end = Some(is_complete),
             first => {
                 state.end = matches!(first, ResponsePart::Whole { .. }).then_some(true);
-                state.status = Some(match &first {
+                let status = match &first {
                     ResponsePart::Head(head) => head.status,
                     ResponsePart::Whole { head: Some(it), .. } => it.status,
                     _ => 200,
-                });
+                };
+                let error = self.error_in_place_of(status);
+                state.status = Some(error.map_or(status, |error| error.code.status()));
                 state.is_stream = matches!(first, ResponsePart::Head(_));
                 state.first = Some(first);
             }
+        }
+        if state.end.is_some() {
+            state.closed_at.get_or_insert_with(Instant::now);
         }
         drop(state);
         self.readable.notify_waiters();
@@ -228,10 +265,16 @@ impl HttpExchange {
     pub fn leave(&self) {
         let mut state = self.state.lock();
         state.client_has_left |= state.end.is_none();
+        state.closed_at.get_or_insert_with(Instant::now);
         state.unread = Vec::new();
         drop(state);
         self.writable.notify_waiters();
         self.client_left.notify_waiters();
+    }
+
+    /// Since when no client waits for the guest: its response has ended, or the client has left.
+    pub(super) fn closed_at(&self) -> Option<Instant> {
+        self.state.lock().closed_at
     }
 
     /// Whether the client disconnected before the end of the response.

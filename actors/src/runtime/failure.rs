@@ -7,6 +7,8 @@ use wasmtime::{PoolConcurrencyLimitError, Trap};
 use super::call::{EXPECTED_FAILURES, GuestError};
 use super::guest::{Guest, Stdout};
 use super::output::{DETAIL_MAX_BYTES, LineStream, panic_text, tail_text};
+use super::request_body::RequestBody;
+use super::time_limit::LongRequestLimit;
 
 /// Host functions return one of these to end the guest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -19,6 +21,8 @@ pub(crate) enum Stop {
     Timeout,
     #[error("the node has no more memory for the guest")]
     NodeMemory,
+    #[error("the request body did not arrive completely")]
+    RequestBody,
     #[error("handle returned a result that is not in its memory")]
     BadResult,
     #[error("malloc returned a pointer that is not in the guest's memory")]
@@ -35,6 +39,8 @@ pub(crate) enum Failure {
     Run(wasmtime::Error),
     /// The guest did not end in time.
     Timeout,
+    /// A long request reached one of its limits.
+    Long(LongRequestLimit),
 }
 
 /// Converts a failure to an error for the function's author. Returns `Ok` for a normal exit, such as `proc_exit(0)`.
@@ -49,6 +55,7 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
             }
             return Err(GuestError::Timeout { after });
         }
+        Failure::Long(limit) => return Err(GuestError::LongRequest(limit)),
         Failure::Instance(error) | Failure::Run(error)
             if error.is::<PoolConcurrencyLimitError>() =>
         {
@@ -97,6 +104,29 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
         detail if detail.is_empty() => reason,
         detail => format!("{reason}: {detail}"),
     }))
+}
+
+/// Replaces a failure or a 5xx response that the streamed request body caused. A 4xx response is the function's choice.
+pub(super) fn blame_body(
+    result: Result<(), GuestError>,
+    body: &RequestBody,
+    guest: &Guest,
+) -> Result<(), GuestError> {
+    let status = match &result {
+        Ok(()) => guest.http.as_ref().map_or(200, |http| http.head.status),
+        Err(error) => error.expected().map_or(500, |(status, _)| status),
+    };
+    if status < 500 {
+        return result;
+    }
+    guest.check_body_fits();
+    if matches!(result, Err(GuestError::Timeout { .. })) {
+        body.timed_out();
+    }
+    match body.guest_error() {
+        Some(error) => Err(GuestError::RequestBody(error)),
+        None => result,
+    }
 }
 
 /// The exit code of a Go program that panicked, or whose runtime failed.

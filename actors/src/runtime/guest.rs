@@ -22,6 +22,7 @@ use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
 use super::operations::Operations;
 use super::output::{LineStream, Log, Output};
+use super::request_body::RequestBody;
 use super::reuse::Mailbox;
 use super::script::Stacks;
 use super::slices::{Activity, Lane};
@@ -31,7 +32,7 @@ use super::wasi::Stdio;
 /// read yet".
 pub(crate) const MONOTONIC_START_NANOS: u64 = 1_000_000_000;
 
-/// A guest's deadline, and the timeout that it was computed from.
+/// A guest's deadline, and its timeout. A long request's deadline is the end of the longest time that it may last.
 #[derive(Clone, Copy)]
 pub(crate) struct Deadline {
     pub(crate) at: Instant,
@@ -171,6 +172,20 @@ impl Guest {
         self.function.spec.options.compatibility == Compatibility::Workers
     }
 
+    /// The request body, if stdin is a stream.
+    pub(crate) fn request_body(&self) -> Option<&Arc<RequestBody>> {
+        self.http_request.as_ref()?.body()
+    }
+
+    /// Notes that a streamed body did not fit, if the guest has reached its memory limit.
+    pub(crate) fn check_body_fits(&self) {
+        if self.account.hit_limit
+            && let Some(body) = self.request_body()
+        {
+            body.exceeded_memory(self.account.limit_mb());
+        }
+    }
+
     /// Resets a long-lived instance for its next call, and drops the previous call's data.
     pub(crate) fn take(&mut self, call: Call) {
         // The monotonic clock continues across calls.
@@ -224,7 +239,7 @@ impl Guest {
         let after = call.timeout();
         Self {
             deadline: Deadline {
-                at: started + after,
+                at: started + call.time_to_deadline(),
                 after,
             },
             account: MemoryAccount::new(

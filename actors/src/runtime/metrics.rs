@@ -23,7 +23,15 @@ orama_proto::metrics! {
         pub(crate) snapshots: Counters("orama_runtime_snapshots_total", &[("result", &["ready", "refused", "failed"])]),
         /// Modules ready in memory.
         pub(crate) modules_loaded: IntGauge("orama_runtime_modules_loaded"),
-        /// Modules evicted from memory.
+        /// Estimated memory of the loaded modules, without the file pages that the kernel can reclaim.
+        pub(crate) module_bytes: IntGauge("orama_runtime_module_memory_bytes"),
+        /// Upper limit of orama_runtime_module_memory_bytes.
+        pub(crate) module_bytes_limit: IntGauge("orama_runtime_module_memory_limit_bytes"),
+        /// Compiled files that the loaded modules keep open and mapped.
+        pub(crate) module_files: IntGauge("orama_runtime_module_files"),
+        /// Upper limit of orama_runtime_module_files.
+        pub(crate) module_files_limit: IntGauge("orama_runtime_module_files_limit"),
+        /// Modules evicted because the loaded modules reached their limit of memory or files.
         pub(crate) modules_evicted: IntCounter("orama_runtime_modules_evicted_total"),
         /// Live function instances, including those waiting for a host function.
         pub(crate) running: IntGauge("orama_runtime_instances"),

@@ -21,6 +21,7 @@ mod modules;
 pub(crate) mod operations;
 mod output;
 mod prepared;
+mod request_body;
 mod reuse;
 mod run;
 mod script;
@@ -31,6 +32,7 @@ mod starts;
 #[cfg(test)]
 pub(crate) mod tests;
 mod ticker;
+mod time_limit;
 mod validate;
 mod warm_memory;
 mod wasi;
@@ -59,11 +61,14 @@ pub use compiler_process::{COMPILE_ARGUMENT, compile_stdin};
 pub use error::{ModuleError, RuntimeError};
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
+pub use modules::ModuleLimits;
 pub use prepared::PreparedModule;
+pub use request_body::{BodyError, RequestBody};
 pub(crate) use reuse::next_invocation;
 pub(crate) use script::STACK_FAMILY;
 pub use session::{ClientEvent, Session};
 pub use slices::{Activity, SlowLane};
+pub use time_limit::{LongRequestLimit, LongRequests};
 
 use crate::budget::MemoryBudget;
 use cache::Cache;
@@ -83,8 +88,7 @@ pub struct RuntimeOptions {
     pub max_instances: u32,
     /// The memory that finished instances may keep resident for the next ones, in bytes.
     pub warm_memory: usize,
-    /// The maximum number of loaded modules that are kept in memory.
-    pub max_loaded_modules: usize,
+    pub module_limits: ModuleLimits,
     /// The node's memory budget, which compilers also draw from.
     pub memory: Arc<MemoryBudget>,
 }
@@ -143,7 +147,7 @@ impl Runtime {
             options.compiler,
             cache,
             host_functions,
-            options.max_loaded_modules,
+            options.module_limits,
             Arc::clone(&options.memory.compilers),
             metrics.clone(),
         )?;
@@ -186,10 +190,20 @@ impl Runtime {
         self.inner.modules.loaded(cid, self.inner.ticker.now())
     }
 
+    /// How many small modules can be loaded at once.
+    pub(crate) fn module_capacity(&self) -> usize {
+        self.inner.modules.limits().modules()
+    }
+
     /// The first release whose nodes can run a module. A script's state has the imports of its engine.
     pub(crate) fn release_needed(&self, module: &PreparedModule) -> Release {
         let imports = &self.inner.modules.imports;
-        imports.release_needed(module.pre.module())
+        let for_imports = imports.release_needed(module.pre.module());
+        // Earlier releases stop a script's top level at this size.
+        if module.script.is_some() && module.initial_memory_bytes() > 128 * MIB {
+            return for_imports.max(Release::STREAMING_REQUESTS);
+        }
+        for_imports
     }
 
     /// The memory to reserve for a call of this module: as much as recent calls took.
@@ -348,14 +362,15 @@ impl Runtime {
         session.deliver(event, call).await
     }
 
-    /// Deletes compiled files of modules not in `keep`, and of scripts not in memory. Returns how many.
+    /// Deletes compiled files of modules not in `keep`, and of scripts that are idle or not in memory. Returns how many.
     pub async fn sweep(&self, keep: HashSet<ContentId>) -> u64 {
-        self.inner.modules.sweep(keep).await
+        let now = self.inner.ticker.now();
+        self.inner.modules.sweep(keep, now).await
     }
 
     /// Deletes compiled files of modules not in `keep`, and no others. Returns how many.
     pub(crate) async fn erase(&self, keep: HashSet<ContentId>) -> Result<u64, ModuleError> {
-        self.inner.modules.retain(keep, None).await
+        self.inner.modules.erase(keep).await
     }
 }
 

@@ -3,17 +3,18 @@
 //! Requests for the same module at the same time wait for one task, which finishes even when all of them are
 //! cancelled.
 
+mod limits;
+mod loaded;
 mod scripts;
 mod snapshots;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
 use orama_proto::ContentId;
-use parking_lot::RwLock;
+use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wasmtime::{Engine, Linker};
 
@@ -30,14 +31,14 @@ use super::snapshot;
 use super::validate;
 use crate::budget::Holder;
 use crate::keyed_semaphore::KeyedSemaphore;
+pub use limits::ModuleLimits;
+use loaded::LoadedModules;
 
 /// Modules that are read from disk at once.
 const LOAD_AT_ONCE: usize = 4;
-
-struct Entry {
-    module: Arc<PreparedModule>,
-    last_used: AtomicU64,
-}
+/// A sweep keeps this many scripts, however long they have been idle. The state of each takes a megabyte of disk or
+/// more, and every version of a function has its own.
+const IDLE_SCRIPTS_KEPT: usize = 512;
 
 /// The result of inspecting a module before it is prepared.
 enum Inspection {
@@ -52,13 +53,12 @@ pub(crate) struct Modules {
     pub(super) imports: Imports,
     linker: Linker<Guest>,
     engines: Engines,
-    was_swept: AtomicBool,
+    last_sweep: Mutex<Option<u64>>,
     cache: Cache,
     metrics: Arc<Metrics>,
     /// The budget for the compiler's processes.
     memory: Arc<Holder>,
-    capacity: usize,
-    loaded: RwLock<HashMap<ContentId, Entry>>,
+    pub(super) loaded: LoadedModules,
     /// Modules that are being loaded. The task that loads one holds its lock.
     load_locks: KeyedSemaphore<ContentId>,
     compiling: Arc<Semaphore>,
@@ -71,7 +71,7 @@ impl Modules {
         compiler: Compiler,
         cache: Cache,
         host_functions: ImportTable,
-        capacity: usize,
+        limits: ModuleLimits,
         memory: Arc<Holder>,
         metrics: Arc<Metrics>,
     ) -> Result<Self, RuntimeError> {
@@ -86,12 +86,11 @@ impl Modules {
             imports,
             linker,
             engines: Engines::default(),
-            was_swept: AtomicBool::new(false),
+            last_sweep: Mutex::default(),
             cache,
+            loaded: LoadedModules::new(limits, metrics.clone()),
             metrics,
             memory,
-            capacity: capacity.max(1),
-            loaded: RwLock::default(),
             load_locks: KeyedSemaphore::new(1),
             compiling: Arc::new(Semaphore::new(CpuShares::for_this_machine().at_once)),
             loading: Arc::new(Semaphore::new(LOAD_AT_ONCE)),
@@ -100,23 +99,20 @@ impl Modules {
 
     /// Looks up a loaded module, and sets its last use to `now`.
     pub(crate) fn loaded(&self, cid: &ContentId, now: u64) -> Option<Arc<PreparedModule>> {
-        let loaded = self.loaded.read();
-        let entry = loaded.get(cid)?;
-        // Write the timestamp only if it changed, to avoid cache line contention.
-        if entry.last_used.load(Ordering::Relaxed) != now {
-            entry.last_used.store(now, Ordering::Relaxed);
-        }
-        Some(entry.module.clone())
+        self.loaded.get(cid, now)
+    }
+
+    pub(crate) fn limits(&self) -> ModuleLimits {
+        self.loaded.limits
     }
 
     /// The memory that recent calls of a module took, if it is in memory.
     pub(crate) fn recent_peak(&self, cid: &ContentId) -> Option<usize> {
-        let loaded = self.loaded.read();
-        loaded.get(cid).map(|entry| entry.module.recent.get())
+        self.loaded.recent_peak(cid)
     }
 
     pub(crate) fn is_compiled(&self, cid: &ContentId) -> bool {
-        self.loaded.read().contains_key(cid) || self.cache.contains(&CodeName::module(cid))
+        self.loaded.contains(cid) || self.cache.contains(&CodeName::module(cid))
     }
 
     /// Loads a module from disk.
@@ -197,35 +193,45 @@ impl Modules {
         blocking(move || self.keep(&cid, &code, metadata, now)).await
     }
 
-    /// Deletes compiled files that are not in `keep`, and those of scripts that are not in memory.
-    pub(crate) async fn sweep(self: &Arc<Self>, keep: HashSet<ContentId>) -> u64 {
-        let mut in_memory: HashSet<_> = self.loaded.read().keys().copied().collect();
-        in_memory.extend(self.engines.in_use());
-        // The first sweep keeps idle scripts, because no script is loaded yet at startup.
-        let was_swept = self.was_swept.swap(true, Ordering::Relaxed);
-        let swept = self.retain(keep, was_swept.then_some(in_memory)).await;
+    /// Deletes compiled files that are not in `keep`, and those of scripts that are idle or not in memory.
+    pub(crate) async fn sweep(self: &Arc<Self>, keep: HashSet<ContentId>, now: u64) -> u64 {
+        let last_sweep = self.last_sweep.lock().replace(now);
+        let modules = self.clone();
+        let swept = blocking(move || {
+            // The first sweep keeps idle scripts, because no script is loaded yet at startup.
+            let in_memory = last_sweep.map(|since| {
+                modules.loaded.unload_idle_scripts(since, IDLE_SCRIPTS_KEPT);
+                let mut in_memory = modules.loaded.ids();
+                in_memory.extend(modules.engines.in_use());
+                in_memory
+            });
+            modules.retain(&keep, in_memory.as_ref())
+        });
+        let swept = swept.await;
         swept.unwrap_or_else(|error| {
             tracing::warn!(%error, "failed to clean up the compiled cache; the next sweep retries");
             0
         })
     }
 
-    /// Deletes compiled files that are not in `keep`, and those of scripts that are not `in_memory`, if that is given.
-    pub(crate) async fn retain(
+    /// Deletes compiled files that are not in `keep`, and no others.
+    pub(crate) async fn erase(
         self: &Arc<Self>,
         keep: HashSet<ContentId>,
-        in_memory: Option<HashSet<ContentId>>,
     ) -> Result<u64, ModuleError> {
         let modules = self.clone();
-        blocking(move || {
-            let removed = modules.cache.sweep(&keep, in_memory.as_ref());
-            let removed = removed.map_err(unavailable)?;
-            let mut loaded = modules.loaded.write();
-            loaded.retain(|cid, _| keep.contains(cid));
-            modules.metrics.modules_loaded.set(count(loaded.len()));
-            Ok(removed)
-        })
-        .await
+        blocking(move || modules.retain(&keep, None)).await
+    }
+
+    /// Deletes compiled files that are not in `keep`, and those of scripts that are not `in_memory`, if that is given.
+    fn retain(
+        &self,
+        keep: &HashSet<ContentId>,
+        in_memory: Option<&HashSet<ContentId>>,
+    ) -> Result<u64, ModuleError> {
+        let removed = self.cache.sweep(keep, in_memory).map_err(unavailable)?;
+        self.loaded.retain(keep);
+        Ok(removed)
     }
 
     fn read(&self, cid: &ContentId, now: u64) -> Result<Option<Arc<PreparedModule>>, ModuleError> {
@@ -300,30 +306,7 @@ impl Modules {
             tracing::debug!(%cid, %error, "the state of a script will stay on disk while it is idle");
         }
         let module = Arc::new(module);
-        let entry = Entry {
-            module: module.clone(),
-            last_used: AtomicU64::new(now),
-        };
-        let mut evicted = Vec::new();
-        {
-            let mut loaded = self.loaded.write();
-            loaded.insert(cid, entry);
-            while loaded.len() > self.capacity {
-                let oldest = loaded
-                    .iter()
-                    .filter(|(other, _)| **other != cid)
-                    .min_by_key(|(_, entry)| entry.last_used.load(Ordering::Relaxed))
-                    .map(|(other, _)| *other);
-                match oldest.and_then(|other| loaded.remove(&other)) {
-                    Some(entry) => evicted.push(entry),
-                    None => break,
-                }
-            }
-            self.metrics.modules_loaded.set(count(loaded.len()));
-        }
-        self.metrics.modules_evicted.inc_by(evicted.len() as u64);
-        // Unmapping takes a while and is done without the lock.
-        drop(evicted);
+        self.loaded.insert(cid, module.clone(), now);
         module
     }
 }
@@ -375,8 +358,4 @@ fn lost(why: &str) -> ModuleError {
     ModuleError::Unavailable(format!(
         "the compiled module cannot be read back from the disk: {why}"
     ))
-}
-
-fn count(n: usize) -> i64 {
-    i64::try_from(n).unwrap_or(i64::MAX)
 }

@@ -3,9 +3,12 @@
 //! A `…_start` host function spawns a task on the guest's thread and returns a WASI descriptor. The task sends
 //! frames, which the guest reads with `fd_read` and waits for with `poll_oneoff`. `fd_close` cancels the task. A frame
 //! is one byte for its kind, its length as a little-endian `u32`, and its data.
+//!
+//! An operation may also have an input, which the guest fills with `fd_write` and ends with `sock_shutdown`.
 
 mod buffers;
 mod cpu_time;
+mod input;
 mod metrics;
 
 use std::collections::HashMap;
@@ -24,6 +27,8 @@ pub(crate) use buffers::BufferReservation;
 use buffers::Buffers;
 use cpu_time::CpuTime;
 pub(crate) use cpu_time::take_unbilled;
+use input::InputWriter;
+pub(crate) use input::{Closed, Input, InputError, InputWatcher};
 use metrics::GaugeGuard;
 pub(super) use metrics::register as register_metrics;
 
@@ -41,7 +46,7 @@ const FAILURE: u8 = 0;
 const FIRST_DESCRIPTOR: u32 = 3;
 
 /// Why an operation failed, as a message for the function's author.
-#[derive(Debug, thiserror::Error, derive_more::From)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, derive_more::From)]
 #[error("{0}")]
 pub(crate) struct Failed(pub(crate) String);
 
@@ -105,6 +110,7 @@ pub(super) struct Descriptor {
     /// The frame that the guest reads next.
     frame: Option<Frame>,
     has_ended: bool,
+    input: Option<InputWriter>,
     task: Option<AbortHandle>,
     _open: GaugeGuard,
 }
@@ -134,6 +140,16 @@ impl Descriptor {
             self.accept(received);
         }
         Poll::Ready(())
+    }
+
+    /// How many bytes can be written now.
+    pub(super) fn room(&self) -> Result<usize, Closed> {
+        self.input.as_ref().ok_or(Closed)?.room()
+    }
+
+    pub(super) fn poll_writable(&self, cx: &mut Context<'_>) -> Poll<()> {
+        let input = self.input.as_ref();
+        input.map_or(Poll::Ready(()), |input| input.poll_room(cx))
     }
 
     /// Fills `buffer` with as much as has arrived, and returns the length.
@@ -181,6 +197,12 @@ pub(crate) struct Operations {
 impl Operations {
     pub(super) fn get(&mut self, descriptor: u32) -> Option<&mut Descriptor> {
         self.open.as_mut()?.descriptors.get_mut(&descriptor)
+    }
+
+    /// The input of an open operation, if it has one.
+    pub(crate) fn input(&self, descriptor: u32) -> Option<&InputWriter> {
+        let operation = self.open.as_ref()?.descriptors.get(&descriptor)?;
+        operation.input.as_ref()
     }
 
     pub(crate) fn is_open(&self, descriptor: u32) -> bool {
@@ -244,6 +266,33 @@ where
     })
 }
 
+/// Like [`start`], for an operation with an input that begins with `first`, and has `length` bytes if that is given.
+pub(crate) fn start_with_input<F>(
+    guest: &mut Guest,
+    first: Bytes,
+    length: Option<u64>,
+    task: impl FnOnce(Frames, Input) -> F,
+) -> u32
+where
+    F: Future<Output = Result<(), Failed>> + 'static,
+{
+    let (writer, input) = input::open(Arc::clone(&state(guest).buffers), first, length);
+    let watcher = input.watcher();
+    let descriptor = start(guest, |frames| {
+        let task = Box::pin(task(frames, input));
+        async move {
+            let result = task.await;
+            // The task may have passed its input on to something that outlives it.
+            watcher.abort();
+            result
+        }
+    });
+    if let Some(operation) = guest.operations.get(descriptor) {
+        operation.input = Some(writer);
+    }
+    descriptor
+}
+
 /// Like [`start`], for an operation that fails at once, such as for an invalid argument.
 pub(crate) fn fail(guest: &mut Guest, failed: impl Into<Failed>) -> u32 {
     open(guest, |frames| {
@@ -279,10 +328,17 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
         receiver,
         frame: None,
         has_ended: false,
+        input: None,
         task,
         _open: GaugeGuard::new(|metrics| &metrics.open),
     };
     open.descriptors.insert(number, descriptor);
     guest.operations.started += 1;
     number
+}
+
+/// An input without a guest, for tests of the code that reads one.
+#[cfg(test)]
+pub(crate) fn test_input(length: Option<u64>) -> (InputWriter, Input) {
+    input::open(Arc::new(Buffers::unlimited()), Bytes::new(), length)
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use orama_proto::function::FunctionSpec;
+use orama_proto::limits::{MEMORY_MAX_MB, MIB};
 use wasmtime::{Extern, ExternType, Instance, InstancePre, Linker, ModuleExport, Store, ValType};
 
 use super::bursts::Bursts;
@@ -189,7 +190,7 @@ impl PreparedModule {
     }
 
     /// Checks the module against a version's settings: its declared memory must be within the limit, and it must
-    /// support `ws_persistent` and `reuse` if they are set.
+    /// support `ws_persistent`, `stream_request` and `reuse` if they are set.
     pub fn check(&self, spec: &FunctionSpec) -> Result<(), ModuleError> {
         let persistent = spec.options.ws_persistent;
         if persistent && self.sockets.is_none() && self.script.is_some() {
@@ -209,6 +210,11 @@ impl PreparedModule {
                     .into(),
             ));
         }
+        if spec.options.stream_request && !matches!(self.mode, Mode::Command { .. }) {
+            return Err(ModuleError::Invalid(
+                "`stream_request: true` needs a module that exports `_start` and reads its input from stdin".into(),
+            ));
+        }
         if spec.options.reuse && !self.is_reusable {
             let remedy = match self.script {
                 Some(_) => "build the script with `orama` 0.2.13 or later",
@@ -223,9 +229,16 @@ impl PreparedModule {
         if self.fits(spec) {
             return Ok(());
         }
+        if self.script.is_some() {
+            return Err(ModuleError::Invalid(format!(
+                "the script's code and top level take {} MB of memory, but its limit is {} MB: raise `memory` in function.yaml, up to {MEMORY_MAX_MB}",
+                self.min_memory_bytes.div_ceil(MIB),
+                spec.memory_limit_mb
+            )));
+        }
         Err(ModuleError::Invalid(format!(
             "the module declares at least {} MB of memory ({} pages), its memory limit is {} MB",
-            self.min_memory_bytes.div_ceil(1024 * 1024),
+            self.min_memory_bytes.div_ceil(MIB),
             self.min_memory_bytes / PAGE,
             spec.memory_limit_mb
         )))

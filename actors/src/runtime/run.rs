@@ -1,5 +1,6 @@
 //! Runs a guest once, in a fresh instance and in the calling thread.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use orama_proto::invocation::{LogLevel, Trigger};
@@ -11,10 +12,11 @@ use wasmtime::{
 };
 
 use super::call::{Call, GuestError, Outcome, PartialOutcome};
-use super::failure::{Failure, Stop, classify};
+use super::failure::{Failure, Stop, blame_body, classify};
 use super::guest::{Deadline, Guest, Stdout};
 use super::output::{LineStream, Output};
 use super::prepared::{Mode, PreparedModule};
+use super::time_limit::TimeLimit;
 use super::warm_memory::{self, WarmMemory};
 use super::{extensible, slices};
 
@@ -32,7 +34,7 @@ pub(super) async fn run(
     if let Some(http) = call.http_request.as_ref().filter(|_| call.is_workers()) {
         http.set_survives(true);
     }
-    let limit = call.timeout();
+    let limit = TimeLimit::of(&call);
     let mut running = Running {
         store: store(module, call),
         partial: Some(partial),
@@ -41,10 +43,10 @@ pub(super) async fn run(
     if running.store.data().trigger == Trigger::Workflow {
         return Box::pin(run_extensible(module, &mut running)).await;
     }
-    // This timeout stops a guest that waits for I/O. Epoch interruption stops a CPU-bound guest.
-    let run_result = timeout(limit, drive(module, &mut running.store))
-        .await
-        .unwrap_or(Err(Failure::Timeout));
+    let run_result = {
+        let guest = pin!(drive(module, &mut running.store));
+        limit.enforce(guest).await.unwrap_or_else(Err)
+    };
     running.partial = None;
     finish(running.store.data_mut(), run_result)
 }
@@ -275,6 +277,10 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
             Ok(())
         }
         result => result,
+    };
+    let result = match guest.request_body() {
+        Some(body) => blame_body(result, body, guest),
+        None => result,
     };
     let (output, output_size) = match &mut guest.stdout {
         Stdout::Result(output) => (std::mem::take(&mut output.bytes), output.written),

@@ -78,6 +78,16 @@ impl Starts {
         found.map(|(_, start)| start.clone())
     }
 
+    /// The snapshots of all functions.
+    pub(super) fn snapshots(&self) -> Vec<Arc<PreparedModule>> {
+        let starts = self.functions.read();
+        let snapshots = starts.iter().filter_map(|(_, start)| match start {
+            Start::Snapshot(snapshot, _) => Some(Arc::clone(snapshot)),
+            _ => None,
+        });
+        snapshots.collect()
+    }
+
     /// Records how a function starts, unless its state is final. Returns whether it was recorded.
     pub(crate) fn set(&self, name: &FunctionName, start: Start) -> bool {
         let mut starts = self.functions.write();

@@ -33,7 +33,8 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     import!(bytes storage_url(cid: Slice, kind: Slice, seconds: i64) = url(files)),
     // Deletes a file. 1 if the file no longer exists.
     import!(async storage_delete(cid: Slice) -> u32 = delete(files)),
-    // Starts a request of the [KV and R2 bindings](../guides/kv-and-r2.md) as an operation. Since 0.2.18.
+    // Starts a request of the [KV and R2 bindings](../guides/kv-and-r2.md) as an operation, or
+    // [stores a file from a stream](#streaming-a-file). Since 0.2.18.
     import!(async object_start(request: Slice, data: Slice) -> u32 = object_start(files))
         .since(Release::BINDINGS),
 ];
@@ -135,7 +136,7 @@ async fn delete(mut caller: Caller<'_, Guest>, files: Store, cid: Slice) -> Host
     Ok(or_warn(&mut caller, "storage_delete", result).map_or(0, |()| 1))
 }
 
-fn caller(context: &CallerContext) -> SqlCaller<'_> {
+pub(super) fn caller(context: &CallerContext) -> SqlCaller<'_> {
     SqlCaller::new(context.namespace(), &context.request_id)
 }
 

@@ -176,8 +176,19 @@ impl Storage {
         caller: SqlCaller<'_>,
         announced: Option<u64>,
     ) -> Result<Upload, StorageError> {
+        let slot = self.0.upload_slot(caller.namespace).await?;
+        let mut upload = self.begin_without_slot(caller, announced).await?;
+        upload.slot = Some(slot);
+        Ok(upload)
+    }
+
+    /// Begins an upload that takes its slot only in [`Upload::finish`]. The caller bounds the number of such uploads.
+    async fn begin_without_slot(
+        &self,
+        caller: SqlCaller<'_>,
+        announced: Option<u64>,
+    ) -> Result<Upload, StorageError> {
         let inner = &self.0;
-        let slot = inner.upload_slot(caller.namespace).await?;
         let used = inner.used(caller).await?;
         let limit = inner.quota(caller.namespace);
         let upload = Upload {
@@ -185,7 +196,7 @@ impl Storage {
             writer: inner.files.write()?,
             limit,
             remaining_quota: limit.saturating_sub(used),
-            _slot: slot,
+            slot: None,
         };
         upload.check(announced.unwrap_or(0))?;
         Ok(upload)
@@ -264,7 +275,7 @@ pub struct Upload {
     limit: u64,
     /// Bytes that the namespace may still store.
     remaining_quota: u64,
-    _slot: UploadSlot,
+    slot: Option<UploadSlot>,
 }
 
 impl Upload {
@@ -295,6 +306,10 @@ impl Upload {
     ) -> Result<FileRecord, StorageError> {
         check_name(name)?;
         let inner = &self.storage.0;
+        let _slot = match self.slot {
+            Some(slot) => slot,
+            None => inner.upload_slot(caller.namespace).await?,
+        };
         inner.set_flag(NamespaceFlag::FILES, caller).await?;
         let database = inner.database(caller).await?;
         let (id, bytes) = self.writer.finish(&database).await?;

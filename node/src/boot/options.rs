@@ -75,6 +75,7 @@ pub(super) fn platform_options(
         max_running_per_namespace: config.settings.max_running_per_namespace,
         max_queued_per_namespace: config.settings.max_queued_per_namespace,
         max_queue_wait: config.settings.max_queue_wait,
+        max_request_duration: config.settings.max_request_duration,
         cpu: CpuOptions {
             cores: config.cpu_cores,
             threads: config.workers,
@@ -83,6 +84,7 @@ pub(super) fn platform_options(
         body_memory_bytes: config.settings.body_memory_bytes,
         memory: config.memory.budget,
         warm_memory: config.memory.warm,
+        module_memory: config.memory.modules,
         database_max_bytes: config.settings.database_max_bytes,
         storage_max_bytes: config.settings.storage_max_bytes,
         egress_allow: std::mem::take(&mut config.egress_allow),

@@ -125,7 +125,8 @@ pub(super) async fn start(
             base_domain: config.settings.base_domain.clone(),
             isolate_cookies: config.settings.isolate_cookies,
             trusted_proxies: config.trusted_proxies.clone(),
-            body_max_bytes: config.settings.body_max_bytes,
+            body_max_bytes: config.settings.buffered_body_max_bytes(),
+            streamed_body_max_bytes: config.settings.streamed_body_max_bytes(),
             drain_timeout: config.settings.drain_timeout,
             reload: watched.as_ref().map(|(_, reload)| Arc::clone(reload)),
             facts: NodeFacts {

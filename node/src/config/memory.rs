@@ -10,7 +10,7 @@ use super::resources;
 
 /// The memory of an idle node, and a reserve for the kernel.
 const NODE_BYTES: u64 = 160 * MIB as u64;
-/// The node also gets `total / NODE_DIVISOR`, for database connections, machine code and buffers.
+/// The node also gets `total / NODE_DIVISOR`, for loaded modules, database connections and buffers.
 const NODE_DIVISOR: u64 = 16;
 /// The budget is at least `total / MIN_BUDGET_DIVISOR`, regardless of the settings.
 const MIN_BUDGET_DIVISOR: u64 = 8;
@@ -25,6 +25,8 @@ pub struct MemoryLayout {
     /// The memory that finished instances keep resident for reuse.
     pub warm: u64,
     pub cache: u64,
+    /// The most that loaded modules take of the node's own share.
+    pub modules: u64,
 }
 
 pub(super) fn layout(settings: &Settings, is_cache_set: bool) -> MemoryLayout {
@@ -41,6 +43,7 @@ pub(super) fn layout(settings: &Settings, is_cache_set: bool) -> MemoryLayout {
         budget: rest.saturating_sub(warm).max(total / MIN_BUDGET_DIVISOR),
         warm,
         cache,
+        modules: total / NODE_DIVISOR,
     }
 }
 
@@ -68,8 +71,10 @@ mod tests {
                 budget,
                 warm,
                 cache,
+                modules,
             } = divide(total, None, None);
-            assert!(budget + warm + cache + NODE_BYTES <= total, "{total}");
+            let shares = budget + warm + cache + modules;
+            assert!(shares + NODE_BYTES <= total, "{total}");
             assert!(budget > total / 4 && warm > total / 16, "{total}");
         }
         // The chart's default: room for several of the largest functions at once.

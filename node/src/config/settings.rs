@@ -125,7 +125,7 @@ impl Config {
 fn parse_settings(layers: &Layers<'_>) -> Result<Settings, ConfigError> {
     let mut settings = Settings::parse(|name| layers.value(name))
         .map_err(|error| layers.invalid(error.name, &error.rule))?;
-    if settings.body_memory_bytes < settings.body_max_bytes {
+    if settings.body_memory_bytes < settings.buffered_body_max_bytes() {
         return Err(layers.invalid("body_memory_bytes", BODY_MEMORY_RULE));
     }
     if settings.tls_cert.is_some() != settings.tls_key.is_some() {

@@ -17,15 +17,15 @@ use tokio::time::timeout;
 use super::headers::CONTENT_ENCODING;
 
 /// The base timeout for reading a body. Large bodies get more time.
-const READ_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The slowest speed at which a large body is accepted, in bytes per second.
-const MIN_BYTES_PER_SEC: usize = 64 * KIB;
+pub(super) const MIN_BYTES_PER_SEC: usize = 64 * KIB;
 /// How much of a rejected body is read and discarded, so that the client gets the response instead of a connection
 /// reset.
-const DRAIN_MAX_BYTES: usize = 64 * 1024 * KIB;
+pub(super) const DRAIN_MAX_BYTES: usize = 64 * 1024 * KIB;
 /// The total and the idle timeout of draining.
-const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
-const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
+pub(super) const DRAIN_IDLE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The chunks of a request body, as they arrive.
 pub(crate) trait Chunks: Stream<Item = Result<Bytes, PayloadError>> + Unpin {}
@@ -140,12 +140,7 @@ impl<'a> Reader<'a> {
             Ok(Err(ReadError::Broken(error))) => return Err(broken(&error)),
             Ok(Err(ReadError::TooLarge)) => too_large(body_name, limit),
             Ok(Err(ReadError::NoMemory(error))) => error,
-            Err(_) => {
-                return Err(ApiError::validation(format!(
-                    "the request body did not arrive within {} seconds",
-                    time_limit.as_secs()
-                )));
-            }
+            Err(_) => return Err(too_slow(time_limit)),
         };
         // Releases the reservation first, because draining needs no memory.
         self.share = None;
@@ -227,8 +222,16 @@ pub(crate) fn too_large(body_name: &str, limit: usize) -> ApiError {
     )
 }
 
+/// The error of a body whose client stalls or is too slow.
+pub(super) fn too_slow(waited: Duration) -> ApiError {
+    ApiError::validation(format!(
+        "the request body did not arrive within {} seconds",
+        waited.as_secs()
+    ))
+}
+
 /// Formats a size in the largest unit that divides it.
-fn size(bytes: usize) -> String {
+pub(super) fn size(bytes: usize) -> String {
     match bytes {
         _ if bytes >= MIB && bytes.is_multiple_of(MIB) => {
             format!("{} MiB ({bytes} bytes)", bytes / MIB)

@@ -1,6 +1,6 @@
-//! Wraps a client's connection to add two things that actix-http lacks: a write timeout, and closing the TCP connection
-//! after a WebSocket's close handshake. Without the latter, each side would wait for the other (RFC 6455, section
-//! 7.1.1).
+//! Wraps a client's connection to add what actix-http lacks: a write timeout, a longer lingering close after an
+//! unfinished upload, and closing the TCP connection after a WebSocket's close handshake. Without the latter, each side
+//! would wait for the other (RFC 6455, section 7.1.1).
 
 use std::cell::Cell;
 use std::io;
@@ -10,10 +10,11 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use actix_web::HttpRequest;
-use actix_web::dev::Extensions;
+use actix_web::dev::{Extensions, Payload};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
+use super::body::{DRAIN_IDLE_TIMEOUT, DRAIN_MAX_BYTES, DRAIN_TIMEOUT};
 use super::traffic::Traffic;
 
 /// A client that stops reading its response is disconnected after one to two times this duration.
@@ -33,6 +34,7 @@ pub(super) struct Connection<S = Box<dyn Socket>> {
     /// How many bytes the client has read.
     bytes_written: u64,
     write_stall: StallTimer,
+    linger: Option<Box<Linger>>,
 }
 
 /// Counts the requests of a connection whose heads have been parsed.
@@ -42,6 +44,74 @@ struct Requests {
     /// Set when a WebSocket on this connection starts its close handshake.
     handshake: Cell<Option<CloseHandshake>>,
     traffic: Traffic,
+    /// Whether the client may still be sending a streamed body.
+    is_uploading: Cell<bool>,
+    /// actix closes the connection after a response while its unfinished payload exists. Otherwise it would read the
+    /// rest of a chunked body, without any limit.
+    abandoned_body: Cell<Option<Payload>>,
+}
+
+/// Marks a connection whose client is sending a streamed body.
+pub(super) struct UnfinishedBody(Option<Rc<Requests>>);
+
+impl UnfinishedBody {
+    pub(super) fn of(request: &HttpRequest) -> Self {
+        let requests = request.conn_data::<Rc<Requests>>().cloned();
+        if let Some(requests) = &requests {
+            requests.is_uploading.set(true);
+        }
+        Self(requests)
+    }
+
+    /// All of the body has arrived.
+    pub(super) fn end(self) {
+        if let Some(requests) = self.0 {
+            requests.is_uploading.set(false);
+        }
+    }
+
+    /// No more of the body is read.
+    pub(super) fn abandon(self, payload: Payload) {
+        if let Some(requests) = self.0 {
+            requests.abandoned_body.set(Some(payload));
+        }
+    }
+}
+
+/// Discards what a client still sends after its response. Closing the socket would reset the connection, and a client
+/// that sends its whole body before it reads would never see the response.
+struct Linger {
+    started: Instant,
+    discarded: usize,
+    idle: StallTimer,
+}
+
+impl Linger {
+    fn new() -> Box<Self> {
+        Box::new(Self {
+            started: Instant::now(),
+            discarded: 0,
+            idle: StallTimer::new(DRAIN_IDLE_TIMEOUT),
+        })
+    }
+
+    #[cold]
+    fn poll(&mut self, socket: &mut (impl AsyncRead + Unpin), cx: &mut Context<'_>) -> Poll<()> {
+        let mut bytes = [0; 8192];
+        while self.discarded < DRAIN_MAX_BYTES && self.started.elapsed() < DRAIN_TIMEOUT {
+            let mut buffer = ReadBuf::new(&mut bytes);
+            match Pin::new(&mut *socket).poll_read(cx, &mut buffer) {
+                Poll::Ready(Ok(())) if !buffer.filled().is_empty() => {
+                    self.discarded += buffer.filled().len();
+                }
+                Poll::Pending if !self.idle.is_stalled(cx, self.discarded as u64) => {
+                    return Poll::Pending;
+                }
+                _ => break,
+            }
+        }
+        Poll::Ready(())
+    }
 }
 
 /// The traffic of a request's connection.
@@ -70,6 +140,7 @@ impl<S> Connection<S> {
             requests: Rc::default(),
             bytes_written: 0,
             write_stall: StallTimer::new(write_timeout),
+            linger: None,
         }
     }
 
@@ -165,7 +236,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
+impl<S: Socket> AsyncWrite for Connection<S> {
     fn poll_write(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -198,7 +269,16 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Connection<S> {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.socket).poll_shutdown(cx)
+        let this = &mut *self;
+        if this.linger.is_none() {
+            ready!(Pin::new(&mut this.socket).poll_shutdown(cx))?;
+            // A request that is still in flight is dropped with the connection, which must not be delayed.
+            if !this.requests.is_uploading.get() || this.requests.in_flight.get() > 0 {
+                return Poll::Ready(Ok(()));
+            }
+        }
+        let linger = this.linger.get_or_insert_with(Linger::new);
+        linger.poll(&mut this.socket, cx).map(Ok)
     }
 }
 
@@ -280,6 +360,24 @@ mod tests {
             }
             assert_eq!(connection.read(buffer).await.unwrap(), 0);
         }
+    }
+
+    #[tokio::test]
+    async fn closing_waits_for_a_client_that_is_still_uploading() {
+        let (mut client, socket) = duplex(64);
+        let mut connection = Connection::with_timeout(socket, TIMEOUT);
+        connection.requests.is_uploading.set(true);
+        let server = async move {
+            connection.write_all(b"413").await.unwrap();
+            connection.shutdown().await.unwrap();
+        };
+        let client = async move {
+            client.write_all(&[7; 64 * 10]).await.unwrap();
+            let mut response = String::new();
+            client.read_to_string(&mut response).await.unwrap();
+            response
+        };
+        assert_eq!(tokio::join!(server, client).1, "413");
     }
 
     #[tokio::test]

@@ -34,6 +34,7 @@ mod sockets;
 mod tests;
 mod tls;
 mod traffic;
+mod upload;
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -80,8 +81,10 @@ pub struct GatewayOptions {
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.
     pub isolate_cookies: bool,
     pub trusted_proxies: TrustedProxies,
-    /// The largest body of an invocation.
+    /// The largest buffered body of an invocation.
     pub body_max_bytes: usize,
+    /// The largest body that is streamed to its function.
+    pub streamed_body_max_bytes: usize,
     /// How long a stop may take.
     pub drain_timeout: Duration,
     /// The build state for live reload, under `orama dev --watch`.

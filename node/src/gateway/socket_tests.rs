@@ -58,6 +58,7 @@ fn node_at(addr: SocketAddr) -> Node {
         isolate_cookies: false,
         trusted_proxies: Default::default(),
         body_max_bytes: MIB,
+        streamed_body_max_bytes: MIB,
         drain_timeout: Duration::from_secs(30),
         reload: None,
         facts: NodeFacts {
@@ -297,6 +298,7 @@ async fn bind_error_names_the_address() {
         isolate_cookies: false,
         trusted_proxies: Default::default(),
         body_max_bytes: MIB,
+        streamed_body_max_bytes: MIB,
         drain_timeout: Duration::ZERO,
         reload: None,
         facts: NodeFacts {

@@ -10,17 +10,18 @@ use std::time::Duration;
 use super::Arity::{CommaSeparated, Repeated, Switch};
 use super::parsers::*;
 use super::{InvalidSetting, LogFormat, Setting, flag};
-use crate::limits::{DATA_GROUPS_MAX, INVOKE_BODY_LARGEST_BYTES};
+use crate::limits::{
+    DATA_GROUPS_MAX, INVOKE_BODY_LARGEST_BYTES, INVOKE_BODY_MAX_BYTES, STREAMED_BODY_MAX_BYTES,
+};
 
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 const GIB: u64 = 1 << 30;
 const TIB: u64 = 1 << 40;
-const LARGEST_BODY: u64 = INVOKE_BODY_LARGEST_BYTES as u64;
 
 /// The rule for `body_memory_bytes`. The node checks its second half, which involves another setting.
 pub const BODY_MEMORY_RULE: &str =
-    "must be a size from 1MiB to 64GiB such as 256MiB, and not less than the largest body";
+    "must be a size from 1MiB to 64GiB such as 256MiB, and not less than the largest buffered body";
 
 macro_rules! settings {
     ($($(#[doc = $help:literal])+ $name:ident: $flag:expr $(=> $type:ty, $parser:expr)?;)+) => {
@@ -42,6 +43,19 @@ macro_rules! settings {
             }
         }
     };
+}
+
+impl Settings {
+    /// The limit of a request body that is held in memory as a whole.
+    pub fn buffered_body_max_bytes(&self) -> usize {
+        let limit = self.body_max_bytes.unwrap_or(INVOKE_BODY_MAX_BYTES);
+        limit.min(INVOKE_BODY_LARGEST_BYTES)
+    }
+
+    /// The limit of a request body that is streamed to its function.
+    pub fn streamed_body_max_bytes(&self) -> usize {
+        self.body_max_bytes.unwrap_or(STREAMED_BODY_MAX_BYTES)
+    }
 }
 
 fn parse_field<T>(
@@ -92,6 +106,9 @@ settings! {
     max_queued_per_namespace: flag("N").default("1024") => usize, number(0, 100_000);
     /// How long an invocation may wait for a concurrency slot
     max_queue_wait: flag("TIME").default("10s") => Duration, up_to_a_day;
+    /// Longest time of an HTTP request to a function with `long_requests`, or with a streamed body; a function's own
+    /// timeout applies if it is longer
+    max_request_duration: flag("TIME").default("1h") => Duration, at_least_a_second;
     /// Shed load: return 503 to the heaviest namespaces while HTTP invocations would wait longer than this for a CPU on
     /// every node; 100ms to 60s
     // A busy node that is not overloaded has shorter delays than the minimum.
@@ -114,9 +131,10 @@ settings! {
         size(MIB..=TIB, "must be a size from 1MiB to 1024GiB such as 256MiB");
     /// Maximum HTTP connections per worker thread
     max_connections: flag("N").default("8192") => usize, number(1, 100_000);
-    /// Maximum request body size of an invocation, in bytes or with KiB, MiB, GiB
-    body_max_bytes: flag("SIZE").default("10MiB") => usize,
-        size(KIB..=LARGEST_BODY, "must be a size from 1KiB to 128MiB such as 1048576 or 10MiB");
+    /// Maximum request body size of an invocation, in bytes or with KiB, MiB, GiB; a body that is not streamed is
+    /// never larger than 128MiB
+    body_max_bytes: flag("SIZE").shown_as("10MiB, or 100MiB if it is streamed") => Option<usize>,
+        optional(size(KIB..=TIB, "must be a size from 1KiB to 1024GiB such as 1048576 or 10MiB"));
     /// Total memory for the bodies of all in-flight requests
     body_memory_bytes: flag("SIZE").default("256MiB") => usize, size(MIB..=64 * GIB, BODY_MEMORY_RULE);
     /// File with the master key, instead of ORAMA_MASTER_KEY

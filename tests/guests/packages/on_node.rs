@@ -14,6 +14,8 @@ fn the_node_answers() -> orama_fn::Result<()> {
     assert_eq!(orama_fn::cache_add("sum", -2), -2);
 
     let cid = orama_fn::storage_put("a.txt", "hello")?;
+    let reader = "hello".as_bytes();
+    assert_eq!(orama_fn::storage_put_reader("a.txt", reader, Some(5))?, cid);
     assert_eq!(orama_fn::storage_read(&cid, 1, 3)?, b"ell");
     assert_eq!(orama_fn::storage_size(&cid)?, 5);
     orama_fn::publish("news", "4")

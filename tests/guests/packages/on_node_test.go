@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -38,6 +39,8 @@ func TestTheNodeAnswers(t *testing.T) {
 
 	cid, err := fn.StoragePut("a.txt", []byte("hello"))
 	check("storage put", cid != "", err)
+	same, err := fn.StoragePutReader("a.txt", strings.NewReader("hello"), 5)
+	check("storage put from a reader", same == cid, err)
 	part, err := fn.StorageRead(cid, 1, 3)
 	check("storage read", string(part) == "ell", err)
 	check("storage delete", true, fn.StorageDelete(cid))

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::error::ErrorCode;
 use orama_proto::invocation::InvocationStatus;
-use orama_tests::{Deploy, Node, await_records, expect_failure, expect_success, guests};
+use orama_tests::{Deploy, Node, await_records, expect_failure, expect_success, guests, size};
 use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -235,4 +235,34 @@ async fn failed_attempts_are_retried() {
         &["timeout"],
     )
     .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn functions_that_fit_into_memory_stay_loaded() {
+    let count: u32 = size(4, 600);
+    let builder = Node::builder().env("ORAMA_MEMORY_LIMIT", "2GiB");
+    let node = builder.start().await;
+    let tenant = node.tenant("many").await;
+    for number in 0..count {
+        let module = guests::constant(&number.to_string());
+        let deploy = Deploy::new(&format!("f{number}"), &module);
+        tenant.deploy(deploy).await;
+    }
+    let loads = node.metric("orama_runtime_cache_hits_total").await;
+    for number in 0..count {
+        let reply = tenant.invoke(&format!("f{number}"), "").await;
+        assert_eq!(reply.expect(200).text(), number.to_string());
+    }
+    assert_eq!(node.metric("orama_runtime_cache_hits_total").await, loads);
+    for (name, expected) in [
+        ("orama_runtime_modules_evicted_total", 0),
+        ("orama_runtime_modules_loaded", count),
+        ("orama_runtime_module_files", count),
+        ("orama_runtime_module_memory_limit_bytes", 128 << 20),
+    ] {
+        assert_eq!(node.metric(name).await, f64::from(expected), "{name}");
+    }
+    let bytes = node.metric("orama_runtime_module_memory_bytes").await;
+    let kib_each = bytes / f64::from(count) / 1024.0;
+    assert!((64.0..80.0).contains(&kib_each), "{kib_each}");
 }

@@ -7,6 +7,7 @@ mod engine;
 mod example;
 mod failures;
 mod fetch;
+mod large;
 mod lifetime;
 mod like_node;
 mod npm;
@@ -59,6 +60,9 @@ scenarios! {
     engine::top_level_reads_secrets_without_storing_them_in_snapshots(node, tenant),
     failures::top_level_errors_and_io_fail_the_deploy(tenant),
     failures::handler_failures_have_clear_errors(tenant),
+    large::a_large_source_map_takes_little_memory(tenant),
+    large::nested_functions_share_their_source_text(tenant),
+    large::a_deploy_compares_the_snapshot_with_the_memory_limit(tenant),
     lifetime::triggers_reach_their_handlers_or_are_reported(tenant),
     fetch::fetch_requests_run_concurrently_and_stream(node, tenant),
     like_node::programs_give_the_same_results_as_in_node(tenant),

@@ -6,6 +6,7 @@ use orama_tests::{Deploy, Node, Orama, Tenant, guests, orama_binary};
 use reqwest::header::HeaderMap;
 use reqwest::{Client, Method};
 
+use crate::sdk_uploads::Uploads;
 use crate::streaming_server::{StreamingServer, TOKENS};
 
 const GUIDE: &str = include_str!("../../../docs/guides/web-apps.md");
@@ -103,6 +104,8 @@ async fn deploy(orama: &Orama, name: &str, language: &str, file: &str, yaml: &st
         std::fs::write(dir.join("client.go"), client).unwrap();
         let routes = include_str!("../../guests/packages/http_routes.go");
         std::fs::write(dir.join("routes.go"), routes).unwrap();
+        let uploads = include_str!("../../guests/packages/uploads.go");
+        std::fs::write(dir.join("uploads.go"), uploads).unwrap();
     }
     let yaml = format!("name: {name}\npublic: true\n{yaml}");
     std::fs::write(dir.join("function.yaml"), yaml).unwrap();
@@ -140,7 +143,7 @@ async fn go_net_http_program_serves_a_site() {
     let without_site = fetch(&tenant, Method::GET, site_host, "/").await;
     assert!(without_site.status == 404 && without_site.body.contains("site: true"));
     let orama = Orama::for_tenant(&tenant);
-    let settings = "site: true\nstream: true\nown_cors: true\n";
+    let settings = "site: true\nstream: true\nstream_request: true\nown_cors: true\n";
     deploy(&orama, "page", "go", "function.go", settings).await;
     check_transcripts(&tenant, &orama).await;
     the_default_client_works(&tenant).await;
@@ -194,6 +197,24 @@ async fn go_net_http_program_serves_a_site() {
         fetch(&tenant, Method::GET, site_host, "/").await.body,
         "<h1>Shop</h1>"
     );
+    large_bodies_stream(&node, &tenant, &orama).await;
+}
+
+/// Runs `tests/guests/packages/uploads.go`, which is a part of the Go program.
+async fn large_bodies_stream(node: &Node, tenant: &Tenant, orama: &Orama) {
+    let uploads = Uploads {
+        node,
+        tenant,
+        name: "page",
+    };
+    uploads.check_all().await;
+    // Without a snapshot, Go's own start-up has made stdin non-blocking.
+    let dir = orama.home().join("page");
+    let yaml =
+        "name: page\nraw_http_response: true\nstream_request: true\nsnapshot: false\nreuse: true\n";
+    std::fs::write(dir.join("function.yaml"), yaml).unwrap();
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    uploads.check_reading().await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

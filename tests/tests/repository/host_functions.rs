@@ -56,7 +56,6 @@ const LEFT_OUT: &[(&str, &[Sdk], &str)] = &[
     ("get_compatibility", COMPILED, EVENT_LOOP),
     ("finish_response", COMPILED, EVENT_LOOP),
     ("db_start", COMPILED, EVENT_LOOP),
-    ("object_start", COMPILED, EVENT_LOOP),
     ("db_finish", COMPILED, EVENT_LOOP),
     ("function_invoke_start", COMPILED, EVENT_LOOP),
     ("db_statements", COMPILED, "it serves D1's API"),

@@ -13,3 +13,5 @@ mod projects;
 mod queues;
 mod runtime;
 mod sockets;
+mod streamed_bodies;
+mod turbo;

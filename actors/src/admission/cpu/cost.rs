@@ -11,7 +11,8 @@ use orama_proto::function::FunctionVersion;
 use parking_lot::{Mutex, RwLock};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-use super::meter::StartQueue;
+use super::meter::ACTIVE_MAX;
+use crate::admission::queue::{Patience, Queue};
 use crate::instrumentation::metering::{FunctionAccount, Metering};
 
 /// The CPU time of one round trip to a peer, on both nodes together. A function that needs less is never
@@ -19,8 +20,8 @@ use crate::instrumentation::metering::{FunctionAccount, Metering};
 pub(crate) const CHEAP: Duration = Duration::from_micros(250);
 /// A new sample has a weight of `1 / SAMPLES` in the moving averages.
 const SAMPLES: u32 = 8;
-/// The maximum number of function versions in the table.
-const FUNCTIONS_MAX: usize = 4_096;
+/// The maximum number of function versions in the table. It exceeds the modules that a node usually has room for.
+const FUNCTIONS_MAX: usize = 16_384;
 
 /// The cost of one invocation, or the moving average of many.
 #[derive(Debug, Clone, Copy, PartialEq, Default)]
@@ -61,7 +62,8 @@ pub(crate) struct FunctionCost {
     wants_sample: AtomicBool,
     /// Measured invocations that wait for a host function or timer now.
     pub(super) waiting: AtomicUsize,
-    queues: Mutex<HashMap<ThreadId, Arc<StartQueue>>>,
+    pub(crate) patience: Arc<Patience>,
+    queues: Mutex<HashMap<ThreadId, Arc<Queue>>>,
 }
 
 impl FunctionCost {
@@ -119,9 +121,10 @@ impl FunctionCost {
     }
 
     /// The function's start queue on the calling thread.
-    pub(super) fn queue_here(&self) -> Arc<StartQueue> {
+    pub(super) fn queue_here(&self) -> Arc<Queue> {
         let thread = std::thread::current().id();
-        Arc::clone(self.queues.lock().entry(thread).or_default())
+        let new = || Arc::new(Queue::new(ACTIVE_MAX));
+        Arc::clone(self.queues.lock().entry(thread).or_insert_with(new))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Measures one attempt, and starts the attempts of a function in order.
+//! Measures one attempt, and starts the attempts of a function a few at a time.
 //!
 //! If all invocations started on arrival and shared the CPU, then under overload all would be slow, hold an
 //! instance, and finally time out with their work wasted. So each function has a queue on each thread, and an
@@ -7,16 +7,15 @@
 use std::future::{Future, poll_fn};
 use std::pin::pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
-use tokio::sync::{Notify, Semaphore};
-
 use super::{Cost, FunctionCost, NodeLoad, Work, thread_cpu_time};
+use crate::admission::queue::{Permit, Queue, Waiter};
 use crate::runtime::{Activity, Outcome, operations};
 
 /// The maximum number of runnable invocations of one function on one thread.
-const ACTIVE_MAX: usize = 2;
+pub(super) const ACTIVE_MAX: usize = 2;
 /// The CPU time that is assumed for a function that has not run here yet.
 const DEFAULT_CPU: Duration = Duration::from_millis(1);
 /// The value of `Meter::turn_cpu` for a function that has not run here yet.
@@ -24,29 +23,11 @@ const DEFAULT_TURN_CPU: Duration = Duration::from_millis(100);
 /// The maximum remaining CPU time that is assumed for an invocation that has exceeded its estimate.
 const OVERRUN_MAX: Duration = Duration::from_millis(100);
 
-/// The invocations of one function that wait to start on one thread.
-pub(super) struct StartQueue {
-    /// Held by the invocation at the head of the queue. Tokio's semaphore is first in, first out.
-    head_permit: Semaphore,
-    active: AtomicUsize,
-    freed: Notify,
-}
-
-impl Default for StartQueue {
-    fn default() -> Self {
-        Self {
-            head_permit: Semaphore::new(1),
-            active: AtomicUsize::new(0),
-            freed: Notify::new(),
-        }
-    }
-}
-
 /// Counts one attempt in the node's load until it is dropped.
 pub(crate) struct Meter<'a> {
     node: &'a NodeLoad,
     function: &'a FunctionCost,
-    queue: Arc<StartQueue>,
+    queue: Arc<Queue>,
     activity: Arc<Activity>,
     work: Work,
     expected: Duration,
@@ -54,7 +35,8 @@ pub(crate) struct Meter<'a> {
     /// delay its short invocations.
     turn_cpu: Duration,
     used: Cost,
-    is_active: bool,
+    /// Held while the attempt counts as runnable in its start queue.
+    active: Option<Permit>,
     waiting_since: Option<Instant>,
     has_ended: bool,
 }
@@ -74,7 +56,7 @@ impl<'a> Meter<'a> {
                 .typical_cpu()
                 .map_or(DEFAULT_TURN_CPU, |cpu| cpu * 2),
             used: Cost::default(),
-            is_active: false,
+            active: None,
             waiting_since: None,
             has_ended: false,
         }
@@ -90,16 +72,9 @@ impl<'a> Meter<'a> {
         Arc::clone(&self.activity)
     }
 
-    /// Waits until the attempt may start.
-    pub(crate) async fn wait_for_turn(&mut self) {
-        let queue = Arc::clone(&self.queue);
-        // The semaphore is never closed.
-        let head_permit = queue.head_permit.acquire().await;
-        while queue.active.load(Ordering::Relaxed) >= ACTIVE_MAX {
-            queue.freed.notified().await;
-        }
-        self.set_active(true);
-        drop(head_permit);
+    /// Waits until the attempt may start. The caller gives up at `deadline`.
+    pub(crate) async fn wait_for_turn(&mut self, waiter: &Waiter<'_>, deadline: Instant) {
+        self.active = Some(Arc::clone(&self.queue).acquire(waiter, deadline).await);
         // Yield so that the thread reads its sockets first: unread requests are not counted in the load.
         let _ = tokio::spawn(async {}).await;
     }
@@ -152,14 +127,11 @@ impl<'a> Meter<'a> {
         }
     }
 
-    fn set_active(&mut self, active: bool) {
-        match (std::mem::replace(&mut self.is_active, active), active) {
-            (false, true) => drop(self.queue.active.fetch_add(1, Ordering::Relaxed)),
-            (true, false) => {
-                self.queue.active.fetch_sub(1, Ordering::Relaxed);
-                self.queue.freed.notify_one();
-            }
-            _ => {}
+    fn set_active(&mut self, is_active: bool) {
+        if !is_active {
+            self.active = None;
+        } else if self.active.is_none() {
+            self.active = Some(Arc::clone(&self.queue).force_acquire());
         }
     }
 }

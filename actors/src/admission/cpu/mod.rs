@@ -19,6 +19,7 @@ pub(crate) use meter::Meter;
 pub(crate) use node_load::{NodeLoad, Work};
 pub(crate) use shedding::Shedder;
 
+use super::queue::QueueMetrics;
 use crate::instrumentation::metering::Metering;
 use cost::CostTable;
 
@@ -49,6 +50,7 @@ pub(crate) struct Cpu {
     pub(crate) node: NodeLoad,
     pub(crate) costs: CostTable,
     pub(crate) shedder: Option<Shedder>,
+    pub(crate) queue_metrics: QueueMetrics,
 }
 
 impl Cpu {
@@ -61,6 +63,7 @@ impl Cpu {
             node: NodeLoad::new(options.cores, options.threads),
             costs: CostTable::new(metering),
             shedder: options.shed_above.map(Shedder::new),
+            queue_metrics: QueueMetrics::register(registry)?,
         });
         let gauge = |name: &str, help: &str, read: fn(&Self) -> f64| {
             let cpu = Arc::clone(&cpu);

@@ -4,6 +4,7 @@
 //! invocations do not contend for a lock.
 
 use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use orama_proto::invocation::{InvocationRecord, InvocationStatus};
 use orama_proto::journal::FunctionCalls;
@@ -32,6 +33,8 @@ struct Function {
 #[derive(Default)]
 pub(super) struct InvocationStats {
     functions: Mutex<HashMap<(Namespace, FunctionName), Function>>,
+    /// The hour of the last search for idle functions. Functions become idle only when the hour changes.
+    searched_hour: AtomicU64,
 }
 
 impl InvocationStats {
@@ -41,7 +44,9 @@ impl InvocationStats {
             let epoch_hour = hour_of(record.completed_at);
             let key = (record.namespace.clone(), record.function.clone());
             if functions.len() >= FUNCTIONS_MAX && !functions.contains_key(&key) {
-                functions.retain(|_, function| function.last_day(epoch_hour).count > 0);
+                if self.searched_hour.fetch_max(epoch_hour, Ordering::Relaxed) < epoch_hour {
+                    functions.retain(|_, function| function.last_day(epoch_hour).count > 0);
+                }
                 if functions.len() >= FUNCTIONS_MAX {
                     continue;
                 }
@@ -144,5 +149,20 @@ mod tests {
         });
         stats.count(&many.collect::<Vec<_>>());
         assert_eq!(stats.for_namespace(&namespace).len(), 301);
+    }
+
+    #[test]
+    fn full_table_admits_new_functions_once_others_are_idle() {
+        let stats = InvocationStats::default();
+        let invocation = |number: usize, hour: u64| InvocationRecord {
+            function: FunctionName::parse(&format!("f{number}")).unwrap(),
+            completed_at: Timestamp(hour * 3_600_000_000),
+            ..sample::record("1")
+        };
+        let too_many = (0..FUNCTIONS_MAX + 10).map(|number| invocation(number, 1));
+        stats.count(&too_many.collect::<Vec<_>>());
+        assert_eq!(stats.functions.lock().len(), FUNCTIONS_MAX);
+        stats.count(&[invocation(FUNCTIONS_MAX, 25)]);
+        assert_eq!(stats.functions.lock().len(), 1);
     }
 }

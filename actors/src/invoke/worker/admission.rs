@@ -13,11 +13,12 @@ use std::time::Duration;
 
 use orama_proto::Namespace;
 use parking_lot::Mutex;
-use tokio::sync::{AcquireError, Notify, OwnedSemaphorePermit, Semaphore, TryAcquireError};
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
 use super::metrics::Metrics;
 use super::rejection::Rejection;
+use crate::admission::queue::{Permit, Queue, Waiter};
 use crate::budget::{Holder, MemoryBudget, Reservation};
 
 /// The length of the node's queue, as a multiple of its concurrency limit.
@@ -43,8 +44,10 @@ struct Tenants {
 }
 
 struct Tenant {
-    slots: Arc<Semaphore>,
+    slots: Arc<Queue>,
     memory: Arc<Holder>,
+    /// Chooses the one invocation that waits at the memory budget. Created when the first has to wait.
+    memory_queue: Option<Arc<Queue>>,
     /// Invocations that wait or run.
     users: usize,
     queued: usize,
@@ -54,7 +57,7 @@ struct Tenant {
 pub(crate) struct Admission {
     limits: Limits,
     memory: Arc<MemoryBudget>,
-    node: Arc<Semaphore>,
+    node: Arc<Queue>,
     node_waiting: AtomicUsize,
     tenants: Mutex<Tenants>,
     metrics: Arc<Metrics>,
@@ -72,7 +75,7 @@ impl Admission {
     ) -> Arc<Self> {
         Arc::new(Self {
             memory,
-            node: Arc::new(Semaphore::new(limits.running.min(Semaphore::MAX_PERMITS))),
+            node: Arc::new(Queue::new(limits.running)),
             limits,
             node_waiting: AtomicUsize::new(0),
             tenants: Mutex::new(Tenants::default()),
@@ -98,19 +101,13 @@ impl Admission {
         bytes: usize,
     ) -> Option<Slot> {
         let (ticket, slots, memory) = self.enter(namespace).ok()?;
-        let tenant = slots.try_acquire_owned().ok()?;
+        let tenant = slots.try_acquire()?;
         let memory = memory.reserve(bytes)?;
-        let node = Arc::clone(&self.node).try_acquire_owned().ok()?;
+        let node = Arc::clone(&self.node).try_acquire()?;
         Some(self.new_slot(node, tenant, memory, ticket))
     }
 
-    fn new_slot(
-        &self,
-        node: OwnedSemaphorePermit,
-        tenant: OwnedSemaphorePermit,
-        memory: Reservation,
-        ticket: Ticket,
-    ) -> Slot {
+    fn new_slot(&self, node: Permit, tenant: Permit, memory: Reservation, ticket: Ticket) -> Slot {
         self.metrics.running.inc();
         Slot {
             memory: Arc::new(memory),
@@ -183,8 +180,9 @@ impl Admission {
         self: &Arc<Self>,
         namespace: &Namespace,
         bytes: usize,
+        waiter: &Waiter<'_>,
     ) -> Result<Slot, Rejection> {
-        let result = self.wait_for_slot(namespace, bytes).await;
+        let result = self.wait_for_slot(namespace, bytes, waiter).await;
         result.inspect_err(|rejection| self.metrics.rejected(*rejection))
     }
 
@@ -192,55 +190,61 @@ impl Admission {
         self: &Arc<Self>,
         namespace: &Namespace,
         bytes: usize,
+        waiter: &Waiter<'_>,
     ) -> Result<Slot, Rejection> {
-        let (ticket, slots, memory) = self.enter(namespace)?;
+        let (ticket, slots, holder) = self.enter(namespace)?;
         let deadline = Instant::now() + self.limits.wait;
-        let tenant = match Arc::clone(&slots).try_acquire_owned() {
-            Ok(permit) => permit,
-            Err(TryAcquireError::Closed) => return Err(Rejection::Draining),
-            Err(TryAcquireError::NoPermits) => {
+        let tenant = match Arc::clone(&slots).try_acquire() {
+            Some(permit) => permit,
+            None => {
                 let _queued = ticket.queue()?;
-                acquire_by(deadline, slots.acquire_owned(), Rejection::NamespaceBusy).await?
+                let acquire = slots.acquire(waiter, deadline.into_std());
+                let permit = self.wait_until(deadline, acquire).await?;
+                permit.ok_or(Rejection::NamespaceBusy)?
             }
         };
-        let memory = match memory.reserve(bytes) {
+        let memory = match holder.reserve(bytes) {
             Some(reservation) => reservation,
             None => {
                 let _queued = ticket.queue()?;
-                self.wait_for_memory(deadline, &memory, bytes).await?
+                let queue = ticket.memory_queue()?;
+                let reserve = async {
+                    let _first = queue.acquire(waiter, deadline.into_std()).await;
+                    holder.wait_for(bytes).await
+                };
+                let reservation = self.wait_until(deadline, reserve).await?;
+                reservation.ok_or_else(|| no_memory(&holder, bytes))?
             }
         };
-        let node = match Arc::clone(&self.node).try_acquire_owned() {
-            Ok(permit) => permit,
-            Err(TryAcquireError::Closed) => return Err(Rejection::Draining),
-            Err(TryAcquireError::NoPermits) => {
+        let node = match Arc::clone(&self.node).try_acquire() {
+            Some(permit) => permit,
+            None => {
                 let _queued = self.queue_for_node()?;
-                let acquire = Arc::clone(&self.node).acquire_owned();
-                acquire_by(deadline, acquire, Rejection::NodeBusy).await?
+                let acquire = Arc::clone(&self.node).acquire(waiter, deadline.into_std());
+                let permit = self.wait_until(deadline, acquire).await?;
+                permit.ok_or(Rejection::NodeBusy)?
             }
         };
         Ok(self.new_slot(node, tenant, memory, ticket))
     }
 
-    async fn wait_for_memory(
+    /// Returns `None` at the deadline, and an error when the node begins to drain.
+    async fn wait_until<T>(
         &self,
         deadline: Instant,
-        holder: &Arc<Holder>,
-        bytes: usize,
-    ) -> Result<Reservation, Rejection> {
+        wait: impl Future<Output = T>,
+    ) -> Result<Option<T>, Rejection> {
         tokio::select! {
             biased;
             () = self.closing() => Err(Rejection::Draining),
-            waited = timeout_at(deadline, holder.wait_for(bytes)) => {
-                waited.map_err(|_| no_memory(holder, bytes))
-            }
+            waited = timeout_at(deadline, wait) => Ok(waited.ok()),
         }
     }
 
     fn enter(
         self: &Arc<Self>,
         namespace: &Namespace,
-    ) -> Result<(Ticket, Arc<Semaphore>, Arc<Holder>), Rejection> {
+    ) -> Result<(Ticket, Arc<Queue>, Arc<Holder>), Rejection> {
         let mut tenants = self.tenants.lock();
         if tenants.closed {
             return Err(Rejection::Draining);
@@ -251,12 +255,12 @@ impl Admission {
                 (Arc::clone(&tenant.slots), Arc::clone(&tenant.memory))
             }
             None => {
-                let limit = self.limits.per_namespace.min(Semaphore::MAX_PERMITS);
-                let slots = Arc::new(Semaphore::new(limit));
+                let slots = Arc::new(Queue::new(self.limits.per_namespace));
                 let memory = self.memory.holder();
                 let tenant = Tenant {
                     slots: Arc::clone(&slots),
                     memory: Arc::clone(&memory),
+                    memory_queue: None,
                     users: 1,
                     queued: 0,
                 };
@@ -306,12 +310,7 @@ impl Admission {
     /// Rejects all new and queued invocations.
     pub(crate) fn close(&self) {
         self.drain.close();
-        self.node.close();
-        let mut tenants = self.tenants.lock();
-        tenants.closed = true;
-        for tenant in tenants.map.values() {
-            tenant.slots.close();
-        }
+        self.tenants.lock().closed = true;
     }
 
     /// Waits until no request is being handled, up to `limit`. Returns how many are left.
@@ -334,18 +333,6 @@ impl Admission {
     }
 }
 
-async fn acquire_by(
-    deadline: Instant,
-    acquire: impl Future<Output = Result<OwnedSemaphorePermit, AcquireError>>,
-    on_timeout: Rejection,
-) -> Result<OwnedSemaphorePermit, Rejection> {
-    match timeout_at(deadline, acquire).await {
-        Ok(Ok(permit)) => Ok(permit),
-        Ok(Err(_)) => Err(Rejection::Draining),
-        Err(_) => Err(on_timeout),
-    }
-}
-
 /// Counts a rejection for lack of memory, and attributes it to the namespace or the node.
 fn no_memory(holder: &Holder, bytes: usize) -> Rejection {
     holder.count_rejection();
@@ -360,8 +347,8 @@ fn no_memory(holder: &Holder, bytes: usize) -> Rejection {
 pub(crate) struct Slot {
     pub(super) memory: Arc<Reservation>,
     // Fields are dropped in this order. The ticket comes last, because it may remove the namespace's entry.
-    _node: OwnedSemaphorePermit,
-    _tenant: OwnedSemaphorePermit,
+    _node: Permit,
+    _tenant: Permit,
     ticket: Ticket,
 }
 
@@ -378,6 +365,15 @@ pub(super) struct Ticket {
 }
 
 impl Ticket {
+    fn memory_queue(&self) -> Result<Arc<Queue>, Rejection> {
+        let mut tenants = self.admission.tenants.lock();
+        let Some(tenant) = tenants.map.get_mut(&self.namespace) else {
+            return Err(Rejection::Draining);
+        };
+        let new = || Arc::new(Queue::new(1));
+        Ok(Arc::clone(tenant.memory_queue.get_or_insert_with(new)))
+    }
+
     fn queue(&self) -> Result<QueueGuard<'_>, Rejection> {
         let admission = &*self.admission;
         let mut tenants = admission.tenants.lock();

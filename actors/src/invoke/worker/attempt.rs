@@ -15,6 +15,7 @@ use super::admission::{Admission, Slot};
 use super::metrics::Metrics;
 use super::rejection::Rejection;
 use super::retry;
+use crate::admission::queue::Waiter;
 use crate::budget::Reservation;
 use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
@@ -50,9 +51,22 @@ impl Request {
         self.http_request.as_ref().filter(|http| http.streams())
     }
 
-    /// Whether it has `stream: true`, and so runs on the node that the client reached.
+    /// Whether it has `stream: true` or a streamed body, and so runs on the node that the client reached.
     pub(crate) fn streams(&self) -> bool {
         self.function.spec.options.stream && self.streaming_client().is_some()
+            || self.streamed_bytes().is_some()
+    }
+
+    /// How much of a streamed body the guest has read.
+    fn streamed_bytes(&self) -> Option<u64> {
+        Some(self.http_request.as_ref()?.body()?.bytes_read())
+    }
+
+    /// Whether another attempt would lack its client, a part of its body, or the chance to respond.
+    fn is_too_late_to_retry(&self) -> bool {
+        self.response_started()
+            || self.client_has_left()
+            || self.streamed_bytes().is_some_and(|bytes| bytes > 0)
     }
 
     fn client_has_left(&self) -> bool {
@@ -123,7 +137,7 @@ impl Request {
             attempt: 1,
             trigger_type: self.trigger,
             caller_wallet: self.principal.wallet().to_owned(),
-            input_size: self.input_size,
+            input_size: self.streamed_bytes().unwrap_or(self.input_size),
             output_size: 0,
             started_at,
             completed_at: Timestamp(started_at.0.saturating_add(micros)),
@@ -165,6 +179,7 @@ pub(super) struct AttemptOutput {
 pub(super) struct Attempts<'a> {
     pub(super) request: &'a Request,
     pub(super) admission: &'a Arc<Admission>,
+    pub(super) waiter: &'a Waiter<'a>,
     pub(super) metrics: &'a Metrics,
     pub(super) account: &'a FunctionAccount,
     /// Receives the partial outcome of a cancelled guest.
@@ -228,9 +243,8 @@ impl Attempts<'_> {
                 }
                 Ok(outcome) => outcome,
             };
-            let is_too_late = || self.request.response_started() || self.request.client_has_left();
             let is_retryable = outcome.result.as_ref().is_err_and(retry::is_retryable);
-            let is_last = number == last || !is_retryable || is_too_late();
+            let is_last = number == last || !is_retryable || self.request.is_too_late_to_retry();
             open.response_status = is_last.then(|| self.request.response_status(&outcome));
             if let Some(error) = self.request.length_error(&outcome) {
                 outcome.logged_failure = Some((InvocationStatus::Error, error));
@@ -257,7 +271,9 @@ impl Attempts<'_> {
         let request = self.request;
         let _span = Span::wait(&request.id, "wait for slot");
         let namespace = &request.function.namespace;
-        self.admission.acquire_slot(namespace, request.memory).await
+        self.admission
+            .acquire_slot(namespace, request.memory, self.waiter)
+            .await
     }
 }
 
@@ -307,7 +323,7 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
                 (InvocationStatus::Error, DISCONNECTED.to_owned())
             }
             Ok(_) => (InvocationStatus::Success, String::new()),
-            Err(error @ GuestError::Timeout { .. }) => {
+            Err(error @ (GuestError::Timeout { .. } | GuestError::LongRequest(_))) => {
                 (InvocationStatus::Timeout, error.to_string())
             }
             Err(error) => (InvocationStatus::Error, error.to_string()),
@@ -398,8 +414,10 @@ impl Drop for OpenAttempt<'_, '_> {
                 let too_long = request
                     .length_error(&partial)
                     .filter(|_| request.client_has_left());
+                // It also drops a 5xx response that the request body caused.
+                let cause = too_long.or_else(|| Some(partial.result.as_ref().err()?.to_string()));
                 let (status, error) =
-                    too_long.map_or((status, error), |it| (InvocationStatus::Error, it));
+                    cause.map_or((status, error), |it| (InvocationStatus::Error, it));
                 // Partial output is discarded.
                 let _ = self.record_outcome(status, error, partial);
             }

@@ -75,6 +75,7 @@ impl Fixture {
         let attempts = Attempts {
             request: &self.request,
             admission: &self.admission,
+            waiter: &Waiter::without_client(),
             metrics: &self.metrics,
             account: &FunctionAccount::default(),
             partial: &self.partial,
@@ -144,6 +145,7 @@ async fn preacquired_slot_is_used_and_released() {
     let attempts = Attempts {
         request: &fixture.request,
         admission: &fixture.admission,
+        waiter: &Waiter::without_client(),
         metrics: &fixture.metrics,
         account: &FunctionAccount::default(),
         partial: &fixture.partial,
@@ -244,7 +246,11 @@ async fn cancellation_in_the_queue_leaves_no_record() {
     let fixture = Fixture::new(0);
     let slot = fixture
         .admission
-        .acquire_slot(&fixture.request.function.namespace, 0)
+        .acquire_slot(
+            &fixture.request.function.namespace,
+            0,
+            &Waiter::without_client(),
+        )
         .await;
     let mut call = Box::pin(fixture.run(|| async { exit(1) }));
     assert!(futures::poll!(&mut call).is_pending());
@@ -261,7 +267,7 @@ async fn backoff_holds_no_slot_and_ends_on_drain() {
     let mut call = Box::pin(fixture.run(|| async { exit(9) }));
     assert!(futures::poll!(&mut call).is_pending());
     let namespace = &fixture.request.function.namespace;
-    assert!(fixture.admission.acquire_slot(namespace, 0).await.is_ok());
+    assert!(fixture.admission.try_acquire_slot(namespace, 0).is_some());
     fixture.admission.close();
     let result = call.await;
     assert!(matches!(

@@ -91,8 +91,9 @@ impl Invoker {
         repeatable: bool,
         reason: Reason,
     ) -> OfferResult {
-        let max_duration =
-            retry::max_duration(&request.function.spec, self.admission.limits().wait);
+        let run_time = self.max_run_time(request);
+        let wait = self.admission.limits().wait;
+        let max_duration = retry::max_duration(&request.function.spec, run_time, wait);
         let offer = Offer {
             request,
             input,

@@ -18,13 +18,13 @@ use super::attempt::{Attempts, Failure, Request};
 use super::bodies::BodyMemory;
 use super::confirm::{CONFIRM_TIMEOUT, Confirmations};
 use super::failures;
-use super::measure::SUSPICIOUS_DURATION;
+use super::measure::{SUSPICIOUS_DURATION, Turn};
 use super::metrics::Metrics;
 use super::modules::Modules;
 use super::rejection::Rejection;
 use super::resolve::{self, Catalog};
 use super::thread::Workers;
-use crate::admission::cpu::{Cpu, FunctionCost, Meter, billed};
+use crate::admission::cpu::{Cpu, FunctionCost, billed};
 use crate::admission::quotas::Quotas;
 use crate::budget::MemoryBudget;
 use crate::errors;
@@ -32,7 +32,7 @@ use crate::instrumentation::journal::Journal;
 use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::{OfferResult, Reason, Router};
 use crate::invoke::{Invoke, InvokeOutput};
-use crate::runtime::{Call, PartialOutcome, Runtime};
+use crate::runtime::{Call, LongRequests, PartialOutcome, Runtime};
 
 /// Everything that invocations use. All threads share it, and nothing in it is locked while a guest runs.
 pub struct Invoker {
@@ -44,6 +44,7 @@ pub struct Invoker {
     pub(crate) cpu: Arc<Cpu>,
     pub(crate) bodies: Arc<BodyMemory>,
     pub(crate) quotas: Quotas,
+    pub(crate) long_requests: Arc<LongRequests>,
     pub(crate) workers: Workers,
     pub(crate) journal: Journal,
     pub(crate) telemetry: Telemetry,
@@ -186,7 +187,7 @@ impl Invoker {
             && self.has_module(&request)
         {
             match Box::pin(self.wait_or_forward(&request, &cost, input, repeatable)).await {
-                ControlFlow::Continue(meter) => turn = Some(meter),
+                ControlFlow::Continue(next) => turn = Some(next),
                 ControlFlow::Break(result) => return result.map_err(for_caller),
             }
         }
@@ -247,13 +248,22 @@ impl Invoker {
         cost: &'a FunctionCost,
         input: Bytes,
         slot: Option<Slot>,
-        mut turn: Option<Box<Meter<'a>>>,
+        turn: Option<Box<Turn<'a>>>,
     ) -> Result<InvokeOutput, ApiError> {
+        let mut meter = None;
+        let waiter = match turn {
+            Some(turn) => {
+                meter = Some(turn.meter);
+                turn.waiter
+            }
+            None => self.waiter(request, cost),
+        };
         let worker = self.workers.here();
         let partial = PartialOutcome::default();
         let attempts = Attempts {
             request,
             admission: &self.admission,
+            waiter: &waiter,
             metrics: &self.metrics,
             account: &cost.account,
             partial: &partial,
@@ -275,11 +285,12 @@ impl Invoker {
                 http_request: request
                     .http_request
                     .clone()
-                    .filter(|http| module.reads_request || http.streams()),
+                    .filter(|http| module.reads_request || http.streams() || http.body().is_some()),
                 input: input.clone(),
                 memory,
                 slow_lane: Arc::clone(&worker.slow_lane),
                 activity: None,
+                long_requests: self.long_requests_for(request).cloned(),
             };
             let mut outcome = if !cost.wants_sample() && !worker.takes_sample() {
                 let guest = pin!(self.runtime.run_cancellable(&module, call, &partial));
@@ -290,16 +301,18 @@ impl Invoker {
                 outcome
             } else {
                 // Boxed, so that the future of a cheap invocation stays small.
-                Box::pin(self.run_measured(request, (cost, turn), &module, call, &partial)).await?
+                Box::pin(self.run_measured(request, (cost, turn), &waiter, &module, call, &partial))
+                    .await?
             };
             failures::respond_to_expected(&mut outcome, request);
             worker.took(outcome.duration);
             Ok(outcome)
         };
-        match attempts
-            .run(slot, |id, memory| attempt(id, memory, turn.take()))
-            .await
-        {
+        let result = attempts
+            .run(slot, |id, memory| attempt(id, memory, meter.take()))
+            .await;
+        waiter.finish();
+        match result {
             Ok(response) => Ok(InvokeOutput {
                 output: response.output,
                 http: response.http,

@@ -14,6 +14,7 @@ use super::invoke::Invoker;
 use super::rejection::Rejection;
 use super::retry;
 use crate::admission::cpu::{FunctionCost, Meter, Shedder, Work};
+use crate::admission::queue::Waiter;
 use crate::instrumentation::telemetry::Span;
 use crate::invoke::InvokeOutput;
 use crate::runtime::{Call, Outcome, PartialOutcome, PreparedModule};
@@ -25,7 +26,22 @@ pub(super) const SUSPICIOUS_DURATION: Duration = Duration::from_millis(2);
 const FIRST_OFFER_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_OFFER_PAUSE: Duration = Duration::from_secs(4);
 
+/// A first attempt that has passed the start queue.
+pub(crate) struct Turn<'a> {
+    pub(super) meter: Box<Meter<'a>>,
+    pub(super) waiter: Waiter<'a>,
+}
+
 impl Invoker {
+    /// The invocation as the queues see it.
+    pub(super) fn waiter<'a>(&'a self, request: &Request, cost: &'a FunctionCost) -> Waiter<'a> {
+        if has_http_client(request) {
+            Waiter::with_client(&cost.patience, &self.cpu.queue_metrics)
+        } else {
+            Waiter::without_client()
+        }
+    }
+
     /// Waits until a first attempt may start here. Meanwhile it is offered to peers again and again: the function's cost
     /// may have become known, or a peer may have joined or loaded the module.
     pub(super) async fn wait_or_forward<'a>(
@@ -34,32 +50,43 @@ impl Invoker {
         cost: &'a FunctionCost,
         input: &Bytes,
         repeatable: bool,
-    ) -> ControlFlow<Result<InvokeOutput, ApiError>, Box<Meter<'a>>> {
+    ) -> ControlFlow<Result<InvokeOutput, ApiError>, Box<Turn<'a>>> {
         let (deadline, on_timeout) = self.cpu_deadline(request);
+        let waiter = self.waiter(request, cost);
         let mut pause = FIRST_OFFER_PAUSE;
-        loop {
+        let next = loop {
             let mut meter = Box::new(Meter::new(&self.cpu.node, cost));
             let wait_span = Span::wait(&request.id, "wait for CPU");
             let faster_peer = async {
                 loop {
                     tokio::time::sleep(pause).await;
                     pause = (pause * 2).min(LONGEST_OFFER_PAUSE);
-                    if self.router.has_faster_peer(request, cost, input.len()) {
+                    // A peer would take a waiter at risk for a new one, and prefer it to those that can still succeed.
+                    if !waiter.is_at_risk()
+                        && self.router.has_faster_peer(request, cost, input.len())
+                    {
                         return;
                     }
                 }
             };
             tokio::select! {
                 biased;
-                () = meter.wait_for_turn() => return ControlFlow::Continue(meter),
+                () = meter.wait_for_turn(&waiter, deadline.into_std()) => break ControlFlow::Continue(meter),
                 () = tokio::time::sleep_until(deadline) => {
-                    return ControlFlow::Break(Err(self.reject(on_timeout, request)));
+                    break ControlFlow::Break(Err(self.reject(on_timeout, request)));
                 }
                 () = faster_peer => drop((meter, wait_span)),
             }
             let offer = self.offer_by_load(request, cost, input, repeatable);
             if let Some(result) = offer.await.ended() {
-                return ControlFlow::Break(result);
+                break ControlFlow::Break(result);
+            }
+        };
+        match next {
+            ControlFlow::Continue(meter) => ControlFlow::Continue(Box::new(Turn { meter, waiter })),
+            ControlFlow::Break(result) => {
+                waiter.finish();
+                ControlFlow::Break(result)
             }
         }
     }
@@ -72,6 +99,7 @@ impl Invoker {
         &'a self,
         request: &Request,
         (cost, turn): (&'a FunctionCost, Option<Box<Meter<'a>>>),
+        waiter: &Waiter<'_>,
         module: &Arc<PreparedModule>,
         mut call: Call,
         partial: &PartialOutcome,
@@ -82,7 +110,8 @@ impl Invoker {
         if must_wait {
             let _span = Span::wait(&call.request_id, "wait for CPU");
             let (deadline, on_timeout) = self.cpu_deadline(request);
-            let turn = tokio::time::timeout_at(deadline, meter.wait_for_turn());
+            let turn = meter.wait_for_turn(waiter, deadline.into_std());
+            let turn = tokio::time::timeout_at(deadline, turn);
             turn.await.map_err(|_| self.reject(on_timeout, request))?;
         }
         call.activity = Some(meter.activity());
@@ -104,8 +133,10 @@ impl Invoker {
     /// Only HTTP invocations are shed. Events have a queue of their own, and a nested invocation belongs to work that
     /// is already half done.
     fn shedder_for(&self, request: &Request) -> Option<&Shedder> {
-        let is_http = request.trigger == Trigger::Http && request.lineage.attempt == 0;
-        self.cpu.shedder.as_ref().filter(|_| is_http)
+        self.cpu
+            .shedder
+            .as_ref()
+            .filter(|_| has_http_client(request))
     }
 
     /// Rejects an invocation when shedding is on and no node could start it soon.
@@ -157,4 +188,9 @@ impl Invoker {
         }
         rejection.error(&request.function.namespace, self.admission.limits())
     }
+}
+
+/// Whether an HTTP client waits for the invocation, here or at the node that forwarded it.
+fn has_http_client(request: &Request) -> bool {
+    request.trigger == Trigger::Http && request.lineage.attempt == 0
 }

@@ -8,6 +8,7 @@ mod confirm;
 mod failures;
 mod forward;
 mod invoke;
+mod long_requests;
 mod measure;
 mod metrics;
 mod modules;
@@ -26,6 +27,7 @@ pub(crate) use bodies::BodyMemoryFull;
 pub use bodies::{Bodies, BodyMemory, Share, UNCOUNTED_BYTES};
 pub(crate) use confirm::Confirmations;
 pub use invoke::Invoker;
+pub(crate) use long_requests::long_request_rules;
 pub(crate) use metrics::Metrics;
 #[cfg(test)]
 pub(crate) use modules::Blobs;

@@ -16,8 +16,10 @@ pub(super) fn is_retryable(error: &GuestError) -> bool {
         GuestError::Exit { .. } => error.expected().is_none(),
         GuestError::Trap(_) | GuestError::Instance(_) => true,
         GuestError::Timeout { .. }
+        | GuestError::LongRequest(_)
         | GuestError::Memory { .. }
         | GuestError::NodeMemory
+        | GuestError::RequestBody(_)
         | GuestError::OutputTooLarge { .. } => false,
     }
 }
@@ -36,10 +38,10 @@ pub(crate) fn backoff_before(spec: &FunctionSpec, retry: u32) -> Duration {
     pause(spec, retry, random())
 }
 
-/// The worst-case duration of an invocation: every attempt uses its full timeout, every backoff has maximum jitter, and
+/// The worst-case duration of an invocation: every attempt lasts for `run_time`, every backoff has maximum jitter, and
 /// every retry queues for `wait`.
-pub(super) fn max_duration(spec: &FunctionSpec, wait: Duration) -> Duration {
-    let attempt = Duration::from_secs(u64::from(spec.timeout_seconds)) + cpu_wait(spec, wait);
+pub(super) fn max_duration(spec: &FunctionSpec, run_time: Duration, wait: Duration) -> Duration {
+    let attempt = run_time + cpu_wait(spec, wait);
     let pauses: Duration = (0..spec.retry_count)
         .map(|retry| pause(spec, retry, 1.0).saturating_add(wait))
         .sum();
@@ -91,7 +93,7 @@ mod tests {
         let wait = Duration::from_secs(3);
         // 3 × 30 s each of run time and CPU wait, backoffs of 4 s and 8 s plus 25 %, two queue waits, and the overhead.
         assert_eq!(
-            max_duration(&spec, wait),
+            max_duration(&spec, Duration::from_secs(30), wait),
             Duration::from_secs(180 + 5 + 10 + 6 + 10)
         );
     }

@@ -17,6 +17,7 @@ use super::attempt::{Attempts, Request};
 use super::invoke::Invoker;
 use super::resolve::seen_by_guest;
 use crate::admission::cpu::billed;
+use crate::admission::queue::Waiter;
 use crate::budget::Reservation;
 use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
@@ -167,6 +168,7 @@ fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Byt
         memory: None,
         slow_lane: Arc::clone(&invoker.workers.here().slow_lane),
         activity: None,
+        long_requests: None,
     }
 }
 
@@ -192,6 +194,7 @@ where
     let attempts = Attempts {
         request,
         admission: &invoker.admission,
+        waiter: &Waiter::without_client(),
         metrics: &invoker.metrics,
         account,
         partial: &partial,

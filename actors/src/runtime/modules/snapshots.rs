@@ -40,6 +40,12 @@ impl Modules {
         };
         self.metrics.snapshots.with_label_values(&[result]).inc();
         module.starts.set(&program.function, start.clone());
+        if matches!(start, Start::Snapshot(..)) {
+            let modules = self.clone();
+            let cid = program.module;
+            // Fails only while the node stops.
+            let _ = tokio::task::spawn_blocking(move || modules.loaded.measure_again(&cid)).await;
+        }
         start
     }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
+use bytes::Bytes;
 use orama_proto::limits::MIB;
 
 use super::{Failed, metrics};
@@ -40,6 +41,16 @@ impl Buffers {
         }
     }
 
+    #[cfg(test)]
+    pub(super) fn unlimited() -> Self {
+        Self {
+            limit_mb: u32::MAX,
+            allowance: AtomicUsize::new(usize::MAX),
+            used: AtomicUsize::new(0),
+            budget: None,
+        }
+    }
+
     /// Updates the limit of the buffers from the size of the guest's linear memory.
     pub(super) fn follow(&self, account: &MemoryAccount) {
         let allowance = (self.limit_mb as usize * MIB).saturating_sub(account.peak);
@@ -67,6 +78,27 @@ impl Buffers {
             bytes,
             _reserved: reserved,
         })
+    }
+}
+
+impl BufferReservation {
+    /// Keeps the reservation until the last copy or slice of `bytes` is dropped.
+    pub(crate) fn attach(self, bytes: Bytes) -> Bytes {
+        Bytes::from_owner(Counted {
+            bytes,
+            _reservation: self,
+        })
+    }
+}
+
+struct Counted {
+    bytes: Bytes,
+    _reservation: BufferReservation,
+}
+
+impl AsRef<[u8]> for Counted {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
     }
 }
 

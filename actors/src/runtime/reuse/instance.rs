@@ -32,6 +32,8 @@ struct Mail {
     is_idle: bool,
     /// Why the host ends the instance.
     stop_reason: Option<Discard>,
+    /// The time limit for which the host ends it.
+    failure: Option<Failure>,
 }
 
 pub(super) struct Reusable {
@@ -85,6 +87,12 @@ impl Reusable {
         invocation_end.map_or(Poll::Pending, Poll::Ready)
     }
 
+    /// Ends the instance because its invocation has reached a time limit.
+    pub(super) fn time_out(&mut self, failure: Failure) -> InvocationEnd {
+        self.mailbox.0.lock().failure = Some(failure);
+        self.stop(Discard::Timeout)
+    }
+
     /// Ends the instance during an invocation.
     pub(super) fn stop(&mut self, reason: Discard) -> InvocationEnd {
         self.mailbox.0.lock().stop_reason = Some(reason);
@@ -118,10 +126,8 @@ impl Drop for Command {
     fn drop(&mut self) {
         let mut mail = self.mailbox.0.lock();
         if !mail.is_idle {
-            let run_result = self.run_result.take().unwrap_or(match mail.stop_reason {
-                Some(Discard::Timeout) => Err(Failure::Timeout),
-                _ => Ok(()),
-            });
+            let stopped = mail.failure.take().map_or(Ok(()), Err);
+            let run_result = self.run_result.take().unwrap_or(stopped);
             let outcome = finish(self.store.data_mut(), run_result.map(|()| None));
             let reason = mail.stop_reason.unwrap_or(match &outcome.result {
                 Err(GuestError::Timeout { .. }) => Discard::Timeout,

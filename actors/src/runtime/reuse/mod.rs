@@ -5,13 +5,13 @@ mod metrics;
 mod pool;
 
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
-
-use tokio::time::timeout;
 
 use super::HttpExchange;
 use super::call::{Call, Outcome, PartialOutcome};
 use super::prepared::PreparedModule;
+use super::time_limit::TimeLimit;
 use instance::Reusable;
 pub(crate) use instance::{Mailbox, next_invocation};
 use metrics::Discard;
@@ -26,7 +26,7 @@ pub(super) async fn run(
     call: Call,
     partial: &PartialOutcome,
 ) -> Outcome {
-    let limit = call.timeout();
+    let limit = TimeLimit::of(&call);
     let memory = call.memory.clone();
     let secrets_version = pool.secrets_version(&call.function.namespace);
     let http = call.http_request.clone().filter(|_| call.is_workers());
@@ -46,11 +46,13 @@ pub(super) async fn run(
         partial: Some(partial),
         http,
     };
-    // This timeout stops a guest that waits for I/O. Epoch interruption stops a CPU-bound guest.
-    let served = timeout(limit, poll_fn(|cx| serving.instance.poll(cx))).await;
+    let served = {
+        let guest = pin!(poll_fn(|cx| serving.instance.poll(cx)));
+        limit.enforce(guest).await
+    };
     serving.partial = None;
     drop(serving);
-    let (outcome, idle_bytes) = served.unwrap_or_else(|_| instance.stop(Discard::Timeout));
+    let (outcome, idle_bytes) = served.unwrap_or_else(|failure| instance.time_out(failure));
     match idle_bytes {
         Ok(bytes) => pool.put(instance, bytes, memory.as_deref()),
         Err(reason) => pool.count(reason),

@@ -2,6 +2,7 @@
 //! OVERVIEW.md.
 
 mod bundle;
+mod cpu_limit;
 mod dispatcher;
 mod env_reads;
 mod stacks;

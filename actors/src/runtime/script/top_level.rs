@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::FunctionName;
-use orama_proto::limits::{KIB, MIB};
+use orama_proto::limits::{KIB, MEMORY_MAX_MB, MIB};
 use wasmtime::{Engine, Instance, Linker, Memory, Module, Store};
 
 use super::super::call::GuestError;
@@ -17,14 +17,19 @@ use super::super::import::Imports;
 use super::super::output::Output;
 use super::super::run::{call, finish, len32, new_store};
 use super::super::snapshot;
+use super::cpu_limit::CpuLimit;
 use super::state::{self, Description};
 use super::{Bundle, DISPATCHER, Dispatcher, EnvReads};
 use crate::budget::Holder;
 
-/// How long reading a script and running its top level may take.
-const TIMEOUT_SECONDS: u32 = 20;
-/// The memory limit of the top level, which also bounds the state's size.
-const MEMORY_MB: u32 = 128;
+const PARSING: CpuLimit = CpuLimit::Parsing(Duration::from_secs(60));
+const TOP_LEVEL: CpuLimit = CpuLimit::TopLevel(Duration::from_secs(20));
+/// The wall time for both together, after which the node counts as too busy.
+const TIMEOUT_SECONDS: u32 = 240;
+/// The memory limit of the top level before release 0.3.2.
+const EARLIER_MEMORY_MAX: usize = 128 * MIB;
+/// The unused memory that an engine adds after the top level, if the limit allows it.
+const SPARE_MEMORY: usize = 512 * KIB;
 /// The memory that is reserved at first. It is enough for most scripts, and grows for the others.
 const USUAL_MEMORY: usize = 8 * MIB;
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(20);
@@ -62,7 +67,8 @@ pub(crate) async fn state_after_top_level(
     anonymous_call.memory = Some(Arc::new(reserved.map_err(|_| ModuleError::NoMemory)?));
     let spec = &mut Arc::make_mut(&mut anonymous_call.function).spec;
     spec.timeout_seconds = TIMEOUT_SECONDS;
-    spec.memory_limit_mb = MEMORY_MB;
+    // Functions with different limits share the state, so each deploy compares its size with the function's limit.
+    spec.memory_limit_mb = MEMORY_MAX_MB;
     let stdout = Stdout::Result(Output::default());
     let guest = Guest::new(anonymous_call, Allocator::None, stdout, Headroom::default());
     let limit = guest.deadline.after;
@@ -74,7 +80,7 @@ pub(crate) async fn state_after_top_level(
     ticks.abort();
     let (memory, handler_flags) = loaded
         .unwrap_or(Err(Failure::Timeout))
-        .map_err(|failure| module_error(finish(store.data_mut(), Err(failure)).result.err()))?;
+        .map_err(|failure| module_error(failure, store.data_mut()))?;
     let description = Description {
         engine: bundle.engine,
         release: bundle.release.clone(),
@@ -90,13 +96,26 @@ pub(crate) async fn state_after_top_level(
             .collect(),
         env_reads: env_reads(store.data()),
     };
-    let memory = memory.data(&store);
+    let memory = within_earlier_limit(memory.data(&store));
     // Reserve two more copies of the memory: for the state module and for its compiled form.
     let copies = store.data().account.keep(2 * memory.len());
     copies.map_err(|_| ModuleError::NoMemory)?;
     let state = state::module(memory, &dispatcher, &description).map_err(unavailable)?;
     // Compile in this process without limits, because the module's only code is our small dispatcher.
     code.engine().precompile_module(&state).map_err(unavailable)
+}
+
+/// Drops spare memory that alone exceeds the earlier limit. A version that was deployed under that limit got none, and
+/// must still fit into its `memory` when its state is created again.
+fn within_earlier_limit(memory: &[u8]) -> &[u8] {
+    let Some(excess) = memory.get(EARLIER_MEMORY_MAX..) else {
+        return memory;
+    };
+    if excess.len() <= SPARE_MEMORY && excess.iter().all(|byte| *byte == 0) {
+        &memory[..EARLIER_MEMORY_MAX]
+    } else {
+        memory
+    }
 }
 
 /// Advances the epoch, because the ticker sleeps while no invocation runs.
@@ -114,6 +133,7 @@ async fn load(
     imports: &Imports,
     store: &mut Store<Guest>,
 ) -> Result<(Memory, u32), Failure> {
+    PARSING.apply(store);
     let dispatcher = Module::new(code.engine(), dispatcher.module());
     let dispatcher = dispatcher.map_err(Failure::Instance)?;
     // Link only the imports that expose no function's data, because all functions with this bundle share the state.
@@ -159,6 +179,7 @@ async fn load(
         reserved.map_err(|stop| Failure::Run(stop.into()))?;
         store.data_mut().stdin = Bytes::copy_from_slice(memory.data(&*store));
     }
+    TOP_LEVEL.apply(store);
     let load = instance.get_typed_func::<(u32, u32), u32>(&mut *store, "orama_load");
     let handler_flags = call(&load.map_err(Failure::Run)?, store, (address, length)).await?;
     store.data_mut().stdin = Bytes::new();
@@ -179,14 +200,20 @@ fn engine_failure(reason: &str) -> Failure {
     Failure::Run(wasmtime::Error::msg(format!("the engine fails: {reason}")))
 }
 
-fn module_error(error: Option<GuestError>) -> ModuleError {
-    ModuleError::Invalid(match error {
+fn module_error(failure: Failure, guest: &mut Guest) -> ModuleError {
+    if let Failure::Run(error) = &failure
+        && let Some(limit) = error.downcast_ref::<CpuLimit>()
+    {
+        return ModuleError::Invalid(limit.to_string());
+    }
+    ModuleError::Invalid(match finish(guest, Err(failure)).result.err() {
         Some(GuestError::NodeMemory) => return ModuleError::NoMemory,
         Some(GuestError::Instance(reason)) => return ModuleError::Unavailable(reason),
         Some(GuestError::Exit { detail, .. }) => format!("the script does not start: {detail}"),
-        Some(GuestError::Timeout { .. }) => {
-            format!("the script's top level has not ended after {TIMEOUT_SECONDS} seconds")
-        }
+        Some(GuestError::Timeout { .. }) => return ModuleError::Busy(TIMEOUT_SECONDS.into()),
+        Some(error @ GuestError::Memory { .. }) => format!(
+            "the script's code and top level need more memory than any function can have on this node: {error}"
+        ),
         Some(error) => format!("the script's top level fails: {error}"),
         None => "the script's engine exits at the top level".to_owned(),
     })
@@ -194,4 +221,21 @@ fn module_error(error: Option<GuestError>) -> ModuleError {
 
 fn unavailable(reason: impl std::fmt::Display) -> ModuleError {
     ModuleError::Unavailable(format!("failed to create the state of a script: {reason}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_spare_memory_above_the_earlier_limit_is_dropped() {
+        let with_spare = EARLIER_MEMORY_MAX + SPARE_MEMORY;
+        let mut memory = vec![0; with_spare + 64 * KIB];
+        assert_eq!(within_earlier_limit(&memory[..MIB]).len(), MIB);
+        assert_eq!(within_earlier_limit(&memory).len(), memory.len());
+        memory.truncate(with_spare);
+        assert_eq!(within_earlier_limit(&memory).len(), EARLIER_MEMORY_MAX);
+        memory[EARLIER_MEMORY_MAX] = 1;
+        assert_eq!(within_earlier_limit(&memory).len(), with_spare);
+    }
 }

@@ -30,7 +30,7 @@ use crate::runtime::import::WASI;
 use crate::runtime::memory::split;
 use crate::runtime::output::{LineStream, Output};
 use crate::runtime::prepared::{Mode, PreparedModule};
-use crate::runtime::warm_memory;
+use crate::runtime::{warm_memory, wasi};
 
 /// The maximum number of ticks of the engine's clock during a run.
 const TICKS_MAX: u64 = 1000;
@@ -413,6 +413,10 @@ fn imports(
                     Ok(0_u32)
                 },
             ),
+            // The linker's version can wait for a streamed body, which a synchronous run does not allow.
+            (true, name @ "fd_read") if until.may_call(name) => {
+                Func::wrap(&mut *store, wasi::read_without_waiting)
+            }
             (true, name) if START_UP.contains(&name) || until.may_call(name) => {
                 match linker.get(&mut *store, WASI, name) {
                     Ok(Extern::Func(function)) => function,
@@ -470,5 +474,6 @@ pub(crate) fn anonymous_call(name: &FunctionName) -> Result<Call, String> {
         memory: None,
         slow_lane: Arc::default(),
         activity: None,
+        long_requests: None,
     })
 }

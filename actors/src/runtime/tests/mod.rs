@@ -2,6 +2,7 @@
 
 mod bursts;
 mod command;
+mod long_requests;
 mod modules;
 mod reactor;
 mod reuse;
@@ -20,7 +21,8 @@ use zeroize::Zeroizing;
 
 use super::import::Imports;
 use super::{
-    Call, Compiler, ImportTable, Outcome, PreparedModule, Runtime, RuntimeOptions, SlowLane,
+    Call, Compiler, ImportTable, ModuleLimits, Outcome, PreparedModule, Runtime, RuntimeOptions,
+    SlowLane,
 };
 use crate::budget::MemoryBudget;
 use crate::database::SqlStore;
@@ -31,6 +33,11 @@ use crate::outbound;
 use crate::platform::HostServices;
 use crate::push::PushSender;
 use crate::secrets::SecretStore;
+
+const MODULE_LIMITS: ModuleLimits = ModuleLimits {
+    bytes: 1 << 30,
+    files: 100,
+};
 
 /// A runtime with a directory of its own.
 pub(crate) struct Node {
@@ -45,19 +52,25 @@ impl Node {
         Self::with(Arc::new(tempfile::tempdir().unwrap()), 256, 100)
     }
 
-    pub(crate) fn with(dir: Arc<tempfile::TempDir>, instances: u32, loaded: usize) -> Self {
-        Self::make(dir, instances, loaded, Arc::<FakeDatabase>::default())
+    /// Has room for this many instances, and for loaded modules with this many compiled files.
+    pub(crate) fn with(dir: Arc<tempfile::TempDir>, instances: u32, files: usize) -> Self {
+        let limits = ModuleLimits {
+            files,
+            ..MODULE_LIMITS
+        };
+        Self::make(dir, instances, limits, Arc::<FakeDatabase>::default())
     }
 
     /// Uses the given databases.
     pub(crate) fn serving(sql: Arc<dyn SqlStore>) -> Self {
-        Self::make(Arc::new(tempfile::tempdir().unwrap()), 256, 100, sql)
+        let dir = Arc::new(tempfile::tempdir().unwrap());
+        Self::make(dir, 256, MODULE_LIMITS, sql)
     }
 
     fn make(
         dir: Arc<tempfile::TempDir>,
         instances: u32,
-        loaded: usize,
+        module_limits: ModuleLimits,
         sql: Arc<dyn SqlStore>,
     ) -> Self {
         let registry = prometheus::Registry::new();
@@ -66,7 +79,7 @@ impl Node {
             compiler: Compiler::InProcess,
             max_instances: instances,
             warm_memory: 256 << 20,
-            max_loaded_modules: loaded,
+            module_limits,
             memory: MemoryBudget::register(1 << 30, &registry).unwrap(),
         };
         Self {
@@ -102,6 +115,12 @@ impl Node {
         self.runtime.run(&module, self.call(input)).await
     }
 
+    fn gauge(&self, name: &str) -> usize {
+        let families = self.registry.gather();
+        let family = families.iter().find(|f| f.name() == name).unwrap();
+        family.get_metric()[0].get_gauge().get_value() as usize
+    }
+
     pub(crate) fn counter(&self, name: &str) -> u64 {
         let families = self.registry.gather();
         let family = families.iter().find(|f| f.name() == name).unwrap();
@@ -129,6 +148,7 @@ pub(crate) fn call(input: &[u8], lane: Arc<SlowLane>) -> Call {
         memory: None,
         slow_lane: lane,
         activity: None,
+        long_requests: None,
     }
 }
 

@@ -1,19 +1,40 @@
-//! Modules are compiled only once.
+//! Modules are compiled only once, and stay loaded within limits.
 
 use std::collections::HashSet;
 use std::fs;
 use std::path::PathBuf;
 
+use orama_proto::gather::Program;
+
 use super::*;
-use crate::runtime::ModuleError;
+use crate::runtime::{ModuleError, Start};
 
 const COMPILED: &str = "orama_runtime_compilations_total";
 const HITS: &str = "orama_runtime_cache_hits_total";
 const DAMAGED: &str = "orama_runtime_cache_damaged_total";
+const EVICTED: &str = "orama_runtime_modules_evicted_total";
+const LOADED: &str = "orama_runtime_modules_loaded";
+const BYTES: &str = "orama_runtime_module_memory_bytes";
+const FILES: &str = "orama_runtime_module_files";
 
 fn echo() -> (ContentId, Bytes) {
     let wasm = Bytes::from(wat::parse_str(ECHO).unwrap());
     (ContentId::of(&wasm), wasm)
+}
+
+/// A script with the smallest possible engine.
+fn script(source: &str) -> String {
+    format!(
+        r#"(module (import "env" "memory" (memory 1))
+            (func (export "orama_alloc") (param i32) (result i32) (i32.const 8))
+            (func (export "orama_load") (param i32 i32) (result i32) (i32.const 0))
+            (func (export "_start"))
+            (@custom "orama.script" "{source}"))"#
+    )
+}
+
+fn id_of(wat: &str) -> ContentId {
+    ContentId::of(&wat::parse_str(wat).unwrap())
 }
 
 fn files(node: &Node, extension: &str) -> Vec<PathBuf> {
@@ -142,7 +163,7 @@ async fn loaded_modules_are_bounded_and_sweep_keeps_listed_ones() {
         .filter(|cid| node.runtime.loaded(cid).is_some())
         .count();
     assert!(loaded <= 1, "{loaded}");
-    assert!(node.counter("orama_runtime_modules_evicted_total") >= 1);
+    assert!(node.counter(EVICTED) >= 1);
     for cid in &cids {
         assert!(node.runtime.load(*cid).await.unwrap().is_some());
     }
@@ -152,21 +173,120 @@ async fn loaded_modules_are_bounded_and_sweep_keeps_listed_ones() {
     assert!(node.runtime.load(cids[1]).await.unwrap().is_none());
 }
 
+/// A distinct module with this much data.
+fn with_data(number: usize, kib: usize) -> String {
+    let data = "x".repeat(kib * 1024);
+    format!(
+        r#"(module (memory (export "memory") 40) (data (i32.const 0) "{number}{data}") (func (export "_start")))"#
+    )
+}
+
+fn node_within(limits: ModuleLimits) -> Node {
+    let dir = Arc::new(tempfile::tempdir().unwrap());
+    Node::make(dir, 16, limits, Arc::<FakeDatabase>::default())
+}
+
+#[tokio::test]
+async fn large_module_evicts_as_many_of_the_oldest_as_it_needs() {
+    // A small module counts as about 65 KiB, and the large one as about 129 KiB.
+    let node = node_within(ModuleLimits {
+        bytes: 300 * 1024,
+        files: 100,
+    });
+    let small = [0, 1, 2, 3].map(|number| with_data(number, 0));
+    for wat in &small {
+        node.prepare(wat).await;
+    }
+    assert_eq!((node.gauge(LOADED), node.counter(EVICTED)), (4, 0));
+
+    node.prepare(&with_data(4, 2048)).await;
+    let is_loaded = small.map(|wat| node.runtime.loaded(&id_of(&wat)).is_some());
+    assert_eq!(is_loaded, [false, false, true, true]);
+    assert_eq!((node.gauge(LOADED), node.counter(EVICTED)), (3, 2));
+}
+
+#[tokio::test]
+async fn snapshots_count_and_a_shared_engine_counts_once() {
+    let node = Node::with(Arc::new(tempfile::tempdir().unwrap()), 16, 4);
+    node.prepare(&script("first")).await;
+    node.prepare(&script("second")).await;
+    assert_eq!((node.gauge(LOADED), node.gauge(FILES)), (2, 3));
+
+    let reactor = r#"(module (memory (export "memory") 1)
+        (global $count (mut i32) (i32.const 0))
+        (func (export "_initialize")
+            (loop $again
+                (global.set $count (i32.add (global.get $count) (i32.const 1)))
+                (br_if $again (i32.lt_u (global.get $count) (i32.const 1000000))))
+            (i32.store (i32.const 8) (global.get $count)))
+        (func (export "handle") (param i32 i32) (result i64) (i64.const 0)))"#;
+    let module = node.prepare(reactor).await;
+    assert_eq!((node.gauge(FILES), node.counter(EVICTED)), (4, 0));
+    let program = Program::from(&FunctionVersion {
+        wasm_cid: id_of(reactor),
+        ..version(FunctionSpec::default())
+    });
+    let wasm = async { Ok(Bytes::from(wat::parse_str(reactor).unwrap())) };
+    let start = node.runtime.take_snapshot(&module, &program, wasm).await;
+    assert!(matches!(start, Start::Snapshot(..)), "{start:?}");
+    assert_eq!((node.gauge(LOADED), node.gauge(FILES)), (2, 4));
+    assert!(node.runtime.loaded(&id_of(&script("first"))).is_none());
+}
+
+#[tokio::test]
+async fn no_order_of_loads_exceeds_the_limits_or_miscounts() {
+    let limits = ModuleLimits {
+        bytes: 300 * 1024,
+        files: 4,
+    };
+    let node = node_within(limits);
+    let sources = [
+        with_data(0, 0),
+        with_data(1, 2048),
+        with_data(2, 1024),
+        script("first"),
+        script("second"),
+    ];
+    for wat in &sources {
+        node.prepare(wat).await;
+    }
+    let cids = sources.each_ref().map(|wat| id_of(wat));
+    // The digits of the numbers are all sequences of three loads.
+    for number in 0..125 {
+        for index in [number % 5, number / 5 % 5, number / 25] {
+            assert!(node.runtime.load(cids[index]).await.unwrap().is_some());
+            assert!(node.runtime.loaded(&cids[index]).is_some());
+            assert!(node.gauge(BYTES) <= limits.bytes && node.gauge(FILES) <= limits.files);
+        }
+    }
+    assert!(node.counter(EVICTED) > 0);
+    node.runtime.erase(HashSet::new()).await.unwrap();
+    assert_eq!([LOADED, BYTES, FILES].map(|name| node.gauge(name)), [0; 3]);
+}
+
+#[tokio::test]
+async fn only_idle_scripts_beyond_the_most_recent_are_unloaded() {
+    let node = Node::new();
+    let sources = [with_data(0, 0), script("a"), script("b"), script("c")];
+    for wat in &sources {
+        node.prepare(wat).await;
+    }
+    let cids = sources.each_ref().map(|wat| id_of(wat));
+    let table = &node.runtime.inner.modules.loaded;
+    for (cid, last_used) in cids.iter().zip([1, 5, 20, 30]) {
+        table.get(cid, last_used).unwrap();
+    }
+    let is_loaded = || cids.map(|cid| table.contains(&cid));
+    table.unload_idle_scripts(10, 1);
+    assert_eq!(is_loaded(), [true, false, true, true]);
+    table.unload_idle_scripts(40, 1);
+    assert_eq!(is_loaded(), [true, false, false, true]);
+}
+
 #[tokio::test]
 async fn only_scripts_in_memory_keep_their_states_on_disk() {
-    let script = |source: &str| {
-        format!(
-            r#"(module (import "env" "memory" (memory 1))
-                (func (export "orama_alloc") (param i32) (result i32) (i32.const 8))
-                (func (export "orama_load") (param i32 i32) (result i32) (i32.const 0))
-                (func (export "_start"))
-                (@custom "orama.script" "{source}"))"#
-        )
-    };
     let sources = [sleeper(1), script("idle"), script("recent")];
-    let cids = sources
-        .each_ref()
-        .map(|wat| ContentId::of(&wat::parse_str(wat).unwrap()));
+    let cids = sources.each_ref().map(|wat| id_of(wat));
     let node = Node::with(Arc::new(tempfile::tempdir().unwrap()), 16, 1);
     for wat in &sources {
         node.prepare(wat).await;

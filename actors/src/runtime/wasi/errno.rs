@@ -5,7 +5,7 @@ pub(crate) struct Errno(pub(crate) u16);
 
 impl Errno {
     pub(crate) const SUCCESS: Self = Self(0);
-    /// There is nothing to read yet.
+    /// There is nothing to read, or no room to write, yet.
     pub(crate) const AGAIN: Self = Self(6);
     /// The descriptor is not open.
     pub(crate) const BADF: Self = Self(8);
@@ -21,6 +21,8 @@ impl Errno {
     pub(crate) const NOTSOCK: Self = Self(57);
     /// The call is not supported.
     pub(crate) const NOTSUP: Self = Self(58);
+    /// The operation takes no more input.
+    pub(crate) const PIPE: Self = Self(64);
     /// A stream has no position.
     pub(crate) const SPIPE: Self = Self(70);
     /// The descriptor lacks the right.

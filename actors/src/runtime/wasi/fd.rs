@@ -4,14 +4,14 @@ use orama_proto::limits::MIB;
 use wasmtime::Caller;
 
 use super::stdio::Stream;
-use super::{Errno, WasiError, to_errno};
+use super::{Errno, WasiError, streamed_stdin, to_errno};
 use crate::runtime::guest::{Guest, Stdout};
-use crate::runtime::import::{Import, import};
+use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
-use crate::runtime::operations;
+use crate::runtime::operations::{self, Closed};
 
 pub(super) const TABLE: &[Import] = &[
-    import!(fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = |c, fd, iovs, n, to| to_errno(self::read(c, fd, iovs, n, to))),
+    import!(async fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = fd_read),
     import!(fd_write(fd: u32, iovs: u32, count: u32, written: u32) -> u32 = |c, fd, iovs, n, to| to_errno(write(c, fd, iovs, n, to))),
     import!(fd_close(fd: u32) -> u32 = |c, fd| to_errno(close(c, fd))),
     import!(fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(fdstat(c, fd, to))),
@@ -21,6 +21,7 @@ pub(super) const TABLE: &[Import] = &[
     import!(fd_prestat_dir_name(fd: u32, path: u32, len: u32) -> u32 = |_, _, _, _| to_errno(no_preopen())),
     import!(fd_seek(fd: u32, offset: u64, whence: u32, position: u32) -> u32 = |c, fd, _, whence, _| to_errno(seek(c, fd, whence))),
     import!(fd_tell(fd: u32, position: u32) -> u32 = |c, fd, _| to_errno(seek(c, fd, 1))),
+    import!(sock_shutdown(fd: u32, how: u32) -> u32 = |c, fd, how| to_errno(shutdown(c, fd, how))),
 ];
 
 /// The flag of a descriptor whose reads fail with `EAGAIN` instead of waiting.
@@ -32,14 +33,14 @@ const IOVS_MAX: u32 = 1024;
 const STDERR_CALL_MAX: usize = MIB;
 
 /// Reads entry `i` of an array of pointers and lengths.
-fn iovec(memory: &GuestMemory<'_>, iovs: u32, i: u32) -> Result<(u32, u32), Fault> {
+pub(super) fn iovec(memory: &GuestMemory<'_>, iovs: u32, i: u32) -> Result<(u32, u32), Fault> {
     // This cannot overflow, because `i` is below `IOVS_MAX`.
     let at = offset(iovs, i * 8)?;
     Ok((memory.u32(at)?, memory.u32(offset(at, 4)?)?))
 }
 
 /// The length of all buffers together. Each must be within the memory.
-fn total(memory: &GuestMemory<'_>, iovs: u32, count: u32) -> Result<usize, Errno> {
+pub(super) fn total(memory: &GuestMemory<'_>, iovs: u32, count: u32) -> Result<usize, Errno> {
     if count > IOVS_MAX {
         return Err(Errno::INVAL);
     }
@@ -72,6 +73,32 @@ fn close(caller: &mut Caller<'_, Guest>, fd: u32) -> Result<(), Errno> {
     } else {
         guest.stdio.close(fd)
     }
+}
+
+async fn fd_read(
+    mut caller: Caller<'_, Guest>,
+    fd: u32,
+    iovs: u32,
+    count: u32,
+    count_ptr: u32,
+) -> HostResult<u32> {
+    let Some(body) = streamed_stdin::body(caller.data(), fd).cloned() else {
+        return read_without_waiting(caller, fd, iovs, count, count_ptr);
+    };
+    // Boxed, so that the future of every other read stays small.
+    let streamed = streamed_stdin::read(&mut caller, body, iovs, count, count_ptr);
+    to_errno(Box::pin(streamed).await)
+}
+
+/// `fd_read` of anything but a streamed body.
+pub(crate) fn read_without_waiting(
+    mut caller: Caller<'_, Guest>,
+    fd: u32,
+    iovs: u32,
+    count: u32,
+    count_ptr: u32,
+) -> HostResult<u32> {
+    to_errno(read(&mut caller, fd, iovs, count, count_ptr))
 }
 
 fn read(
@@ -122,7 +149,9 @@ fn write(
     written: u32,
 ) -> Result<(), WasiError> {
     let (mut memory, guest) = split(caller);
-    let stream = guest.stdio.get(fd)?;
+    let Ok(stream) = guest.stdio.get(fd) else {
+        return Ok(write_input(&mut memory, guest, fd, iovs, count, written)?);
+    };
     if stream == Stream::In {
         return Err(Errno::BADF.into());
     }
@@ -146,6 +175,56 @@ fn write(
         })?,
     };
     Ok(memory.put_u32(written, u32::try_from(transferred).unwrap_or(u32::MAX))?)
+}
+
+/// Writes to the input of an operation, as far as it has room.
+fn write_input(
+    memory: &mut GuestMemory<'_>,
+    guest: &mut Guest,
+    fd: u32,
+    iovs: u32,
+    count: u32,
+    written: u32,
+) -> Result<(), Errno> {
+    if !guest.operations.is_open(fd) {
+        return Err(Errno::BADF);
+    }
+    let total = total(memory, iovs, count)?;
+    memory.check(written, 4)?;
+    operations::update_accounts(guest);
+    guest.restarts_read_session = true;
+    let input = guest.operations.input(fd).ok_or(Errno::PIPE)?;
+    let mut transferred = 0;
+    for i in 0..count {
+        let (ptr, len) = iovec(memory, iovs, i)?;
+        let chunk = memory.read(ptr, len)?;
+        let taken = input.write(chunk).map_err(|Closed| Errno::PIPE)?;
+        transferred += taken;
+        // The reader may be on another thread, and make room before the next buffer.
+        if taken < chunk.len() {
+            break;
+        }
+    }
+    if transferred == 0 && total > 0 {
+        return Err(Errno::AGAIN);
+    }
+    Ok(memory.put_u32(written, u32::try_from(transferred).unwrap_or(u32::MAX))?)
+}
+
+/// Ends the input of an operation. Whether the input was complete shows in the operation's frames.
+fn shutdown(caller: &mut Caller<'_, Guest>, fd: u32, how: u32) -> Result<(), Errno> {
+    const WRITE: u32 = 2;
+    let guest = caller.data();
+    if !guest.operations.is_open(fd) {
+        return guest.stdio.get(fd).and(Err(Errno::NOTSOCK));
+    }
+    if how != WRITE {
+        return Err(Errno::INVAL);
+    }
+    if let Some(input) = guest.operations.input(fd) {
+        input.end();
+    }
+    Ok(())
 }
 
 /// Passes the buffers to `sink`, up to the limit of one call. Returns the number of bytes.
@@ -176,20 +255,27 @@ fn fdstat(caller: &mut Caller<'_, Guest>, fd: u32, out_ptr: u32) -> Result<(), E
     if guest.operations.is_open(fd) {
         // Go's `os.NewFile` hands a descriptor with this flag to its scheduler.
         stat[2] = NONBLOCK;
+    } else if streamed_stdin::body(guest, fd).is_some() {
+        stat[0] = streamed_stdin::SOCKET_STREAM;
+        if *streamed_stdin::is_nonblocking(guest) {
+            stat[2] = NONBLOCK;
+        }
     }
     stat[8..16].copy_from_slice(&rights.to_le_bytes());
     Ok(memory.write(out_ptr, &stat)?)
 }
 
-/// Accepts flags without effect. No read or write ever waits.
+/// Flags affect only a streamed stdin, because no other read or write ever waits.
 fn set_flags(caller: &mut Caller<'_, Guest>, fd: u32, flags: u32) -> Result<(), Errno> {
     const ALL: u32 = 0x1f;
     stream(caller.data(), fd)?;
-    if flags & !ALL == 0 {
-        Ok(())
-    } else {
-        Err(Errno::INVAL)
+    if flags & !ALL != 0 {
+        return Err(Errno::INVAL);
     }
+    if streamed_stdin::body(caller.data(), fd).is_some() {
+        *streamed_stdin::is_nonblocking(caller.data_mut()) = flags & u32::from(NONBLOCK) != 0;
+    }
+    Ok(())
 }
 
 fn filestat(caller: &mut Caller<'_, Guest>, fd: u32, out_ptr: u32) -> Result<(), Errno> {

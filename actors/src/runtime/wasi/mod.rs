@@ -9,6 +9,7 @@ mod fd;
 mod poll;
 mod process;
 mod stdio;
+mod streamed_stdin;
 #[cfg(test)]
 mod tests;
 mod unsupported;
@@ -17,6 +18,7 @@ use super::failure::Stop;
 use super::import::Import;
 use super::memory::Fault;
 pub(crate) use errno::Errno;
+pub(crate) use fd::read_without_waiting;
 pub(crate) use stdio::Stdio;
 
 /// All functions of `wasi_snapshot_preview1`.

@@ -17,8 +17,8 @@ pub(super) const TABLE: &[Import] = &[
     import!(async poll_oneoff(subscriptions: u32, events: u32, count: u32, stored: u32) -> u32 = poll_oneoff),
 ];
 
-/// The maximum number of subscriptions of one call.
-const SUBSCRIPTIONS_MAX: u32 = 1024;
+/// The maximum number of subscriptions of one call: enough to read and write every operation, with stdin and a timer.
+const SUBSCRIPTIONS_MAX: u32 = 2048;
 const SUBSCRIPTION_BYTES: u32 = 48;
 const EVENT_BYTES: u32 = 32;
 const ABSOLUTE: u16 = 1;
@@ -39,6 +39,10 @@ enum Ready {
     After(u64),
     /// When the operation with this descriptor has a frame, or has ended.
     Readable(u32),
+    /// When the input of the operation with this descriptor has room, or is closed.
+    Writable(u32),
+    /// When a streamed stdin has bytes, has ended or has failed.
+    Body,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -66,7 +70,7 @@ async fn poll_oneoff(
         .map(|subscription| match subscription.ready {
             Ready::Now { .. } => 0,
             Ready::After(nanos) => nanos,
-            Ready::Readable(_) => u64::MAX,
+            Ready::Readable(_) | Ready::Writable(_) | Ready::Body => u64::MAX,
         })
         .min()
         .unwrap_or(0);
@@ -86,13 +90,14 @@ async fn poll_oneoff(
 impl Subscription {
     fn descriptor(&self) -> Option<u32> {
         match self.ready {
-            Ready::Readable(descriptor) => Some(descriptor),
+            Ready::Readable(descriptor) | Ready::Writable(descriptor) => Some(descriptor),
+            Ready::Body => Some(0),
             _ => None,
         }
     }
 }
 
-/// Returns whether an operation became readable before `sleep` ended.
+/// Returns whether a descriptor became readable or writable before `sleep` ended.
 async fn wait_for_operations(
     caller: &mut Caller<'_, Guest>,
     subscriptions: &[Subscription],
@@ -101,11 +106,17 @@ async fn wait_for_operations(
     operations::update_accounts(caller.data_mut());
     // This future owns the operations while it waits, so stopping the guest still cancels them.
     let mut open = std::mem::take(&mut caller.data_mut().operations);
+    let body = caller.data().request_body().cloned();
     let mut sleep = std::pin::pin!(sleep);
     let readable_or_timeout = std::future::poll_fn(|cx| {
-        for descriptor in subscriptions.iter().filter_map(Subscription::descriptor) {
-            let operation = open.get(descriptor);
-            if operation.is_none_or(|operation| operation.poll_readable(cx).is_ready()) {
+        for subscription in subscriptions {
+            let polled = match subscription.ready {
+                Ready::Readable(fd) => open.get(fd).map(|operation| operation.poll_readable(cx)),
+                Ready::Writable(fd) => open.get(fd).map(|operation| operation.poll_writable(cx)),
+                Ready::Body => body.as_ref().map(|body| body.poll_readable(cx)),
+                _ => continue,
+            };
+            if polled.is_none_or(|polled| polled.is_ready()) {
                 return Poll::Ready(true);
             }
         }
@@ -154,6 +165,9 @@ fn subscription(memory: &GuestMemory<'_>, guest: &Guest, at: u32) -> Result<Subs
         1 if guest.operations.is_open(memory.u32(field(16)?)?) => {
             Ok(Ready::Readable(memory.u32(field(16)?)?))
         }
+        2 if guest.operations.is_open(memory.u32(field(16)?)?) => {
+            Ok(Ready::Writable(memory.u32(field(16)?)?))
+        }
         1 | 2 => stream(guest, tag, memory.u32(field(16)?)?),
         _ => return Err(Errno::INVAL),
     };
@@ -191,6 +205,7 @@ fn stream(guest: &Guest, tag: u8, fd: u32) -> Result<Ready, Errno> {
         flags,
     };
     match (guest.stdio.get(fd)?, tag) {
+        (Stream::In, 1) if guest.request_body().is_some() => Ok(Ready::Body),
         (Stream::In, 1) => {
             let rest = guest.stdin.len().saturating_sub(guest.stdin_read) as u64;
             Ok(ready(rest, if rest == 0 { HANGUP } else { 0 }))
@@ -223,6 +238,17 @@ fn report(
                 Some(0) => (Errno::SUCCESS, 0, HANGUP),
                 Some(bytes) => (Errno::SUCCESS, bytes as u64, 0),
                 None => continue,
+            },
+            // The next read reports a failure. Go would take an error here for a descriptor that cannot be polled.
+            Ready::Body => match guest.request_body().and_then(|body| body.readable()) {
+                Some(0) => (Errno::SUCCESS, 0, HANGUP),
+                Some(bytes) => (Errno::SUCCESS, bytes as u64, 0),
+                None => continue,
+            },
+            Ready::Writable(fd) => match guest.operations.get(fd).map(|o| o.room()) {
+                Some(Ok(0)) => continue,
+                Some(Ok(bytes)) => (Errno::SUCCESS, bytes as u64, 0),
+                Some(Err(_)) | None => (Errno::SUCCESS, 0, HANGUP),
             },
         };
         let mut event = [0; EVENT_BYTES as usize];

@@ -45,7 +45,6 @@ pub(super) const TABLE: &[Import] = &[
     on!(sock_accept(fd: u32, flags: u32, accepted: u32) => NOTSOCK),
     on!(sock_recv(fd: u32, iovs: u32, count: u32, flags: u32, read: u32, out_flags: u32) => NOTSOCK),
     on!(sock_send(fd: u32, iovs: u32, count: u32, flags: u32, written: u32) => NOTSOCK),
-    on!(sock_shutdown(fd: u32, how: u32) => NOTSOCK),
 ];
 
 fn fail(caller: &mut Caller<'_, Guest>, fd: u32, errno: Errno) -> Result<u32, wasmtime::Error> {

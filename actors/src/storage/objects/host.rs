@@ -1,6 +1,6 @@
-//! The host function behind the KV and R2 bindings. Each request runs as an operation.
+//! The host function behind the KV and R2 bindings, and behind streaming uploads of files. Each request runs as an
+//! operation.
 
-use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
 
@@ -10,7 +10,6 @@ use orama_proto::api::objects::{ObjectInfo, Store};
 use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB};
 use serde::Deserialize;
 use serde_json::json;
-use tokio::sync::mpsc;
 use wasmtime::Caller;
 
 use super::multipart::Complete;
@@ -21,14 +20,17 @@ use crate::hostfn::bytes::{bytes, text};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
-use crate::runtime::operations::{self, BufferReservation, Failed, Frames};
-use crate::storage::{Storage, StorageError};
+use crate::runtime::operations::{self, BufferReservation, Failed, Frames, Input};
+use crate::storage::host::caller as sql_caller;
+use crate::storage::{Storage, StorageError, check_name};
 
 /// The kinds of frames: a JSON result, and bytes of an object.
 const RESULT: u8 = 1;
 const CONTENT: u8 = 2;
 /// Enough for a delete of the most and longest keys.
 const REQUEST_MAX_BYTES: usize = 2 * MIB;
+/// The memory of a request's data besides its bytes, while it waits in the input of a put.
+const DATA_OVERHEAD: usize = 256;
 
 #[derive(Deserialize)]
 #[serde(tag = "op", rename_all = "lowercase")]
@@ -38,26 +40,17 @@ enum Request {
     /// Like `Head`, followed by the value if it is stored inline.
     Get { store: Store, key: String },
     Read { version: String, offset: u64, length: u64 },
-    /// With `stream`, the content follows in `Write` requests.
+    /// With `stream`, the content continues in the operation's input.
     Put { #[serde(flatten)] put: PutObject, #[serde(default)] stream: bool },
-    /// `to` is the descriptor of the put. The result is false if that has ended.
+    /// Stores a file, whose content continues in the operation's input, and has `length` bytes if that is given.
+    File { name: String, length: Option<u64> },
+    /// Appends to the input of the put `to`, as `fd_write` does. The result is false if the put has ended.
     Write { to: u32, #[serde(default)] last: bool },
     Delete { store: Store, keys: Vec<String> },
     List(ListObjects),
     Complete(Complete),
     Abort { store: Store, upload: String },
 }
-
-/// The bytes that came with a request.
-struct Data {
-    bytes: Bytes,
-    is_last: bool,
-    _held: BufferReservation,
-}
-
-/// The invocation's streaming puts, by descriptor.
-#[derive(Default)]
-struct Streams(HashMap<u32, mpsc::Sender<Data>>);
 
 impl From<StorageError> for Failed {
     fn from(error: StorageError) -> Self {
@@ -83,41 +76,61 @@ fn try_start(
 ) -> Result<u32, Failed> {
     let context = CallerContext::from_guest(caller.data());
     let context = context.ok_or_else(|| "KV and R2 are only available in a handler".to_owned())?;
-    let held = operations::hold(caller.data_mut(), request.len as usize + data.len as usize)?;
+    let held = operations::hold(caller.data_mut(), request.len as usize)?;
+    let data_held = operations::hold(caller.data_mut(), data.len as usize + DATA_OVERHEAD)?;
     let request = serde_json::from_str(&text(caller, "the request", request, REQUEST_MAX_BYTES)?);
     let request: Request = request.map_err(|error| format!("invalid request: {error}"))?;
-    let data = Data {
-        bytes: bytes(caller, data, FILE_CALL_MAX_BYTES)?,
-        is_last: matches!(request, Request::Write { last: true, .. }),
-        _held: held,
-    };
+    let data = data_held.attach(bytes(caller, data, FILE_CALL_MAX_BYTES)?);
     let guest = caller.data_mut();
-    let streams = &mut guest.host_state.get_or_default::<Streams>().0;
-    streams.retain(|_, sender| !sender.is_closed());
-    let target = match &request {
-        Request::Write { to, .. } => streams.get(to).cloned(),
-        _ => None,
-    };
-    let is_streaming = matches!(request, Request::Put { stream: true, .. });
-    let (sender, incoming) = is_streaming.then(|| mpsc::channel(1)).unzip();
-    let descriptor = operations::start(guest, |frames| async move {
-        let caller = SqlCaller::new(context.namespace(), &context.request_id);
-        run(&storage, caller, &frames, request, data, target, incoming).await
-    });
-    let streams = &mut guest.host_state.get_or_default::<Streams>().0;
-    streams.extend(sender.map(|sender| (descriptor, sender)));
-    Ok(descriptor)
+    Ok(match request {
+        Request::Put { put, stream: true } => {
+            operations::start_with_input(guest, data, None, |frames, input| async move {
+                let _held = held;
+                let writer = storage.put_object(sql_caller(&context), put)?;
+                let info = put_stream(writer, &frames, input).await?;
+                frames.send(RESULT, json!(info).to_string()).await
+            })
+        }
+        Request::File { name, length } => {
+            operations::start_with_input(guest, data, length, |frames, input| async move {
+                let _held = held;
+                let cid = put_file(&storage, sql_caller(&context), &name, &frames, input).await?;
+                frames.send(RESULT, json!(cid).to_string()).await
+            })
+        }
+        Request::Write { to, last } => write(guest, to, data, last),
+        request => operations::start(guest, |frames| async move {
+            let _held = held;
+            run(&storage, sql_caller(&context), &frames, request, data).await
+        }),
+    })
 }
 
-/// Runs a request. `target` is the put that a write feeds, and `incoming` is the content of a streaming put.
+/// Appends to the input of the operation `to`. The result is true once that has taken the bytes.
+fn write(guest: &mut Guest, to: u32, data: Bytes, is_last: bool) -> u32 {
+    let taken = guest.operations.input(to).map(|input| {
+        let taken = input.push(data);
+        if is_last {
+            input.end();
+        }
+        taken
+    });
+    operations::start(guest, |frames| async move {
+        let is_taken = match taken {
+            Some(taken) => taken.await.is_ok(),
+            None => false,
+        };
+        frames.send(RESULT, json!(is_taken).to_string()).await
+    })
+}
+
+/// Runs a request that came with all of its data.
 async fn run(
     storage: &Storage,
     caller: SqlCaller<'_>,
     frames: &Frames,
     request: Request,
-    data: Data,
-    target: Option<mpsc::Sender<Data>>,
-    incoming: Option<mpsc::Receiver<Data>>,
+    data: Bytes,
 ) -> Result<(), Failed> {
     let mut slot = frames.slot().await;
     let with_value = matches!(request, Request::Get { .. });
@@ -145,20 +158,11 @@ async fn run(
         }
         Request::Put { put, .. } => {
             let mut writer = storage.put_object(caller, put)?;
-            if let Some(incoming) = incoming {
-                drop(slot.take());
-                json!(put_stream(writer, frames, incoming).await?)
-            } else {
-                writer.write(data.bytes).await?;
-                json!(writer.finish().await?)
-            }
+            writer.write(data).await?;
+            json!(writer.finish().await?)
         }
-        Request::Write { .. } => {
-            drop(slot.take());
-            match target {
-                Some(put) => json!(put.send(data).await.is_ok()),
-                None => json!(false),
-            }
+        Request::File { .. } | Request::Write { .. } => {
+            return Err(Failed("internal error".into()));
         }
         Request::Delete { store, keys } => {
             storage.delete_objects(caller, &store, &keys).await?;
@@ -179,22 +183,45 @@ async fn run(
     }
 }
 
-/// A slow stream must not occupy one of the node's upload slots, so the function's memory limits their number.
+/// Counts the buffers of a file of which `size` bytes are written. A slow stream must not occupy one of the node's
+/// upload slots, so the function's memory limits the number of streams instead.
+fn hold_buffers(frames: &Frames, size: u64) -> Result<BufferReservation, Failed> {
+    frames.hold((size as usize).clamp(MIB / 2, 2 * MIB))
+}
+
 async fn put_stream(
     mut writer: ObjectWriter<'_>,
     frames: &Frames,
-    mut incoming: mpsc::Receiver<Data>,
+    mut input: Input,
 ) -> Result<Option<ObjectInfo>, Failed> {
     let mut buffers = None;
-    while let Some(data) = incoming.recv().await {
-        let size = writer.size as usize + data.bytes.len();
+    while let Some(bytes) = input.try_next().await? {
         drop(buffers.take());
-        buffers = Some(frames.hold(size.clamp(MIB / 2, 2 * MIB))?);
-        writer.write(data.bytes).await?;
-        if data.is_last {
-            let _slot = frames.slot().await;
-            return Ok(writer.finish().await?);
-        }
+        buffers = Some(hold_buffers(frames, writer.size + bytes.len() as u64)?);
+        writer.write(bytes).await?;
     }
-    Err(Failed("the content ended early".into()))
+    let _slot = frames.slot().await;
+    Ok(writer.finish().await?)
+}
+
+/// Stores a file, and returns its content id.
+async fn put_file(
+    storage: &Storage,
+    caller: SqlCaller<'_>,
+    name: &str,
+    frames: &Frames,
+    mut input: Input,
+) -> Result<String, Failed> {
+    check_name(name)?;
+    let mut buffers = hold_buffers(frames, 0)?;
+    let slot = frames.slot().await;
+    let mut upload = storage.begin_without_slot(caller, input.length()).await?;
+    drop(slot);
+    while let Some(bytes) = input.try_next().await? {
+        drop(buffers);
+        buffers = hold_buffers(frames, upload.writer.bytes() + bytes.len() as u64)?;
+        upload.write(bytes).await?;
+    }
+    let _slot = frames.slot().await;
+    Ok(upload.finish(caller, name, true).await?.cid)
 }

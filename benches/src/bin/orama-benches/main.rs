@@ -18,6 +18,8 @@ mod large_sockets;
 mod limits;
 mod log_engine;
 mod logins;
+mod long_responses;
+mod modules;
 mod overhead;
 mod pages;
 mod pubsub;
@@ -26,6 +28,7 @@ mod scaling;
 mod shop;
 mod sql;
 mod storage;
+mod uploads;
 mod websockets;
 mod workflows;
 
@@ -79,8 +82,11 @@ const BY_NAME: &[Benchmark] = &[
     }),
     ("languages", || Box::pin(languages::section())),
     ("javascript/many", || Box::pin(javascript::many_scripts())),
+    ("modules/wasm", || Box::pin(modules::wasm())),
+    ("modules/javascript", || Box::pin(modules::javascript())),
     ("request", || Box::pin(request::section())),
     ("fetch", || Box::pin(fetch::section())),
+    ("uploads", || Box::pin(uploads::section())),
     ("logins", || Box::pin(logins::section())),
     ("websockets", || Box::pin(websockets::section())),
     (
@@ -107,10 +113,15 @@ const BY_NAME: &[Benchmark] = &[
         "scaling/overload",
         || Box::pin(scaling::overload::section()),
     ),
+    ("overload/one", || Box::pin(scaling::goodput::one_node())),
+    ("overload/three", || {
+        Box::pin(scaling::goodput::three_nodes())
+    }),
     ("scaling/connections", || {
         Box::pin(scaling::connections::section())
     }),
     ("large/database", || Box::pin(large_database::section())),
+    ("long_responses", || Box::pin(long_responses::section())),
     ("log_engine", || Box::pin(log_engine::section())),
     (
         "invocation/older",

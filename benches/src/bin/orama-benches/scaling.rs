@@ -5,6 +5,7 @@
 //! one cluster size and one CPU time, and `SCALING_PERCENT` sets its quota in percent of a core.
 
 pub(crate) mod connections;
+pub(crate) mod goodput;
 mod limited_cluster;
 pub(crate) mod older;
 pub(crate) mod overload;

@@ -20,8 +20,8 @@ use crate::{Declined, Incoming, Lane, Service};
 
 /// Extra outbox capacity for `Busy` responses.
 const REJECTION_HEADROOM: usize = 64;
-/// The upper limit for a caller's timeout.
-const DEADLINE_MAX: Duration = Duration::from_secs(3600);
+/// The upper limit for a caller's timeout. Each attempt of a forwarded long request may last a day.
+const DEADLINE_MAX: Duration = Duration::from_secs(7 * 24 * 3600);
 
 type HandlerFuture = crate::BoxFuture<'static, Result<Bytes, Declined>>;
 

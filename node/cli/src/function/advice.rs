@@ -26,16 +26,30 @@ pub(super) async fn on_conflict<T>(
     result
 }
 
-/// Suggests an upgrade, if a deploy is invalid for a gateway that is older than this CLI.
-pub(super) async fn on_invalid_deploy<T>(client: &Client, mut result: Result<T>) -> Result<T> {
+/// Suggests an upgrade, if a deploy is invalid for a gateway that is older than this CLI. `needed` is the release that
+/// the deploy's settings need.
+pub(super) async fn on_invalid_deploy<T>(
+    client: &Client,
+    needed: Release,
+    mut result: Result<T>,
+) -> Result<T> {
     let own = env!("CARGO_PKG_VERSION");
     if let Err(CliError::Api(failure)) = &mut result
         && failure.status == 400
         && let Some(gateway) = gateway_version(client).await
         && Release::from_version(&gateway) < Release::from_version(own)
     {
+        // Wrangler projects get these keys by default, so their authors may not know them.
+        let remedy = if needed == Release::STREAMING_REQUESTS
+            && Release::from_version(&gateway) < needed
+        {
+            "upgrade it, or set `stream_request: false` and `long_requests: false` in function.yaml (a Wrangler \
+             project also needs `wrangler: true` there)"
+        } else {
+            "if the function uses a newer feature, upgrade it"
+        };
         failure.advice = Some(format!(
-            "the cluster ({}) is older than this CLI ({own}); if the function uses a newer feature, upgrade it",
+            "the cluster ({}) is older than this CLI ({own}); {remedy}",
             printable(&gateway)
         ));
     }

@@ -11,6 +11,7 @@ use orama_proto::api::{
 };
 use orama_proto::function::FunctionInfo;
 use orama_proto::manifest::FILE_NAME;
+use orama_proto::topology::Release;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 use serde::de::DeserializeOwned;
@@ -151,7 +152,10 @@ pub(super) async fn publish(
 
 async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -> Result<Response> {
     let sending = client.post_within(&["deployments"], request, DEPLOY_TIMEOUT);
-    let mut result = sending.await;
+    let releases = request.functions.iter();
+    let needed = releases.map(|function| function.metadata.options().since());
+    let needed = needed.fold(Release::OLDEST, Release::max);
+    let mut result = advice::on_invalid_deploy(client, needed, sending.await).await;
     if let Err(CliError::Api(failure)) = &mut result {
         // CI must be able to tell a rejected canary from an aborted one, which exits with 1.
         failure.of_deploy = canary;
@@ -251,7 +255,8 @@ async fn store<T: DeserializeOwned>(
             .header(CONTENT_TYPE, kind)
             .timeout(DEPLOY_TIMEOUT)
             .body(content.clone());
-        match advice::on_invalid_deploy(client, client.send(request).await).await {
+        let stored = client.send(request).await;
+        match advice::on_invalid_deploy(client, Release::OLDEST, stored).await {
             Err(CliError::Api(failure)) => {
                 let pause = retry_delay(app, failure, attempts)?;
                 tokio::time::sleep(pause).await;

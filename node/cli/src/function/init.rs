@@ -121,9 +121,10 @@ const GO: Template = Template {
     sdk: sdk_files!("go/fn":
         "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
-        "invoke.go" "json.go" "memory.go" "memory_go.go" "memory_tinygo.go"
+        "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go"
+        "internal/input/stream_wasip1.go" "invoke.go" "json.go" "memory.go" "memory_go.go" "memory_tinygo.go"
         "messages.go" "payload.go" "people.go" "prepare.go" "push.go" "request.go" "rows.go" "sockets.go"
-        "sockets_wasm.go" "storage.go" "values.go" "web/web.go" "workflow.go"),
+        "sockets_wasm.go" "storage.go" "storage_wasm.go" "values.go" "web/web.go" "workflow.go"),
     descriptions: &[
         ("function.go", "the handler"),
         (YAML.0, "its settings"),
@@ -140,10 +141,10 @@ const RUST: Template = Template {
         (".gitignore", "*.wasm\n/target/\n"),
     ],
     sdk: sdk_files!("rust/orama-fn":
-        "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/durable.rs"
-        "src/error.rs" "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/lib.rs" "src/messages.rs"
-        "src/node.rs" "src/request.rs" "src/sockets.rs" "src/storage.rs" "src/streaming.rs" "src/typed.rs"
-        "src/workflow.rs"),
+        "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/descriptor.rs"
+        "src/durable.rs" "src/error.rs" "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/lib.rs"
+        "src/messages.rs" "src/node.rs" "src/request.rs" "src/sockets.rs" "src/storage.rs" "src/streaming.rs"
+        "src/typed.rs" "src/workflow.rs"),
     descriptions: &[
         ("src/main.rs", "the handler"),
         (YAML.0, "its settings"),

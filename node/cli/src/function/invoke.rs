@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use orama_proto::Timestamp;
 use orama_proto::api::events::{InvocationAccepted, InvocationState, ResultsDeleted};
-use orama_proto::limits::{
-    INVOKE_BODY_LARGEST_BYTES, RETRY_BACKOFF_MAX_SECS, RETRY_MAX, TIMEOUT_MAX_SECS,
-};
+use orama_proto::limits::INVOKE_BODY_LARGEST_BYTES;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 
@@ -18,10 +16,8 @@ use super::super::input::input;
 use super::super::output::short_time;
 use super::parse_versioned_name;
 
-/// Covers all attempts at the maximum function timeout plus backoff, so that the gateway times out first.
-const INVOKE_TIMEOUT: Duration = Duration::from_secs(
-    (TIMEOUT_MAX_SECS * (RETRY_MAX + 1) + RETRY_BACKOFF_MAX_SECS * RETRY_MAX) as u64 + 60,
-);
+/// Longer than the largest `--max-request-duration`, so that the gateway times out first.
+const INVOKE_TIMEOUT: Duration = Duration::from_secs(25 * 3600);
 
 /// The pause between two requests for the status of a call.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

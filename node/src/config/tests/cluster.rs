@@ -20,7 +20,8 @@ fn without_a_cluster_secret_there_is_no_mesh() {
     assert_eq!(config.settings.data_groups, 4);
     assert_eq!(config.settings.replace_after, Duration::from_secs(300));
     assert_eq!(config.settings.database_max_bytes, 1 << 30);
-    assert_eq!(config.settings.body_max_bytes, 10 << 20);
+    assert_eq!(config.settings.buffered_body_max_bytes(), 10 << 20);
+    assert_eq!(config.settings.streamed_body_max_bytes(), 100 << 20);
     assert_eq!(config.settings.body_memory_bytes, 256 << 20);
     for (name, value, origin) in [
         (

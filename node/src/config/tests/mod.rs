@@ -252,7 +252,7 @@ fn invalid_value_errors_name_their_source() {
         assert!(problem(&with(&[(name, "366d")]), "").contains("must be 0, or a"));
     }
     for (name, invalid) in [
-        ("body_max_bytes", "129MiB"),
+        ("body_max_bytes", "1025GiB"),
         ("body_max_bytes", "ten"),
         ("body_memory_bytes", "512KiB"),
         // Less than the largest body.

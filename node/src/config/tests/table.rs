@@ -85,7 +85,17 @@ fn library_defaults_match_the_settings_table() {
     assert_eq!(settings.cache_memory, cluster.live_bytes);
     assert_eq!(settings.database_history_max_age, history.max_age);
     assert_eq!(settings.database_history_max_bytes, history.max_bytes);
-    assert_eq!(settings.body_max_bytes, limits::INVOKE_BODY_MAX_BYTES);
+    assert_eq!(settings.body_memory_bytes, limits::BODY_MEMORY_BYTES);
+}
+
+#[test]
+fn body_limit_applies_to_both_kinds_of_body_but_a_buffered_one_stays_bounded() {
+    for (size, buffered, streamed) in [("2MiB", 2 << 20, 2 << 20), ("2GiB", 128 << 20, 2 << 30)] {
+        let flags = with(&[("body_max_bytes", size)]);
+        let settings = Config::for_node(&flags, &environment).unwrap().settings;
+        assert_eq!(settings.buffered_body_max_bytes(), buffered);
+        assert_eq!(settings.streamed_body_max_bytes(), streamed);
+    }
 }
 
 #[test]

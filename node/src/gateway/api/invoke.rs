@@ -20,7 +20,7 @@ use orama_proto::api::events::InvokeOptions;
 use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
-use orama_proto::{ApiError, Namespace, RequestId, Timestamp};
+use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
 use super::outcome::Tracker;
@@ -34,6 +34,7 @@ use crate::gateway::headers::{
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::routes::RouteKind;
+use crate::gateway::upload::{self, Held};
 use crate::gateway::{body, request_head, respond};
 
 /// Response headers that the platform sets and functions cannot override.
@@ -206,10 +207,24 @@ impl Api {
         }
         // Yields so that actix can buffer the body. A small body can then be read without starting a timer.
         yield_to_ready_tasks().await;
-        let (input, share) = call.read_counted(self.body_max_bytes, bodies).await?;
-        // The canary may have been aborted during the upload.
-        let running = canary.and_then(|it| canary::still_running(&self.platform, it));
-        let resolved = canary.filter(|_| running.is_some()).or(resolved);
+        let streaming_version = admitted
+            .as_ref()
+            .filter(|_| queue_options.is_none())
+            .and_then(|admitted| self.streaming_version(call, canary, admitted));
+        let (input, held) = if streaming_version.is_some() {
+            Box::pin(upload::begin(call, self.streamed_body_max_bytes, &bodies)).await?
+        } else {
+            let read = call.read_counted(self.body_max_bytes, bodies).await;
+            let (input, share) = read.map_err(|error| self.name_body_settings(error))?;
+            (input, Held::Memory(share))
+        };
+        let pinned = match held {
+            // A version that is deployed meanwhile might not be able to read a stream.
+            Held::Upload(_) => streaming_version,
+            // The canary may have been aborted during the upload.
+            Held::Memory(_) => canary.and_then(|it| canary::still_running(&self.platform, it)),
+        };
+        let resolved = pinned.as_deref().or(resolved);
         let is_streaming = resolved.is_some_and(|resolved| resolved.spec.options.stream);
         let request = if is_streaming
             || resolved.is_none_or(|resolved| self.platform.invoker().reads_request(resolved))
@@ -223,7 +238,7 @@ impl Api {
             namespace,
             name: function.name,
             version: function.version,
-            canary: running,
+            canary: pinned.clone(),
             principal: Arc::clone(&call.principal),
             trigger: Trigger::Http,
             lineage: Lineage::default(),
@@ -244,14 +259,23 @@ impl Api {
         let compatibility = resolved.map(|resolved| resolved.spec.options.compatibility);
         if let Some(tracker) = tracker {
             tracker.invoked();
+            if let Held::Upload(upload) = &held {
+                tracker.body = Some(Arc::clone(&upload.body));
+            }
         }
         if is_streaming || compatibility == Some(Compatibility::Workers) {
             let keeps_length = resolved.is_some_and(|resolved| resolved.spec.options.wrangler);
             return self
-                .invoke_streaming(invoke, request, share, is_head, keeps_length, tracker)
+                .invoke_streaming(invoke, request, held, is_head, keeps_length, tracker)
                 .await;
         }
-        invoke.http_request = request.map(HttpExchange::new);
+        invoke.http_request = match &held {
+            Held::Upload(upload) => {
+                let body = Arc::clone(&upload.body);
+                Some(HttpExchange::with(request, Some(body), false))
+            }
+            Held::Memory(_) => request.map(HttpExchange::new),
+        };
         let output = self.platform.invoker().invoke(invoke).await?;
         // Yields to batch responses, but only after an invocation of under 1 ms. Otherwise batching gains little, and
         // the response would wait behind other long invocations.
@@ -259,6 +283,36 @@ impl Api {
             yield_to_ready_tasks().await;
         }
         completed(output, &call.request_id, is_head)
+    }
+
+    /// The version that runs, if it has `stream_request: true` and the body may be large.
+    fn streaming_version(
+        &self,
+        call: &Call,
+        canary: Option<&FunctionVersion>,
+        admitted: &Arc<FunctionVersion>,
+    ) -> Option<Arc<FunctionVersion>> {
+        if body::expected(call.request.headers(), usize::MAX) <= upload::BUFFERED_MAX_BYTES {
+            return None;
+        }
+        let running = canary.and_then(|it| canary::still_running(&self.platform, it));
+        let version = running.unwrap_or_else(|| Arc::clone(admitted));
+        version.spec.options.stream_request.then_some(version)
+    }
+
+    /// Adds to the 413 of a buffered body how the limit is raised.
+    fn name_body_settings(&self, mut error: ApiError) -> ApiError {
+        if error.code != ErrorCode::PayloadTooLarge {
+            return error;
+        }
+        error.message += "; the node's --body-max-bytes sets it";
+        if self.streamed_body_max_bytes > self.body_max_bytes {
+            error.message += &format!(
+                ", and a synchronous invocation of a function with `stream_request: true` may have {}",
+                body::size(self.streamed_body_max_bytes)
+            );
+        }
+        error
     }
 
     /// Checks that the caller may invoke a function, and counts the request against its rate limit.

@@ -73,6 +73,7 @@ pub(crate) struct Api {
     uploads: BodyMemory,
     /// The largest body of an invocation.
     body_max_bytes: usize,
+    streamed_body_max_bytes: usize,
     sockets: Arc<Sockets>,
     sign_in: Arc<SignIn>,
 }
@@ -91,6 +92,7 @@ impl Api {
             health,
             uploads,
             body_max_bytes: options.body_max_bytes,
+            streamed_body_max_bytes: options.streamed_body_max_bytes,
             sockets: Arc::clone(sockets),
             sign_in: Arc::clone(&options.sign_in),
         }

@@ -1,10 +1,11 @@
 //! Follows a request during a canary to its end, and counts it once, however it ends.
 
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_actors::Platform;
 use orama_actors::reports::stats::{CanaryId, RequestOutcome};
-use orama_actors::runtime::StreamEnd;
+use orama_actors::runtime::{RequestBody, StreamEnd};
 use orama_proto::ApiError;
 use orama_proto::http::HttpHead;
 
@@ -31,6 +32,8 @@ pub(super) struct Tracker {
     /// What is counted if the request ends now. `None` while it says nothing about the version.
     outcome: Option<RequestOutcome>,
     pub(super) waits: Waits,
+    /// The request body, if it is streamed.
+    pub(super) body: Option<Arc<RequestBody>>,
 }
 
 impl Tracker {
@@ -42,6 +45,7 @@ impl Tracker {
             latency: None,
             outcome: None,
             waits: Waits::default(),
+            body: None,
         })
     }
 
@@ -90,6 +94,12 @@ impl Drop for Tracker {
         let Some(outcome) = self.outcome else {
             return;
         };
+        // An upload that fails or breaks off says nothing about the version.
+        if let Some(body) = &self.body
+            && (body.guest_error().is_some() || outcome.is_abandoned && !body.is_complete())
+        {
+            return;
+        }
         let client = &self.client;
         client.platform.statistics().count_canary_request(
             client.canary.clone(),

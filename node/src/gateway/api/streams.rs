@@ -13,7 +13,7 @@ use bytes::Bytes;
 use futures::future::LocalBoxFuture;
 use futures::{FutureExt, stream};
 use orama_actors::Platform;
-use orama_actors::invoke::{Invoke, InvokeOutput, Share, stream_length};
+use orama_actors::invoke::{Invoke, InvokeOutput, stream_length};
 use orama_actors::runtime::{HttpExchange, ResponsePart, StreamEnd};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace};
@@ -24,6 +24,7 @@ use super::{Api, HttpResult};
 use crate::gateway::background;
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::download::set;
+use crate::gateway::upload::{Held, Upload};
 
 /// Tells nginx to forward each chunk without buffering.
 const X_ACCEL_BUFFERING: HeaderName = HeaderName::from_static("x-accel-buffering");
@@ -39,6 +40,8 @@ struct Client {
     tenant: Option<(Platform, Namespace)>,
     /// Counts a streaming response during a canary.
     tracker: Option<Box<Tracker>>,
+    /// A streamed request body, which the function can read until the response has ended.
+    _upload: Option<Upload>,
 }
 
 impl Drop for Client {
@@ -166,12 +169,17 @@ impl Api {
         &self,
         mut invoke: Invoke,
         request: Option<Arc<str>>,
-        share: Option<Share>,
+        held: Held,
         is_head: bool,
         keeps_length: bool,
         tracker: &mut Option<Box<Tracker>>,
     ) -> HttpResult {
-        let http = HttpExchange::streaming(request);
+        let (share, upload) = match held {
+            Held::Memory(share) => (share, None),
+            Held::Upload(upload) => (None, Some(upload)),
+        };
+        let body = upload.as_ref().map(|upload| Arc::clone(&upload.body));
+        let http = HttpExchange::with(request, body, true);
         invoke.http_request = Some(Arc::clone(&http));
         let platform = self.platform.clone();
         let request_id = invoke.request_id.clone();
@@ -179,6 +187,7 @@ impl Api {
         let mut client = Client {
             http,
             tracker: None,
+            _upload: upload,
             tenant: is_tenant.then(|| (platform.clone(), invoke.namespace.clone())),
             invocation: Some(Box::pin(async move {
                 let _share = share;
@@ -196,6 +205,14 @@ impl Api {
         let node = client.http.peer();
         let node = node.unwrap_or_else(|| self.platform.invoker().node_name());
         let part = client.http.next().await;
+        if let ResponsePart::Head(head)
+        | ResponsePart::Whole {
+            head: Some(head), ..
+        } = &part
+            && let Some(error) = client.http.error_in_place_of(head.status)
+        {
+            return Err(error);
+        }
         match part {
             ResponsePart::Whole {
                 head,

@@ -33,7 +33,7 @@ pub async fn top_level_errors_and_io_fail_the_deploy(tenant: &Tenant) {
     }
     for (source, words) in [
         ("await new Promise(() => {})", "nothing is left to settle"),
-        ("new Uint8Array(200e6)", "memory limit exceeded (128 MB)"),
+        ("new Uint8Array(300e6)", "memory limit exceeded (256 MB)"),
     ] {
         let rejected = tenant
             .try_deploy(Deploy::new("top", &guests::script(source)))

@@ -23,7 +23,7 @@ use crate::invoke::router::peers::ConnectedPeer;
 use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Modules, Workers};
 use crate::invoke::{BodyMemory, Invoke, InvokeOutput};
 use crate::platform::HostServices;
-use crate::runtime::{Compiler, Runtime, RuntimeOptions};
+use crate::runtime::{Compiler, LongRequests, ModuleLimits, Runtime, RuntimeOptions};
 
 pub(super) struct Node {
     pub(super) id: NodeId,
@@ -66,7 +66,10 @@ impl Node {
             compiled_dir: dir.path().join("compiled"),
             compiler: Compiler::InProcess,
             max_instances: 16,
-            max_loaded_modules: 16,
+            module_limits: ModuleLimits {
+                bytes: 1 << 30,
+                files: 1_000,
+            },
             warm_memory: 16 << 20,
             memory: Arc::clone(&memory),
         };
@@ -109,6 +112,8 @@ impl Node {
             admission: Admission::new(limits, memory, Arc::clone(&metrics)),
             cpu,
             quotas: crate::admission::quotas::Quotas::default(),
+            long_requests: LongRequests::new(Duration::from_secs(3600), |_| true, &registry)
+                .unwrap(),
             workers: Workers::new(),
             telemetry: crate::instrumentation::telemetry::Telemetry::default(),
             journal,

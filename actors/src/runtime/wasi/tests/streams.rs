@@ -1,6 +1,7 @@
 //! The standard streams as descriptors.
 
 use super::*;
+use crate::runtime::{HttpExchange, RequestBody};
 
 #[tokio::test]
 async fn fd_read_fills_buffers_and_checks_bounds() {
@@ -145,4 +146,68 @@ async fn standard_streams_behave_like_pipes() {
     assert_eq!(h.call("fd_close", &[1]).await, Errno::BADF);
     assert_eq!(h.call("fd_write", &[1, 0, 0, 64]).await, Errno::BADF);
     assert_eq!(h.call("fd_write", &[2, 0, 0, 64]).await, OK);
+}
+
+/// A guest whose stdin is a streamed body.
+async fn streamed(beginning: &[u8]) -> (Harness, Arc<RequestBody>) {
+    let mut h = Harness::new(b"").await;
+    let body = RequestBody::new(beginning.to_vec());
+    let http = HttpExchange::with(None, Some(Arc::clone(&body)), false);
+    h.store.data_mut().http_request = Some(http);
+    h.put_u32s(0, &[100, 3, 200, 4]);
+    (h, body)
+}
+
+#[tokio::test]
+async fn blocking_read_of_a_streamed_body_fills_its_buffers_or_stops_the_guest() {
+    let (mut h, body) = streamed(b"he").await;
+    assert_eq!(h.call("fd_fdstat_get", &[0, 300]).await, OK);
+    assert_eq!(h.bytes(300, 3), [6, 0, 0]);
+    let client = async {
+        for part in [b"llo", b" wo"] {
+            tokio::task::yield_now().await;
+            body.write(part).await;
+        }
+    };
+    let (errno, ()) = tokio::join!(h.call("fd_read", &[0, 0, 2, 64]), client);
+    assert_eq!((errno, h.u32(64)), (OK, 7));
+    assert_eq!([h.bytes(100, 3), h.bytes(200, 4)].concat(), b"hello w");
+
+    let client = async {
+        tokio::task::yield_now().await;
+        body.close();
+    };
+    let (result, ()) = tokio::join!(h.try_call("fd_read", &[0, 0, 2, 64]), client);
+    assert_eq!(result, Err(Stop::RequestBody));
+}
+
+#[tokio::test]
+async fn nonblocking_read_of_a_streamed_body_tells_a_failure_from_the_end() {
+    for is_complete in [true, false] {
+        let (mut h, body) = streamed(b"he").await;
+        assert_eq!(h.call("fd_fdstat_set_flags", &[0, 4]).await, OK);
+        assert_eq!(h.call("fd_fdstat_get", &[0, 300]).await, OK);
+        assert_eq!(h.bytes(300, 3), [6, 0, 4]);
+        assert_eq!(h.call("fd_read", &[0, 0, 2, 64]).await, OK);
+        assert_eq!(h.u32(64), 2);
+        assert_eq!(h.call("fd_read", &[0, 0, 2, 64]).await, Errno::AGAIN);
+
+        // A subscription to reading descriptor 0.
+        h.put(408, &[1]);
+        let client = async {
+            tokio::task::yield_now().await;
+            if is_complete {
+                body.end(Ok(()));
+            }
+            body.close();
+        };
+        let (errno, ()) = tokio::join!(h.call("poll_oneoff", &[400, 500, 1, 64]), client);
+        assert_eq!((errno, h.u32(64), h.bytes(508, 2)), (OK, 1, vec![0, 0]));
+        let errno = h.call("fd_read", &[0, 0, 2, 64]).await;
+        if is_complete {
+            assert_eq!((errno, h.u32(64)), (OK, 0));
+        } else {
+            assert_eq!(errno, Errno::IO);
+        }
+    }
 }

@@ -104,6 +104,8 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
         "own_cors": true,
         "own_paths": true,
         "client_ip_header": true,
+        "stream_request": true,
+        "long_requests": !sets_timeout(overrides, environment),
         "private_versions": !settings.preview_urls,
         "asset_routing": assets::routing(config)?,
         "d1_database": d1::name(config)?,
@@ -126,6 +128,22 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
     }
     manifest.stage = config.environment.clone().or(manifest.stage);
     Ok(manifest)
+}
+
+/// Whether the text of a function.yaml has a `timeout`, at its top level or in the environment's stage.
+fn sets_timeout(overrides: &str, environment: Option<&str>) -> bool {
+    // The manifest's parser reports a syntax error.
+    let keys = yaml::read_mapping(overrides).unwrap_or_default();
+    let stage = match (keys.get("stages"), environment) {
+        (Some(Yaml::Mapping(stages)), Some(name)) => stages.get(name),
+        _ => None,
+    };
+    let in_stage = match stage {
+        Some(Yaml::Mapping(stage)) => stage.get("timeout"),
+        _ => None,
+    };
+    let timeout = in_stage.or(keys.get("timeout"));
+    timeout.is_some_and(|value| *value != Yaml::Nothing)
 }
 
 /// States the settings that a Worker was deployed with, since no file shows them.

@@ -124,6 +124,28 @@ fn old_versions_are_private_without_preview_urls() {
 }
 
 #[test]
+fn requests_stream_and_are_long_unless_function_yaml_says_otherwise() {
+    // The timeout that a consumer gets by default is not an explicit one.
+    let text = "name = 'a'\nqueues.consumers = [{ queue = 'jobs' }]";
+    let dir = directory(&[("wrangler.toml", text)]);
+    let config = Config::find(dir.path(), None).unwrap().unwrap();
+    for (overrides, streams, is_long) in [
+        ("", true, true),
+        ("memory: 256", true, true),
+        ("timeout: 30", true, false),
+        ("timeout: 30\nlong_requests: true", true, true),
+        ("stages: {live: {timeout: 30}}", true, false),
+        ("stages: {test: {timeout: 30}}", true, true),
+        ("stream_request: false\nlong_requests: false", false, false),
+    ] {
+        let manifest = manifest(&config, overrides, Some("live")).unwrap();
+        let options = &manifest.spec.options;
+        assert_eq!(options.stream_request, streams, "{overrides}");
+        assert_eq!(options.long_requests, is_long, "{overrides}");
+    }
+}
+
+#[test]
 fn a_worker_without_a_wrangler_file_is_told_what_to_write() {
     let worker = "export default { fetch() {} }";
     for (file, expected) in [

@@ -1,17 +1,16 @@
-//! Tests of pub/sub triggers, cron schedules, asynchronous invocations and nested calls.
+//! Topic triggers and cron schedules, with retries and dead letters.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::Bytes;
-use orama_actors::database::SqlCaller;
 use orama_actors::events::DeadLetterPage;
 use orama_proto::api::events::{DeadLetter, DeadLetterChoice};
 use orama_proto::function::{FunctionSpec, KnownOptions};
 use orama_proto::invocation::{InvocationStatus, Principal, Trigger};
-use orama_proto::sql::{OpKind, SqlOp, SqlOutcome};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{RequestId, Topic};
 
+use super::start_node;
 use crate::support::{ECHO, EXIT, Node, Settings, function, ns, run_in_actix_system};
 
 /// Publishes a message on the topic `round`, whatever its input is.
@@ -22,24 +21,6 @@ const PUBLISHER: &str = r#"(module
   (func (export "_start")
     (if (i32.ne (call $publish (i32.const 16) (i32.const 5) (i32.const 32) (i32.const 14)) (i32.const 1))
       (then unreachable))))"#;
-
-/// Calls the function `echo` with its own input, and writes the result.
-const CALLER: &str = r#"(module
-  (import "wasi_snapshot_preview1" "fd_read" (func $read (param i32 i32 i32 i32) (result i32)))
-  (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
-  (import "env" "function_invoke" (func $invoke (param i32 i32 i32 i32) (result i64)))
-  (memory (export "memory") 4)
-  (data (i32.const 512) "echo")
-  (func (export "malloc") (param i32) (result i32) (i32.const 65536))
-  (func (export "_start") (local $result i64)
-    (i32.store (i32.const 0) (i32.const 1024))
-    (i32.store (i32.const 4) (i32.const 4096))
-    (drop (call $read (i32.const 0) (i32.const 0) (i32.const 1) (i32.const 8)))
-    (local.set $result
-      (call $invoke (i32.const 512) (i32.const 4) (i32.const 1024) (i32.load (i32.const 8))))
-    (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $result) (i64.const 32))))
-    (i32.store (i32.const 4) (i32.wrap_i64 (local.get $result)))
-    (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
 
 /// Adds a row and publishes its number on the topic `rows` in one transaction, and writes the result. The
 /// statement is its input.
@@ -59,20 +40,6 @@ const EXEC_AND_PUBLISH: &str = r#"(module
     (i32.store (i32.const 0) (i32.wrap_i64 (i64.shr_u (local.get $result) (i64.const 32))))
     (i32.store (i32.const 4) (i32.wrap_i64 (local.get $result)))
     (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
-
-async fn start_node(settings: &Settings) -> (tempfile::TempDir, Node) {
-    let dir = tempfile::tempdir().unwrap();
-    let node = Node::start(dir.path(), settings).await;
-    let request = RequestId::random();
-    let namespace = ns("tenant");
-    let created = node
-        .platform
-        .admin()
-        .create_namespace(&request, &namespace)
-        .await;
-    created.unwrap();
-    (dir, node)
-}
 
 async fn add_topic_trigger(node: &Node, name: &str, topic: &str) -> String {
     let source = TriggerSource::Topic(topic.into());
@@ -274,65 +241,6 @@ fn failed_event_is_retried_and_then_becomes_a_dead_letter() {
 }
 
 #[test]
-fn nested_and_async_calls_work_with_a_single_slot() {
-    run_in_actix_system(async {
-        // With a single slot, a nested call that needed its own slot would wait forever.
-        let settings = Settings {
-            max_running: 1,
-            per_namespace: 1,
-            ..Settings::default()
-        };
-        let (_dir, node) = start_node(&settings).await;
-        let internal = FunctionSpec {
-            is_internal: true,
-            ..FunctionSpec::default()
-        };
-        node.deploy("tenant", "echo", ECHO, internal).await;
-        node.deploy("tenant", "caller", CALLER, FunctionSpec::default())
-            .await;
-        let completed = node.call("tenant", "caller", Principal::Admin, b"hi").await;
-        assert_eq!(completed.unwrap().output, "hi");
-        let logs = node.logs("tenant", "echo").await;
-        assert_eq!(logs[0].trigger_type, Trigger::Function);
-
-        let invoke = node.invoke("tenant", "caller", Principal::Admin, b"later");
-        let id = node
-            .platform
-            .events()
-            .invocations()
-            .invoke(node.platform.invoker(), invoke, &Default::default())
-            .await
-            .unwrap()
-            .invocation_id;
-        let state = loop {
-            let state = node
-                .platform
-                .events()
-                .invocations()
-                .state(&ns("tenant"), &id)
-                .await
-                .unwrap();
-            match state.status.as_str() {
-                "pending" => tokio::time::sleep(Duration::from_millis(5)).await,
-                _ => break state,
-            }
-        };
-        assert_eq!(
-            (state.status.as_str(), state.output.as_deref()),
-            ("success", Some("later"))
-        );
-        let unknown = node
-            .platform
-            .events()
-            .invocations()
-            .state(&ns("tenant"), "none")
-            .await;
-        assert_eq!(unknown.unwrap_err().code.status(), 404);
-        node.stop().await;
-    });
-}
-
-#[test]
 fn exec_and_publish_is_atomic() {
     run_in_actix_system(async {
         let (_dir, node) = start_node(&Settings::default()).await;
@@ -423,143 +331,6 @@ fn schedule_runs_once_per_tick() {
             .await
             .unwrap();
         assert!(listed[0].next_run_at.is_some() && listed[0].missed == Some(0));
-        node.stop().await;
-    });
-}
-
-/// Runs a statement on the platform's own tables, and returns how many rows it changed.
-async fn execute_as_platform(node: &Node, sql: &str) -> u64 {
-    let namespace = ns("tenant");
-    let request_id = RequestId::random();
-    let caller = SqlCaller::new(&namespace, &request_id);
-    let op = SqlOp {
-        kind: OpKind::Own,
-        sql: sql.into(),
-        args: Vec::new(),
-    };
-    let deadline = Instant::now() + Duration::from_secs(10);
-    let written = node
-        .platform
-        .sql()
-        .execute(caller, vec![op], deadline)
-        .await;
-    match written.unwrap().outcome {
-        SqlOutcome::Committed(done) => done[0].rows_affected,
-        other => unreachable!("{other:?}"),
-    }
-}
-
-#[test]
-fn results_expire_without_further_invocations() {
-    run_in_actix_system(async {
-        let settings = Settings::default();
-        let (dir, node) = start_node(&settings).await;
-        node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
-            .await;
-        let invoke = node.invoke("tenant", "echo", Principal::Admin, b"recent");
-        let events = node.platform.events().clone();
-        let options = Default::default();
-        let queued = events
-            .invocations()
-            .invoke(node.platform.invoker(), invoke, &options);
-        let recent = queued.await.unwrap().invocation_id;
-        drop(events);
-        // These are more rows than one transaction deletes.
-        let old = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500) \
-            INSERT INTO _orama_calls (id, function, version, status, at) SELECT i, 'gone', 0, 'success', 7 FROM n";
-        assert_eq!(execute_as_platform(&node, old).await, 1500);
-        node.stop().await;
-
-        let node = Node::start(dir.path(), &settings).await;
-        while execute_as_platform(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-
-        // The periodic sweep also covers a paused namespace.
-        node.platform.admin().pause(&ns("tenant")).await.unwrap();
-        let events = node.platform.events();
-        let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
-        for _ in 0..2 {
-            assert_eq!(execute_as_platform(&node, old).await, 1500);
-            let deadline = Instant::now() + Duration::from_secs(60);
-            while execute_as_platform(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
-                assert!(Instant::now() < deadline, "expired results stay");
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        }
-        sweep.abort();
-        assert!(
-            node.platform
-                .events()
-                .invocations()
-                .state(&ns("tenant"), &recent)
-                .await
-                .is_ok()
-        );
-        node.stop().await;
-    });
-}
-
-#[test]
-fn finished_runs_and_ids_expire_and_only_used_versions_stay_pinned() {
-    run_in_actix_system(async {
-        let (_dir, node) = start_node(&Settings::default()).await;
-        let events = node.platform.events();
-        let tenant = ns("tenant");
-        // Each run fails at once, because the function is not a workflow.
-        for id in ["old", "recent", "current"] {
-            node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
-                .await;
-            let invoke = node.invoke("tenant", "echo", Principal::Admin, b"");
-            let started = events
-                .workflows()
-                .start_run(node.platform.invoker(), &invoke, Some(id));
-            started.await.unwrap();
-            while events
-                .workflows()
-                .run_details(&tenant, id)
-                .await
-                .unwrap()
-                .run
-                .error
-                .is_none()
-            {
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-        }
-        let ids = "INSERT INTO _orama_invocation_ids VALUES ('echo', 'old', 'e', 7), ('echo', 'new', 'e', 9e15)";
-        assert_eq!(execute_as_platform(&node, ids).await, 2);
-        let expire = "UPDATE _orama_runs SET ended_at = 7 WHERE run <> 'recent'";
-        assert_eq!(execute_as_platform(&node, expire).await, 2);
-
-        let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
-        let pinned = || -> Vec<u64> {
-            let pins = node.platform.cluster().meta().pinned_versions(&tenant);
-            pins.into_iter().map(|(_, version)| version).collect()
-        };
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while pinned() != [2, 3] {
-            assert!(Instant::now() < deadline, "pinned: {:?}", pinned());
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
-        sweep.abort();
-        assert_eq!(
-            execute_as_platform(&node, "DELETE FROM _orama_invocation_ids").await,
-            1
-        );
-        assert!(
-            events
-                .workflows()
-                .run_details(&tenant, "old")
-                .await
-                .is_err()
-        );
-        let recent = events
-            .workflows()
-            .run_details(&tenant, "recent")
-            .await
-            .unwrap();
-        assert_eq!(recent.input.to_string(), "{}");
         node.stop().await;
     });
 }

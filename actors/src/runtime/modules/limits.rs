@@ -1,0 +1,126 @@
+//! What loaded modules cost, and how much of that a node can afford.
+//!
+//! Machine code and data images are clean pages of a mapped file, which the kernel drops when it needs memory.
+//! Unloading a module would not free them, so only the memory that the kernel cannot reclaim is counted.
+
+use std::ops::{AddAssign, SubAssign};
+
+use orama_proto::limits::KIB;
+use rustix::process::{Resource, getrlimit};
+use wasmtime::Module;
+
+use crate::runtime::engine;
+use crate::runtime::prepared::PreparedModule;
+
+/// The heap and page tables of the smallest module.
+const FILE_BYTES: usize = 64 * KIB;
+/// Metadata is about 1 % of a compiled file, and grows when it is decoded onto the heap.
+const FILE_SIZE_DIVISOR: usize = 32;
+/// Modules get the open file limit divided by this. The rest is for databases, clients, peers and blobs.
+const FILE_LIMIT_DIVISOR: usize = 4;
+/// A mapped file is split into its code and the parts before and after that.
+const MAPPINGS_PER_FILE: usize = 3;
+/// Mappings for threads, heaps and databases.
+const OTHER_MAPPINGS: usize = 4_096;
+/// The files that may be mapped although a full instance pool would leave no room. It is rarely full.
+const MAPPED_FILES_MIN: usize = 1_024;
+/// The kernel's default for `vm.max_map_count`.
+const DEFAULT_MAPPINGS_MAX: usize = 65_530;
+
+/// The limits of all loaded modules together. The module that was loaded last stays, even if it exceeds them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct ModuleLimits {
+    /// The memory that the kernel cannot reclaim.
+    pub bytes: usize,
+    /// The compiled files of modules, snapshots and script engines. Each is open and mapped.
+    pub files: usize,
+}
+
+impl ModuleLimits {
+    /// Allows as many files as this process can open and map beside a pool of `max_instances`.
+    pub fn for_process(bytes: usize, max_instances: u32) -> Self {
+        let open_files = getrlimit(Resource::Nofile).current;
+        let open_files = open_files.and_then(|limit| usize::try_from(limit).ok());
+        let mappings = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok();
+        let mappings = mappings.and_then(|text| text.trim().parse().ok());
+        let files = files_max(
+            open_files.unwrap_or(usize::MAX),
+            mappings.unwrap_or(DEFAULT_MAPPINGS_MAX),
+            max_instances,
+        );
+        Self { bytes, files }
+    }
+
+    /// How many of the smallest modules fit.
+    pub(crate) fn modules(self) -> usize {
+        self.files.min(self.bytes / FILE_BYTES)
+    }
+}
+
+fn files_max(open_files: usize, mappings: usize, max_instances: u32) -> usize {
+    let free_mappings = mappings.saturating_sub(engine::mappings(max_instances) + OTHER_MAPPINGS);
+    let mapped = (free_mappings / MAPPINGS_PER_FILE).max(MAPPED_FILES_MIN);
+    mapped.min(open_files / FILE_LIMIT_DIVISOR)
+}
+
+/// The estimated use of [`ModuleLimits`].
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Footprint {
+    pub(super) bytes: usize,
+    pub(super) files: usize,
+}
+
+impl Footprint {
+    pub(super) fn of_file(module: &Module) -> Self {
+        let image = module.image_range();
+        let file_size = image.end.addr() - image.start.addr();
+        Self {
+            bytes: FILE_BYTES + file_size / FILE_SIZE_DIVISOR,
+            files: 1,
+        }
+    }
+
+    /// A module with its snapshots. A script's engine is shared, and not included.
+    pub(super) fn of_module(module: &PreparedModule) -> Self {
+        let mut total = Self::of_file(module.pre.module());
+        for snapshot in module.starts.snapshots() {
+            total += Self::of_file(snapshot.pre.module());
+        }
+        total
+    }
+
+    pub(super) fn fits(self, limits: ModuleLimits) -> bool {
+        self.bytes <= limits.bytes && self.files <= limits.files
+    }
+}
+
+impl AddAssign for Footprint {
+    fn add_assign(&mut self, other: Self) {
+        self.bytes += other.bytes;
+        self.files += other.files;
+    }
+}
+
+impl SubAssign for Footprint {
+    fn sub_assign(&mut self, other: Self) {
+        self.bytes -= other.bytes;
+        self.files -= other.files;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The pool of a node with the default `--max-running`.
+    const INSTANCES: u32 = 4_096;
+
+    #[test]
+    fn files_follow_the_scarcer_of_descriptors_and_mappings() {
+        assert_eq!(files_max(1_024, DEFAULT_MAPPINGS_MAX, INSTANCES), 256);
+        assert_eq!(files_max(524_288, DEFAULT_MAPPINGS_MAX, INSTANCES), 8_190);
+        assert_eq!(files_max(524_288, 1_048_576, INSTANCES), 131_072);
+        let large_pool = files_max(usize::MAX, DEFAULT_MAPPINGS_MAX, 3 * INSTANCES);
+        assert_eq!(large_pool, MAPPED_FILES_MIN);
+    }
+}

@@ -1,0 +1,149 @@
+//! The expiry of results, workflow runs and invocation ids.
+
+use std::time::{Duration, Instant};
+
+use orama_actors::database::SqlCaller;
+use orama_proto::RequestId;
+use orama_proto::function::FunctionSpec;
+use orama_proto::invocation::Principal;
+use orama_proto::sql::{OpKind, SqlOp, SqlOutcome};
+
+use super::start_node;
+use crate::support::{ECHO, Node, Settings, ns, run_in_actix_system};
+
+/// Runs a statement on the platform's own tables, and returns how many rows it changed.
+async fn execute_as_platform(node: &Node, sql: &str) -> u64 {
+    let namespace = ns("tenant");
+    let request_id = RequestId::random();
+    let caller = SqlCaller::new(&namespace, &request_id);
+    let op = SqlOp {
+        kind: OpKind::Own,
+        sql: sql.into(),
+        args: Vec::new(),
+    };
+    let deadline = Instant::now() + Duration::from_secs(10);
+    let written = node
+        .platform
+        .sql()
+        .execute(caller, vec![op], deadline)
+        .await;
+    match written.unwrap().outcome {
+        SqlOutcome::Committed(done) => done[0].rows_affected,
+        other => unreachable!("{other:?}"),
+    }
+}
+
+#[test]
+fn results_expire_without_further_invocations() {
+    run_in_actix_system(async {
+        let settings = Settings::default();
+        let (dir, node) = start_node(&settings).await;
+        node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
+            .await;
+        let invoke = node.invoke("tenant", "echo", Principal::Admin, b"recent");
+        let events = node.platform.events().clone();
+        let options = Default::default();
+        let queued = events
+            .invocations()
+            .invoke(node.platform.invoker(), invoke, &options);
+        let recent = queued.await.unwrap().invocation_id;
+        drop(events);
+        // These are more rows than one transaction deletes.
+        let old = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 1500) \
+            INSERT INTO _orama_calls (id, function, version, status, at) SELECT i, 'gone', 0, 'success', 7 FROM n";
+        assert_eq!(execute_as_platform(&node, old).await, 1500);
+        node.stop().await;
+
+        let node = Node::start(dir.path(), &settings).await;
+        while execute_as_platform(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+
+        // The periodic sweep also covers a paused namespace.
+        node.platform.admin().pause(&ns("tenant")).await.unwrap();
+        let events = node.platform.events();
+        let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
+        for _ in 0..2 {
+            assert_eq!(execute_as_platform(&node, old).await, 1500);
+            let deadline = Instant::now() + Duration::from_secs(60);
+            while execute_as_platform(&node, "UPDATE _orama_calls SET version = 0").await > 1 {
+                assert!(Instant::now() < deadline, "expired results stay");
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+        sweep.abort();
+        assert!(
+            node.platform
+                .events()
+                .invocations()
+                .state(&ns("tenant"), &recent)
+                .await
+                .is_ok()
+        );
+        node.stop().await;
+    });
+}
+
+#[test]
+fn finished_runs_and_ids_expire_and_only_used_versions_stay_pinned() {
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
+        let events = node.platform.events();
+        let tenant = ns("tenant");
+        // Each run fails at once, because the function is not a workflow.
+        for id in ["old", "recent", "current"] {
+            node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
+                .await;
+            let invoke = node.invoke("tenant", "echo", Principal::Admin, b"");
+            let started = events
+                .workflows()
+                .start_run(node.platform.invoker(), &invoke, Some(id));
+            started.await.unwrap();
+            while events
+                .workflows()
+                .run_details(&tenant, id)
+                .await
+                .unwrap()
+                .run
+                .error
+                .is_none()
+            {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+            }
+        }
+        let ids = "INSERT INTO _orama_invocation_ids VALUES ('echo', 'old', 'e', 7), ('echo', 'new', 'e', 9e15)";
+        assert_eq!(execute_as_platform(&node, ids).await, 2);
+        let expire = "UPDATE _orama_runs SET ended_at = 7 WHERE run <> 'recent'";
+        assert_eq!(execute_as_platform(&node, expire).await, 2);
+
+        let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
+        let pinned = || -> Vec<u64> {
+            let pins = node.platform.cluster().meta().pinned_versions(&tenant);
+            pins.into_iter().map(|(_, version)| version).collect()
+        };
+        let deadline = Instant::now() + Duration::from_secs(60);
+        while pinned() != [2, 3] {
+            assert!(Instant::now() < deadline, "pinned: {:?}", pinned());
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        sweep.abort();
+        assert_eq!(
+            execute_as_platform(&node, "DELETE FROM _orama_invocation_ids").await,
+            1
+        );
+        assert!(
+            events
+                .workflows()
+                .run_details(&tenant, "old")
+                .await
+                .is_err()
+        );
+        let recent = events
+            .workflows()
+            .run_details(&tenant, "recent")
+            .await
+            .unwrap();
+        assert_eq!(recent.input.to_string(), "{}");
+        node.stop().await;
+    });
+}

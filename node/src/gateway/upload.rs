@@ -1,0 +1,205 @@
+//! Passes a large request body to its function while it arrives, for functions with `stream_request: true`.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use actix_web::dev::Payload;
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt};
+use orama_actors::invoke::{Bodies, Share};
+use orama_actors::runtime::RequestBody;
+use orama_proto::ApiError;
+use orama_proto::limits::MIB;
+use tokio::time::{timeout, timeout_at};
+
+use super::body::{self, Chunks, MIN_BYTES_PER_SEC, READ_TIMEOUT};
+use super::connection::{ActiveRequest, UnfinishedBody};
+use super::pipeline::Call;
+
+/// A body up to this size is buffered, so that its invocation can be forwarded and retried.
+pub(super) const BUFFERED_MAX_BYTES: usize = MIB;
+/// How long a body of unknown length is buffered before its function starts.
+const BUFFERING_TIME: Duration = Duration::from_millis(250);
+/// The memory of a stream: the guest's buffer, and about as much in actix.
+const STREAM_BYTES: usize = 2 * RequestBody::UNREAD_MAX_BYTES;
+
+/// What an invocation holds for its request body.
+pub(super) enum Held {
+    /// The memory of a buffered body.
+    Memory(Option<Share>),
+    Upload(Upload),
+}
+
+/// A streamed body. Drop it when the response has ended: the rest of the body is then discarded.
+pub(super) struct Upload {
+    pub(super) body: Arc<RequestBody>,
+}
+
+impl Drop for Upload {
+    fn drop(&mut self) {
+        self.body.close();
+    }
+}
+
+/// Starts to stream a body, unless it has no declared length and turns out to be small. Returns the input, which is
+/// empty for a streamed body.
+///
+/// # Errors
+/// 413 naming the limit, 400 when the body breaks off, 503 when other bodies take all the memory.
+pub(super) async fn begin(
+    call: &mut Call,
+    limit: usize,
+    bodies: &Bodies<'_>,
+) -> Result<(Bytes, Held), ApiError> {
+    let length = body::content_length(call.request.headers());
+    let mut share = None;
+    let mut beginning = Vec::new();
+    let has_ended = async {
+        match length {
+            Some(length) if length > limit => return Err(too_large(limit)),
+            Some(_) => {}
+            None => {
+                if buffer(&mut call.body, limit, bodies, &mut beginning, &mut share).await? {
+                    return Ok(true);
+                }
+            }
+        }
+        let reserved = bodies.extend(&mut share, STREAM_BYTES).await;
+        reserved.map(|()| false)
+    };
+    let result = match has_ended.await {
+        Ok(true) => return Ok((beginning.into(), Held::Memory(share))),
+        Ok(false) => Ok(()),
+        Err(error) => Err(error),
+    };
+    let mut payload = std::mem::replace(&mut call.body, Payload::None);
+    let unfinished = UnfinishedBody::of(&call.request);
+    if let Err(error) = result {
+        actix_web::rt::spawn(discard(payload, unfinished));
+        return Err(error);
+    }
+    let received = beginning.len();
+    let body = RequestBody::new(beginning);
+    let upload = Upload {
+        body: Arc::clone(&body),
+    };
+    // Bytes that arrive after the head of the response still belong to this request's namespace.
+    let active_request = ActiveRequest::begin(&call.request);
+    actix_web::rt::spawn(async move {
+        tokio::select! {
+            biased;
+            () = body.finished() => {}
+            end = pump(&mut payload, &body, received, limit) => body.end(end.map_err(Into::into)),
+        }
+        drop(active_request);
+        let release_memory = async {
+            body.finished().await;
+            drop(share);
+        };
+        if body.is_complete() {
+            unfinished.end();
+            release_memory.await;
+        } else {
+            release_memory.await;
+            discard(payload, unfinished).await;
+        }
+    });
+    Ok((Bytes::new(), Held::Upload(upload)))
+}
+
+/// Reads the beginning of a body of unknown length. Returns whether that was all of it.
+async fn buffer(
+    chunks: &mut impl Chunks,
+    limit: usize,
+    bodies: &Bodies<'_>,
+    buffer: &mut Vec<u8>,
+    share: &mut Option<Share>,
+) -> Result<bool, ApiError> {
+    let deadline = tokio::time::Instant::now() + BUFFERING_TIME;
+    while buffer.len() <= BUFFERED_MAX_BYTES {
+        let chunk = match timeout_at(deadline, chunks.next()).await {
+            Ok(Some(chunk)) => chunk.map_err(|error| body::broken(&error))?,
+            Ok(None) => return Ok(true),
+            Err(_) => break,
+        };
+        let length = buffer.len() + chunk.len();
+        if length > limit {
+            return Err(too_large(limit));
+        }
+        if length > buffer.capacity() {
+            let capacity = (2 * length).min(BUFFERED_MAX_BYTES).max(length);
+            bodies.extend(share, capacity).await?;
+            buffer.reserve_exact(capacity - buffer.len());
+        }
+        buffer.extend_from_slice(&chunk);
+    }
+    Ok(false)
+}
+
+/// Copies the rest of a body, of which `received` bytes have arrived, as fast as the guest reads it.
+async fn pump(
+    chunks: &mut impl Chunks,
+    body: &RequestBody,
+    mut received: usize,
+    limit: usize,
+) -> Result<(), ApiError> {
+    let mut waited = Duration::ZERO;
+    loop {
+        let started = Instant::now();
+        let chunk = match timeout(patience(received, waited), chunks.next()).await {
+            Ok(Some(chunk)) => chunk.map_err(|error| body::broken(&error))?,
+            Ok(None) => return Ok(()),
+            Err(_) => return Err(body::too_slow(waited + started.elapsed())),
+        };
+        waited += started.elapsed();
+        received += chunk.len();
+        if received > limit {
+            return Err(too_large(limit));
+        }
+        body.write(&chunk).await;
+    }
+}
+
+/// How long the next chunk may take. Only the time spent waiting for the client counts against its minimum speed, so a
+/// slow function does not fail the upload.
+fn patience(received: usize, waited: Duration) -> Duration {
+    let earned = Duration::from_secs((received / MIN_BYTES_PER_SEC) as u64);
+    (READ_TIMEOUT + earned)
+        .saturating_sub(waited)
+        .min(READ_TIMEOUT)
+}
+
+/// Reads the rest of a body while the response is sent, because some clients read nothing until they have sent it all.
+async fn discard(mut payload: Payload, unfinished: UnfinishedBody) {
+    body::drain(&mut payload).await;
+    if matches!(payload.next().now_or_never(), Some(None)) {
+        unfinished.end();
+    } else {
+        unfinished.abandon(payload);
+    }
+}
+
+fn too_large(limit: usize) -> ApiError {
+    let mut error = body::too_large("the request body", limit);
+    error.message += "; the node's --body-max-bytes sets it";
+    error
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn client_may_neither_stall_nor_trickle() {
+        for (received, waited_secs, patience_secs) in [
+            (0, 0, 60),
+            (0, 45, 15),
+            (100 * MIB, 0, 60),
+            (MIB, 70, 6),
+            (MIB, 80, 0),
+        ] {
+            let patience = patience(received, Duration::from_secs(waited_secs));
+            assert_eq!(patience, Duration::from_secs(patience_secs));
+        }
+    }
+}

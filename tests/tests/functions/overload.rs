@@ -1,0 +1,84 @@
+//! The order in which waiting invocations are served, before and after their function's clients give up.
+
+use std::time::Duration;
+
+use orama_tests::{Node, PATIENCE, Tenant, eventually, gate, raw};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+
+const QUEUED: &str = "orama_invocations_queued";
+const ABANDONED: &str = "orama_invocations_abandoned_total";
+const REORDERED: &str = "orama_invocations_reordered_total";
+
+async fn await_metric(node: &Node, name: &str, expected: f64) {
+    eventually(async || {
+        let value = node.metric(name).await;
+        if value == expected {
+            Ok(())
+        } else {
+            Err(format!("{name} is {value}, not {expected}"))
+        }
+    })
+    .await;
+}
+
+async fn send(node: &Node, tenant: &Tenant) -> TcpStream {
+    let path = "/v1/functions/gated/invoke";
+    let request = raw::head("POST", path, &tenant.credential, "application/json", 0);
+    let mut stream = TcpStream::connect(node.addr()).await.unwrap();
+    stream.write_all(&request).await.unwrap();
+    stream
+}
+
+/// Sends a request, and returns when it waits for a slot.
+async fn enqueue(node: &Node, tenant: &Tenant) -> TcpStream {
+    let before = node.metric(QUEUED).await;
+    let stream = send(node, tenant).await;
+    await_metric(node, QUEUED, before + 1.0).await;
+    stream
+}
+
+/// Releases the only running guest, which must be this client's.
+async fn expect_next(tenant: &Tenant, mut client: TcpStream) {
+    gate::await_guests(tenant, 1).await;
+    gate::release(tenant).await;
+    let mut response = String::new();
+    let read = tokio::time::timeout(PATIENCE, client.read_to_string(&mut response)).await;
+    read.expect("another client was served first").unwrap();
+    assert!(response.starts_with("HTTP/1.1 200 "), "{response}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn newest_invocation_goes_first_only_after_clients_gave_up() {
+    let builder = Node::builder().arg("--max-running").arg("1");
+    let node = builder.arg("--max-queue-wait").arg("600s").start().await;
+    let tenant = node.tenant("crowd").await;
+    tenant.deploy(gate::function("gated", "")).await;
+    let first = send(&node, &tenant).await;
+    gate::await_guests(&tenant, 1).await;
+    let second = enqueue(&node, &tenant).await;
+    let third = enqueue(&node, &tenant).await;
+    let mut leavers = Vec::new();
+    for _ in 0..3 {
+        leavers.push(enqueue(&node, &tenant).await);
+    }
+    // Both sleeps give the waiters a minimum age. On a slow machine, the learned patience grows with their ages.
+    tokio::time::sleep(Duration::from_secs(3)).await;
+
+    // Nobody has given up, so a long queue is served in order.
+    expect_next(&tenant, first).await;
+    expect_next(&tenant, second).await;
+    assert_eq!(node.metric(REORDERED).await, 0.0);
+
+    let older = enqueue(&node, &tenant).await;
+    tokio::time::sleep(Duration::from_millis(250)).await;
+    let newer = enqueue(&node, &tenant).await;
+    drop(leavers);
+    await_metric(&node, ABANDONED, 3.0).await;
+    for client in [third, newer, older] {
+        expect_next(&tenant, client).await;
+    }
+    assert_eq!(node.metric(REORDERED).await, 1.0);
+    assert_eq!(node.metric(ABANDONED).await, 3.0);
+    assert_eq!(node.metric("orama_invocations_refused_total").await, 0.0);
+}
