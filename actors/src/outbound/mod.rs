@@ -114,6 +114,9 @@ pub struct Outbound {
     /// Speaks only HTTP/1.1. On a shared HTTP/2 connection, one tenant's unread responses would use up the flow
     /// control window and stall those of the others.
     client_for_streams: OnceCell<Client>,
+    /// For bodies of unknown length. It reuses no connection, because after an HTTP/1.0 response hyper speaks HTTP/1.0,
+    /// and silently drops such a body.
+    client_without_pool: OnceCell<Client>,
     node_slots: Semaphore,
     namespaces: KeyedSemaphore<Namespace>,
     /// The timeout of a request.
@@ -144,6 +147,7 @@ impl Outbound {
             lookup,
             client: OnceCell::new(),
             client_for_streams: OnceCell::new(),
+            client_without_pool: OnceCell::new(),
             node_slots: Semaphore::new(FETCHES_MAX),
             namespaces: KeyedSemaphore::new(FETCHES_PER_NAMESPACE),
             timeout: Duration::from_secs(FETCH_MAX_SECS),
@@ -238,12 +242,16 @@ impl Outbound {
 
         let _slots = self.slots(namespace, start_by).await?;
 
-        let (client, kind) = if may_use_http2(mode, &host, input.as_ref()) {
-            (&self.client, Mode::Buffered)
+        let (client, kind, idle_per_host) = if may_use_http2(mode, &host, input.as_ref()) {
+            (&self.client, Mode::Buffered, IDLE_PER_HOST)
+        } else if input.as_ref().is_some_and(|input| input.length().is_none()) {
+            (&self.client_without_pool, mode, 0)
         } else {
-            (&self.client_for_streams, mode)
+            (&self.client_for_streams, mode, IDLE_PER_HOST)
         };
-        let client = client.get_or_try_init(|| self.make_client(kind)).await?;
+        let client = client
+            .get_or_try_init(|| self.make_client(kind, idle_per_host))
+            .await?;
         let is_idempotent = [Method::GET, Method::HEAD].contains(&method);
         let mut builder = client.request(method, url).headers(headers);
         let watcher = input.as_ref().map(Input::watcher);
@@ -329,11 +337,11 @@ impl Outbound {
         })
     }
 
-    async fn make_client(&self, mode: Mode) -> Result<Client, Failure> {
+    async fn make_client(&self, mode: Mode, idle_per_host: usize) -> Result<Client, Failure> {
         let egress = Arc::clone(&self.egress);
         let lookup = self.lookup;
         let members = Arc::clone(&self.members);
-        let built = tokio::task::spawn_blocking(move || build(&egress, &members, lookup, mode));
+        let built = tokio::task::spawn_blocking(move || build(&egress, &members, lookup, mode, idle_per_host));
         let not_set_up = || Failure::new(0, Problem::NotSetUp);
         built.await.map_err(|_| not_set_up())?.map_err(|error| {
             tracing::error!(%error, "the outbound HTTP client cannot be created");
@@ -360,6 +368,7 @@ fn build(
     members: &Members,
     lookup: Lookup,
     mode: Mode,
+    idle_per_host: usize,
 ) -> Result<Client, reqwest::Error> {
     install_crypto_provider();
     let builder = || {
@@ -398,7 +407,7 @@ fn build(
             .referer(false)
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(IDLE_PER_HOST)
+            .pool_max_idle_per_host(idle_per_host)
     };
     builder().build().or_else(|error| {
         // A machine without certificates can still speak plain HTTP.

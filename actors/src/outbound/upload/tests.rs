@@ -70,6 +70,31 @@ async fn slow_guest_and_slow_response_are_not_a_stall() {
 }
 
 #[tokio::test]
+async fn body_without_a_length_is_sent_after_an_http_1_0_response() {
+    let outbound = client();
+    let server = listen().await;
+    let response = b"HTTP/1.0 201 X\r\nconnection: keep-alive\r\ncontent-length: 0\r\n\r\n";
+    let mut kept_alive = Vec::new();
+    for length in [Some(3), None, None] {
+        let (writer, input) = test_input(length);
+        assert_eq!(writer.write(b"abc"), Ok(3));
+        writer.end();
+        let end = length.map_or("\r\nabc\r\n0\r\n\r\n", |_| "\r\n\r\nabc");
+        let peer = async {
+            let (mut socket, _) = server.accept().await.unwrap();
+            read_until(&mut socket, end).await;
+            socket.write_all(response).await.unwrap();
+            socket
+        };
+        let exchange = async { tokio::join!(put(&outbound, &server, input), peer) };
+        let exchange = tokio::time::timeout(Duration::from_secs(60), exchange);
+        let (status, socket) = exchange.await.expect("the body needs a new connection");
+        assert_eq!(status.unwrap(), 201);
+        kept_alive.push(socket);
+    }
+}
+
+#[tokio::test]
 async fn server_that_stops_reading_fails_the_request() {
     let mut outbound = client();
     outbound.stall_timeout = SHORT;
