@@ -290,7 +290,7 @@ pub const CACHE_TTL_MAX_SECS: u64 = 10 * 365 * 86_400;
 pub const CACHE_SCAN_MAX: usize = 10_000;
 
 /// Largest file of a namespace.
-pub const FILE_MAX_BYTES: u64 = 5 << 30;
+pub const FILE_MAX_BYTES: u64 = 1 << 30;
 /// Longest name of a file.
 pub const FILE_NAME_MAX_BYTES: usize = 255;
 /// How many nodes store each file, if there are that many.

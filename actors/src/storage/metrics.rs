@@ -6,6 +6,8 @@ orama_proto::metrics! {
     pub(super) struct Metrics {
         /// Bytes of files uploaded through this node.
         pub(super) uploaded: IntCounter("orama_files_uploaded_bytes_total"),
+        /// Bytes that functions' unfinished streaming uploads have written on this node.
+        pub(super) unfinished: IntGauge("orama_files_unfinished_bytes"),
         /// File replicas created to repair under-replicated files.
         pub(super) copied: IntCounter("orama_files_copied_total"),
         /// Files moved to other members after members or zones changed.

@@ -16,6 +16,7 @@ mod rebalance;
 mod record;
 mod replication;
 mod sweep;
+mod unfinished;
 mod url_signature;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +48,7 @@ use crate::metadata::NamespaceFlag;
 use handover::FileHandover;
 use metrics::Metrics;
 use public::UrlKeys;
+use unfinished::Unfinished;
 
 pub use objects::{ListObjects, ObjectWriter, PutObject};
 pub use public::PublicUrl;
@@ -59,6 +61,8 @@ const UPLOADS_MAX: usize = 64;
 const UPLOADS_PER_NAMESPACE: usize = UPLOADS_MAX / 2;
 /// How long an upload waits for a slot.
 const SLOT_TIMEOUT: Duration = Duration::from_secs(10);
+/// The random bytes at the end of every part. They give it a content id of its own, so that no file is ever shared.
+const SALT_BYTES: u64 = 16;
 
 #[derive(Debug, thiserror::Error)]
 pub enum StorageError {
@@ -130,6 +134,7 @@ struct Inner {
     metrics: Metrics,
     uploads: Arc<Semaphore>,
     upload_shares: KeyedSemaphore<Namespace>,
+    unfinished: Unfinished,
     uses: Arc<LastUses>,
     url_keys: UrlKeys,
 }
@@ -144,12 +149,14 @@ impl Storage {
         max_bytes: u64,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
+        let metrics = Metrics::register(registry)?;
         Ok(Self(Arc::new(Inner {
             files,
             cluster,
             sql,
             max_bytes,
-            metrics: Metrics::register(registry)?,
+            unfinished: Unfinished::new(metrics.unfinished.clone()),
+            metrics,
             uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
             upload_shares: KeyedSemaphore::new(UPLOADS_PER_NAMESPACE),
             uses,
@@ -280,7 +287,8 @@ pub struct Upload {
 
 impl Upload {
     fn check(&self, bytes: u64) -> Result<(), StorageError> {
-        if bytes > FILE_MAX_BYTES {
+        // A restore uploads the parts of objects as files, with their salt.
+        if bytes > FILE_MAX_BYTES + SALT_BYTES {
             return Err(StorageError::TooLarge);
         }
         if bytes > self.remaining_quota {

@@ -8,7 +8,7 @@ use crate::Timestamp;
 /// The body of `POST /v1/storage/upload` as a form.
 #[derive(Debug, Deserialize, JsonSchema)]
 pub struct UploadForm {
-    /// The file, up to 5 GiB. It is stored under its file name.
+    /// The file, up to 1 GiB. It is stored under its file name.
     #[serde(default)]
     pub file: String,
     /// If `false`, the file is deleted after a day unless it is pinned by then. Default: `true`.

@@ -13,7 +13,7 @@ use serde_json::json;
 use wasmtime::Caller;
 
 use super::multipart::Complete;
-use super::{ListObjects, ObjectWriter, PutObject};
+use super::{ListObjects, PutObject};
 use crate::database::SqlCaller;
 use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{bytes, text};
@@ -86,8 +86,7 @@ fn try_start(
         Request::Put { put, stream: true } => {
             operations::start_with_input(guest, data, None, |frames, input| async move {
                 let _held = held;
-                let writer = storage.put_object(sql_caller(&context), put)?;
-                let info = put_stream(writer, &frames, input).await?;
+                let info = put_stream(&storage, sql_caller(&context), put, &frames, input).await?;
                 frames.send(RESULT, json!(info).to_string()).await
             })
         }
@@ -190,15 +189,20 @@ fn hold_buffers(frames: &Frames, size: u64) -> Result<BufferReservation, Failed>
 }
 
 async fn put_stream(
-    mut writer: ObjectWriter<'_>,
+    storage: &Storage,
+    caller: SqlCaller<'_>,
+    put: PutObject,
     frames: &Frames,
     mut input: Input,
 ) -> Result<Option<ObjectInfo>, Failed> {
+    let mut share = storage.0.unfinished.share(caller.namespace);
+    let mut writer = storage.put_object(caller, put)?;
     let mut buffers = None;
     while let Some(bytes) = input.try_next().await? {
         drop(buffers.take());
         buffers = Some(hold_buffers(frames, writer.size + bytes.len() as u64)?);
         writer.write(bytes).await?;
+        writer.count_in(&mut share)?;
     }
     let _slot = frames.slot().await;
     Ok(writer.finish().await?)
@@ -213,6 +217,7 @@ async fn put_file(
     mut input: Input,
 ) -> Result<String, Failed> {
     check_name(name)?;
+    let mut share = storage.0.unfinished.share(caller.namespace);
     let mut buffers = hold_buffers(frames, 0)?;
     let slot = frames.slot().await;
     let mut upload = storage.begin_without_slot(caller, input.length()).await?;
@@ -221,6 +226,10 @@ async fn put_file(
         drop(buffers);
         buffers = hold_buffers(frames, upload.writer.bytes() + bytes.len() as u64)?;
         upload.write(bytes).await?;
+        if !share.grow_to(upload.writer.bytes(), upload.remaining_quota) {
+            let limit = upload.limit;
+            return Err(StorageError::Quota { limit }.into());
+        }
     }
     let _slot = frames.slot().await;
     Ok(upload.finish(caller, name, true).await?.cid)

@@ -22,10 +22,9 @@ use crate::database::SqlCaller;
 use crate::database::tables::{GuardedTransaction, Headroom, params, platform_op};
 use crate::metadata::NamespaceFlag;
 use crate::storage::record::DATABASE_TIMEOUT;
-use crate::storage::{FileRecord, Inner, Storage, StorageError, UploadSlot};
+use crate::storage::unfinished::Share;
+use crate::storage::{FileRecord, Inner, SALT_BYTES, Storage, StorageError, UploadSlot};
 
-/// The random bytes at the end of every part. They give it a content id of its own, so that no file is ever shared.
-const SALT_BYTES: u64 = 16;
 /// The limit for recording a part. [`Guard::Quota`] checks the quota instead, because it rolls the whole write back.
 const NO_LIMIT: u64 = u64::MAX;
 
@@ -227,13 +226,24 @@ impl ObjectWriter<'_> {
             self.sha.iter_mut().for_each(|sha| sha.update(chunk));
             match &mut self.file {
                 None => self.inline.extend_from_slice(chunk),
-                _ if self.size + SALT_BYTES > FILE_MAX_BYTES => return Err(StorageError::TooLarge),
+                _ if self.size > FILE_MAX_BYTES => return Err(StorageError::TooLarge),
                 Some((_, room)) if self.size + SALT_BYTES > *room => {
                     let limit = self.inner.quota(self.caller.namespace);
                     return Err(StorageError::Quota { limit });
                 }
                 Some((file, _)) => file.write(bytes.slice_ref(chunk)).await?,
             }
+        }
+        Ok(())
+    }
+
+    /// Counts the content among the namespace's unfinished streams, unless it is inline.
+    pub(super) fn count_in(&self, share: &mut Share<'_>) -> Result<(), StorageError> {
+        if let Some((_, room)) = &self.file
+            && !share.grow_to(self.size, *room)
+        {
+            let limit = self.inner.quota(self.caller.namespace);
+            return Err(StorageError::Quota { limit });
         }
         Ok(())
     }

@@ -162,7 +162,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let node = Node::builder()
             .env("ORAMA_LOG", "warn")
             .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
-            .env("ORAMA_BODY_MAX_BYTES", "5GiB");
+            .env("ORAMA_BODY_MAX_BYTES", "1GiB");
         let node = node.start().await;
         let tenant = node.tenant("shop").await;
         deploy(&tenant).await?;

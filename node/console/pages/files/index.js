@@ -83,15 +83,15 @@ function upload(view) {
   const chooser = h("input", { type: "file", multiple: true, required: true });
   const progress = h("div.muted", { role: "status" });
   const fields = [
-    field("Files", chooser, "Up to 5 GiB each. Uploading content that is already stored renames that file."),
+    field("Files", chooser, "Up to 1 GiB each. Uploading content that is already stored renames that file."),
     field("Name prefix", input("folder", { placeholder: "avatars/" }), "Optional."),
     progress,
   ];
   return formDialog("Upload files", fields, "Upload", async ({ folder }) => {
     const selected = [...(chooser.files ?? [])];
-    const invalid = selected.find((file) => file.size > 5 * 2 ** 30 || new Blob([folder, file.name]).size > 255);
+    const invalid = selected.find((file) => file.size > 2 ** 30 || new Blob([folder, file.name]).size > 255);
     if (invalid)
-      throw new Error(`${invalid.name}: a file may have 5 GiB, and its name 255 bytes. Nothing was uploaded.`);
+      throw new Error(`${invalid.name}: a file may have 1 GiB, and its name 255 bytes. Nothing was uploaded.`);
     for (const [at, file] of selected.entries()) {
       fill(progress, `Uploaded ${at} of ${format.plural(selected.length, "file")}.`);
       const body = new FormData();

@@ -70,7 +70,7 @@ pub(super) const ROUTES: &[Route] = &[
             query("expires", "When the key expires, in Unix milliseconds."),
         ])
         .takes(content)
-        .returns("Writes a KV value or an R2 object of less than 5 GiB.", &[(200, json::<ObjectInfo>)]),
+        .returns("Writes a KV value or an R2 object of up to 1 GiB.", &[(200, json::<ObjectInfo>)]),
     on(DELETE, "/v1/objects/value", Owner, Audit::Sampled("object.delete"), LimitClass::Standard)
         .calls("DeleteObject", handler!(|api, call| api.delete_object(&call).await))
         .with(&[STORE, KEY])
