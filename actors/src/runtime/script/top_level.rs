@@ -16,6 +16,7 @@ use super::super::headroom::Headroom;
 use super::super::import::Imports;
 use super::super::output::Output;
 use super::super::run::{call, finish, len32, new_store};
+use super::super::slices::Activity;
 use super::super::snapshot;
 use super::cpu_limit::CpuLimit;
 use super::state::{self, Description};
@@ -24,7 +25,9 @@ use crate::budget::Holder;
 
 const PARSING: CpuLimit = CpuLimit::Parsing(Duration::from_secs(60));
 const TOP_LEVEL: CpuLimit = CpuLimit::TopLevel(Duration::from_secs(20));
-/// The wall time for both together, after which the node counts as too busy.
+/// The time that the start-up may spend asleep. It uses no CPU then, but keeps other modules from compiling.
+const WAITING_MAX: Duration = Duration::from_secs(20);
+/// The wall time of the whole start-up, after which the node counts as too busy.
 const TIMEOUT_SECONDS: u32 = 240;
 /// The memory limit of the top level before release 0.3.2.
 const EARLIER_MEMORY_MAX: usize = 128 * MIB;
@@ -65,6 +68,8 @@ pub(crate) async fn state_after_top_level(
     let name = FunctionName::parse("script").map_err(unavailable)?;
     let mut anonymous_call = snapshot::anonymous_call(&name).map_err(unavailable)?;
     anonymous_call.memory = Some(Arc::new(reserved.map_err(|_| ModuleError::NoMemory)?));
+    let activity = Arc::new(Activity::default());
+    anonymous_call.activity = Some(activity.clone());
     let spec = &mut Arc::make_mut(&mut anonymous_call.function).spec;
     spec.timeout_seconds = TIMEOUT_SECONDS;
     // Functions with different limits share the state, so each deploy compares its size with the function's limit.
@@ -76,9 +81,12 @@ pub(crate) async fn state_after_top_level(
 
     let ticks = tokio::spawn(tick(code.engine().clone()));
     let loading = load(code, bundle, &dispatcher, imports, &mut store);
-    let loaded = tokio::time::timeout(limit, loading).await;
+    let loaded = tokio::select! {
+        loaded = tokio::time::timeout(limit, loading) => Ok(loaded),
+        error = limit_waiting(WAITING_MAX, || activity.is_waiting()) => Err(error),
+    };
     ticks.abort();
-    let (memory, handler_flags) = loaded
+    let (memory, handler_flags) = loaded?
         .unwrap_or(Err(Failure::Timeout))
         .map_err(|failure| module_error(failure, store.data_mut()))?;
     let description = Description {
@@ -124,6 +132,21 @@ async fn tick(engine: Engine) {
         tokio::time::sleep(TICK).await;
         engine.increment_epoch();
     }
+}
+
+/// Samples the guest at each tick, and returns once it has waited for `limit` in total.
+async fn limit_waiting(limit: Duration, is_waiting: impl Fn() -> bool) -> ModuleError {
+    let mut waited = Duration::ZERO;
+    while waited < limit {
+        tokio::time::sleep(TICK).await;
+        if is_waiting() {
+            waited += TICK;
+        }
+    }
+    let seconds = limit.as_secs();
+    ModuleError::Invalid(format!(
+        "the script's top level has not ended after {seconds} seconds of waiting"
+    ))
 }
 
 async fn load(
@@ -225,7 +248,21 @@ fn unavailable(reason: impl std::fmt::Display) -> ModuleError {
 
 #[cfg(test)]
 mod tests {
+    use std::cell::Cell;
+
     use super::*;
+
+    #[tokio::test]
+    async fn only_waiting_counts_towards_its_limit() {
+        let samples = Cell::new(0_u32);
+        let every_other = || {
+            samples.set(samples.get() + 1);
+            samples.get().is_multiple_of(2)
+        };
+        let error = limit_waiting(2 * TICK, every_other).await;
+        assert!(matches!(error, ModuleError::Invalid(_)), "{error}");
+        assert_eq!(samples.get(), 4);
+    }
 
     #[test]
     fn only_spare_memory_above_the_earlier_limit_is_dropped() {
