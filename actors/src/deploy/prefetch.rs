@@ -51,7 +51,6 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
     let is_single_node = strong.cluster.mesh().is_none();
     let mut changes = strong.meta.changes();
     let warm = strong.warm.clone();
-    let warm_max = WARM_MAX.min(strong.runtime.module_capacity() / 2);
     drop(strong);
     let started_at = Instant::now();
     let mut plan = Plan::default();
@@ -67,13 +66,19 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
             };
             let scan_started_at = Instant::now();
             plan.set_jobs(
-                needed_modules(&deployer.meta, is_single_node, warm_max),
+                needed_modules(&deployer.meta, is_single_node),
                 scan_started_at,
             );
             drop(deployer);
             should_scan = false;
             tokio::time::sleep(CHANGES_DELAY.max(scan_started_at.elapsed() * SCAN_PAUSE_FACTOR))
                 .await;
+        }
+        // Later loads would evict the newest modules. The other half is for loads in progress and missing snapshots.
+        if let Some(deployer) = deployer.upgrade()
+            && let Some(count) = deployer.runtime.modules_filling_half(plan.warm_ids())
+        {
+            plan.warm_only_first(count, Instant::now());
         }
         while running.len() < CONCURRENCY
             && let Some(job) = plan.next(Instant::now())
@@ -166,8 +171,8 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
 
 /// The modules that this node should have, the most important first. A single node has no peer to fetch from, so it
 /// lists only the modules to load.
-fn needed_modules(meta: &MetaStore, is_single_node: bool, warm_max: usize) -> Vec<Job> {
-    let mut jobs = modules_to_warm(meta.active_functions(), warm_max);
+fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
+    let mut jobs = modules_to_warm(meta.active_functions(), WARM_MAX);
     if !is_single_node {
         let warm_cids: HashSet<_> = jobs.iter().map(|job| job.cid).collect();
         let blobs = meta.referenced_blobs().into_iter();
@@ -245,6 +250,26 @@ impl Plan {
         self.snapshots
             .retain(|function| cids.contains(&function.wasm_cid));
         self.wanted = wanted;
+        self.refill_queue(now);
+    }
+
+    /// The modules to load, newest first.
+    fn warm_ids(&self) -> impl Iterator<Item = ContentId> {
+        let warm = self.wanted.iter().take_while(|job| !job.warm.is_empty());
+        warm.map(|job| job.cid)
+    }
+
+    /// Leaves the modules after the first `count` stored, but not loaded.
+    fn warm_only_first(&mut self, count: usize, now: Instant) {
+        if self.warm_ids().count() <= count {
+            return;
+        }
+        for job in &mut self.wanted[count..] {
+            job.warm.clear();
+            if self.done.contains_key(&job.cid) {
+                self.failed.remove(&job.cid);
+            }
+        }
         self.refill_queue(now);
     }
 
@@ -388,6 +413,22 @@ mod tests {
         plan.done(job("b", true));
         plan.set_jobs(Vec::new(), now);
         assert!(plan.done.is_empty() && plan.next_retry().is_none());
+    }
+
+    #[test]
+    fn full_node_stores_older_modules_and_still_loads_a_new_deploy() {
+        let now = Instant::now();
+        let mut plan = Plan::default();
+        plan.set_jobs(vec![job("b", true), job("a", true)], now);
+        plan.warm_only_first(1, now);
+        for expected in [job("b", true), job("a", false)] {
+            assert_eq!(plan.next(now), Some(expected.clone()));
+            plan.done(expected);
+        }
+        plan.set_jobs(vec![job("c", true), job("b", true), job("a", true)], now);
+        plan.warm_only_first(2, now);
+        assert_eq!(plan.next(now), Some(job("c", true)));
+        assert_eq!(plan.next(now), None);
     }
 
     #[test]

@@ -190,9 +190,12 @@ impl Runtime {
         self.inner.modules.loaded(cid, self.inner.ticker.now())
     }
 
-    /// How many small modules can be loaded at once.
-    pub(crate) fn module_capacity(&self) -> usize {
-        self.inner.modules.limits().modules()
+    /// How many of `cids` it takes until the loaded ones among them exceed half of a limit, if they do.
+    pub(crate) fn modules_filling_half(
+        &self,
+        cids: impl Iterator<Item = ContentId>,
+    ) -> Option<usize> {
+        self.inner.modules.loaded.filling_half(cids)
     }
 
     /// The first release whose nodes can run a module. A script's state has the imports of its engine.

@@ -102,10 +102,6 @@ impl Modules {
         self.loaded.get(cid, now)
     }
 
-    pub(crate) fn limits(&self) -> ModuleLimits {
-        self.loaded.limits
-    }
-
     /// The memory that recent calls of a module took, if it is in memory.
     pub(crate) fn recent_peak(&self, cid: &ContentId) -> Option<usize> {
         self.loaded.recent_peak(cid)

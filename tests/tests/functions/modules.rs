@@ -264,5 +264,5 @@ async fn functions_that_fit_into_memory_stay_loaded() {
     }
     let bytes = node.metric("orama_runtime_module_memory_bytes").await;
     let kib_each = bytes / f64::from(count) / 1024.0;
-    assert!((64.0..80.0).contains(&kib_each), "{kib_each}");
+    assert!((48.0..64.0).contains(&kib_each), "{kib_each}");
 }

@@ -12,10 +12,10 @@ use wasmtime::Module;
 use crate::runtime::engine;
 use crate::runtime::prepared::PreparedModule;
 
-/// The heap and page tables of the smallest module.
-const FILE_BYTES: usize = 64 * KIB;
-/// Metadata is about 1 % of a compiled file, and grows when it is decoded onto the heap.
-const FILE_SIZE_DIVISOR: usize = 32;
+/// The heap and page tables of any file. A small script with a state of 1.3 MiB was measured at 62 KiB.
+const FILE_BYTES: usize = 48 * KIB;
+/// Metadata grows with the file. A Go module and its snapshot, 20 MiB together, were measured at 375 KiB.
+const FILE_SIZE_DIVISOR: usize = 64;
 /// Modules get the open file limit divided by this. The rest is for databases, clients, peers and blobs.
 const FILE_LIMIT_DIVISOR: usize = 4;
 /// A mapped file is split into its code and the parts before and after that.
@@ -49,11 +49,6 @@ impl ModuleLimits {
             max_instances,
         );
         Self { bytes, files }
-    }
-
-    /// How many of the smallest modules fit.
-    pub(crate) fn modules(self) -> usize {
-        self.files.min(self.bytes / FILE_BYTES)
     }
 }
 

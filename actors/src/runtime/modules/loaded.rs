@@ -105,7 +105,7 @@ impl Table {
 
 pub(crate) struct LoadedModules {
     table: RwLock<Table>,
-    pub(super) limits: ModuleLimits,
+    limits: ModuleLimits,
     metrics: Arc<Metrics>,
 }
 
@@ -145,6 +145,23 @@ impl LoadedModules {
 
     pub(super) fn ids(&self) -> HashSet<ContentId> {
         self.table.read().entries.keys().copied().collect()
+    }
+
+    /// How many of `cids` it takes until the loaded ones among them exceed half of a limit, if they do.
+    pub(crate) fn filling_half(&self, mut cids: impl Iterator<Item = ContentId>) -> Option<usize> {
+        let half = ModuleLimits {
+            bytes: self.limits.bytes / 2,
+            files: self.limits.files / 2,
+        };
+        let table = self.table.read();
+        let mut total = Footprint::default();
+        let last = cids.position(|cid| {
+            if let Some(entry) = table.entries.get(&cid) {
+                total += entry.footprint;
+            }
+            !total.fits(half)
+        });
+        last.map(|position| position + 1)
     }
 
     pub(super) fn insert(&self, cid: ContentId, module: Arc<PreparedModule>, now: u64) {

@@ -177,7 +177,7 @@ async fn loaded_modules_are_bounded_and_sweep_keeps_listed_ones() {
 fn with_data(number: usize, kib: usize) -> String {
     let data = "x".repeat(kib * 1024);
     format!(
-        r#"(module (memory (export "memory") 40) (data (i32.const 0) "{number}{data}") (func (export "_start")))"#
+        r#"(module (memory (export "memory") 64) (data (i32.const 0) "{number}{data}") (func (export "_start")))"#
     )
 }
 
@@ -188,9 +188,9 @@ fn node_within(limits: ModuleLimits) -> Node {
 
 #[tokio::test]
 async fn large_module_evicts_as_many_of_the_oldest_as_it_needs() {
-    // A small module counts as about 65 KiB, and the large one as about 129 KiB.
+    // A small module counts as about 49 KiB, and the large one as about 97 KiB.
     let node = node_within(ModuleLimits {
-        bytes: 300 * 1024,
+        bytes: 225 * 1024,
         files: 100,
     });
     let small = [0, 1, 2, 3].map(|number| with_data(number, 0));
@@ -199,10 +199,26 @@ async fn large_module_evicts_as_many_of_the_oldest_as_it_needs() {
     }
     assert_eq!((node.gauge(LOADED), node.counter(EVICTED)), (4, 0));
 
-    node.prepare(&with_data(4, 2048)).await;
+    node.prepare(&with_data(4, 3072)).await;
     let is_loaded = small.map(|wat| node.runtime.loaded(&id_of(&wat)).is_some());
     assert_eq!(is_loaded, [false, false, true, true]);
     assert_eq!((node.gauge(LOADED), node.counter(EVICTED)), (3, 2));
+}
+
+#[tokio::test]
+async fn only_loaded_modules_count_towards_half_of_the_limits() {
+    let node = node_within(ModuleLimits {
+        bytes: usize::MAX,
+        files: 4,
+    });
+    let sources = [0, 1, 2, 3, 4].map(|number| with_data(number, 0));
+    for wat in &sources[1..] {
+        node.prepare(wat).await;
+    }
+    let cids = sources.iter().map(|wat| id_of(wat));
+    let first_three = cids.clone().take(3);
+    assert_eq!(node.runtime.modules_filling_half(first_three), None);
+    assert_eq!(node.runtime.modules_filling_half(cids), Some(4));
 }
 
 #[tokio::test]
@@ -236,14 +252,14 @@ async fn snapshots_count_and_a_shared_engine_counts_once() {
 #[tokio::test]
 async fn no_order_of_loads_exceeds_the_limits_or_miscounts() {
     let limits = ModuleLimits {
-        bytes: 300 * 1024,
+        bytes: 225 * 1024,
         files: 4,
     };
     let node = node_within(limits);
     let sources = [
         with_data(0, 0),
-        with_data(1, 2048),
-        with_data(2, 1024),
+        with_data(1, 3072),
+        with_data(2, 1536),
         script("first"),
         script("second"),
     ];
