@@ -160,6 +160,10 @@ export class ByteSource extends Source {
     } else if (this.isOpen) {
       this.targets.push(target);
       super.wait(request);
+    } else if (target.filled % target.unit === 0) {
+      // The standard fails this read, but not one that began before the close. Workers get the last bytes either way.
+      this.drained();
+      request.close(filledView(target));
     } else {
       request.error(this.#failInElement());
     }
