@@ -31,7 +31,7 @@ const DEADLINE_MARGIN: Duration = Duration::from_secs(5);
 pub enum LongRequestLimit {
     #[error("it used {} s of CPU time, the limit that its `timeout` sets", .0.as_secs())]
     CpuTime(Duration),
-    #[error("the request lasted {} s, the limit that --max-request-duration sets", .0.as_secs())]
+    #[error("the request lasted {} s, the longer of --max-request-duration and its `timeout`", .0.as_secs())]
     Total(Duration),
     #[error("its function was disabled or deleted, or its namespace was suspended")]
     Withdrawn,

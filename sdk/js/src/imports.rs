@@ -82,9 +82,15 @@ impl Script {
             }
             let text = files.read(&name)?;
             bytes += text.len();
-            if bytes > SOURCES_MAX_BYTES || script.sources.len() == FILES_MAX {
+            if bytes > SOURCES_MAX_BYTES {
                 return Err(ScriptError::from(format!(
-                    "with {name} the script has more than {SOURCES_MAX_BYTES} bytes or {FILES_MAX} files"
+                    "the script exceeds the limit of {} MiB: {name} brings its size to {bytes} bytes",
+                    SOURCES_MAX_BYTES / (1024 * 1024)
+                )));
+            }
+            if script.sources.len() == FILES_MAX {
+                return Err(ScriptError::from(format!(
+                    "the script exceeds the limit of {FILES_MAX} files when it imports {name}"
                 )));
             }
             // JavaScript normalizes CRLF to LF, even in template literals.

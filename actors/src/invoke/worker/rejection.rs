@@ -67,11 +67,19 @@ impl Rejection {
             _ => ErrorCode::ServiceUnavailable,
         };
         let message = match self {
-            Self::NamespaceQueueFull | Self::NamespaceBusy => format!(
+            Self::NamespaceQueueFull => format!(
                 "namespace {namespace:?} is at its limit of {} running and {} waiting invocations on this node",
                 limits.per_namespace, limits.queued_per_namespace
             ),
-            Self::NodeQueueFull | Self::NodeBusy => format!(
+            Self::NamespaceBusy => format!(
+                "namespace {namespace:?} is at its limit of {} running invocations on this node, and no slot became free within {:?} (--max-queue-wait)",
+                limits.per_namespace, limits.wait
+            ),
+            Self::NodeBusy => format!(
+                "this node is at its limit of {} running invocations, and no slot became free within {:?} (--max-queue-wait)",
+                limits.running, limits.wait
+            ),
+            Self::NodeQueueFull => format!(
                 "this node is at its limit of {} running invocations",
                 limits.running
             ),
