@@ -7,11 +7,14 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 use std::time::Instant;
 
-use orama_proto::limits::KIB;
+use orama_proto::limits::{KIB, MIB};
 use orama_proto::{ApiError, ErrorCode};
 use parking_lot::Mutex;
 
-/// Why a function did not get its request body. The client is at fault, not the function.
+/// A body can explain a lack of memory if it has at least this fraction of the limit, because parsing multiplies it.
+const MEMORY_PER_BODY_BYTE: u64 = 8;
+
+/// Why a function did not get its request body.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct BodyError {
@@ -47,12 +50,14 @@ struct State {
     /// `None` while more can arrive.
     end: Option<Result<(), BodyError>>,
     is_closed: bool,
+    declared_length: Option<u64>,
     bytes_read: u64,
     last_read: Instant,
     /// Whether the guest has asked for more than has arrived.
     is_awaited: bool,
     /// The error that the guest has run into.
     guest_error: Option<BodyError>,
+    exceeds_memory: bool,
     reader: Option<Waker>,
     writer: Option<Waker>,
 }
@@ -91,15 +96,17 @@ impl RequestBody {
     pub const UNREAD_MAX_BYTES: usize = 256 * KIB;
 
     /// Starts with the bytes that have already arrived, which may exceed the threshold.
-    pub fn new(beginning: Vec<u8>) -> Arc<Self> {
+    pub fn new(beginning: Vec<u8>, declared_length: Option<u64>) -> Arc<Self> {
         Arc::new(Self(Mutex::new(State {
             unread: beginning.into(),
             end: None,
             is_closed: false,
+            declared_length,
             bytes_read: 0,
             last_read: Instant::now(),
             is_awaited: false,
             guest_error: None,
+            exceeds_memory: false,
             reader: None,
             writer: None,
         })))
@@ -168,6 +175,11 @@ impl RequestBody {
         self.0.lock().guest_error.clone()
     }
 
+    /// Whether [`Self::guest_error`] is a lack of memory, which the function may have caused.
+    pub fn exceeds_memory(&self) -> bool {
+        self.0.lock().exceeds_memory
+    }
+
     /// Takes bytes that have arrived. Returns 0 only at the end of a complete body, or for an empty buffer.
     pub(crate) fn read(&self, buffer: &mut [u8]) -> Result<usize, ReadError> {
         let state = &mut *self.0.lock();
@@ -219,14 +231,20 @@ impl RequestBody {
         self.0.lock().last_read
     }
 
-    /// Blames the body for the guest's having reached its memory limit.
+    /// Blames the body for the guest's having reached its memory limit, if it is large enough to be the cause.
     pub(super) fn exceeded_memory(&self, limit_mb: u32) {
         let mut state = self.0.lock();
-        state.guest_error.get_or_insert_with(|| BodyError {
+        let length = state.declared_length.unwrap_or(state.bytes_read);
+        let limit = u64::from(limit_mb) * MIB as u64;
+        if state.guest_error.is_some() || length < limit / MEMORY_PER_BODY_BYTE {
+            return;
+        }
+        state.exceeds_memory = true;
+        state.guest_error = Some(BodyError {
             code: ErrorCode::PayloadTooLarge,
             message: format!(
-                "the request body does not fit into the function's `memory` ({limit_mb} MB): raise that setting, or \
-                 read the body as a stream, which `stream_request` allows"
+                "the request body does not fit into the function's `memory` ({limit_mb} MB): the function must pass \
+                 it on as a stream instead of buffering it, or needs more memory"
             ),
         });
     }
@@ -264,7 +282,7 @@ mod tests {
         ) {
             let total = beginning + writes.iter().sum::<usize>();
             let sent: Vec<u8> = (0..total).map(|at| (at % 251) as u8).collect();
-            let body = RequestBody::new(sent[..beginning].to_vec());
+            let body = RequestBody::new(sent[..beginning].to_vec(), None);
             let mut writer = Box::pin(async {
                 let mut at = beginning;
                 for length in &writes {
@@ -300,7 +318,7 @@ mod tests {
 
     #[test]
     fn timeout_is_the_fault_of_the_client_only_while_the_guest_waits_for_it() {
-        let body = RequestBody::new(b"ab".to_vec());
+        let body = RequestBody::new(b"ab".to_vec(), None);
         assert_eq!(body.read(&mut [0; 4]), Ok(2));
         body.timed_out();
         assert_eq!(body.guest_error(), None);
@@ -308,5 +326,19 @@ mod tests {
         body.timed_out();
         let error = body.guest_error().unwrap();
         assert_eq!(error.code, ErrorCode::ValidationFailed);
+    }
+
+    #[test]
+    fn only_a_large_body_explains_a_lack_of_memory() {
+        for (mib, is_blamed) in [(2, false), (4, true), (100, true)] {
+            let declared = RequestBody::new(Vec::new(), Some((mib * MIB) as u64));
+            let chunked = RequestBody::new(vec![0; mib.min(4) * MIB], None);
+            chunked.read(&mut vec![0; 4 * MIB]).unwrap();
+            for body in [declared, chunked] {
+                body.exceeded_memory(32);
+                assert_eq!(body.exceeds_memory(), is_blamed);
+                assert_eq!(body.guest_error().is_some(), is_blamed);
+            }
+        }
     }
 }

@@ -79,7 +79,7 @@ pub(super) async fn begin(
         return Err(error);
     }
     let received = beginning.len();
-    let body = RequestBody::new(beginning);
+    let body = RequestBody::new(beginning, length.map(|length| length as u64));
     let upload = Upload {
         body: Arc::clone(&body),
     };

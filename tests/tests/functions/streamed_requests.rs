@@ -291,7 +291,7 @@ async fn stalled_uploads_leave_slots_and_memory_to_other_namespaces() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_failed_upload_stores_nothing_and_is_not_counted_against_a_canary() {
+async fn a_broken_upload_stores_nothing_and_only_a_lack_of_memory_counts_against_a_canary() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
     let orama = Orama::for_tenant(&tenant);
@@ -337,13 +337,13 @@ async fn a_failed_upload_stores_nothing_and_is_not_counted_against_a_canary() {
     assert_eq!(upload("put").await.expect(200).json(), body.len());
     let counted = eventually(async || {
         let status = tenant.get("/v1/functions/app/canary").await.json();
-        let is_counted = status["canary"]["requests"] != 0;
+        let is_counted = status["canary"]["requests"].as_u64() >= Some(2);
         let counted = is_counted.then(|| status["canary"].clone());
         counted.ok_or(status.to_string())
     })
     .await;
-    assert_eq!(counted["requests"], 1);
-    assert_eq!(counted["errors"], 0);
+    assert_eq!(counted["requests"], 2);
+    assert_eq!(counted["errors"], 1);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -63,6 +63,8 @@ impl Tracker {
         let status = match result {
             // No function ran for a static asset. Counting it would hide a broken function.
             Ok(status) => self.outcome.map(|_| status),
+            // This 413 may be a new version's leak. If the body is the cause, the stable version fails too.
+            Err(_) if self.body.as_ref().is_some_and(|body| body.exceeds_memory()) => Some(500),
             // A request that the platform rejected says nothing about the version.
             Err(error) => Some(error.code.status()).filter(|status| *status >= 500),
         };
@@ -96,6 +98,7 @@ impl Drop for Tracker {
         };
         // An upload that fails or breaks off says nothing about the version.
         if let Some(body) = &self.body
+            && !body.exceeds_memory()
             && (body.guest_error().is_some() || outcome.is_abandoned && !body.is_complete())
         {
             return;

@@ -151,7 +151,7 @@ async fn standard_streams_behave_like_pipes() {
 /// A guest whose stdin is a streamed body.
 async fn streamed(beginning: &[u8]) -> (Harness, Arc<RequestBody>) {
     let mut h = Harness::new(b"").await;
-    let body = RequestBody::new(beginning.to_vec());
+    let body = RequestBody::new(beginning.to_vec(), None);
     let http = HttpExchange::with(None, Some(Arc::clone(&body)), false);
     h.store.data_mut().http_request = Some(http);
     h.put_u32s(0, &[100, 3, 200, 4]);
