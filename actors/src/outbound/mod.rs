@@ -341,7 +341,9 @@ impl Outbound {
         let egress = Arc::clone(&self.egress);
         let lookup = self.lookup;
         let members = Arc::clone(&self.members);
-        let built = tokio::task::spawn_blocking(move || build(&egress, &members, lookup, mode, idle_per_host));
+        let built = tokio::task::spawn_blocking(move || {
+            build(&egress, &members, lookup, mode, idle_per_host)
+        });
         let not_set_up = || Failure::new(0, Problem::NotSetUp);
         built.await.map_err(|_| not_set_up())?.map_err(|error| {
             tracing::error!(%error, "the outbound HTTP client cannot be created");

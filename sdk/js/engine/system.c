@@ -74,8 +74,8 @@ FUNCTION(read_input_chunk) {
         js_free(js, start);
         if (error == __WASI_ERRNO_AGAIN) return JS_UNDEFINED;
         if (!error) return JS_NULL;
-        return JS_ThrowTypeError(js, "the request body is incomplete: the client has disconnected, is too slow, or has "
-                                     "exceeded the size limit");
+        return JS_ThrowTypeError(js, "the request body is incomplete: the response has already been sent, or the "
+                                     "client has disconnected, is too slow, or has exceeded the size limit");
     }
     // The array takes over the buffer, without a copy.
     uint8_t *shrunk = js_realloc_rt(JS_GetRuntime(js), start, length);

@@ -1,7 +1,7 @@
 // `fetch`. With `compatibility: workers`, a request is an operation and its body a stream. Otherwise the host
 // buffers the whole response, and no JavaScript runs in the meantime. A request whose own body is streamed is always an
 // operation.
-import { host, system } from "orama:native";
+import { host } from "orama:native";
 import { asBytes, isStream, takeContent } from "./body.js";
 import { concat, decode, encode } from "./bytes.js";
 import { afterDueTimers, isWorkers } from "./loop.js";
@@ -57,8 +57,8 @@ export async function fetch(input, init) {
 async function bufferedIfSmall(content, signal) {
   if (content instanceof Uint8Array && content.length <= BUFFERED_MAX_BYTES) return content;
   const upload = new Upload(content);
-  // The stream may come from the client, who may wait for the response before it sends more.
-  if (upload.isOpen && system.isInputStreamed()) return upload;
+  // The client may wait for the response before it sends more.
+  if (upload.waitsForClient) return upload;
   const bytes = await upload.buffer(BUFFERED_MAX_BYTES);
   if (signal?.aborted) upload.cancel(signal.reason);
   return bytes ?? upload;

@@ -37,5 +37,6 @@ export function streamedBody(contentLength) {
   }
 
   const source = new ByteSource(pull, cancel, 0);
+  source.isFromClient = true;
   return sized(new ReadableStream(source.start()), contentLength ? Number(contentLength) : undefined);
 }

@@ -23,9 +23,9 @@ export class Upload {
     this.#source = source;
   }
 
-  /** Whether more chunks may still be added to the stream. */
-  get isOpen() {
-    return this.#source.isOpen;
+  /** Whether the rest of the body has yet to come from this invocation's client. */
+  get waitsForClient() {
+    return this.#source.isOpen && this.#source.isFromClient;
   }
 
   /** @returns {Promise<Uint8Array | undefined>} */

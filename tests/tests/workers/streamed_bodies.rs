@@ -240,6 +240,11 @@ async fn only_large_bodies_of_a_script_are_streamed(app: &App, destination: &mut
         assert_eq!(received.content_length, content_length, "{case}");
         assert!(received.is_complete && received.body == body, "{case}");
     }
+
+    // The invocation's own request being streamed makes no difference.
+    let path = format!("small?to={}", destination.url);
+    assert_eq!(app.early_response(&path).await.1, "end");
+    assert_eq!(destination.next().await.content_length, Some(2 * MIB));
 }
 
 async fn an_upload_that_fails_is_never_complete(app: &App, destination: &mut Destination) {

@@ -81,7 +81,7 @@ export class ReadableStream {
   pipeThrough(transform, options = undefined) {
     const source = this.#source;
     const { readable } = transform;
-    stateOf(readable);
+    stateOf(readable).isFromClient ||= source.isFromClient;
     upon(pipeUnlocked(source, sinkOf(transform.writable), pipeOptions(options)), undefined, ignore);
     return readable;
   }

@@ -23,6 +23,8 @@ export class Source {
   isDisturbed = false;
   /** @type {number | undefined} The total number of bytes, if it is known in advance. */
   length;
+  /** @type {boolean | undefined} Whether its chunks come from a request body that is still arriving. */
+  isFromClient;
   /** False once the stream has ended, or will after its queued chunks. */
   isOpen = true;
   isStarted = false;

@@ -80,7 +80,10 @@ export function tee(source, copies = false) {
       isBytes ? 0 : 1,
     ).start(),
   );
-  if (!source.isDisturbed) for (const branch of branches) branch.length = source.length;
+  for (const branch of branches) {
+    if (!source.isDisturbed) branch.length = source.length;
+    branch.isFromClient = source.isFromClient;
+  }
   upon(closed.promise, undefined, (error) => {
     for (const branch of branches) branch.fail(error);
     ended();
