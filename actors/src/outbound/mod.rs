@@ -8,6 +8,7 @@ mod members;
 mod metrics;
 mod ports;
 mod resolver;
+mod slots;
 mod streaming;
 pub(crate) mod tcp;
 #[cfg(test)]
@@ -21,21 +22,19 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::Namespace;
-use orama_proto::limits::{
-    FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX, FETCHES_MAX, FETCHES_PER_NAMESPACE,
-};
+use orama_proto::limits::{FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX};
 use prometheus::Registry;
 use reqwest::header::{
     ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue, UPGRADE,
 };
 use reqwest::{Client, Method, Url, redirect};
-use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
-use crate::keyed_semaphore::KeyedSemaphore;
 use crate::runtime::operations::Input;
 use metrics::Metrics;
 use resolver::{Lookup, Resolver};
+use slots::{SlotPool, Slots};
 
 pub use egress::{AllowRule, BlockedAddress, Egress};
 pub use failure::{Failure, Problem};
@@ -101,9 +100,6 @@ struct OpenResponse<'a> {
     _slots: Slots<'a>,
 }
 
-/// The concurrency slots of the namespace and the node.
-type Slots<'a> = (Option<OwnedSemaphorePermit>, Option<SemaphorePermit<'a>>);
-
 /// The HTTP client of a node.
 pub struct Outbound {
     egress: Arc<Egress>,
@@ -117,8 +113,7 @@ pub struct Outbound {
     /// For bodies of unknown length. It reuses no connection, because after an HTTP/1.0 response hyper speaks HTTP/1.0,
     /// and silently drops such a body.
     client_without_pool: OnceCell<Client>,
-    node_slots: Semaphore,
-    namespaces: KeyedSemaphore<Namespace>,
+    slots: SlotPool,
     /// The timeout of a request.
     timeout: Duration,
     stall_timeout: Duration,
@@ -148,8 +143,7 @@ impl Outbound {
             client: OnceCell::new(),
             client_for_streams: OnceCell::new(),
             client_without_pool: OnceCell::new(),
-            node_slots: Semaphore::new(FETCHES_MAX),
-            namespaces: KeyedSemaphore::new(FETCHES_PER_NAMESPACE),
+            slots: SlotPool::new(),
             timeout: Duration::from_secs(FETCH_MAX_SECS),
             stall_timeout: upload::STALL_TIMEOUT,
             metrics: Metrics::register(registry)?,
@@ -297,12 +291,7 @@ impl Outbound {
     }
 
     async fn slots(&self, namespace: &Namespace, deadline: Instant) -> Result<Slots<'_>, Failure> {
-        let namespace_slots = self.namespaces.for_key(namespace);
-        let slots = async {
-            let namespace_slot = namespace_slots.acquire_owned().await.ok();
-            (namespace_slot, self.node_slots.acquire().await.ok())
-        };
-        timeout_at(deadline, slots)
+        timeout_at(deadline, self.slots.acquire(namespace))
             .await
             .map_err(|_| Failure::new(0, Problem::Busy))
     }
