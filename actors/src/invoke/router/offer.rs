@@ -91,6 +91,12 @@ impl Router {
         if offer.input.len() > FORWARD_INPUT_MAX {
             return OfferResult::Here;
         }
+        // An older member that has joined since the deploy would end the request at its timeout.
+        if offer.request.function.spec.options.long_requests
+            && !shared.all_know(Release::STREAMING_REQUESTS)
+        {
+            return OfferResult::Here;
+        }
         let bodies = offer
             .bodies
             .for_namespace(&offer.request.function.namespace);
@@ -165,6 +171,10 @@ impl Router {
 }
 
 impl Shared {
+    fn all_know(&self, release: Release) -> bool {
+        self.peers.iter().all(|peers| peers.all_know(release))
+    }
+
     /// Chooses a peer that has not been `tried`.
     fn choose(&self, offer: &Offer<'_>, tried: &[NodeId]) -> Option<Arc<PeerLoad>> {
         let Reason::Cpu(job) = offer.reason else {
@@ -255,7 +265,6 @@ fn encode(
     let function = &request.function;
     let http_request = &request.http_request;
     // Omit newer fields until all nodes support them, because an older node would decline the invocation.
-    let all_know = |release| shared.peers.iter().all(|peers| peers.all_know(release));
     let summary = request.http_summary.clone();
     let parent = span.context().or_else(|| id.parent());
     let head = ForwardedInvoke {
@@ -270,7 +279,7 @@ fn encode(
         hops: NEXT_HOP,
         lineage: request.lineage,
         http_request: http_request.as_ref().and_then(|http| http.request.clone()),
-        http_summary: summary.filter(|_| all_know(Release::RESPONSE_STATUS)),
+        http_summary: summary.filter(|_| shared.all_know(Release::RESPONSE_STATUS)),
     };
     let encoded = match token {
         Some(token) => head
