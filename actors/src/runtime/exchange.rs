@@ -77,6 +77,8 @@ struct State {
     /// Whether the response began with a head, and not as a whole.
     is_stream: bool,
     client_has_left: bool,
+    /// Whether the client left before the response began.
+    has_given_up: bool,
     /// When the response ended or the client left, whichever came first.
     closed_at: Option<Instant>,
     /// Whether the running guest continues after its client disconnects.
@@ -265,6 +267,7 @@ impl HttpExchange {
     pub fn leave(&self) {
         let mut state = self.state.lock();
         state.client_has_left |= state.end.is_none();
+        state.has_given_up |= state.end.is_none() && state.status.is_none();
         state.closed_at.get_or_insert_with(Instant::now);
         state.unread = Vec::new();
         drop(state);
@@ -275,6 +278,12 @@ impl HttpExchange {
     /// Since when no client waits for the guest: its response has ended, or the client has left.
     pub(super) fn closed_at(&self) -> Option<Instant> {
         self.state.lock().closed_at
+    }
+
+    /// When the client disconnected, unless it had received the beginning of a response.
+    pub(crate) fn gave_up_at(&self) -> Option<Instant> {
+        let state = self.state.lock();
+        state.closed_at.filter(|_| state.has_given_up)
     }
 
     /// Whether the client disconnected before the end of the response.

@@ -82,3 +82,29 @@ async fn newest_invocation_goes_first_only_after_clients_gave_up() {
     assert_eq!(node.metric(ABANDONED).await, 3.0);
     assert_eq!(node.metric("orama_invocations_refused_total").await, 0.0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_client_gives_up_even_if_its_guest_outlives_it() {
+    let builder = Node::builder().arg("--max-running").arg("1");
+    let node = builder.arg("--max-queue-wait").arg("600s").start().await;
+    let tenant = node.tenant("crowd").await;
+    let function = gate::function("gated", "").metadata("compatibility", "workers".into());
+    tenant.deploy(function).await;
+    // A client counts only if it spent half of its time in the queue, so a slow machine needs a longer wait.
+    for seconds in [1, 4, 16] {
+        let first = send(&node, &tenant).await;
+        gate::await_guests(&tenant, 1).await;
+        let leaver = enqueue(&node, &tenant).await;
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        expect_next(&tenant, first).await;
+        gate::await_guests(&tenant, 1).await;
+        drop(leaver);
+        await_metric(&node, "orama_http_requests_in_flight", 0.0).await;
+        gate::release(&tenant).await;
+        await_metric(&node, "orama_invocations_running", 0.0).await;
+        if node.metric(ABANDONED).await == 1.0 {
+            return;
+        }
+    }
+    panic!("the client was not counted");
+}

@@ -58,6 +58,24 @@ impl<'a> Waiter<'a> {
         self.client = None;
     }
 
+    /// Ends an invocation whose guest continued after its client had disconnected.
+    pub(crate) fn finish_without_client(mut self, left_at: Instant) {
+        self.client_left(left_at);
+    }
+
+    fn client_left(&mut self, at: Instant) {
+        let Some((client, waited)) = self.client.take().zip(*self.waited.get_mut()) else {
+            return;
+        };
+        let age = at.saturating_duration_since(waited.since);
+        // A client that leaves while its guest runs counts too. Under overload, first in, first out can start every
+        // guest just before its client leaves, so that none leaves from the queue.
+        if (waited.until - waited.since) * 2 >= age {
+            client.metrics.abandoned.inc();
+            client.patience.gave_up(age, Instant::now());
+        }
+    }
+
     /// Whether its client is likely to leave before the response.
     pub(crate) fn is_at_risk(&self) -> bool {
         let waited = *self.waited.lock();
@@ -88,16 +106,8 @@ impl<'a> Waiter<'a> {
 
 impl Drop for Waiter<'_> {
     fn drop(&mut self) {
-        let Some((client, waited)) = self.client.zip(*self.waited.get_mut()) else {
-            return;
-        };
-        let now = Instant::now();
-        let age = now - waited.since;
-        // A client that leaves while its guest runs counts too. Under overload, first in, first out can start every
-        // guest just before its client leaves, so that none leaves from the queue.
-        if (waited.until - waited.since) * 2 >= age {
-            client.metrics.abandoned.inc();
-            client.patience.gave_up(age, now);
+        if self.client.is_some() {
+            self.client_left(Instant::now());
         }
     }
 }

@@ -311,7 +311,13 @@ impl Invoker {
         let result = attempts
             .run(slot, |id, memory| attempt(id, memory, meter.take()))
             .await;
-        waiter.finish();
+        match request
+            .streaming_client()
+            .and_then(|http| http.gave_up_at())
+        {
+            Some(left_at) => waiter.finish_without_client(left_at),
+            None => waiter.finish(),
+        }
         match result {
             Ok(response) => Ok(InvokeOutput {
                 output: response.output,
