@@ -48,7 +48,7 @@ use crate::metadata::NamespaceFlag;
 use handover::FileHandover;
 use metrics::Metrics;
 use public::UrlKeys;
-use unfinished::Unfinished;
+use unfinished::{Room, Unfinished};
 
 pub use objects::{ListObjects, ObjectWriter, PutObject};
 pub use public::PublicUrl;
@@ -197,12 +197,14 @@ impl Storage {
     ) -> Result<Upload, StorageError> {
         let inner = &self.0;
         let used = inner.used(caller).await?;
-        let limit = inner.quota(caller.namespace);
         let upload = Upload {
             storage: self.clone(),
             writer: inner.files.write()?,
-            limit,
-            remaining_quota: limit.saturating_sub(used),
+            room: Room {
+                quota: inner.quota(caller.namespace),
+                used,
+                replaced: 0,
+            },
             slot: None,
         };
         upload.check(announced.unwrap_or(0))?;
@@ -279,9 +281,7 @@ struct UploadSlot {
 pub struct Upload {
     storage: Storage,
     writer: Writer,
-    limit: u64,
-    /// Bytes that the namespace may still store.
-    remaining_quota: u64,
+    room: Room,
     slot: Option<UploadSlot>,
 }
 
@@ -291,8 +291,10 @@ impl Upload {
         if bytes > FILE_MAX_BYTES + SALT_BYTES {
             return Err(StorageError::TooLarge);
         }
-        if bytes > self.remaining_quota {
-            Err(StorageError::Quota { limit: self.limit })
+        if bytes > self.room.for_one_write() {
+            Err(StorageError::Quota {
+                limit: self.room.quota,
+            })
         } else {
             Ok(())
         }

@@ -226,8 +226,8 @@ async fn put_file(
         drop(buffers);
         buffers = hold_buffers(frames, upload.writer.bytes() + bytes.len() as u64)?;
         upload.write(bytes).await?;
-        if !share.grow_to(upload.writer.bytes(), upload.remaining_quota) {
-            let limit = upload.limit;
+        if !share.grow_to(upload.writer.bytes(), upload.room) {
+            let limit = upload.room.quota;
             return Err(StorageError::Quota { limit }.into());
         }
     }

@@ -22,7 +22,7 @@ use crate::database::SqlCaller;
 use crate::database::tables::{GuardedTransaction, Headroom, params, platform_op};
 use crate::metadata::NamespaceFlag;
 use crate::storage::record::DATABASE_TIMEOUT;
-use crate::storage::unfinished::Share;
+use crate::storage::unfinished::{Room, Share};
 use crate::storage::{FileRecord, Inner, SALT_BYTES, Storage, StorageError, UploadSlot};
 
 /// The limit for recording a part. [`Guard::Quota`] checks the quota instead, because it rolls the whole write back.
@@ -171,8 +171,8 @@ pub struct ObjectWriter<'a> {
     sha: Option<digest::Context>,
     /// The content while it is small enough for the database.
     inline: Vec<u8>,
-    /// The file that holds larger content, and the bytes that the quota leaves for it.
-    file: Option<(Writer, u64)>,
+    /// The file that holds larger content, and the quota at its start.
+    file: Option<(Writer, Room)>,
     slot: Option<UploadSlot>,
 }
 
@@ -227,7 +227,7 @@ impl ObjectWriter<'_> {
             match &mut self.file {
                 None => self.inline.extend_from_slice(chunk),
                 _ if self.size > FILE_MAX_BYTES => return Err(StorageError::TooLarge),
-                Some((_, room)) if self.size + SALT_BYTES > *room => {
+                Some((_, room)) if self.size + SALT_BYTES > room.for_one_write() => {
                     let limit = self.inner.quota(self.caller.namespace);
                     return Err(StorageError::Quota { limit });
                 }
@@ -258,10 +258,14 @@ impl ObjectWriter<'_> {
             inner.metrics.objects_throttled.inc();
             return Err(StorageError::Churn(inner.max_bytes));
         }
-        let others = used.saturating_sub(space.replaced);
+        let room = Room {
+            quota: inner.quota(caller.namespace),
+            used,
+            replaced: space.replaced,
+        };
         let mut file = inner.files.write()?;
         file.write(std::mem::take(&mut self.inline).into()).await?;
-        self.file = Some((file, inner.quota(caller.namespace).saturating_sub(others)));
+        self.file = Some((file, room));
         Ok(())
     }
 
