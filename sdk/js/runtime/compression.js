@@ -1,9 +1,9 @@
 // `CompressionStream` and `DecompressionStream`. The node does the work, in steps with bounded output.
 import { bytesOf, tag } from "./bytes.js";
 import { StreamPair } from "./encoding.js";
-import { ReadableStream } from "./streams/readable.js";
+import { ReadableStream, stateOf } from "./streams/readable.js";
 import { webCall } from "./web-call.js";
-import { WritableStream } from "./streams/writable.js";
+import { WritableStream, sinkOf } from "./streams/writable.js";
 
 const FORMATS = ["gzip", "deflate", "deflate-raw"];
 /** How much output may wait for a reader. Programs often write everything before they begin to read. */
@@ -94,7 +94,10 @@ function sides(format, level) {
     write: (chunk) => pass(chunk, false),
     close: () => pass(new Uint8Array(), true),
   };
-  return { readable: new ReadableStream(source, QUEUE), writable: new WritableStream(sink) };
+  const readable = new ReadableStream(source, QUEUE);
+  const writable = new WritableStream(sink);
+  sinkOf(writable).output = stateOf(readable);
+  return { readable, writable };
 }
 
 export class CompressionStream extends StreamPair {

@@ -37,12 +37,13 @@ export class Upload {
   }
 
   /**
-   * Returns the whole body, or undefined if it is larger than `maxBytes`. `sendTo` then starts from the beginning.
+   * Returns the whole body, or undefined if it is larger than `maxBytes` or turns out to wait for the client. `sendTo`
+   * then starts from the beginning.
    * @param {number} maxBytes
    */
   async buffer(maxBytes) {
     if ((this.length ?? 0) > maxBytes) return;
-    for (let size = 0; size <= maxBytes; ) {
+    for (let size = 0; size <= maxBytes && !this.waitsForClient; ) {
       const chunk = await this.#read();
       if (!chunk) return concat(this.#buffered.splice(0));
       this.#buffered.push(chunk);

@@ -13,9 +13,16 @@ import { sinkOf } from "./writable.js";
 /** @type {(stream: any) => Source} Throws if the argument is not a `ReadableStream`. */
 export let stateOf;
 
-function pipeUnlocked(source, sink, options) {
+/**
+ * @param {Source} source
+ * @param {import("./sink.js").Sink} sink
+ * @param {ReturnType<typeof pipeOptions>} options
+ * @param {Source} [output] The stream that yields what is written to `sink`.
+ */
+function pipeUnlocked(source, sink, options, output = sink.output) {
   if (source.reader) throw locked();
   if (sink.writer) throw sinkLocked();
+  if (output) output.isFromClient ||= source.isFromClient;
   return pipe(source, sink, options);
 }
 
@@ -81,8 +88,8 @@ export class ReadableStream {
   pipeThrough(transform, options = undefined) {
     const source = this.#source;
     const { readable } = transform;
-    stateOf(readable).isFromClient ||= source.isFromClient;
-    upon(pipeUnlocked(source, sinkOf(transform.writable), pipeOptions(options)), undefined, ignore);
+    const output = stateOf(readable);
+    upon(pipeUnlocked(source, sinkOf(transform.writable), pipeOptions(options), output), undefined, ignore);
     return readable;
   }
 

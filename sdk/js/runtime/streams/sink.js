@@ -26,6 +26,8 @@ export class Sink {
   abortRequest;
   /** @type {(() => void) | undefined} Tells a pipe that a write has finished. */
   onReady;
+  /** @type {import("./source.js").Source | undefined} The readable side, if this is a side of a transform. */
+  output;
   highWaterMark;
   size;
   #aborter;

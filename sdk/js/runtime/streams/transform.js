@@ -42,6 +42,7 @@ class Transformer {
       writable.size,
     );
     this.output = new Output(undefined, (reason) => this.#cancelled(reason), readableMark, readable.size);
+    this.sink.output = this.output;
   }
 
   #write(chunk) {
