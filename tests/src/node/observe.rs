@@ -1,6 +1,7 @@
 //! Reads a node's metrics, memory use and log.
 
 use super::Node;
+use crate::eventually;
 
 impl Node {
     /// `http://ADDRESS` of the port for metrics and probes.
@@ -32,6 +33,16 @@ impl Node {
             .collect();
         assert!(!values.is_empty(), "no metric {name} in:\n{text}");
         values.iter().sum()
+    }
+
+    /// Waits until [`Self::metric`] has this value.
+    pub async fn await_metric(&self, name: &str, expected: f64) {
+        eventually(async || {
+            let value = self.metric(name).await;
+            let complaint = format!("{name} is {value}, not {expected}");
+            (value == expected).then_some(()).ok_or(complaint)
+        })
+        .await;
     }
 
     /// Resident memory of the process, bytes.

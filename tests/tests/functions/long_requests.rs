@@ -11,7 +11,7 @@ use orama_tests::{
 };
 use reqwest::Method;
 use serde_json::json;
-use tokio::io::AsyncWriteExt;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::task::JoinHandle;
 
@@ -52,15 +52,6 @@ fn spawn_invocation(tenant: &Tenant, function: &'static str) -> JoinHandle<Reply
     tokio::spawn(async move { tenant.invoke(function, "").await })
 }
 
-async fn await_metric(node: &Node, name: &str, expected: f64) {
-    eventually(async || {
-        let value = node.metric(name).await;
-        let complaint = format!("{name} is {value}, not {expected}");
-        (value == expected).then_some(()).ok_or(complaint)
-    })
-    .await;
-}
-
 async fn first_record(tenant: &Tenant, function: &str) -> InvocationRecord {
     eventually(async || {
         let record = tenant.logs(function).await.invocations.pop();
@@ -77,7 +68,7 @@ async fn a_long_request_survives_a_deploy_but_not_its_client_function_or_namespa
     let held = spawn_invocation(&shop, "held");
     gate::await_guests(&shop, 1).await;
     shop.deploy(long(gate::function("held", ""))).await;
-    await_metric(&node, PAST_TIMEOUT, 1.0).await;
+    node.await_metric(PAST_TIMEOUT, 1.0).await;
     gate::release(&shop).await;
     assert_eq!(held.await.unwrap().output(), b"1");
 
@@ -93,9 +84,9 @@ async fn a_long_request_survives_a_deploy_but_not_its_client_function_or_namespa
 
     let [left, disabled, deleted, suspended] =
         ["left", "disabled", "deleted", "suspended"].map(|name| spawn_invocation(&shop, name));
-    await_metric(&node, PAST_TIMEOUT, 4.0).await;
+    node.await_metric(PAST_TIMEOUT, 4.0).await;
     left.abort();
-    await_metric(&node, PAST_TIMEOUT, 3.0).await;
+    node.await_metric(PAST_TIMEOUT, 3.0).await;
     let words = ["disabled or deleted"];
     let disable = shop.call(Method::POST, "/v1/functions/disabled/disable", "");
     disable.await.expect(200);
@@ -110,7 +101,7 @@ async fn a_long_request_survives_a_deploy_but_not_its_client_function_or_namespa
     suspend.await.expect(200);
     let reply = suspended.await.unwrap();
     reply.expect_error(ErrorCode::Timeout, &["suspended"]);
-    await_metric(&node, PAST_TIMEOUT, 0.0).await;
+    node.await_metric(PAST_TIMEOUT, 0.0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -128,7 +119,7 @@ async fn the_operator_bounds_a_long_request_and_a_drain_ends_it() {
     node.start_again().await;
     let shop = node.client_for(&shop);
     let waiting = tokio::spawn(async move { shop.invoke_if_alive("waits", "").await });
-    await_metric(&node, PAST_TIMEOUT, 1.0).await;
+    node.await_metric(PAST_TIMEOUT, 1.0).await;
     node.stop().await;
     let reply = waiting.await.unwrap();
     assert!(reply.is_none_or(|reply| reply.status >= 500));
@@ -145,7 +136,7 @@ async fn a_reused_worker_has_its_timeout_for_cpu_time_and_background_work() {
     for expected in ["served 1", "served 2"] {
         let reply = shop.invoke("app", "stream").await.expect(200);
         assert_eq!(reply.text(), expected);
-        await_metric(&node, RUNNING, 0.0).await;
+        node.await_metric(RUNNING, 0.0).await;
     }
 
     let reply = shop.invoke("app", "compute").await;
@@ -155,7 +146,7 @@ async fn a_reused_worker_has_its_timeout_for_cpu_time_and_background_work() {
 
     let reply = shop.invoke("app", "background").await.expect(200);
     assert_eq!(reply.text(), "sent");
-    await_metric(&node, RUNNING, 0.0).await;
+    node.await_metric(RUNNING, 0.0).await;
     let record = await_record(&shop, "app", &reply.request_id()).await;
     assert_eq!(record.status, InvocationStatus::Success);
     assert!(record.duration_ms >= 2_190, "{record:?}");
@@ -179,19 +170,41 @@ async fn a_streamed_body_restarts_the_timeout_while_it_arrives() {
         .await;
     let path = "/v1/functions/upload/invoke";
     let head = raw::head("POST", path, &shop.credential, "text/plain", 50 << 20);
-    let mut client = TcpStream::connect(node.addr()).await.unwrap();
-    client.write_all(&head).await.unwrap();
+    let mut extended_uploads = 0;
+    // A busy machine can pause an upload for the whole timeout, which rightly ends it. The test then starts another.
     eventually(async || {
-        client.write_all(&[b'x'; 16 << 10]).await.unwrap();
-        let is_past_timeout = node.metric(PAST_TIMEOUT).await == 1.0;
-        let complaint = "the upload has not passed its timeout".to_owned();
-        is_past_timeout.then_some(()).ok_or(complaint)
+        let mut client = TcpStream::connect(node.addr()).await.unwrap();
+        client.write_all(&head).await.unwrap();
+        let (mut reader, mut writer) = client.split();
+        let send = async {
+            while writer.write_all(&[b'x'; 16 << 10]).await.is_ok() {
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            }
+        };
+        let is_extended = tokio::select! {
+            () = node.await_metric(PAST_TIMEOUT, 1.0) => true,
+            () = send => false,
+            _ = reader.read_u8() => false,
+        };
+        node.await_metric(RUNNING, 0.0).await;
+        extended_uploads += usize::from(is_extended);
+        let records = eventually(async || {
+            let records = shop.logs("upload").await.invocations;
+            let is_complete = records.len() >= extended_uploads;
+            let complaint = "an upload has no record".to_owned();
+            is_complete.then_some(records).ok_or(complaint)
+        })
+        .await;
+        let has_outlasted = |record: &InvocationRecord| {
+            record.duration_ms > 4_000 && record.error_message.contains("time limit")
+        };
+        if is_extended && records.iter().any(has_outlasted) {
+            Ok(())
+        } else {
+            Err(format!("no upload has outlasted its timeout: {records:?}"))
+        }
     })
     .await;
-
-    let record = first_record(&shop, "upload").await;
-    assert!(record.error_message.contains("time limit"), "{record:?}");
-    assert!(record.duration_ms > 4_000, "{record:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -2,25 +2,13 @@
 
 use std::time::Duration;
 
-use orama_tests::{Node, PATIENCE, Tenant, eventually, gate, raw};
+use orama_tests::{Node, PATIENCE, Tenant, gate, raw};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
 const QUEUED: &str = "orama_invocations_queued";
 const ABANDONED: &str = "orama_invocations_abandoned_total";
 const REORDERED: &str = "orama_invocations_reordered_total";
-
-async fn await_metric(node: &Node, name: &str, expected: f64) {
-    eventually(async || {
-        let value = node.metric(name).await;
-        if value == expected {
-            Ok(())
-        } else {
-            Err(format!("{name} is {value}, not {expected}"))
-        }
-    })
-    .await;
-}
 
 async fn send(node: &Node, tenant: &Tenant) -> TcpStream {
     let path = "/v1/functions/gated/invoke";
@@ -34,7 +22,7 @@ async fn send(node: &Node, tenant: &Tenant) -> TcpStream {
 async fn enqueue(node: &Node, tenant: &Tenant) -> TcpStream {
     let before = node.metric(QUEUED).await;
     let stream = send(node, tenant).await;
-    await_metric(node, QUEUED, before + 1.0).await;
+    node.await_metric(QUEUED, before + 1.0).await;
     stream
 }
 
@@ -74,7 +62,7 @@ async fn newest_invocation_goes_first_only_after_clients_gave_up() {
     tokio::time::sleep(Duration::from_millis(250)).await;
     let newer = enqueue(&node, &tenant).await;
     drop(leavers);
-    await_metric(&node, ABANDONED, 3.0).await;
+    node.await_metric(ABANDONED, 3.0).await;
     for client in [third, newer, older] {
         expect_next(&tenant, client).await;
     }
@@ -99,9 +87,10 @@ async fn a_client_gives_up_even_if_its_guest_outlives_it() {
         expect_next(&tenant, first).await;
         gate::await_guests(&tenant, 1).await;
         drop(leaver);
-        await_metric(&node, "orama_http_requests_in_flight", 0.0).await;
+        node.await_metric("orama_http_requests_in_flight", 0.0)
+            .await;
         gate::release(&tenant).await;
-        await_metric(&node, "orama_invocations_running", 0.0).await;
+        node.await_metric("orama_invocations_running", 0.0).await;
         if node.metric(ABANDONED).await == 1.0 {
             return;
         }

@@ -157,15 +157,6 @@ async fn rest_of(mut client: TcpStream) -> Vec<u8> {
     rest
 }
 
-async fn await_metric(node: &Node, name: &str, expected: f64) {
-    eventually(async || {
-        let value = node.metric(name).await;
-        let complaint = format!("{name} is {value}, not {expected}");
-        (value == expected).then_some(()).ok_or(complaint)
-    })
-    .await;
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn a_function_gets_its_whole_body_or_does_not_finish() {
     let node = Node::start().await;
@@ -202,9 +193,9 @@ async fn a_function_gets_its_whole_body_or_does_not_finish() {
             rng.between(1, 2 << 20)
         };
         let client = send(&node, &request[..request.len() - missing as usize]).await;
-        await_metric(&node, INSTANCES, 1.0).await;
+        node.await_metric(INSTANCES, 1.0).await;
         drop(client);
-        await_metric(&node, RUNNING, 0.0).await;
+        node.await_metric(RUNNING, 0.0).await;
     }
     let records = eventually(async || {
         let records = tenant.logs("broken").await.invocations;
@@ -218,7 +209,7 @@ async fn a_function_gets_its_whole_body_or_does_not_finish() {
         assert_eq!(record.status, InvocationStatus::Error, "{record:?}");
         assert_eq!(record.output_size, 0, "{record:?}");
     }
-    await_metric(&node, BODY_MEMORY, 0.0).await;
+    node.await_metric(BODY_MEMORY, 0.0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -256,7 +247,7 @@ async fn rejections_name_their_setting_and_reach_a_client_that_is_still_sending(
         let reply = tenant.call(Method::POST, &path, vec![0; 11 * MIB]).await;
         reply.expect_error(ErrorCode::PayloadTooLarge, &words);
     }
-    await_metric(&node, BODY_MEMORY, 0.0).await;
+    node.await_metric(BODY_MEMORY, 0.0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -279,15 +270,15 @@ async fn stalled_uploads_leave_slots_and_memory_to_other_namespaces() {
         let beginning = [head(&stalled, "sum", 8 * MIB), vec![7; KIB]].concat();
         clients.push(send(&node, &beginning).await);
     }
-    await_metric(&node, RUNNING, 4.0).await;
-    await_metric(&node, BODY_MEMORY, (7 * MIB) as f64).await;
+    node.await_metric(RUNNING, 4.0).await;
+    node.await_metric(BODY_MEMORY, (7 * MIB) as f64).await;
 
     let body = vec![7; 8 * MIB];
     let expected = checksum(&body);
     assert_eq!(other.invoke("sum", body).await.text(), expected);
     drop(clients);
-    await_metric(&node, RUNNING, 0.0).await;
-    await_metric(&node, BODY_MEMORY, 0.0).await;
+    node.await_metric(RUNNING, 0.0).await;
+    node.await_metric(BODY_MEMORY, 0.0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -315,9 +306,9 @@ async fn a_broken_upload_stores_nothing_and_only_a_lack_of_memory_counts_against
     let in_chunks = chunked(&tenant, "app/put", &body, &mut Rng::new(seed()));
     for request in [sized, in_chunks] {
         let client = send(&node, &request[..20 * MIB]).await;
-        await_metric(&node, RUNNING, 1.0).await;
+        node.await_metric(RUNNING, 1.0).await;
         drop(client);
-        await_metric(&node, RUNNING, 0.0).await;
+        node.await_metric(RUNNING, 0.0).await;
     }
     let object = "/v1/objects/value?store=r2:data&key=upload";
     tenant.get(object).await.expect(404);
@@ -381,7 +372,7 @@ async fn a_drain_lets_an_upload_finish_and_ends_stalled_requests() {
     let request = [head(&tenant, "sum", body.len()).as_slice(), &body].concat();
 
     let mut uploader = send(&node, &request[..MIB]).await;
-    await_metric(&node, INSTANCES, 1.0).await;
+    node.await_metric(INSTANCES, 1.0).await;
     node.terminate();
     eventually(async || match TcpStream::connect(node.addr()).await {
         Ok(_) => Err("connections are still accepted".to_owned()),
@@ -399,7 +390,7 @@ async fn a_drain_lets_an_upload_finish_and_ends_stalled_requests() {
     let uploader = send(&node, &request[..MIB]).await;
     let mut downloader = send(&node, &head(&tenant, "download", 0)).await;
     assert_eq!(status_line(&mut downloader).await, "HTTP/1.1 200");
-    await_metric(&node, INSTANCES, 2.0).await;
+    node.await_metric(INSTANCES, 2.0).await;
     // This fails after 40 s, which is before either client's own time limit.
     node.stop().await;
     assert!(!rest_of(uploader).await.starts_with(b"HTTP/1.1 200"));
@@ -414,8 +405,8 @@ async fn a_client_that_stops_reading_holds_its_instance_no_longer_than_the_limit
     tenant.deploy(long_response("download")).await;
     let mut client = send(&node, &head(&tenant, "download", 0)).await;
     assert_eq!(status_line(&mut client).await, "HTTP/1.1 200");
-    await_metric(&node, RUNNING, 0.0).await;
-    await_metric(&node, INSTANCES, 0.0).await;
+    node.await_metric(RUNNING, 0.0).await;
+    node.await_metric(INSTANCES, 0.0).await;
 
     let record = eventually(async || {
         let record = tenant.logs("download").await.invocations.pop();

@@ -1,7 +1,6 @@
 //! Built-in TLS with curl, Chromium and the CLI, and the approval of host names. `repository::tls` tests Caddy.
 
 use std::process::Stdio;
-use std::time::Duration;
 
 use orama_tests::browser::Browser;
 use orama_tests::{Node, NodeBuilder, Orama, PATIENCE, console, http_client};
@@ -10,7 +9,7 @@ use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::process::Command;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 const EXPIRY: &str = "orama_tls_certificate_expiry_timestamp_seconds";
 const REJECTED: &str = "orama_tls_certificate_rejected";
@@ -70,21 +69,13 @@ impl Files {
     async fn await_served(&self, node: &Node, name: &str) {
         let expiry =
             format!("date +%s -d \"$(openssl x509 -in {name}/crt -noout -enddate | cut -d= -f2)\"");
-        await_metric(node, EXPIRY, self.sh(&expiry).await.parse().unwrap()).await;
+        node.await_metric(EXPIRY, self.sh(&expiry).await.parse().unwrap())
+            .await;
         let log = self
             .sh(&format!("curl -fsv {}/v1/health 2>&1", node.url()))
             .await;
         assert!(log.contains(&format!("CN={name}")), "{log}");
     }
-}
-
-async fn await_metric(node: &Node, name: &str, value: f64) {
-    let reached = async {
-        while node.metric(name).await != value {
-            sleep(Duration::from_millis(200)).await;
-        }
-    };
-    timeout(PATIENCE, reached).await.expect(name);
 }
 
 #[tokio::test]
@@ -163,10 +154,10 @@ async fn bad_files_keep_the_old_certificate() {
     let node = files.node().start().await;
     for name in ["mismatched", "truncated", "expired", "missing"] {
         files.install(name).await;
-        await_metric(&node, REJECTED, 1.0).await;
+        node.await_metric(REJECTED, 1.0).await;
         files.await_served(&node, "first").await;
         files.install("first").await;
-        await_metric(&node, REJECTED, 0.0).await;
+        node.await_metric(REJECTED, 0.0).await;
     }
     assert!(node.log().contains("has expired"));
     files.install("windows").await;
@@ -202,7 +193,7 @@ async fn bad_files_prevent_the_start_unless_they_only_expired() {
         assert!(!stderr.contains(key.lines().nth(1).unwrap()));
     }
     files.install("expired").await;
-    await_metric(&files.node().start().await, REJECTED, 1.0).await;
+    files.node().start().await.await_metric(REJECTED, 1.0).await;
 }
 
 #[tokio::test]
@@ -225,7 +216,8 @@ async fn stalled_handshakes_and_plain_http_are_dropped() {
         );
         assert!(!received.starts_with(b"HTTP"));
     }
-    await_metric(&node, "orama_tls_handshake_failures_total", 3.0).await;
+    node.await_metric("orama_tls_handshake_failures_total", 3.0)
+        .await;
 }
 
 #[tokio::test]

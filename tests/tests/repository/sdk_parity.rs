@@ -25,6 +25,8 @@ const EQUIVALENTS: &[(&str, &str)] = &[
     ("on_frame", "`Socket::handle` in Rust"),
     ("on_close", "`Socket::close` in Rust"),
     ("fetch_stream", "the package `httpclient` in Go"),
+    ("fetch_upload", "the package `httpclient` in Go"),
+    ("serve_reader", "`RunReader` serves many invocations in Go"),
     ("serve", "`Run` serves many invocations in Go"),
     ("serve_json", "`Handle` serves many invocations in Go"),
     ("do", "`Step::run` in Rust"),
@@ -144,6 +146,11 @@ const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
     (
         &["handle", "run", "json", "parse_json"],
         "the default export",
+    ),
+    (&["run_reader"], "`request.body`"),
+    (
+        &["storage_put_reader", "read", "write"],
+        "`storage.put` takes a stream",
     ),
     (&["on_open", "on_frame", "on_close"], "members of it"),
     (&["log", "log_error"], "`console`"),

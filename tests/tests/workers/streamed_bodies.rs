@@ -1,12 +1,15 @@
 //! Large bodies in JavaScript: reading a streamed request, and streaming into `fetch`, R2 and file storage.
 
 mod destination;
+mod quota;
 
 use std::convert::Infallible;
 use std::fs;
 use std::path::Path;
 
-use orama_tests::{Deploy, Node, Orama, PATIENCE, Rng, Tenant, eventually, guests, raw, seed};
+use orama_tests::{
+    Deploy, Node, NodeBuilder, Orama, PATIENCE, Rng, Tenant, eventually, guests, raw, seed,
+};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncWriteExt, BufReader};
@@ -33,7 +36,10 @@ struct App {
 
 impl App {
     async fn start() -> Self {
-        let builder = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
+        Self::start_on(Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")).await
+    }
+
+    async fn start_on(builder: NodeBuilder) -> Self {
         let node = builder.start().await;
         let tenant = node.tenant("shop").await;
         let orama = Orama::for_tenant(&tenant);
@@ -275,6 +281,12 @@ async fn an_early_response_ends_the_upload(app: &App, destination: &Destination)
     let rejected = app.json(&format!("rejected?to={url}/reject"), b"").await;
     let reason = "TypeError: the destination has stopped reading the body";
     assert_eq!(rejected, json!([413, "end", reason]));
+
+    // The server's response shows that `fetch` did not wait for more of the body.
+    for case in ["piped", "pipedLater"] {
+        let path = format!("{case}?to={url}/reject");
+        assert_eq!(app.early_response(&path).await.1, "413", "{case}");
+    }
 
     let case = format!("follow?to={url}/redirect");
     let (_, error) = app.early_response(&case).await;

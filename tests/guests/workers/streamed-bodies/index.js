@@ -77,6 +77,22 @@ const cases = {
     const length = Number(request.headers.get("content-length"));
     return put(to, request.body.pipeThrough(new TransformStream()).pipeThrough(new FixedLengthStream(length)));
   },
+  async piped(request, { to }) {
+    const transforms = [new TransformStream(), new IdentityTransformStream(), new CompressionStream("gzip")];
+    let body = request.body;
+    for (const { readable, writable } of transforms) {
+      errorOf(body.pipeTo(writable));
+      body = readable;
+    }
+    return Response.json((await put(to, body)).status);
+  },
+  async pipedLater(request, { to }) {
+    const { readable, writable } = new FixedLengthStream(MIB);
+    const response = put(to, readable);
+    errorOf(request.body.pipeTo(writable));
+    return Response.json((await response).status);
+  },
+  keyed: async (request, { to, bucket }) => new Response(await errorOf(bucket.put(to, request.body))),
 
   // These do not read all of it.
   async cancel(request) {
