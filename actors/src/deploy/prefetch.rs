@@ -74,7 +74,8 @@ pub(super) async fn run(deployer: Weak<Deployer>) {
             tokio::time::sleep(CHANGES_DELAY.max(scan_started_at.elapsed() * SCAN_PAUSE_FACTOR))
                 .await;
         }
-        // Later loads would evict the newest modules. The other half is for loads in progress and missing snapshots.
+        // Warming stops at half of the module limits, because later loads would evict the newest modules. The other
+        // half is for loads in progress and missing snapshots.
         if let Some(deployer) = deployer.upgrade()
             && let Some(count) = deployer.runtime.modules_filling_half(plan.warm_ids())
         {

@@ -222,7 +222,7 @@ spec:
     {{- toYaml . | nindent 4 }}
     {{- end }}
     {{- if .worker }}
-    # A worker stores only modules and its view of the cluster.
+    # A worker stores modules, its view of the cluster, and the uploads of the last 15 to 20 minutes.
     - name: data
       emptyDir: {}
     {{- end }}
