@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, ensure};
+use anyhow::ensure;
 use orama_benches::load::{Connection, Request};
 use orama_benches::statistics::median;
 use orama_tests::{Deploy, Node, guests, orama_binary};
@@ -17,24 +17,36 @@ const REQUESTS: u32 = 1_000;
 const FETCH_ECHO: &str =
     "export default { fetch: async (request) => Response.json(await request.json()) };";
 
+/// Instructions per request.
+#[derive(Clone, Copy, Default)]
+struct Count {
+    all_threads: f64,
+    /// The busiest thread, which serves the requests.
+    http_thread: f64,
+}
+
 pub(crate) async fn section() -> anyhow::Result<String> {
     let mut text = format!(
         "## Instructions per HTTP request\n\n\
-         Callgrind counts all threads of a node that echoes 16 bytes on one connection. Medians of {RUNS} runs of \
-         {REQUESTS} requests.\n\n| Binary | WAT | JavaScript `fetch` handler |\n|---|---|---|\n"
+         Callgrind counts the instructions of a node that echoes 16 bytes on one connection. Medians of {RUNS} runs of \
+         {REQUESTS} requests. The other threads work by the clock, so their share varies with the machine's speed.\n\n\
+         | Binary | WAT, HTTP thread | WAT, all threads | JavaScript, HTTP thread | JavaScript, all threads |\n\
+         |---|---|---|---|---|\n"
     );
     let this = count(orama_binary()).await?;
-    writeln!(text, "| This | {:.0} | {:.0} |", this[0], this[1])?;
+    let cells = |counts: &[f64]| String::from_iter(counts.iter().map(|it| format!(" {it:.0} |")));
+    writeln!(text, "| This |{}", cells(&this))?;
     if let Some(older) = std::env::var_os("ORAMA_OLDER") {
         let older = count(older.into()).await?;
-        writeln!(text, "| Older | {:.0} | {:.0} |", older[0], older[1])?;
-        let [wat, script] = [0, 1].map(|guest| this[guest] / older[guest]);
-        writeln!(text, "| Ratio | **{wat:.3}** | **{script:.3}** |")?;
+        writeln!(text, "| Older |{}", cells(&older))?;
+        let ratios = this.iter().zip(&older);
+        let ratios = ratios.map(|(this, older)| format!(" **{:.3}** |", this / older));
+        writeln!(text, "| Ratio |{}", String::from_iter(ratios))?;
     }
     Ok(text)
 }
 
-/// Returns the instructions per request of each guest.
+/// Returns a row of the table.
 async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
     let dumps = tempfile::tempdir()?;
     let output = format!("--callgrind-out-file={}/dump", dumps.path().display());
@@ -44,6 +56,7 @@ async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
         "--quiet",
         "--fair-sched=yes",
         "--tool=callgrind",
+        "--separate-threads=yes",
         &output,
     ];
     let preload = build_preload().await?;
@@ -73,10 +86,12 @@ async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
             for _ in 0..REQUESTS {
                 connection.exchange(&request).await?;
             }
-            runs.push(since_last_dump(&node, dumps.path()).await? / f64::from(REQUESTS));
+            runs.push(since_last_dump(&node, dumps.path()).await?);
         }
         // Discard the first run, which includes the deploy.
-        medians.push(median(runs.split_off(1)));
+        let runs = &runs[1..];
+        medians.push(median(Vec::from_iter(runs.iter().map(|it| it.http_thread))));
+        medians.push(median(Vec::from_iter(runs.iter().map(|it| it.all_threads))));
     }
     Ok(medians)
 }
@@ -94,7 +109,7 @@ async fn build_preload() -> anyhow::Result<TempPath> {
     Ok(library)
 }
 
-async fn since_last_dump(node: &Node, dumps: &Path) -> anyhow::Result<f64> {
+async fn since_last_dump(node: &Node, dumps: &Path) -> anyhow::Result<Count> {
     let mut vgdb = Command::new("vgdb");
     let output = vgdb
         .arg(format!("--pid={}", node.pid()))
@@ -102,14 +117,17 @@ async fn since_last_dump(node: &Node, dumps: &Path) -> anyhow::Result<f64> {
         .output()
         .await?;
     ensure!(output.status.success(), "{output:?}");
-    let mut total = None;
+    let mut total = Count::default();
     for file in std::fs::read_dir(dumps)? {
         let path = file?.path();
         let dump = std::fs::read_to_string(&path)?;
         if let Some(count) = dump.lines().find_map(|line| line.strip_prefix("totals: ")) {
-            total = Some(count.parse()?);
+            let count = count.parse::<f64>()? / f64::from(REQUESTS);
+            total.all_threads += count;
+            total.http_thread = total.http_thread.max(count);
         }
         std::fs::remove_file(path)?;
     }
-    total.context("callgrind wrote no dump")
+    ensure!(total.all_threads > 0.0, "callgrind wrote no dump");
+    Ok(total)
 }
