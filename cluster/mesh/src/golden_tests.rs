@@ -1,7 +1,8 @@
-//! Golden tests for control messages, probes and relay headers.
+//! Golden tests for control messages, probes, relay headers and the channel.
 
-use orama_proto::{ClusterId, NodeId, Timestamp};
+use orama_proto::{ClusterId, NodeId, Timestamp, record};
 
+use super::channel::wire::{self, Batch, Chunk, Item, Request, Response};
 use super::hello::{ControlMessage, Hello};
 use super::link_health::Report;
 use super::relay::{Hop, decode, encode};
@@ -54,4 +55,52 @@ fn golden_probes() {
             encode(hop, service, node, &body).to_vec()
         });
     }
+}
+
+#[test]
+fn golden_channel() {
+    fn holds<T: serde::Serialize + serde::de::DeserializeOwned>(
+        golden: &mut Golden,
+        samples: &[(&str, T)],
+    ) {
+        has_every_variant(samples.iter().map(|(_, it)| it));
+        let encode = |message: &T| record::encode(wire::VERSION, message).unwrap();
+        for (sample, message) in samples {
+            golden.holds(sample, &encode(message), |bytes| {
+                encode(&record::decode(wire::VERSION, bytes).unwrap())
+            });
+        }
+    }
+
+    let mut golden = Golden::open("channel");
+    let stream = 3;
+    let chunk = Chunk {
+        remaining: 300,
+        bytes: b"part".to_vec(),
+    };
+    let items = vec![
+        Item::Open { stream },
+        Item::Data { stream, chunk },
+        Item::Credit { stream, bytes: 9 },
+        Item::Close { stream },
+        Item::Reject { stream },
+    ];
+    has_every_variant(&items);
+    let batch = Batch {
+        session: 7,
+        sequence: 2,
+        items,
+    };
+    let requests = [
+        ("connect", Request::Connect),
+        ("batch", Request::Batch(batch)),
+    ];
+    holds(&mut golden, &requests);
+    let responses = [
+        ("connected", Response::Connected { session: 7 }),
+        ("accepted", Response::Accepted),
+        ("unknown-session", Response::UnknownSession),
+        ("invalid", Response::Invalid),
+    ];
+    holds(&mut golden, &responses);
 }

@@ -6,6 +6,7 @@
 
 mod addresses;
 mod admission;
+pub mod channel;
 #[cfg(test)]
 pub mod fake_network;
 mod frame;
@@ -69,6 +70,8 @@ const LOG_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Clone)]
 pub struct Mesh {
     shared: Arc<Shared>,
+    /// Runs the tasks that are started on behalf of callers on other threads.
+    runtime: tokio::runtime::Handle,
 }
 
 impl Mesh {
@@ -108,7 +111,8 @@ impl Mesh {
         tokio::spawn(driver.run());
         tokio::spawn(link_health::monitor(Arc::clone(&shared)));
         tracing::info!(node = %shared.id, addresses = ?shared.addresses(), "the mesh is listening");
-        Ok(Self { shared })
+        let runtime = tokio::runtime::Handle::current();
+        Ok(Self { shared, runtime })
     }
     pub fn node_id(&self) -> NodeId {
         self.shared.id

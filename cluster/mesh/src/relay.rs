@@ -122,7 +122,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn exactly_the_valid_relay_messages_round_trip(hop in 0u8..3, service in 0u8..24, rest: Vec<u8>) {
+        fn exactly_the_valid_relay_messages_round_trip(hop in 0u8..3, service in 0u8..25, rest: Vec<u8>) {
             let bytes = Bytes::from([&[hop, service], &rest[..]].concat());
             let is_valid = hop < 2 && Service::from_wire(service).is_some() && bytes.len() >= HEADER_BYTES;
             let encoded = decode(&bytes).map(|(hop, service, node, body)| encode(hop, service, node, &body));

@@ -2,6 +2,7 @@
 
 mod attacks;
 mod calls;
+mod channel;
 mod links;
 mod partitions;
 

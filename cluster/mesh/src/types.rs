@@ -126,10 +126,12 @@ pub enum Service {
     Relay = 21,
     /// The ports of a node that functions must not connect to.
     Ports = 22,
+    /// Batches of the [channel](crate::channel).
+    Channel = 23,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 22] = [
+    pub(super) const ALL: [Self; 23] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -152,6 +154,7 @@ impl Service {
         Self::Links,
         Self::Relay,
         Self::Ports,
+        Self::Channel,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -182,6 +185,7 @@ impl Service {
             Self::Links => "links",
             Self::Relay => "relay",
             Self::Ports => "ports",
+            Self::Channel => "channel",
         }
     }
 }

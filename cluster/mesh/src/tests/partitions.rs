@@ -9,7 +9,7 @@ use super::*;
 
 /// A TCP proxy that can drop traffic. A connection that has lost data never recovers, as if a firewall had dropped its
 /// state.
-struct Proxy {
+pub(super) struct Proxy {
     address: String,
     drop_traffic: Arc<[AtomicBool; 2]>,
 }
@@ -41,7 +41,7 @@ impl Proxy {
         }
     }
 
-    fn drop_traffic(&self, to_target: bool, from_target: bool) {
+    pub(super) fn drop_traffic(&self, to_target: bool, from_target: bool) {
         self.drop_traffic[0].store(to_target, Ordering::SeqCst);
         self.drop_traffic[1].store(from_target, Ordering::SeqCst);
     }
@@ -71,7 +71,7 @@ async fn forward(
 }
 
 /// Two nodes that are connected through a proxy.
-async fn proxied_pair() -> (Node, Node, Proxy) {
+pub(super) async fn proxied_pair() -> (Node, Node, Proxy) {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let advertised = addresses::from_socket_addr(listener.local_addr().unwrap()).to_string();
     let key = NodeKey::generate().unwrap();
