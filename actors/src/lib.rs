@@ -10,6 +10,7 @@ pub mod budget;
 pub mod cache;
 pub mod database;
 pub mod deploy;
+pub mod durable_objects;
 mod errors;
 pub mod events;
 #[cfg(test)]

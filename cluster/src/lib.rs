@@ -34,6 +34,7 @@ pub use orama_mesh::{
     self as mesh, CallError, Callers, Declined, Handler, Incoming, Lane, Mesh, Rpc, Service, rpc,
 };
 pub use orama_raft::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX};
+pub use orama_sql::ACTOR_PART_BYTES;
 pub use orama_sql::HistoryOptions;
 pub use orama_sql::SqlErrorKind;
 pub use orama_sql::disk::{free_bytes, has_space_for_bulk};

@@ -8,6 +8,7 @@ pub mod canary;
 mod cluster;
 pub mod data_keys;
 pub mod database;
+pub mod durable_objects;
 pub mod events;
 pub mod host_call;
 mod keys;
@@ -29,6 +30,7 @@ use std::collections::BTreeMap;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::durable_objects::AppliedClassChanges;
 use crate::function::FunctionInfo;
 pub use crate::function::settings::DeployMetadata;
 use crate::invocation::{InvocationRecord, LogLine};
@@ -96,6 +98,9 @@ pub struct DeployResponse {
     /// Problems that did not prevent the change, such as a trigger that the script has no handler for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The changes that were made to Durable Object classes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub class_changes: Vec<AppliedClassChanges>,
 }
 
 /// The response to a rollback.
@@ -178,6 +183,9 @@ pub struct PublishTogetherResponse {
     /// Problems that did not prevent the change, such as a trigger that the script has no handler for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The changes that were made to Durable Object classes.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub class_changes: Vec<AppliedClassChanges>,
 }
 
 /// A version that was published.

@@ -46,12 +46,14 @@ pub enum ErrorCode {
     UpstreamFailed,
     /// Only the functions that this function lists in `invocable_by` may invoke it.
     FunctionNotDirectlyInvocable,
+    /// The request would delete data, and does not confirm that. The message says what would be lost.
+    ConfirmationRequired,
 }
 
 impl ErrorCode {
     pub fn status(self) -> u16 {
         match self {
-            Self::ValidationFailed => 400,
+            Self::ValidationFailed | Self::ConfirmationRequired => 400,
             Self::Unauthorized => 401,
             Self::Forbidden | Self::FunctionNotDirectlyInvocable => 403,
             Self::NotFound => 404,
@@ -115,6 +117,7 @@ impl ErrorCode {
             Self::Timeout => "TIMEOUT",
             Self::UpstreamFailed => "UPSTREAM_FAILED",
             Self::FunctionNotDirectlyInvocable => "FUNCTION_NOT_DIRECTLY_INVOCABLE",
+            Self::ConfirmationRequired => "CONFIRMATION_REQUIRED",
         }
     }
 }

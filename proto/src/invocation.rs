@@ -42,6 +42,8 @@ pub enum Trigger {
     Workflow,
     /// A batch of messages from a queue.
     Queue,
+    /// A call or an alarm of a Durable Object.
+    Object,
 }
 
 impl Trigger {
@@ -55,6 +57,7 @@ impl Trigger {
             Self::Function => "function",
             Self::Workflow => "workflow",
             Self::Queue => "queue",
+            Self::Object => "object",
         }
     }
 }

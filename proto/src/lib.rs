@@ -23,6 +23,7 @@ pub mod command;
 pub mod content;
 pub mod credentials;
 pub mod domain;
+pub mod durable_objects;
 pub mod error;
 pub mod file;
 pub mod forward;

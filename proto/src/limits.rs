@@ -347,3 +347,36 @@ pub const LISTED_MAX: usize = 10_000;
 pub const MEMBER_MAX_BYTES: usize = 256;
 /// Largest metadata of a presence member.
 pub const MEMBER_META_MAX_BYTES: usize = 4 * KIB;
+
+/// Largest key of a Durable Object's key-value storage.
+pub const DURABLE_KEY_MAX_BYTES: usize = 2 * KIB;
+/// Largest serialized value of a Durable Object's key-value storage.
+pub const DURABLE_VALUE_MAX_BYTES: usize = 2_200_000;
+/// Most bytes that a Durable Object may write in one turn or transaction.
+pub const DURABLE_TURN_MAX_BYTES: usize = 32 * MIB;
+/// Largest serialized arguments or result of a call to a Durable Object.
+pub const DURABLE_MESSAGE_MAX_BYTES: usize = 32 * MIB;
+/// Most calls that wait for one Durable Object.
+pub const DURABLE_MAILBOX_CALLS_MAX: usize = 4_000;
+/// Most bytes of the calls that wait for one Durable Object.
+pub const DURABLE_MAILBOX_MAX_BYTES: usize = 128 * MIB;
+/// Most events of a Durable Object that have started and have no reply yet.
+pub const DURABLE_RUNNING_EVENTS_MAX: usize = 2_000;
+/// A Durable Object that has nothing to do is evicted after this many seconds.
+pub const DURABLE_IDLE_SECONDS: u64 = 10;
+/// A Durable Object is evicted this many seconds after its last event, even if it has timers.
+pub const DURABLE_BACKGROUND_MAX_SECONDS: u64 = 140;
+/// Longest run of a Durable Object's alarm, in seconds.
+pub const DURABLE_ALARM_MAX_SECONDS: u64 = 15 * 60;
+/// Seconds that the running events of a Durable Object get before a deploy or a handover resets it.
+pub const DURABLE_RETIRE_SECONDS: u64 = 5;
+/// Longest name that a Durable Object sees as `ctx.id.name`.
+pub const DURABLE_OBJECT_NAME_MAX_BYTES: usize = KIB;
+/// The share of a database's size limit that its Durable Objects may use, in percent.
+pub const DURABLE_SHARE_PERCENT: u64 = 75;
+/// Most Durable Object classes of a function.
+pub const DURABLE_CLASSES_MAX: usize = 100;
+/// Most applied migrations of a function's Durable Object classes, and most current and former names of them.
+pub const DURABLE_MIGRATIONS_MAX: usize = 500;
+/// Longest name of a Durable Object class, and longest tag of a migration.
+pub const DURABLE_CLASS_NAME_MAX_BYTES: usize = 256;

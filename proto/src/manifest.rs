@@ -7,6 +7,7 @@ mod values;
 
 pub(crate) use self::values::FromYaml;
 use crate::api::DeployMetadata;
+use crate::durable_objects::ClassMigrations;
 use crate::function::settings::{NOT_OFFERED, Range};
 use crate::function::{FunctionSpec, KnownOptions};
 use crate::trigger::TriggerSource;
@@ -59,6 +60,8 @@ pub struct Manifest {
     pub spec: FunctionSpec,
     /// The function's triggers. `None` keeps the existing ones.
     pub triggers: Option<Vec<TriggerSource>>,
+    /// Only a Wrangler project has any.
+    pub class_migrations: ClassMigrations,
     pub build: BuildSettings,
     /// The stage whose overrides were applied, if any.
     pub stage: Option<String>,
@@ -134,6 +137,8 @@ impl Manifest {
             env_vars: (!spec.env_vars.is_empty()).then(|| spec.env_vars.clone()),
             pubsub_topics: sources(true),
             cron_expressions: sources(false),
+            class_migrations: (!self.class_migrations.is_empty())
+                .then(|| self.class_migrations.clone()),
             ..DeployMetadata::from_options(&spec.options)
         }
     }
@@ -221,6 +226,7 @@ impl Manifest {
             name,
             spec,
             triggers,
+            class_migrations: ClassMigrations::default(),
             build,
             stage: None,
         })

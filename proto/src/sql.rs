@@ -174,16 +174,19 @@ pub enum SqlRules {
     Sessions,
     /// The platform has tables for KV and R2. Since release 0.2.18.
     Objects,
+    /// The platform has tables for Durable Objects. Since release 0.3.3.
+    DurableObjects,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::Objects;
+    pub const NEWEST: Self = Self::DurableObjects;
 
     /// The newest rules that a member of this version knows. Every member runs at least [`Release::OLDEST`], so earlier
     /// rules occur only in stored entries.
     pub fn known_by(version: &str) -> Self {
         match Release::from_version(version) {
+            release if release >= Release::DURABLE_OBJECTS => Self::DurableObjects,
             release if release >= Release::BINDINGS => Self::Objects,
             release if release >= Release::SQL_SESSIONS => Self::Sessions,
             release if release >= Release::CHECKED_RESTORES => Self::CheckedRestores,
@@ -480,7 +483,8 @@ mod tests {
             ("0.2.15", SqlRules::Search),
             ("0.2.16", SqlRules::CheckedRestores),
             ("0.2.17", SqlRules::Sessions),
-            ("1.0.0", SqlRules::Objects),
+            ("0.3.2", SqlRules::Objects),
+            ("1.0.0", SqlRules::DurableObjects),
             ("dev", SqlRules::Search),
             ("", SqlRules::Search),
         ] {

@@ -83,6 +83,8 @@ gates! {
     KEY_ROTATION = (0, 3, 1);
     /// Introduced streaming request bodies, and HTTP requests that outlast the function's timeout.
     STREAMING_REQUESTS = (0, 3, 2);
+    /// Introduced Durable Objects.
+    DURABLE_OBJECTS = (0, 3, 3);
 }
 
 impl Release {

@@ -51,6 +51,42 @@ declare module "orama:native" {
     /** Returns the promise's value, or `pending` if it has not settled. Throws if it is rejected. */
     resultOf<T, Pending>(promise: Promise<T>, pending: Pending): T | Pending;
   };
+
+  /** A prepared statement. It is finalized when it becomes garbage. */
+  export interface Statement {
+    /** The SQL after this statement, without leading white space. */
+    readonly rest: string;
+    readonly parameters: number;
+    readonly writes: boolean;
+  }
+  export type SqlValue = string | number | ArrayBuffer | null;
+
+  /** Implemented in engine/sqlite/. Only the engine for Durable Objects has this export. */
+  export const sqlite: {
+    /** Opens the object's database, unless it is open. `run` and `prepare` need that. */
+    open(): void;
+    /** Closes the database, if it is open. Its statements must not be used again. */
+    close(): void;
+    /** Runs SQL without a script's restrictions. Returns the first column of the last row, as a count. */
+    run(sql: string): number;
+    inTransaction(): boolean;
+    /** Whether an error has shown that the database's pages cannot be trusted. */
+    isDamaged(): boolean;
+    /** Explains a status with which the host rejects a write. */
+    rejection(status: number): string;
+    /** Prepares the first statement of a script's SQL. */
+    prepare(sql: string): Statement;
+    /** Sets the parameters of a statement that is not running, and zeroes its counters. */
+    bind(statement: Statement, values: (string | number | Uint8Array | null | undefined)[]): void;
+    /** Runs the statement up to its next row. Returns false at its end. */
+    step(statement: Statement): boolean;
+    /** Stops the statement, and frees its parameters. */
+    reset(statement: Statement): void;
+    row(statement: Statement): SqlValue[];
+    columnNames(statement: Statement): string[];
+    rowsRead(statement: Statement): number;
+    rowsWritten(statement: Statement): number;
+  };
 }
 
 /** The function's entry file. */

@@ -3,8 +3,8 @@
 use std::time::{Duration, Instant};
 
 use orama_cluster::{DataError, Export, HistoryError, SqlQuery};
+use orama_proto::api::database::HistoryResponse;
 use orama_proto::sql::{DatabaseId, Rows, SqlError};
-use orama_proto::sql_history::DatabaseHistory;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, Namespace, Timestamp};
 
@@ -15,18 +15,27 @@ use crate::errors::internal;
 const LIST_TIMEOUT: Duration = Duration::from_secs(30);
 /// Covers copying the whole database and replaying the writes after that copy.
 const REPLAY_TIMEOUT: Duration = Duration::from_secs(600);
+/// A history that lacks less than this gets no warning.
+const SHORTFALL_MIN: Duration = Duration::from_secs(600);
 
 impl Admin {
     /// How far back the database can be restored, and its notable changes.
     pub async fn database_history(
         &self,
         namespace: &Namespace,
-    ) -> Result<DatabaseHistory, ApiError> {
+    ) -> Result<HistoryResponse, ApiError> {
         let deadline = Instant::now() + LIST_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let histories = self.cluster.data().histories();
         let history = histories.describe(&database, deadline).await;
-        history.map_err(|error| history_error(error, Timestamp::now(), read_failed))
+        let now = Timestamp::now();
+        let history = history.map_err(|error| history_error(error, now, read_failed))?;
+        let age = |at: Timestamp| Duration::from_micros(now.0.saturating_sub(at.0));
+        let configured = self.cluster.history_options().max_age;
+        let expected = configured.min(age(database.created_at));
+        let kept = history.since.map(age);
+        let warning = kept.and_then(|kept| short_history_warning(kept, expected));
+        Ok(HistoryResponse { history, warning })
     }
 
     /// Runs a query on the database as of `at`. The inner error is the statement's.
@@ -91,6 +100,19 @@ impl Admin {
     }
 }
 
+fn short_history_warning(kept: Duration, expected: Duration) -> Option<String> {
+    let is_short = kept < expected / 2 && expected - kept >= SHORTFALL_MIN;
+    is_short.then(|| {
+        format!(
+            "the history covers only {} of the last {} minutes. Unless a scrub or new replicas have restarted it, it \
+             has reached its size limit, which writes of Durable Objects, KV, R2 and queues count toward. The \
+             operator can raise --database-history-max-bytes.",
+            kept.as_secs() / 60,
+            expected.as_secs() / 60
+        )
+    })
+}
+
 fn history_error(
     error: HistoryError,
     at: Timestamp,
@@ -109,5 +131,20 @@ fn history_error(
         ),
         HistoryError::Rejected(error) => api_error(&error),
         HistoryError::Data(error) => api_error(&explain(error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_much_shorter_history_gets_a_warning() {
+        let minutes = |count: u64| Duration::from_secs(60 * count);
+        let warning = |kept, expected| short_history_warning(minutes(kept), minutes(expected));
+        for (kept, expected) in [(1440, 1440), (800, 1440), (0, 5), (9, 0)] {
+            assert_eq!(warning(kept, expected), None);
+        }
+        assert!(warning(30, 1440).unwrap().contains("30 of the last 1440"));
     }
 }

@@ -23,6 +23,7 @@ use tokio::sync::Semaphore;
 use crate::admission::quotas::Quotas;
 use crate::auth::Auth;
 use crate::database::Sql;
+use crate::durable_objects::store::Store;
 use crate::instrumentation::journal::{Gather, Journal};
 use crate::invoke::router::Router;
 use crate::metadata::Metadata;
@@ -39,6 +40,7 @@ pub struct Admin {
     pub(crate) runtime: crate::runtime::Runtime,
     pub(crate) vaults: Vaults,
     pub(crate) sql: Sql,
+    pub(crate) objects: Store,
     pub(crate) platform_db: PlatformDb,
     pub(crate) storage: Storage,
     pub(crate) storage_usage: StorageUsage,

@@ -11,6 +11,8 @@ use crate::database::{api_error, write_failed};
 use crate::errors::internal;
 
 const SCRUB_TIMEOUT: Duration = Duration::from_secs(300);
+/// The time in which a large commit of a Durable Object must make progress, or it counts as abandoned.
+const STAGING_GRACE: Duration = Duration::from_secs(5);
 
 impl Admin {
     /// Rewrites the database without its deleted rows and discards its history. Returns the time within which this node
@@ -22,6 +24,14 @@ impl Admin {
     ) -> Result<Duration, ApiError> {
         let deadline = Instant::now() + SCRUB_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
+        // The values of deleted Durable Objects are live rows until they are swept.
+        let objects = &self.objects;
+        let sweep = objects.sweep_with_staged(&database, STAGING_GRACE, deadline);
+        let is_swept = sweep.await;
+        if !is_swept.map_err(|error| api_error(&error))? {
+            let message = "deleted Durable Objects are still being removed: run the scrub again";
+            return Err(ApiError::new(ErrorCode::Conflict, message));
+        }
         let cluster = self.cluster.clone();
         let request_id = request_id.clone();
         // A scrub has two steps. A separate task completes both even if the client disconnects.

@@ -15,9 +15,9 @@ pub(crate) struct IdleMemory {
 }
 
 impl MemoryBudget {
-    /// Sets the function that evicts an idle instance. A budget has one runtime, so later calls are ignored.
+    /// Adds a function that evicts an idle instance. It is used once the earlier ones have nothing to evict.
     pub(crate) fn evict_with(&self, evict: impl Fn() -> bool + Send + Sync + 'static) {
-        let _ = self.shared.evict.set(Box::new(evict));
+        self.shared.evictors.write().push(Box::new(evict));
     }
 }
 

@@ -60,7 +60,7 @@ struct Shared {
     used: AtomicUsize,
     /// The part of `used` that idle instances hold.
     idle: AtomicUsize,
-    evict: OnceLock<idle::Evict>,
+    evictors: parking_lot::RwLock<Vec<idle::Evict>>,
     /// The number of holders that wait for memory. It is usually zero, which lets a release skip the notification.
     waiting: AtomicUsize,
     freed: Notify,
@@ -103,7 +103,7 @@ impl MemoryBudget {
             total,
             used: AtomicUsize::new(0),
             idle: AtomicUsize::new(0),
-            evict: OnceLock::new(),
+            evictors: parking_lot::RwLock::default(),
             waiting: AtomicUsize::new(0),
             freed: Notify::new(),
             rejected: HolderKind::ALL.map(|kind| rejected.with_label_values(&[kind.label()])),
@@ -221,7 +221,7 @@ impl Holder {
         };
         let evict = || {
             let would_help = self.fits(shared.held(), holder_bytes, extra_bytes, demand);
-            would_help && shared.evict.get().is_some_and(|evict| evict())
+            would_help && shared.evictors.read().iter().any(|evict| evict())
         };
         let mut is_reserved = try_take();
         let mut may_evict = true;

@@ -10,6 +10,8 @@ mod failure;
 mod fence;
 pub(crate) mod host;
 mod json;
+#[cfg(test)]
+pub(crate) mod local_engine;
 mod metrics;
 mod optimize;
 mod session;
@@ -56,7 +58,7 @@ use failure::{read_timeout, write_timeout};
 use metrics::{Kind, Metrics};
 
 /// The size of a page of a database.
-const PAGE_BYTES: u64 = 4096;
+pub(crate) const PAGE_BYTES: u64 = 4096;
 /// The timeout of copying a whole database.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Extra time after the deadline to wait for the database's own error, which says whether a write may have happened.

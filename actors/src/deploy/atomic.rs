@@ -75,6 +75,7 @@ impl Deployer {
         let mut expected = Vec::new();
         let mut versions = Vec::new();
         let mut unchanged = Vec::new();
+        let mut classes = Vec::new();
         let mut site = None;
         let mut consumers = BTreeMap::new();
         for Publication {
@@ -100,10 +101,15 @@ impl Deployer {
                 .await?;
             site = site.or(function.spec.options.site.then(|| name.clone()));
             expected.extend(function.replaces.map(|newest| (name.clone(), newest)));
-            if let Some(equivalent) = self.equivalent_version(namespace, &function, module.cid) {
+            let update = self.plan_classes(namespace, principal, &function).await?;
+            // A change of classes always comes with a version, whose audit record lists it.
+            if update.is_none()
+                && let Some(equivalent) = self.equivalent_version(namespace, &function, module.cid)
+            {
                 unchanged.push(equivalent);
                 continue;
             }
+            classes.extend(update);
             claim_queues(&mut consumers, &function)?;
             preparations.push(Preparation::new(module.cid, &name, &function.spec));
             let command = self.version_command(namespace, principal, function, module.cid);
@@ -113,6 +119,7 @@ impl Deployer {
             })?;
             versions.push(command);
         }
+        self.check_deletions(&classes).await?;
         if versions.is_empty() || dry_run {
             return Ok((AtomicDeployment::default(), unchanged));
         }
@@ -121,7 +128,7 @@ impl Deployer {
             expected,
             versions,
         };
-        let published = self.publish_prepared(request_id, &preparations, command, &voters);
+        let published = self.publish_prepared(request_id, &preparations, classes, command, &voters);
         Ok((published.await?, unchanged))
     }
 

@@ -3,6 +3,7 @@
 //! `publish.rs` has the steps of one deploy, and `atomic.rs` those of several functions at once.
 
 mod atomic;
+mod classes;
 mod cleanup;
 mod handlers;
 mod prefetch;
@@ -18,6 +19,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_cluster::{BlobNet, Cluster};
+use orama_proto::durable_objects::ClassMigrations;
 use orama_proto::function::{Canary, FunctionSpec};
 use orama_proto::invocation::Principal;
 use orama_proto::metrics::Counters;
@@ -30,6 +32,7 @@ pub use prepare::{AtomicDeployment, Published};
 pub use triggers::TriggerChanges;
 
 use crate::auth::Auth;
+use crate::durable_objects::store::Store;
 use crate::events::Events;
 use crate::invoke::Invoker;
 use crate::invoke::worker::Modules;
@@ -55,6 +58,7 @@ pub struct Deployer {
     invoker: Arc<Invoker>,
     events: Events,
     auth: Arc<Auth>,
+    objects: Store,
     /// Permits for deploys. Deleting unused modules takes all of them.
     permits: Semaphore,
     namespace_permits: KeyedSemaphore<Namespace>,
@@ -63,17 +67,31 @@ pub struct Deployer {
     metrics: Metrics,
 }
 
+/// The other features that deploys use.
+pub(crate) struct DeployServices {
+    pub meta: Metadata,
+    pub blobs: BlobNet,
+    pub invoker: Arc<Invoker>,
+    pub events: Events,
+    pub auth: Arc<Auth>,
+    pub objects: Store,
+}
+
 impl Deployer {
     /// Also starts serving other nodes' requests to prepare modules.
     pub(crate) fn new(
         cluster: &Cluster,
-        meta: Metadata,
-        blobs: BlobNet,
-        invoker: Arc<Invoker>,
-        events: Events,
-        auth: Arc<Auth>,
+        services: DeployServices,
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
+        let DeployServices {
+            meta,
+            blobs,
+            invoker,
+            events,
+            auth,
+            objects,
+        } = services;
         let deployer = Arc::new(Self {
             cluster: cluster.clone(),
             meta,
@@ -83,6 +101,7 @@ impl Deployer {
             invoker,
             events,
             auth,
+            objects,
             permits: Semaphore::new(publish::CONCURRENT_DEPLOYS_MAX),
             namespace_permits: KeyedSemaphore::new(1),
             warm: watch::Sender::new(cluster.is_worker()),
@@ -130,6 +149,8 @@ pub struct FunctionSettings {
     pub spec: FunctionSpec,
     /// The triggers that the function has after the deploy.
     pub triggers: Triggers,
+    /// The changes to its Durable Object classes, which are not validated yet.
+    pub class_migrations: ClassMigrations,
     /// The expected newest version, or 0 if the function must not exist. `None` skips the check.
     pub replaces: Option<u64>,
     /// Present if the version starts as a canary.

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use orama_cluster::{CallError, Callers, Declined, Incoming, Lane, Service, rpc};
 use orama_proto::api::LateNode;
 use orama_proto::command::MetaCommand;
+use orama_proto::durable_objects::AppliedClassChanges;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::gather::{GATHER_VERSION, PrepareRequest, Program, SNAPSHOT_VERSION};
 use orama_proto::record::{self, RecordError};
@@ -25,6 +26,7 @@ use orama_proto::{ApiError, ContentId, FunctionName, NodeId, RequestId};
 use tokio::time::timeout_at;
 
 use super::Deployer;
+use super::classes::{ClassUpdate, note_changes};
 use crate::errors;
 use crate::runtime::wants_snapshot;
 
@@ -76,6 +78,7 @@ pub struct Published {
     pub late_nodes: Vec<LateNode>,
     /// Problems of a script, such as a trigger without a handler.
     pub warnings: Vec<String>,
+    pub class_changes: Vec<AppliedClassChanges>,
 }
 
 /// Versions that became the current ones at the same moment.
@@ -88,6 +91,7 @@ pub struct AtomicDeployment {
     pub late_nodes: Vec<LateNode>,
     /// Problems of scripts, such as a trigger without a handler.
     pub warnings: Vec<String>,
+    pub class_changes: Vec<AppliedClassChanges>,
 }
 
 impl AtomicDeployment {
@@ -104,16 +108,18 @@ impl AtomicDeployment {
             ready_nodes: self.ready_nodes,
             late_nodes: self.late_nodes,
             warnings: self.warnings,
+            class_changes: self.class_changes,
         })
     }
 }
 
 impl Deployer {
-    /// Prepares the modules of versions on every node, then creates the versions by `command`.
+    /// Prepares the modules of versions on every node, updates their classes, then creates the versions by `command`.
     pub(super) async fn publish_prepared(
         &self,
         request_id: &RequestId,
         preparations: &[Preparation],
+        classes: Vec<ClassUpdate>,
         command: MetaCommand,
         earlier_voters: &[NodeId],
     ) -> Result<AtomicDeployment, ApiError> {
@@ -127,7 +133,14 @@ impl Deployer {
                 merge_results(nodes, prepared)
             };
         }
-        let functions = self.publish(request_id, command).await?;
+        let mut class_changes = Vec::new();
+        let published = async {
+            self.apply_classes(classes, &command, &mut class_changes)
+                .await?;
+            self.publish(request_id, command).await
+        };
+        let published = published.await;
+        let functions = published.map_err(|error| note_changes(error, &class_changes))?;
         self.replicate_to_new_voters(&functions, earlier_voters)
             .await;
         self.await_applied(&mut nodes).await;
@@ -162,6 +175,7 @@ impl Deployer {
             ready_nodes,
             late_nodes,
             warnings,
+            class_changes,
         })
     }
 

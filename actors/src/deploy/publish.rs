@@ -75,12 +75,15 @@ impl Deployer {
         let module = self.store_module(wasm, Some(&function.spec)).await?;
         self.settle_site(&namespace, &mut function, module, None)
             .await?;
+        let classes = self.plan_classes(&namespace, &principal, &function).await?;
+        let classes = Vec::from_iter(classes);
         let preparation = Preparation::new(module, &function.name, &function.spec);
         let name = function.name.clone();
         let replaces = function.replaces;
         let version = self
             .new_version(&namespace, &principal, function, module, wasm_bytes)
             .await?;
+        self.check_deletions(&classes).await?;
         let command = match replaces {
             None => version,
             Some(newest) => MetaCommand::PublishTogether {
@@ -89,7 +92,7 @@ impl Deployer {
                 versions: vec![version],
             },
         };
-        self.publish_prepared(request_id, &[preparation], command, &voters)
+        self.publish_prepared(request_id, &[preparation], classes, command, &voters)
             .await?
             .into_single()
     }

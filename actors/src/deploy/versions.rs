@@ -11,7 +11,7 @@ use super::{Deployer, Published, Triggers};
 
 impl Deployer {
     /// Publishes a copy of version `to` as the next version, and restores its triggers. The trigger changes are `None`
-    /// if the version has no record of its triggers.
+    /// if the version has no record of its triggers. Durable Object classes stay as they are.
     pub async fn rollback(
         &self,
         request_id: &RequestId,
@@ -29,7 +29,7 @@ impl Deployer {
         // If there is no such version, nothing is prepared and the command returns the error.
         let Some(target) = self.meta.function(namespace, name, Some(to)) else {
             let published = self
-                .publish_prepared(request_id, &[], copy, &self.cluster.voters())
+                .publish_prepared(request_id, &[], Vec::new(), copy, &self.cluster.voters())
                 .await?;
             return Ok((published.into_single()?, None));
         };
@@ -80,6 +80,7 @@ impl Deployer {
             .publish_prepared(
                 request_id,
                 &[Preparation::for_version(&target)],
+                Vec::new(),
                 command,
                 &self.cluster.voters(),
             )

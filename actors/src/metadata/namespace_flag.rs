@@ -20,6 +20,8 @@ impl NamespaceFlag {
     pub(crate) const FILES: Self = Self("files");
     /// Objects may refer to files, which a backup must copy within their grace period.
     pub(crate) const OBJECT_PARTS: Self = Self(orama_proto::api::objects::PARTS_FLAG);
+    /// The database may hold classes of Durable Objects, with their alarms and rows to sweep.
+    pub(crate) const DURABLE_OBJECTS: Self = Self(orama_proto::durable_objects::CLASSES_FLAG);
     /// Events do not start the namespace's functions; only direct invocations do.
     pub(crate) const PAUSED: Self = Self(orama_cluster::meta::PAUSED);
     /// The namespace is being restored, and is paused meanwhile.

@@ -25,6 +25,7 @@ use super::host::NOT_IN_CALL;
 use super::ports::{PortPolicy, TcpPorts};
 use super::{CONNECT_TIMEOUT, Failure, Outbound, Problem, Slots, members};
 use crate::hostfn::bytes::{bytes, text};
+use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -47,10 +48,12 @@ pub(crate) const FAMILY: &[Import<Arc<Tcp>>] = &[
         .since(Release::BINDINGS),
 ];
 
+/// A command other than a read: its kind, its data, and its ticket for the output gate.
+type Command = (u8, Bytes, Option<Ticket>);
 /// A socket's reads, and its other commands. A blocked write must not delay reads.
-type Commands = (mpsc::Receiver<()>, mpsc::Receiver<(u8, Bytes)>);
+type Commands = (mpsc::Receiver<()>, mpsc::Receiver<Command>);
 /// The sockets of an invocation, by descriptor.
-type Senders = HashMap<u32, (mpsc::Sender<()>, mpsc::Sender<(u8, Bytes)>)>;
+type Senders = HashMap<u32, (mpsc::Sender<()>, mpsc::Sender<Command>)>;
 type AnyResult<T> = Result<T, Box<dyn Error>>;
 
 /// The TCP client of a node.
@@ -136,7 +139,8 @@ async fn exchange(
     };
     let writing = async {
         loop {
-            let (kind, data) = others.recv().await.ok_or("the invocation has ended")?;
+            let (kind, data, ticket) = others.recv().await.ok_or("the invocation has ended")?;
+            gate::released(ticket).await?;
             match kind {
                 WRITE => writer.write_all(&data).await.and(writer.flush().await)?,
                 // The server may have closed first, and its last data must stay readable.
@@ -181,11 +185,17 @@ async fn start(mut caller: Caller<'_, Guest>, tcp: Arc<Tcp>, address: Slice) -> 
 
 fn send(caller: &mut Caller<'_, Guest>, descriptor: u32, kind: u32, data: Slice) -> u32 {
     let data = bytes(caller, data, CHUNK_MAX_BYTES);
+    let is_read = kind == u32::from(READ);
+    let ticket = if is_read {
+        None
+    } else {
+        gate::ticket(caller.data())
+    };
     let senders: &mut Senders = caller.data_mut().host_state.get_or_default();
     u32::from(match (senders.get(&descriptor), u8::try_from(kind), data) {
         (Some((read, _)), Ok(READ), _) => read.try_send(()).is_ok(),
         (Some((_, other)), Ok(kind @ WRITE..=START_TLS), Ok(data)) => {
-            other.try_send((kind, data)).is_ok()
+            other.try_send((kind, data, ticket)).is_ok()
         }
         _ => false,
     })

@@ -20,6 +20,7 @@ use wasmtime::Caller;
 use super::streaming::{HEAD, Pending, head};
 use super::{Mode, Outbound};
 use crate::hostfn::bytes::{bytes, or_warn};
+use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
@@ -39,7 +40,7 @@ const CLOSE_MAX_BYTES: usize = 125;
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A queued message. Its memory reservation bounds the otherwise unbounded channel.
-type Outgoing = (Message, BufferReservation);
+type Outgoing = (Message, Option<Ticket>, BufferReservation);
 
 /// The WebSockets of an invocation, by descriptor.
 #[derive(Default)]
@@ -76,9 +77,10 @@ pub(super) fn websocket_send(
         let data = bytes(caller, data, MESSAGE_MAX_BYTES)?;
         let reservation = operations::hold(caller.data_mut(), data.len() + MESSAGE_OVERHEAD)?;
         let message = message(kind, data).ok_or("the message is not valid".to_owned())?;
+        let ticket = gate::ticket(caller.data());
         let Senders(senders) = caller.data_mut().host_state.get_or_default();
         if let Some(sender) = senders.get(&descriptor) {
-            let _ = sender.send((message, reservation));
+            let _ = sender.send((message, ticket, reservation));
         }
         Ok::<_, Failed>(())
     };
@@ -162,12 +164,16 @@ async fn receive(
     }
 }
 
-/// Sends the guest's messages. Returns only if the server does not close the connection when it should.
+/// Sends the guest's messages. Returns only if the server does not close the connection when it should, or the output
+/// gate breaks.
 async fn send(
     sink: &mut (impl Sink<Message> + Unpin),
     mut outgoing: mpsc::UnboundedReceiver<Outgoing>,
 ) -> Failed {
-    while let Some((message, _reservation)) = outgoing.recv().await {
+    while let Some((message, ticket, _reservation)) = outgoing.recv().await {
+        if let Err(broken) = gate::released(ticket).await {
+            return broken.into();
+        }
         let is_last = message.is_close();
         // Leave it to `receive` to report a broken connection, after it has delivered the pending messages.
         if sink.send(message).await.is_err() || is_last {

@@ -6,6 +6,7 @@ use crate::assets::{self, AssetCache};
 use crate::auth::{self, EndUsers};
 use crate::cache::{self, Cache, CacheStore};
 use crate::database::{self, SqlStore};
+use crate::durable_objects::{self, DurableObjects};
 use crate::events::Events;
 use crate::events::host::{calls, durable, pubsub, transaction};
 use crate::outbound::{self, Outbound};
@@ -30,6 +31,7 @@ pub struct HostServices {
     pub end_users: Arc<EndUsers>,
     pub push: Arc<dyn PushSender>,
     pub clients: Arc<Clients>,
+    pub durable_objects: DurableObjects,
 }
 
 /// All families of host functions. A deploy rejects a module that imports any other function.
@@ -46,12 +48,16 @@ impl HostServices {
 
 fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
     let cache_store = node.map(|n| n.cache.clone() as Arc<dyn CacheStore>);
+    let object_calls = node.map(|n| n.durable_objects.calls.clone());
     ImportTable::default()
         .with_optional(assets::host::FAMILY, node.map(|n| n.assets.clone()))
         .with_optional(auth::host::FAMILY, node.map(|n| n.end_users.clone()))
         .with_optional(cache::host::FAMILY, cache_store)
         .with_optional(cache::responses::FAMILY, node.map(|n| n.cache.clone()))
         .with_optional(database::host::FAMILY, node.map(|n| n.sql.clone()))
+        .with_optional(durable_objects::calls::host::FAMILY, object_calls)
+        .with(durable_objects::instances::host::FAMILY, ())
+        .with(durable_objects::state::host::FAMILY, ())
         .with_optional(calls::FAMILY, node.map(|n| n.events.clone()))
         .with_optional(durable::FAMILY, node.map(|n| n.events.clone()))
         .with_optional(pubsub::FAMILY, node.map(|n| n.events.clone()))

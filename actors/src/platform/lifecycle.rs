@@ -52,6 +52,8 @@ impl Platform {
         tasks.extend(services.storage.start());
         tasks.extend(services.usage.start(services.admin.storage_usage.clone()));
         tasks.extend(services.clients.start());
+        let objects = &services.durable_objects;
+        tasks.extend(objects.start(&services.cluster, &services.invoker));
     }
 
     /// The state of the long-lived actors.
@@ -59,14 +61,17 @@ impl Platform {
         let mut actors = self.0.invoker.workers.info();
         actors.push(self.0.invoker.router.info());
         actors.push(self.0.invoker.journal.info());
+        actors.push(self.0.durable_objects.info());
         actors.extend(self.0.secrets.vaults.info());
         actors
     }
 
-    /// The first half of a stop: takes no more work from other nodes and hands over the groups that this node
-    /// leads. Requests of clients are still served.
+    /// The first half of a stop: takes no more work from other nodes and hands over its Durable Objects and the
+    /// groups that it leads. Requests of clients are still served.
     pub async fn step_down(&self) {
         self.0.invoker.router.leave();
+        // An election would delay the last commits of the objects.
+        self.0.durable_objects.hand_over().await;
         self.0.usage.flush_before_stop().await;
         self.0.cluster.step_down().await;
     }
@@ -84,6 +89,8 @@ impl Platform {
                 "invocations were still running at the end of the drain"
             );
         }
+        // Invocations call objects until they end, and objects run on the router's threads.
+        self.0.durable_objects.stop().await;
         self.0.events.stop(SETTLE_TIMEOUT).await;
         self.0.invoker.router.stop();
         for task in self.0.tasks.lock().drain(..) {

@@ -25,6 +25,7 @@ use crate::auth::Auth;
 use crate::cache::Cache;
 use crate::database::Sql;
 use crate::deploy::Deployer;
+use crate::durable_objects::DurableObjects;
 use crate::events::Events;
 use crate::instrumentation::journal::{KeyUses, LogReader};
 use crate::instrumentation::metering::Metering;
@@ -49,6 +50,7 @@ struct Services {
     admin: Arc<Admin>,
     audit: Arc<AuditLog>,
     events: Events,
+    durable_objects: DurableObjects,
     sql: Sql,
     cache: Cache,
     storage: Storage,
@@ -105,6 +107,10 @@ impl Platform {
 
     pub fn events(&self) -> &Events {
         &self.0.events
+    }
+
+    pub fn durable_objects(&self) -> &DurableObjects {
+        &self.0.durable_objects
     }
 
     pub fn sql(&self) -> &Sql {

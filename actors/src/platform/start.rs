@@ -26,7 +26,9 @@ use crate::auth::tokens::EndUsers;
 use crate::budget::MemoryBudget;
 use crate::cache::Cache;
 use crate::database::Sql;
-use crate::deploy::Deployer;
+use crate::deploy::{DeployServices, Deployer};
+use crate::durable_objects::DurableObjects;
+use crate::durable_objects::instances::live_objects_max;
 use crate::events::Events;
 use crate::instrumentation::journal::{Gather, Journal, JournalOptions, KeyUses, LogReader};
 use crate::instrumentation::metering::Metering;
@@ -54,6 +56,9 @@ const NESTED_INSTANCES_MIN: usize = 16;
 
 /// The maximum number of instances for persistent WebSockets. Each takes 4 GiB of address space.
 const SOCKET_INSTANCES_MAX: usize = 4_096;
+
+/// The largest pool. It takes 112 of the 128 TiB of address space that a process has.
+const POOL_INSTANCES_MAX: usize = 28_672;
 
 /// Extra instances for building snapshots.
 const SNAPSHOT_INSTANCES: usize = 16;
@@ -176,9 +181,15 @@ impl Platform {
         let budget = MemoryBudget::register(memory, registry)?;
         let blobs = BlobNet::start(blobs, cluster.clone(), registry)?;
         let assets = Arc::new(AssetCache::new(blobs.clone(), &meta, &budget, registry)?);
+        let bodies =
+            BodyMemory::register("requests", options.body_memory_bytes, &budget, registry)?;
+        let bodies = Arc::new(bodies);
+        let durable_objects =
+            DurableObjects::new(&cluster, &meta, &sql, Arc::clone(&bodies), registry)?;
         let services = HostServices {
             assets: Arc::clone(&assets),
             clients: Arc::new(clients.clone()),
+            durable_objects: durable_objects.clone(),
             files: Arc::new(storage.clone()),
             cache: Arc::new(cache.clone()),
             secrets: secrets.clone(),
@@ -238,12 +249,7 @@ impl Platform {
             runtime,
             modules,
             admission: Admission::new(limits, Arc::clone(&budget), Arc::clone(&metrics)),
-            bodies: Arc::new(BodyMemory::register(
-                "requests",
-                options.body_memory_bytes,
-                &budget,
-                registry,
-            )?),
+            bodies,
             cpu,
             quotas: quotas.clone(),
             long_requests: worker::long_request_rules(
@@ -266,15 +272,15 @@ impl Platform {
             sql.clone(),
             Arc::clone(&invoker),
         ));
-        let deployer = Deployer::new(
-            &cluster,
-            meta.clone(),
-            blobs.clone(),
-            Arc::clone(&invoker),
-            events.clone(),
-            Arc::clone(&auth),
-            registry,
-        )?;
+        let deploy_services = DeployServices {
+            meta: meta.clone(),
+            blobs: blobs.clone(),
+            invoker: Arc::clone(&invoker),
+            events: events.clone(),
+            auth: Arc::clone(&auth),
+            objects: durable_objects.store.clone(),
+        };
+        let deployer = Deployer::new(&cluster, deploy_services, registry)?;
         let rewrapped_total = IntCounter::register(
             registry,
             "orama_keys_rewrapped_total",
@@ -291,6 +297,7 @@ impl Platform {
             runtime: invoker.runtime.clone(),
             vaults,
             sql: sql.clone(),
+            objects: durable_objects.store.clone(),
             storage: storage.clone(),
             storage_usage: StorageUsage {
                 cluster: cluster.clone(),
@@ -328,6 +335,7 @@ impl Platform {
             admin,
             audit: Arc::new(audit),
             events,
+            durable_objects,
             sql,
             cache,
             storage,
@@ -354,15 +362,16 @@ impl Platform {
     }
 }
 
-/// The size of the instance pool. It exceeds the concurrency slots, because nested calls and idle WebSocket instances
-/// hold no slot of their own. It is capped at the number of instances that fit in the memory budget.
+/// The size of the instance pool. It exceeds the concurrency slots, because nested calls, idle WebSocket instances and
+/// Durable Objects hold no slot of their own. It is capped at the number of instances that fit in the memory budget.
 fn instances(slots: usize, memory: usize) -> u32 {
     // For the instruction benchmark: Valgrind lacks the address space for the smallest regular pool.
     if let Ok(Ok(count)) = std::env::var("TEST_ORAMA_INSTANCES").map(|count| count.parse()) {
         return count;
     }
     let nested = (slots / 2).max(NESTED_INSTANCES_MIN);
-    let needed = slots + nested + socket_instances(slots);
+    let needed = slots + nested + socket_instances(slots) + live_objects_max(slots);
+    let needed = needed.min(POOL_INSTANCES_MAX);
     let max_in_budget = memory / runtime::GUEST_BYTES + SNAPSHOT_INSTANCES;
     u32::try_from(needed.min(max_in_budget)).unwrap_or(u32::MAX)
 }

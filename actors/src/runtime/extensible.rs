@@ -1,4 +1,4 @@
-//! Runs a guest with a movable deadline and a completion callback. Workflows need both.
+//! Runs a guest with a movable deadline and a completion callback. Workflows need both, and Durable Objects the first.
 
 use std::future::{Future, poll_fn};
 use std::pin::pin;

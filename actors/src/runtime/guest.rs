@@ -18,6 +18,7 @@ use wasmtime::{Memory, ModuleExport, TypedFunc};
 use super::call::Call;
 use super::exchange::HttpExchange;
 use super::extensible::Extension;
+use super::gate::OutputGate;
 use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
 use super::operations::Operations;
@@ -144,6 +145,8 @@ pub(crate) struct Guest {
     pub(crate) host_state: HostState,
     pub(crate) stacks: Stacks,
     pub(crate) operations: Operations,
+    /// Set in a Durable Object.
+    pub(crate) gate: Option<Arc<dyn OutputGate>>,
     /// Set in an instance that can be reused.
     pub(crate) mailbox: Option<Arc<Mailbox>>,
 
@@ -269,6 +272,7 @@ impl Guest {
             host_state: HostState::default(),
             stacks: Stacks::default(),
             operations: Operations::default(),
+            gate: None,
             mailbox: None,
             extension: None,
             started_at: Timestamp::now(),

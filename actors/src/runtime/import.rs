@@ -105,6 +105,9 @@ impl<S> Import<S> {
 ///
 /// An argument is a number or a [`Slice`](super::memory::Slice), which the guest passes as a pointer and a length.
 ///
+/// In a Durable Object, a function first waits at the [output gate](super::gate), unless it is listed as exempt. A
+/// function of the first form cannot wait, so it compiles only if it is listed.
+///
 /// `tests/tests/repository/host_functions.rs` generates the SDK bindings from these entries, and the rows of the
 /// reference from the comments above them.
 macro_rules! import {
@@ -145,6 +148,10 @@ macro_rules! import {
 
     (@link $name:ident [$($wasm:tt)*] [$($rust:tt)*] $bytes:tt sync $function:expr) => {
         |linker, module, _| {
+            const _: () = assert!(
+                $crate::runtime::gate::is_exempt(module_path!(), stringify!($name)),
+                concat!(stringify!($name), " must be async, or listed in runtime/gate/exempt.rs"),
+            );
             let call = |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, $($wasm)*| {
                 $function(&mut caller, $($rust)*)
             };
@@ -153,6 +160,7 @@ macro_rules! import {
     };
     (@link $name:ident [$($arg:ident: $ty:ident,)*] [$($rust:tt)*] $bytes:tt async $function:ident $(($service:ident))?) => {
         |linker, module, _service| {
+            const IS_GATED: bool = !$crate::runtime::gate::is_exempt(module_path!(), stringify!($name));
             $(let $service = Clone::clone(_service);)?
             linker
                 .func_wrap_async(
@@ -162,7 +170,13 @@ macro_rules! import {
                         if $bytes && $crate::runtime::import::cannot_return_bytes(&mut caller, stringify!($name)) {
                             return Box::new(async { Ok(Default::default()) });
                         }
-                        Box::new($function(caller, $(Clone::clone(&$service),)? $($rust)*))
+                        $(let $service = Clone::clone(&$service);)?
+                        if IS_GATED && caller.data().gate.is_some() {
+                            return $crate::runtime::gate::behind(caller, stringify!($name), move |caller| {
+                                $function(caller, $($service,)? $($rust)*)
+                            });
+                        }
+                        Box::new($function(caller, $($service,)? $($rust)*))
                     },
                 )
                 .map(drop)

@@ -5,6 +5,8 @@
 //! is one byte for its kind, its length as a little-endian `u32`, and its data.
 //!
 //! An operation may also have an input, which the guest fills with `fd_write` and ends with `sock_shutdown`.
+//!
+//! In a Durable Object, the task and each write to its input wait at the [output gate](super::gate).
 
 mod buffers;
 mod cpu_time;
@@ -22,6 +24,7 @@ use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
+use super::gate::{self, GateBroken, Ticket};
 use super::guest::Guest;
 pub(crate) use buffers::BufferReservation;
 use buffers::Buffers;
@@ -49,6 +52,12 @@ const FIRST_DESCRIPTOR: u32 = 3;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, derive_more::From)]
 #[error("{0}")]
 pub(crate) struct Failed(pub(crate) String);
+
+impl From<GateBroken> for Failed {
+    fn from(error: GateBroken) -> Self {
+        Self(error.to_string())
+    }
+}
 
 struct Frame {
     unread: Chain<std::io::Cursor<[u8; 5]>, Bytes>,
@@ -183,6 +192,8 @@ struct Open {
     slots: Arc<Semaphore>,
     buffers: Arc<Buffers>,
     cpu_time: Arc<CpuTime>,
+    /// In a Durable Object, the queue of the operations that wait at the output gate.
+    gate_queue: Option<Arc<Semaphore>>,
 }
 
 /// The operations of an instance.
@@ -210,6 +221,11 @@ impl Operations {
         open.is_some_and(|open| open.descriptors.contains_key(&descriptor))
     }
 
+    /// Whether half of the descriptor numbers are used up, so that a long-lived instance should be replaced.
+    pub(crate) fn is_worn_out(&self) -> bool {
+        self.started > i32::MAX as u32 / 2
+    }
+
     pub(super) fn any_open(&self) -> bool {
         let open = self.open.as_ref();
         open.is_some_and(|open| !open.descriptors.is_empty())
@@ -235,6 +251,7 @@ fn state(guest: &mut Guest) -> &mut Open {
             slots: Arc::new(Semaphore::new(RUNNING_MAX)),
             buffers: Arc::new(Buffers::new(&guest.account)),
             cpu_time: Arc::default(),
+            gate_queue: None,
         })
     });
     open.buffers.follow(&guest.account);
@@ -253,7 +270,36 @@ pub(crate) fn hold(guest: &mut Guest, bytes: usize) -> Result<BufferReservation,
 
 /// Starts an operation and returns its descriptor, or 0 if the guest has [`OPEN_MAX`] of them. `task` is called at
 /// once, and its future is dropped when the guest closes the descriptor or its call ends.
+///
+/// Only the future waits at the output gate, so calling `task` must have no effect outside the instance.
 pub(crate) fn start<F>(guest: &mut Guest, task: impl FnOnce(Frames) -> F) -> u32
+where
+    F: Future<Output = Result<(), Failed>> + 'static,
+{
+    let ticket = gate::ticket(guest).map(|ticket| in_order(guest, ticket));
+    start_after(guest, ticket, task)
+}
+
+/// Like [`start`], for an operation that only brings something into the instance.
+pub(crate) fn start_ungated<F>(guest: &mut Guest, task: impl FnOnce(Frames) -> F) -> u32
+where
+    F: Future<Output = Result<(), Failed>> + 'static,
+{
+    start_after(guest, None, task)
+}
+
+/// Makes a ticket wait for those of earlier operations. One commit resolves many tickets, and wakes their tasks in any
+/// order. Tasks are first polled in the order of their creation, and the semaphore is fair.
+fn in_order(guest: &mut Guest, ticket: Ticket) -> Ticket {
+    let queue = &mut state(guest).gate_queue;
+    let queue = Arc::clone(queue.get_or_insert_with(|| Arc::new(Semaphore::new(1))));
+    Box::pin(async move {
+        let _first = queue.acquire().await;
+        ticket.await
+    })
+}
+
+fn start_after<F>(guest: &mut Guest, ticket: Option<Ticket>, task: impl FnOnce(Frames) -> F) -> u32
 where
     F: Future<Output = Result<(), Failed>> + 'static,
 {
@@ -261,7 +307,14 @@ where
     open(guest, |frames| {
         let sender = frames.sender.clone();
         let task = Box::pin(task(frames));
-        let task = async move { end(&sender, cpu_time.measure(task).await) };
+        let task = async move {
+            if let Some(ticket) = ticket
+                && let Err(broken) = ticket.await
+            {
+                return end(&sender, Err(broken.into()));
+            }
+            end(&sender, cpu_time.measure(task).await);
+        };
         Some(tokio::task::spawn_local(task).abort_handle())
     })
 }
@@ -276,7 +329,8 @@ pub(crate) fn start_with_input<F>(
 where
     F: Future<Output = Result<(), Failed>> + 'static,
 {
-    let (writer, input) = input::open(Arc::clone(&state(guest).buffers), first, length);
+    let buffers = Arc::clone(&state(guest).buffers);
+    let (writer, input) = input::open(buffers, guest.gate.clone(), first, length);
     let watcher = input.watcher();
     let descriptor = start(guest, |frames| {
         let task = Box::pin(task(frames, input));
@@ -340,5 +394,5 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
 /// An input without a guest, for tests of the code that reads one.
 #[cfg(test)]
 pub(crate) fn test_input(length: Option<u64>) -> (InputWriter, Input) {
-    input::open(Arc::new(Buffers::unlimited()), Bytes::new(), length)
+    input::open(Arc::new(Buffers::unlimited()), None, Bytes::new(), length)
 }

@@ -190,7 +190,7 @@ impl PreparedModule {
     }
 
     /// Checks the module against a version's settings: its declared memory must be within the limit, and it must
-    /// support `ws_persistent`, `stream_request` and `reuse` if they are set.
+    /// support `ws_persistent`, `stream_request`, `durable_objects` and `reuse` if they are set.
     pub fn check(&self, spec: &FunctionSpec) -> Result<(), ModuleError> {
         let persistent = spec.options.ws_persistent;
         if persistent && self.sockets.is_none() && self.script.is_some() {
@@ -213,6 +213,15 @@ impl PreparedModule {
         if spec.options.stream_request && !matches!(self.mode, Mode::Command { .. }) {
             return Err(ModuleError::Invalid(
                 "`stream_request: true` needs a module that exports `_start` and reads its input from stdin".into(),
+            ));
+        }
+        let hosts_objects = || {
+            let mut imports = self.pre.module().imports();
+            imports.any(|import| import.name() == "durable_next_event")
+        };
+        if !spec.options.durable_objects.is_empty() && !hosts_objects() {
+            return Err(ModuleError::Invalid(
+                "`durable_objects` needs the module of a Wrangler project that declares these classes, built with `orama` 0.3.3 or later".into(),
             ));
         }
         if spec.options.reuse && !self.is_reusable {

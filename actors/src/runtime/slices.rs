@@ -18,6 +18,7 @@ use wasmtime::{AsContextMut, Caller, StoreContextMut, UpdateDeadline};
 use super::call::BoxFuture;
 use super::failure::Stop;
 use super::guest::Guest;
+use super::recent_slices::{RecentSlices, SlicesByNamespace};
 use crate::keyed_semaphore::KeyedSemaphore;
 
 /// Slices of a guest before it must enter the slow lane.
@@ -29,6 +30,7 @@ pub struct SlowLane {
     pub(crate) turn: Arc<Semaphore>,
     /// Only one guest of each namespace waits for the permit at a time.
     namespaces: KeyedSemaphore<Namespace>,
+    objects: SlicesByNamespace,
 }
 
 impl Default for SlowLane {
@@ -36,6 +38,7 @@ impl Default for SlowLane {
         Self {
             turn: Arc::new(Semaphore::new(1)),
             namespaces: KeyedSemaphore::new(1),
+            objects: SlicesByNamespace::default(),
         }
     }
 }
@@ -71,6 +74,8 @@ pub(crate) struct Lane {
     /// The semaphore of its namespace, once the guest has entered the slow lane.
     namespace_gate: Option<Arc<Semaphore>>,
     slices: u32,
+    /// For a Durable Object, these count in place of `slices`.
+    recent: Option<Arc<RecentSlices>>,
     /// Created when the guest first enters the slow lane. Most never do.
     held_permits: Option<HeldPermits>,
 }
@@ -81,8 +86,14 @@ impl Lane {
             shared,
             namespace_gate: None,
             slices: 0,
+            recent: None,
             held_permits: None,
         }
+    }
+
+    /// Makes the guest long-running only while its namespace's objects keep the thread busy.
+    pub(super) fn make_resident(&mut self, namespace: &Namespace) {
+        self.recent = Some(self.shared.objects.get(namespace));
     }
 
     /// Releases the permits, if the guest has them.
@@ -96,6 +107,9 @@ impl Lane {
     fn next_turn(&mut self, namespace: &Namespace) -> BoxFuture<'static, ()> {
         self.release();
         self.slices = self.slices.saturating_add(1);
+        if let Some(recent) = &self.recent {
+            recent.count(Instant::now());
+        }
         if self.is_long() {
             self.turn(namespace)
         } else {
@@ -104,7 +118,10 @@ impl Lane {
     }
 
     fn is_long(&self) -> bool {
-        self.slices > FREE_SLICES
+        match &self.recent {
+            Some(recent) => recent.are_many(Instant::now()),
+            None => self.slices > FREE_SLICES,
+        }
     }
 
     /// Waits for the permits of the slow lane.

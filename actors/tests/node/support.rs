@@ -181,6 +181,7 @@ impl Node {
                 name: function(name),
                 spec,
                 triggers: Triggers::default(),
+                class_migrations: Default::default(),
                 replaces: None,
             },
             wasm: Bytes::from(wat::parse_str(wat).unwrap()),

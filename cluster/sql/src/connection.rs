@@ -46,7 +46,7 @@ use super::dump::sql_statements;
 use super::functions::Generator;
 use super::raw::ScratchLimits;
 use super::statements::StatementTiming;
-use super::{EngineFault, meter, own_tables, raw};
+use super::{EngineFault, actor_tables, meter, own_tables, raw};
 
 /// The table that stores a file's applied index and hash. Tenants cannot access it.
 pub(super) const STATE_TABLE: &str = "_orama_state";
@@ -187,15 +187,22 @@ impl Connection {
         if self.shared.schema_changed() {
             self.conn.flush_prepared_statement_cache();
         }
+        if self.tenant == Mode::Read && actor_tables::may_read_inline(sql) {
+            // What a reader learns about inline reads belongs to one version of the schema.
+            self.refresh_expansion_cache()?;
+        }
         self.denied.set(None);
         self.shared.prepare(FirstWord::Other);
         let _open = self.as_platform();
-        let text = format!("/*{:032x}*/ {sql}", setup::token());
-        let statement = self.conn.prepare_cached(&text);
+        let statement = self.conn.prepare_cached(&Self::platform_text(sql));
         self.shared.prepared();
         let statement = statement.map_err(|error| self.failure(error))?;
         statement.reset_status(StatementStatus::VmStep);
         Ok(statement)
+    }
+    /// The text under which a platform statement is cached, and which no tenant can guess.
+    pub(super) fn platform_text(sql: &str) -> String {
+        format!("/*{:032x}*/ {sql}", setup::token())
     }
     /// Disables authorization until the guard is dropped.
     pub(super) fn as_platform(&self) -> impl Drop + use<'_> {
@@ -203,6 +210,13 @@ impl Connection {
     }
     /// Creates the platform's tables if they are missing.
     pub(super) fn create_platform_tables(&self, rules: SqlRules) -> Result<(), Failure> {
+        // Sets are created in order, so the newest one proves all. This saves several lookups in each small commit.
+        if rules >= SqlRules::DurableObjects
+            && let Some(newest) = own_tables::sets(rules).last()
+            && self.exists(newest.first).is_ok_and(|exists| exists)
+        {
+            return Ok(());
+        }
         for set in own_tables::sets(rules) {
             let exists = self.exists(set.first);
             if exists.map_err(|error| self.failure(error))? {

@@ -138,12 +138,13 @@ pub(super) const TABLES: &[(&str, &str)] = &[
 ];
 
 /// Whether a platform statement may create work for the event queue. Excludes workflow checkpoints, their guard
-/// statements and writes of objects, which are frequent and never do.
+/// statements, and writes of KV, R2 and Durable Objects, which are frequent and never do.
 pub fn concerns_queue(sql: &str) -> bool {
     !sql.starts_with(platform_sql!(INSERT_STEP))
         && !sql.starts_with(platform_sql!(EPOCH_GUARD))
         && !sql.starts_with(platform_sql!(QUOTA_GUARD))
         && !sql.contains(super::object_tables::PREFIX)
+        && !sql.contains(super::actor_tables::PREFIX)
 }
 
 #[cfg(test)]
@@ -158,6 +159,7 @@ mod tests {
             "UPDATE _orama_dispatch SET epoch = NULL WHERE epoch <> ?1",
             "UPDATE _orama_dispatch SET bytes = NULL WHERE bytes > ?1",
             "DELETE FROM _orama_objects WHERE store = ?1 AND key = ?2",
+            "UPDATE _orama_actors SET commit_id = ?2 WHERE storage = ?1",
         ] {
             assert!(!concerns_queue(sql), "{sql}");
         }

@@ -3,6 +3,7 @@
 //! This crate knows nothing of Raft or the network. [`Databases`] manages the files of one data group and applies
 //! the entries that the cluster crate passes in. This crate's `OVERVIEW.md` explains determinism and durability.
 
+mod actor_tables;
 mod authorizer;
 mod compaction;
 mod connection;
@@ -34,6 +35,7 @@ mod tokens;
 mod write_limit;
 mod writer;
 
+pub use actor_tables::ACTOR_PART_BYTES;
 pub use authorizer::pragma_rejection;
 pub use compaction::COMPACT;
 pub use databases::{

@@ -8,7 +8,7 @@
 use orama_proto::platform_sql;
 use orama_proto::sql::SqlRules;
 
-use super::{COMPACT, durable_tables, object_tables};
+use super::{COMPACT, actor_tables, durable_tables, object_tables};
 
 /// The name and definition of each object. SQLite stores definitions verbatim, which distinguishes them from a tenant's
 /// table that was renamed to such a name.
@@ -262,7 +262,7 @@ pub(super) struct Set {
     rows: &'static [&'static str],
 }
 
-const SETS: [(SqlRules, Set); 7] = [
+const SETS: [(SqlRules, Set); 8] = [
     (
         SqlRules::OwnTables,
         Set {
@@ -319,6 +319,14 @@ const SETS: [(SqlRules, Set); 7] = [
             rows: &[object_tables::FIRST_ROW],
         },
     ),
+    (
+        SqlRules::DurableObjects,
+        Set {
+            first: actor_tables::TABLES[0].0,
+            tables: actor_tables::TABLES,
+            rows: &[actor_tables::FIRST_ROW],
+        },
+    ),
 ];
 
 /// The tables that exist under these rules.
@@ -342,6 +350,8 @@ pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
         (SqlRules::LargeSorts, SqlRules::LargeSorts)
     } else if sql == crate::restore::RESTORE {
         (SqlRules::Search, SqlRules::CheckedRestores)
+    } else if sql.contains(actor_tables::PREFIX) {
+        (SqlRules::DurableObjects, SqlRules::DurableObjects)
     } else if sql.contains(object_tables::PREFIX) {
         (SqlRules::Objects, SqlRules::Objects)
     } else if sql == crate::SCRUB || durable_tables::NAMES.iter().any(|name| sql.contains(name)) {

@@ -1,6 +1,6 @@
 //! Reads and restores the rows that a backup keeps of the platform's own tables: events, dead letters, states of
-//! triggers, results of calls, push devices, timers, workflow runs and objects. Records of files are not among them,
-//! because storing the files again creates them.
+//! triggers, results of calls, push devices, timers, workflow runs, KV, R2 and Durable Objects. Records of files are
+//! not among them, because storing the files again creates them.
 
 use std::path::Path;
 
@@ -37,7 +37,7 @@ macro_rules! all_columns {
     };
 }
 
-const BACKUP_TABLES: [BackupTable; 14] = [
+const BACKUP_TABLES: [BackupTable; 19] = [
     BackupTable {
         table: "_orama_queue",
         read: "SELECT sequence FROM _orama_queue WHERE id = 1",
@@ -95,6 +95,28 @@ const BACKUP_TABLES: [BackupTable; 14] = [
         read: "SELECT cid, version, start, size FROM _orama_object_parts LEFT JOIN _orama_files USING (cid) \
             WHERE ends IS NULL",
         ..all_columns!("_orama_object_parts", "?, ?, ?, ?")
+    },
+    // Deleted classes and orphaned values are left out, as are the owners of shards.
+    BackupTable {
+        read: "SELECT * FROM _orama_actor_classes WHERE name IS NOT NULL",
+        ..all_columns!("_orama_actor_classes", "?, ?, ?, ?")
+    },
+    all_columns!("_orama_actor_names", "?, ?, ?"),
+    all_columns!("_orama_actor_tags", "?, ?, ?"),
+    // Triggers count an object's bytes again while its values are restored.
+    BackupTable {
+        read: "SELECT storage, class, a.id, shard, commit_id, 0, NULL, alarm, due, attempts, a.name \
+            FROM _orama_actors AS a CROSS JOIN _orama_actor_classes AS c ON c.id = class WHERE c.name IS NOT NULL",
+        ..all_columns!("_orama_actors", "?, ?, ?, ?, ?, ?, ?, ?, ?, ?, ?")
+    },
+    // Unmerged rows are merged here. The sweeper would otherwise finish a merge before all its rows are restored.
+    BackupTable {
+        read: "SELECT a.storage, v.key, v.part, v.value \
+            FROM _orama_actors AS a CROSS JOIN _orama_actor_classes AS c ON c.id = class \
+            CROSS JOIN _orama_actor_values AS v ON v.storage IN (a.storage, a.unmerged) \
+            WHERE c.name IS NOT NULL AND v.value IS NOT NULL AND (v.storage IS a.unmerged OR NOT EXISTS \
+            (SELECT 1 FROM _orama_actor_values AS s WHERE s.storage = a.unmerged AND s.key = v.key))",
+        ..all_columns!("_orama_actor_values", "?, ?, ?, ?")
     },
 ];
 
@@ -213,6 +235,13 @@ mod tests {
             INSERT INTO _orama_steps VALUES (6, 'r', 's', 'do', 'done', 1, 1, 2, NULL, NULL, '1');
             INSERT INTO _orama_objects VALUES (8, 'r2:b', 'k', 'v', 9, 'e', 1, NULL, '', x'');
             INSERT INTO _orama_object_parts VALUES ('c', 'v', 0, 9);
+            INSERT INTO _orama_actor_classes VALUES (1, 'f', 'Kept', x'01'), (2, 'f', NULL, x'');
+            INSERT INTO _orama_actor_names VALUES ('f', 'Kept', 1);
+            INSERT INTO _orama_actor_tags VALUES (1, 'f', 'v1');
+            INSERT INTO _orama_actor_shards VALUES (0, 1, 2, 3);
+            INSERT INTO _orama_actors VALUES (10, 1, x'01', 0, 5, 0, NULL, 7, 8, 1, 'kept'),
+                (20, 2, x'02', 0, 6, 0, NULL, NULL, NULL, 0, 'of a deleted class');
+            INSERT INTO _orama_actor_values VALUES (10, x'6b', 0, x'76'), (20, 0, 0, x'01'), (30, 0, 0, x'02');
             INSERT INTO _orama_signals VALUES (7, 'r', 'paid', 1, 'true');",
         )
         .unwrap();
@@ -235,6 +264,10 @@ mod tests {
             .query_row("SELECT waiting FROM _orama_queue", [], |row| row.get(0))
             .unwrap();
         assert_eq!(waiting, 1);
+        let object_bytes: i64 = conn
+            .query_row("SELECT bytes FROM _orama_actor_usage", [], |row| row.get(0))
+            .unwrap();
+        assert_eq!(object_bytes, 160 + 51);
         let usage = || -> (i64, i64) {
             let sql = "SELECT timers, bytes FROM _orama_dispatch";
             conn.query_row(sql, [], |row| Ok((row.get(0)?, row.get(1)?)))
@@ -247,6 +280,37 @@ mod tests {
         )
         .unwrap();
         assert_eq!(usage(), (0, 0));
+    }
+
+    #[test]
+    fn unmerged_commit_of_an_object_is_restored_merged() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("from.db");
+        let conn = database(&path);
+        conn.execute_batch(
+            "INSERT INTO _orama_actor_classes VALUES (1, 'f', 'C', x'01');
+            INSERT INTO _orama_actors VALUES (10, 1, x'01', 0, 5, 0, 11, NULL, NULL, 0, NULL);
+            INSERT INTO _orama_actor_values VALUES (10, 1, 0, 'kept'), (10, 2, 0, 'old'), (10, 2, 1, 'old part'),
+                (10, 3, 0, 'deleted'), (11, 2, 0, 'new'), (11, 3, 0, NULL);",
+        )
+        .unwrap();
+        let backup = rows(&path);
+        let object = backup.iter().find(|row| row.table == "_orama_actors");
+        assert_eq!(object.unwrap().values[6], SqlValue::Null);
+        let values: Vec<&[SqlValue]> = backup
+            .iter()
+            .filter(|row| row.table == "_orama_actor_values")
+            .map(|row| &row.values[..])
+            .collect();
+        let expected = [(1, "kept"), (2, "new")].map(|(key, value)| {
+            [
+                SqlValue::Integer(10),
+                SqlValue::Integer(key),
+                SqlValue::Integer(0),
+                SqlValue::Text(value.into()),
+            ]
+        });
+        assert_eq!(values, expected);
     }
 
     #[test]

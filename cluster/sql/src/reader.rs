@@ -10,7 +10,7 @@ use orama_proto::sql::{RowFormat, Rows, SessionState, SqlCode, SqlError, SqlHint
 use super::connection::{Connection, Failure};
 use super::rows::{self, Caps};
 use super::statements::StatementTiming;
-use super::{EngineFault, raw};
+use super::{EngineFault, actor_tables, raw};
 
 /// The error for a statement that would change something.
 pub(super) const CHANGES: &str = "this statement changes data";
@@ -113,6 +113,21 @@ impl Reader {
         })
     }
 
+    /// Like [`Self::run_inline`], for the platform's queries.
+    pub(crate) fn run_own_inline<'a>(
+        &mut self,
+        queries: impl Iterator<Item = (&'a str, &'a [SqlValue])>,
+        deadline: Instant,
+    ) -> Option<Vec<Rows>> {
+        let queries = queries.map(|(sql, args)| (Connection::platform_text(sql), args));
+        let queries: Vec<_> = queries.collect();
+        let borrowed = queries.iter().map(|(sql, args)| (sql.as_str(), *args));
+        let results = self.run_inline(borrowed, deadline);
+        // Tenants see the statistics of their own statements only.
+        self.take_timings();
+        results
+    }
+
     /// Whether the file was replaced, so that this reader would return old rows.
     pub(crate) fn is_stale(&self) -> bool {
         self.conn.is_stale()
@@ -192,6 +207,9 @@ impl Reader {
         self.conn.verify_statement()?;
         if !query.own {
             self.conn.learn(sql, &statement, elapsed);
+        } else if actor_tables::may_read_inline(sql) {
+            let text = Connection::platform_text(sql);
+            self.conn.learn(&text, &statement, elapsed);
         }
         Ok(rows)
     }

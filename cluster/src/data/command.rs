@@ -44,6 +44,8 @@ const VERSION_CHECKED_RESTORES: u8 = 12;
 const VERSION_SESSIONS: u8 = 13;
 /// Version of transactions under [`SqlRules::Objects`].
 const VERSION_OBJECTS: u8 = 14;
+/// Version of transactions under [`SqlRules::DurableObjects`].
+const VERSION_DURABLE_OBJECTS: u8 = 15;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -78,7 +80,7 @@ pub(super) enum Command {
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
     Short,
-    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_OBJECTS}")]
+    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_DURABLE_OBJECTS}")]
     Version(u8),
     #[error("it is of the unknown kind {0}")]
     Kind(u8),
@@ -146,6 +148,7 @@ fn rules(version: u8) -> Result<SqlRules, CommandError> {
         VERSION_CHECKED_RESTORES => SqlRules::CheckedRestores,
         VERSION_SESSIONS => SqlRules::Sessions,
         VERSION_OBJECTS => SqlRules::Objects,
+        VERSION_DURABLE_OBJECTS => SqlRules::DurableObjects,
         other => return Err(CommandError::Version(other)),
     })
 }
@@ -259,6 +262,7 @@ impl Stamper {
                 SqlRules::CheckedRestores => VERSION_CHECKED_RESTORES,
                 SqlRules::Sessions => VERSION_SESSIONS,
                 SqlRules::Objects => VERSION_OBJECTS,
+                SqlRules::DurableObjects => VERSION_DURABLE_OBJECTS,
             };
         }
     }

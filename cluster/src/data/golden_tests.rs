@@ -164,6 +164,7 @@ fn golden_entries() {
         ),
         (13, SqlRules::Sessions, "transaction-sessions"),
         (14, SqlRules::Objects, "transaction-objects"),
+        (15, SqlRules::DurableObjects, "transaction-durable-objects"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

@@ -17,6 +17,7 @@ mod history;
 mod inventory;
 mod limit_cause;
 mod limiter;
+mod local_replica;
 mod maintenance;
 mod metrics;
 mod net;

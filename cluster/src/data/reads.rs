@@ -278,11 +278,12 @@ impl DataGroups {
         read_request: ReadRequest<'_>,
         deadline: Instant,
     ) -> Option<Vec<Result<Rows, SqlError>>> {
-        let databases = replica.machine.databases().filter(|_| !read_request.own)?;
+        let databases = replica.machine.databases()?;
         let queries = read_request.queries.iter().map(|q| (&*q.sql, &*q.args));
         let began = Instant::now();
         let deadline = deadline.min(began + INLINE_TIMEOUT);
-        let results = databases.read_inline(read_request.database, queries, deadline)?;
+        let own = read_request.own;
+        let results = databases.read_inline(read_request.database, queries, own, deadline)?;
         self.bill(read_request.database, began);
         Some(results.into_iter().map(Ok).collect())
     }

@@ -275,6 +275,10 @@ impl Cluster {
     pub fn data(&self) -> &DataGroups {
         &self.core.data
     }
+    /// How much history each database keeps on this node.
+    pub fn history_options(&self) -> orama_sql::HistoryOptions {
+        self.core.options.database_history
+    }
     /// Publishing and subscribing to messages.
     pub fn pubsub(&self) -> &PubSub {
         &self.core.pubsub

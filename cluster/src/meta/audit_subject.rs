@@ -11,7 +11,7 @@ use orama_proto::{Namespace, SecretName};
 use super::catalog::{Catalog, NamespaceContents};
 
 /// Internal settings that the platform changes while it handles a request. They are not audited.
-const BOOKKEEPING: [&str; 2] = ["events", "files"];
+const BOOKKEEPING: [&str; 3] = ["durable-objects", "events", "files"];
 
 /// Completes a request's draft audit record for a command. Returns `None` if the command is not audited.
 pub(super) fn request_record(

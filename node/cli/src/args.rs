@@ -23,6 +23,7 @@ use super::auth_providers::{IssuersCommand, WalletsCommand};
 use super::backup::{BackupArgs, RestoreArgs};
 use super::cache::CacheCommand;
 use super::domain::DomainCommand;
+use super::durable_objects::DurableObjectCommand;
 use super::key::KeyCommand;
 use super::logs::{LogsCommand, TraceArgs};
 use super::objects::ObjectCommand;
@@ -156,6 +157,9 @@ pub enum Command {
     /// List, read, write and import the objects of R2 buckets
     #[command(subcommand, arg_required_else_help = true)]
     R2(ObjectCommand),
+    /// List, read, export and delete Durable Objects
+    #[command(subcommand, arg_required_else_help = true)]
+    DurableObject(DurableObjectCommand),
     /// Publish messages, subscribe to topics and manage topic access
     #[command(subcommand, arg_required_else_help = true)]
     Pubsub(PubsubCommand),

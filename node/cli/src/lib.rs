@@ -19,6 +19,7 @@ mod csv_cell;
 mod db;
 pub mod development;
 mod domain;
+mod durable_objects;
 mod env;
 mod environments;
 mod error;
@@ -220,6 +221,7 @@ async fn dispatch(app: &mut App, command: Command) -> Result<()> {
         Command::Storage(command) => storage::run(app, command).await,
         Command::Kv(command) => objects::run(app, StoreKind::Kv, command).await,
         Command::R2(command) => objects::run(app, StoreKind::R2, command).await,
+        Command::DurableObject(command) => durable_objects::run(app, command).await,
         Command::Db(command) => db::run(app, command).await,
         Command::Pubsub(command) => pubsub::run(app, command).await,
         Command::Env(command) => env::run(app, command),

@@ -19,6 +19,7 @@ const table = [
   ["Monitor", "queues", "Queues", ["read"], () => import("../pages/queues/index.js")],
   ["Monitor", "workflows", "Workflows", ["read"], () => import("../pages/workflows/index.js")],
   ["Data", "database", "Database", ["read"], () => import("../pages/database/index.js")],
+  ["Data", "durable-objects", "Durable Objects", ["read"], () => import("../pages/durable-objects/index.js")],
   ["Data", "files", "Files", ["read"], () => import("../pages/files/index.js")],
   ["Data", "topics", "Topics", ["read", "publish"], () => import("../pages/topics/index.js")],
   ["Security", "secrets", "Secrets", ["admin"], () => import("../pages/secrets/index.js")],

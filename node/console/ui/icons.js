@@ -12,6 +12,7 @@ const PATHS = {
   queues: "M2 9l2-6h8l2 6v4H2zM2 9h3.5l1 2h3l1-2H14",
   workflows: "M2 2.5h5v4H2zM9 9.5h5v4H9zM4.5 6.5v5H9",
   database: "M3 4c0-2.7 10-2.7 10 0S3 6.7 3 4v8c0 2.7 10 2.7 10 0V4M3 8c0 2.7 10 2.7 10 0",
+  "durable-objects": "M8 1.5l5.5 3v7l-5.5 3-5.5-3v-7zM2.5 4.5 8 7.5l5.5-3M8 7.5v7",
   files: "M3.5 2h6l3 3v9h-9zM9.5 2v3h3",
   topics:
     "M8 8h.01M5.5 5.5a3.5 3.5 0 0 0 0 5M10.5 5.5a3.5 3.5 0 0 1 0 5M3.5 3.5a6.4 6.4 0 0 0 0 9M12.5 3.5a6.4 6.4 0 0 1 0 9",

@@ -9,6 +9,7 @@ use serde_json::Value;
 
 use crate::Timestamp;
 use crate::sql::StatementStats;
+use crate::sql_history::DatabaseHistory;
 
 /// A row: its columns by name.
 type Row = BTreeMap<String, Value>;
@@ -242,6 +243,17 @@ pub struct RolledBack {
     pub message: String,
     /// The request's id.
     pub request_id: String,
+}
+
+/// How far back a database can be restored, and the changes that someone may want to undo.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "DatabaseHistory")]
+pub struct HistoryResponse {
+    #[serde(flatten)]
+    pub history: DatabaseHistory,
+    /// Present if the history is much shorter than the nodes are configured to keep.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// The body of `POST /v1/rqlite/history/query`.

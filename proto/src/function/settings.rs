@@ -13,6 +13,7 @@ use serde_json::{Value, json};
 use super::{Origin, QueueConsumer};
 use crate::asset_archive::AssetArchive;
 use crate::asset_routing::AssetRouting;
+use crate::durable_objects::{ClassMigrations, validate_classes};
 use crate::manifest::{self, ManifestError};
 use crate::rate_limit::RateLimit;
 use crate::topology::Release;
@@ -105,6 +106,9 @@ macro_rules! settings {
             /// list removes them.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub cron_expressions: Option<Vec<String>>,
+            /// The changes to the function's Durable Object classes.
+            #[serde(skip_serializing_if = "Option::is_none")]
+            pub class_migrations: Option<ClassMigrations>,
             /// This and the next field are read only to be rejected.
             #[serde(skip_serializing)]
             #[schemars(skip)]
@@ -154,6 +158,7 @@ macro_rules! settings {
                 routing.map_err(InvalidSetting::at("asset_routing"))?;
                 self.validate_protocols().map_err(InvalidSetting::at("ws_protocols"))?;
                 self.validate_callers().map_err(InvalidSetting::at("invocable_by"))?;
+                validate_classes(&self.durable_objects).map_err(InvalidSetting::at("durable_objects"))?;
                 self.validate_dlq_topic().map_err(InvalidSetting::at("dlq_topic"))
             }
         }
@@ -252,6 +257,9 @@ settings! {
     stream_request: bool, since STREAMING_REQUESTS;
     /// Whether an HTTP request lasts while its client is connected. The timeout then limits its CPU time.
     long_requests: bool, since STREAMING_REQUESTS;
+    /// The Durable Object classes that the version exports. The CLI takes them from the configuration of a Wrangler
+    /// project.
+    durable_objects: Vec<String>, since DURABLE_OBJECTS;
 }
 
 /// The default consistency of a function's SQL reads.

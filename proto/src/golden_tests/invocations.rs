@@ -31,6 +31,7 @@ fn golden_forwarded_invocations() {
         ("by-system", Principal::System, Trigger::Function),
         ("by-workflow", Principal::System, Trigger::Workflow),
         ("by-queue", Principal::System, Trigger::Queue),
+        ("by-object", Principal::Anonymous, Trigger::Object),
     ];
     has_every_variant(invokes.iter().map(|(_, it, _)| it));
     has_every_variant(invokes.iter().map(|(_, _, it)| it));

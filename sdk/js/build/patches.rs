@@ -1,4 +1,5 @@
-//! Applies the series in `patches/` to `quickjs.c`. OVERVIEW.md explains how to change it.
+//! Applies the series in `patches/` to `quickjs.c`, and the one in `patches/sqlite/` to `sqlite3.c`. OVERVIEW.md
+//! explains how to change them.
 
 use std::fs;
 
@@ -10,15 +11,25 @@ use crate::{Result, files_below};
 /// QuickJS must be compiled again.
 const HEADERS: [&str; 3] = ["hooks.h", "callee.h", "fast_paths.h"];
 
-pub(crate) fn apply(upstream: &str) -> Result<String> {
-    let mut source = upstream.to_owned();
-    for name in files_below("patches", "patch")? {
-        let path = format!("patches/{name}");
-        source = apply_file(&source, &path).map_err(|e| format!("{path} does not apply: {e}"))?;
-    }
+pub(crate) fn quickjs(upstream: String) -> Result<String> {
+    let mut source = apply_series("patches", upstream)?;
     for header in HEADERS {
         let text = fs::read_to_string(format!("engine/{header}"))?;
         source = source.replace(&format!("#include \"{header}\"\n"), &text);
+    }
+    Ok(fs::read_to_string("engine/hooks.h")? + source.as_str())
+}
+
+pub(crate) fn sqlite(upstream: String) -> Result<String> {
+    let source = apply_series("patches/sqlite", upstream)?;
+    Ok(fs::read_to_string("engine/sqlite/options.h")? + source.as_str())
+}
+
+fn apply_series(directory: &str, mut source: String) -> Result<String> {
+    let names = files_below(directory, "patch")?;
+    for name in names.iter().filter(|name| !name.contains('/')) {
+        let path = format!("{directory}/{name}");
+        source = apply_file(&source, &path).map_err(|e| format!("{path} does not apply: {e}"))?;
     }
     Ok(source)
 }
@@ -33,7 +44,7 @@ fn apply_file(source: &str, path: &str) -> Result<String> {
     let lines: Vec<&str> = source.split_inclusive('\n').collect();
     if let Some(hunk) = patch.hunks().iter().find(|hunk| !is_in_place(hunk, &lines)) {
         let line = hunk.old_range().start();
-        return Err(format!("quickjs.c differs from the hunk for line {line}").into());
+        return Err(format!("the source differs from the hunk for line {line}").into());
     }
     Ok(diffy::apply(source, &patch)?)
 }

@@ -8,6 +8,8 @@
 #define EXPORT(name) __attribute__((export_name(name)))
 #define FUNCTION(name) static JSValue name(JSContext *js, JSValueConst this, int count, JSValueConst *arguments)
 #define PAGE 65536
+// The memory starts with SQLite's stack, if the engine has SQLite, and then the first stack of JavaScript.
+#define FIRST_STACK_TOP (SQLITE_STACK_BYTES + STACK_BYTES)
 #define COUNT(array) (sizeof(array) / sizeof((array)[0]))
 
 // The bytes of a JavaScript value: the contents of a Uint8Array, or any other value as a UTF-8 string.
@@ -34,6 +36,7 @@ void add_host_functions(JSContext *js, JSValueConst object);
 void add_http_functions(JSContext *js, JSValueConst object);
 void add_system_functions(JSContext *js, JSValueConst object);
 void add_operation_functions(JSContext *js, JSValueConst object);
+void add_sqlite_functions(JSContext *js, JSValueConst object);
 
 void set_async_context(JSContext *js, JSValueConst context);
 // Makes `Math.random` take a new seed.

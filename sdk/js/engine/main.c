@@ -57,6 +57,11 @@ static int export_natives(JSContext *js, JSModuleDef *module) {
     add_async_context_functions(js, system);
     add_operation_functions(js, system);
     add_http_functions(js, system);
+#ifdef DURABLE_OBJECTS
+    JSValue sqlite = JS_NewObject(js);
+    add_sqlite_functions(js, sqlite);
+    if (JS_SetModuleExport(js, module, "sqlite", sqlite)) return -1;
+#endif
     return JS_SetModuleExport(js, module, "host", host) | JS_SetModuleExport(js, module, "system", system);
 }
 
@@ -86,6 +91,9 @@ EXPORT("orama_compile") void orama_compile(uint8_t *files, size_t length) {
     JSModuleDef *natives = JS_NewCModule(js, "orama:native", export_natives);
     JS_AddModuleExport(js, natives, "host");
     JS_AddModuleExport(js, natives, "system");
+#ifdef DURABLE_OBJECTS
+    JS_AddModuleExport(js, natives, "sqlite");
+#endif
     JSValue exports = import_runtime("./main.js");
     load = JS_GetPropertyStr(js, exports, "load");
     call = JS_GetPropertyStr(js, exports, "call");
@@ -117,7 +125,7 @@ EXPORT("orama_load") int32_t orama_load(const uint8_t *files, size_t length) {
     __builtin_wasm_memory_grow(0, HEADROOM_PAGES);
     // The stack is at the start of the memory. Clear it, so that its leftovers are not stored in the snapshot.
     uint8_t *volatile bottom = (uint8_t *)1;
-    memset(bottom, 0, STACK_BYTES - 1024);
+    memset(bottom, 0, FIRST_STACK_TOP - 1024);
     at_top_level = false;
     return handles;
 }

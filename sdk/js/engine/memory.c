@@ -38,7 +38,7 @@ bool write_undo_log(void) {
         __wasi_iovec_t whole = {before, sizeof before};
         __wasi_size_t read;
         if (__wasi_fd_read(0, &whole, 1, &read) != 0 || read != sizeof before) return false;
-        for (size_t i = 0; start >= STACK_BYTES && i < sizeof before; i += sizeof log->bytes) {
+        for (size_t i = 0; start >= FIRST_STACK_TOP && i < sizeof before; i += sizeof log->bytes) {
             uint8_t *at = (uint8_t *)start + i;
             if (start + i >= checkpoint || memcmp(at, before + i, sizeof log->bytes) == 0) continue;
             Block *block = sbrk(sizeof *block);

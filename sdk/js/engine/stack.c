@@ -10,8 +10,7 @@
 #define FOR_CALLS (72 * 1024)
 #define FOR_RECURSION (128 * 1024)
 
-// The first stack is at the start of the memory.
-uintptr_t stack_limit = STACK_BYTES - FOR_RECURSION, stack_call_limit = STACK_BYTES - FOR_CALLS;
+uintptr_t stack_limit = FIRST_STACK_TOP - FOR_RECURSION, stack_call_limit = FIRST_STACK_TOP - FOR_CALLS;
 
 typedef struct {
     CallFunction *call;

@@ -10,3 +10,7 @@ export const vars = {};
 export const crons = {};
 /** @type {((...args: any[]) => any) | undefined} */
 export const consumeQueue = undefined;
+/** @type {string[]} The Durable Object classes that the script must export. */
+export const objectClasses = [];
+/** @type {((scriptExports: Record<string, unknown>) => never) | undefined} */
+export const runObject = undefined;

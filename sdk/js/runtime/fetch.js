@@ -5,7 +5,7 @@ import { host } from "orama:native";
 import { asBytes, isStream, takeContent } from "./body.js";
 import { concat, decode, encode } from "./bytes.js";
 import { afterDueTimers, isWorkers } from "./loop.js";
-import { Operation } from "./operations.js";
+import { Operation, readAhead } from "./operations.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Request, signalOf } from "./request.js";
 import { fetchedResponse } from "./response.js";
@@ -144,7 +144,9 @@ async function streamed(operation, method, signal, upload) {
       close();
     },
   };
-  return responseOf(head, new ReadableStream(source, READ_AHEAD));
+  const body = new ReadableStream(source, READ_AHEAD);
+  readAhead?.set(operation.descriptor, { stream: body, stop });
+  return responseOf(head, body);
 }
 
 /** Decodes a `data:` URL, which is ASCII after parsing. */

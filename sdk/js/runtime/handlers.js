@@ -41,10 +41,11 @@ export function uncalledHandlers(/** @type {any} */ script) {
 
 /**
  * Returns the handlers by name. If the default export is a plain function, it becomes the `json` handler. WebSocket
- * handlers get their arguments unchanged; all others get `env` and `ctx` appended.
+ * handlers get their arguments unchanged; all others get `env` and `ctx` appended. A script with Durable
+ * Object classes needs no handler.
  * @returns {Record<string, ((...args: any[]) => any) | undefined>}
  */
-export function handlersOf(/** @type {any} */ script = listenerHandlers) {
+export function handlersOf(/** @type {any} */ script = listenerHandlers, hasObjects = false) {
   const isClass = typeof script === "function" && script.prototype instanceof WorkerEntrypoint;
   const holder = isClass ? script.prototype : script;
   const self = isClass ? () => (instance ??= new script(context(), environment)) : () => script;
@@ -59,7 +60,8 @@ export function handlersOf(/** @type {any} */ script = listenerHandlers) {
     else handlers[name] = (first) => handler.call(self(), first, environment, context());
   }
   if (typeof script === "function" && !isClass) handlers.json = (input) => script(input, environment, context());
-  if (!["json", "fetch", "message", "scheduled", "queue", "workflow", "frame"].some((name) => handlers[name])) {
+  const required = ["json", "fetch", "message", "scheduled", "queue", "workflow", "frame"];
+  if (!hasObjects && !required.some((name) => handlers[name])) {
     throw new TypeError(
       "the default export must be a function, or an object with a handler `fetch`, `message`, `scheduled`, " +
         "`queue`, `workflow` or `frame`",

@@ -169,6 +169,13 @@ function turn() {
   return true;
 }
 
+/** Hands the loop's state to a Durable Object, which has a loop of its own. Uncaught errors are then only logged. */
+export function enterObject() {
+  isWorkersCache = true;
+  const beginTurn = () => (turnStart = undefined);
+  return { timers, backgroundWork, schedule, runJobs, beginTurn, lastTimerId: () => lastId };
+}
+
 /** Makes `runUntil` throw the reason instead of waiting any longer. */
 export function interrupt(reason) {
   interruption = { reason };

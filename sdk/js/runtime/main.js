@@ -4,7 +4,7 @@ import "./globals.js";
 import { collect } from "./body.js";
 import { decode } from "./bytes.js";
 import { openLog } from "./console.js";
-import { consumeQueue, crons } from "./declared.js";
+import { consumeQueue, crons, objectClasses, runObject } from "./declared.js";
 import { deferFailure } from "./environment.js";
 import { forgetEntrypoint, handlersOf, uncalledHandlers } from "./handlers.js";
 import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
@@ -21,7 +21,7 @@ export { rejected } from "./loop.js";
 
 const [STDOUT, STDERR] = [1, 2];
 /** Return values of `get_trigger`. */
-const [WEBSOCKET, TOPIC, SCHEDULE, WORKFLOW, QUEUE] = [1, 2, 3, 5, 6];
+const [WEBSOCKET, TOPIC, SCHEDULE, WORKFLOW, QUEUE, OBJECT] = [1, 2, 3, 5, 6, 7];
 /** Flags in the return value of `load`. */
 const [READS_REQUEST, SERVES_SOCKETS] = [1, 2];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER, LACKS_QUEUE_HANDLER] = [256, 512, 1024];
@@ -33,6 +33,8 @@ const NO_RETRY = 1000;
 
 /** @type {ReturnType<typeof handlersOf>} */
 let handlers;
+/** @type {Record<string, unknown>} */
+let scriptExports;
 /** The connection, if this instance serves a persistent WebSocket. */
 let socket;
 let isRetryable = true;
@@ -51,6 +53,16 @@ function fail(error) {
   return !isRetryable ? NO_RETRY : isExpected ? error.status | 0 : 1;
 }
 
+/** @param {Record<string, unknown>} script */
+function checkObjectClasses(script) {
+  const missing = objectClasses.find((name) => typeof script[name] !== "function");
+  if (missing === undefined) return;
+  throw new TypeError(
+    `the configuration declares the Durable Object class ${missing}, but the script does not export it: export it ` +
+      "from the entry file, or rename or delete it with a migration",
+  );
+}
+
 export function load() {
   let script;
   try {
@@ -58,7 +70,8 @@ export function load() {
     if (system.atTopLevel()) settle(warmUp());
     else openLog();
     script = settle(import("script"));
-    handlers = handlersOf(script.default);
+    handlers = handlersOf(script.default, objectClasses.length > 0);
+    checkObjectClasses((scriptExports = script));
   } catch (error) {
     if (!script && deferFailure(report(error))) return READS_REQUEST | SERVES_SOCKETS;
     system.exit(fail(error));
@@ -90,6 +103,7 @@ export function call(input) {
     else if (trigger === QUEUE) system.write(STDOUT, handleBatch(input));
     else if (trigger === WEBSOCKET && handlers.frame)
       finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
+    else if (trigger === OBJECT && runObject) runObject(scriptExports);
     else if (handlers.fetch) serve(input, handlers.fetch);
     else if (handlers.json) finish(handlers.json(jsonOf(input ?? runUntil(collect(streamedBody())))), output);
     else throw new TypeError("the script has no handler `fetch`");

@@ -12,9 +12,17 @@ const FAILURE = 0;
  * The callback that `poll` runs when a descriptor is readable, or when a negated descriptor is writable.
  * @type {Map<number, () => void>}
  */
-const waiting = new Map();
+export const waiting = new Map();
 /** The descriptor in `waiting` that does not keep the invocation alive, if there is one. */
 let passiveDescriptor;
+/**
+ * Only in a Durable Object: the streams that read from a descriptor before they have a reader. Their waits must go on
+ * during `blockConcurrencyWhile`. `stop` fails the stream and closes its descriptor.
+ * @type {Map<number, { stream: ReadableStream, stop: (reason: unknown) => void }> | undefined}
+ */
+export let readAhead;
+/** @returns {NonNullable<typeof readAhead>} */
+export const trackReadAhead = () => (readAhead = new Map());
 
 /**
  * Registers a callback for the end of an operation without frames. This is much cheaper than an `Operation`.
@@ -127,6 +135,7 @@ export class Operation {
     if (!this.descriptor) return;
     if (waiting.has(this.descriptor)) this.#resolve?.(undefined);
     if (this.#hasWaitedForRoom) stopWaiting(-this.descriptor);
+    readAhead?.delete(this.descriptor);
     close(this.descriptor);
     this.descriptor = 0;
   }

@@ -30,6 +30,11 @@ let running;
 
 const resolved = Promise.resolve();
 
+/** @type {((envelope: Promise<unknown>) => Promise<unknown>) | undefined} */
+let deliver;
+/** Several requests may settle at once, but a Durable Object must get each result in a turn of its own. */
+export const deliverStatementsBy = (/** @type {typeof deliver} */ callback) => (deliver = callback);
+
 /**
  * A faster `items.map(toText).join()`. `for…of` and array destructuring are also slow in the interpreter, so single
  * reads avoid them.
@@ -61,7 +66,7 @@ export function sendSql(kind, ops, access) {
   if (access !== READ) startNext();
   // Start in a microtask, so that the other reads of a `Promise.all` join the batch.
   else if (queue.length === 1) resolved.then(startNext);
-  return envelope;
+  return deliver ? deliver(envelope) : envelope;
 }
 
 /** How many requests from the head of the queue go into the next call. */
@@ -97,7 +102,7 @@ function startNext() {
   }
 }
 
-function advance() {
+export function advance() {
   finishRunning();
   startNext();
 }

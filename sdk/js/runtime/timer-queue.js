@@ -21,6 +21,10 @@ export class TimerQueue {
     this.first = this.#heap[0];
   }
 
+  has(id) {
+    return this.#byId.has(id);
+  }
+
   remove(id) {
     const timer = this.#byId.get(id);
     if (!timer) return;

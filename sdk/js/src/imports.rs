@@ -59,6 +59,8 @@ pub struct Script {
     dynamic_packages: Vec<String>,
     /// Replaces `runtime/declared.js`.
     pub declared: Option<String>,
+    /// Whether the script exports or binds a class of Durable Objects, and so needs the engine with SQLite.
+    pub durable_objects: bool,
 }
 
 impl Script {
@@ -73,6 +75,7 @@ impl Script {
             imports: BTreeMap::new(),
             dynamic_packages: Vec::new(),
             declared: None,
+            durable_objects: false,
         };
         let mut pending = vec![entry.to_owned()];
         let mut bytes = 0;

@@ -5,12 +5,16 @@ use crate::imports::json_module;
 
 /// Empty if clang was not available at build time.
 const ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/engine.wasm"));
+/// The engine with SQLite and the host functions of Durable Objects. It is twice as large, and so takes a node longer
+/// to compile.
+const OBJECTS_ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/objects-engine.wasm"));
 
 /// The files of `runtime/`, by the names under which the engine looks for them.
 const RUNTIME: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runtime.rs"));
 
 const DECLARED: &str = "orama:declared.js";
 const BINDINGS: &str = "orama:bindings/";
+const DURABLE_OBJECTS: &str = "orama:bindings/durable-objects/";
 
 /// The modules of Node.js and Cloudflare Workers that the runtime implements, such as `node:crypto`.
 pub fn builtin_modules() -> impl Iterator<Item = String> {
@@ -31,7 +35,12 @@ pub struct NoEngine;
 impl Script {
     /// Builds the module that runs this script. `source_map` describes the entry file, if that is a bundle.
     pub fn module(&self, source_map: Option<&str>) -> Result<Vec<u8>, NoEngine> {
-        if ENGINE.is_empty() {
+        let engine = if self.durable_objects {
+            OBJECTS_ENGINE
+        } else {
+            ENGINE
+        };
+        if engine.is_empty() {
             return Err(NoEngine);
         }
         // `engine/files.c` reads this list.
@@ -57,7 +66,7 @@ impl Script {
         for (name, source) in self
             .declared
             .iter()
-            .flat_map(|source| with_bindings(source))
+            .flat_map(|source| with_bindings(source, self.durable_objects))
         {
             add(name, source);
         }
@@ -73,7 +82,7 @@ impl Script {
                 add("orama:sloppy", "");
             }
         }
-        let mut module = ENGINE.to_vec();
+        let mut module = engine.to_vec();
         let release = env!("CARGO_PKG_VERSION");
         add_section(&mut module, "orama.engine", release.as_bytes());
         add_section(&mut module, "orama.script", &list);
@@ -82,8 +91,16 @@ impl Script {
 }
 
 /// `declared.js`, and the files of `runtime/bindings/` that it imports, directly or not.
-fn with_bindings(declared: &str) -> Vec<(&str, &str)> {
+fn with_bindings(declared: &str, durable_objects: bool) -> Vec<(&str, &str)> {
     let mut files = vec![(DECLARED, declared)];
+    if durable_objects {
+        // The search below would miss these, because they import each other without the name of their folder.
+        for &(name, source) in RUNTIME {
+            if name.starts_with(DURABLE_OBJECTS) {
+                files.push((name, source));
+            }
+        }
+    }
     let mut next = 0;
     while let Some(&(_, importer)) = files.get(next) {
         for &(name, source) in RUNTIME {
@@ -117,4 +134,22 @@ fn leb128(mut number: usize) -> Vec<u8> {
     }
     bytes.push(number as u8);
     bytes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn files_of_durable_objects_are_packed_once_and_only_on_request() {
+        let count = |declared: &str, durable_objects: bool, file: &str| {
+            let wanted = format!("{DURABLE_OBJECTS}{file}");
+            let files = with_bindings(declared, durable_objects);
+            files.iter().filter(|(name, _)| *name == wanted).count()
+        };
+        let declared = r#"import { runObject } from "./bindings/durable-objects/index.js";"#;
+        assert_eq!(count(declared, true, "index.js"), 1);
+        assert_eq!(count(declared, true, "sql.js"), 1);
+        assert_eq!(count("", false, "sql.js"), 0);
+    }
 }

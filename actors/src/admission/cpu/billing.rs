@@ -26,9 +26,17 @@ pub(crate) fn thread_cpu_time() -> Duration {
 /// Counts an invocation, and bills the wall time of each poll of its guest. Waiting between polls is not billed.
 pub(crate) fn billed<F: Future>(
     account: &FunctionAccount,
-    mut guest: Pin<&mut F>,
+    guest: Pin<&mut F>,
 ) -> impl Future<Output = F::Output> {
     account.started();
+    bill_polls(account, guest)
+}
+
+/// Like [`billed`], but counts no invocation.
+pub(crate) fn bill_polls<F: Future>(
+    account: &FunctionAccount,
+    mut guest: Pin<&mut F>,
+) -> impl Future<Output = F::Output> {
     poll_fn(move |context| {
         let started_at = Instant::now();
         let poll = guest.as_mut().poll(context);

@@ -13,7 +13,7 @@ use std::time::Duration;
 use orama_proto::metrics::Metric;
 use prometheus::{PullingGauge, Registry};
 
-pub(crate) use billing::{billed, thread_cpu_time};
+pub(crate) use billing::{bill_polls, billed, thread_cpu_time};
 pub(crate) use cost::{CHEAP, Cost, FunctionCost};
 pub(crate) use meter::Meter;
 pub(crate) use node_load::{NodeLoad, Work};

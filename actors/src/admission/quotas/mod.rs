@@ -238,6 +238,12 @@ impl Quotas {
         Ok(())
     }
 
+    /// How long to pause before asking again, if the namespace is over its CPU time.
+    pub(crate) fn cpu_pause(&self, namespace: &str) -> Option<Duration> {
+        let (_, wait) = self.tenant(namespace)?.check_cpu().err()?;
+        Some(wait.clamp(POLL_INTERVAL_RANGE.0, POLL_INTERVAL_RANGE.1))
+    }
+
     /// Fails while the namespace is over its SQL time.
     pub fn check_sql(&self, namespace: &str) -> Result<(), ApiError> {
         self.check(namespace, Tenant::check_sql)

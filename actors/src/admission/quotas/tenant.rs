@@ -180,6 +180,10 @@ impl Tenant {
         self.state.lock().check(Limit::Sql, 1, Instant::now())
     }
 
+    pub(super) fn check_cpu(&self) -> Result<(), Exceeded> {
+        self.state.lock().check(Limit::Cpu, 1, Instant::now())
+    }
+
     pub(super) fn check_invocation(&self) -> Result<(), Exceeded> {
         self.state.lock().check_invocation(Instant::now())
     }

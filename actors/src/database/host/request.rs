@@ -24,7 +24,7 @@ use crate::hostfn::CallerContext;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
-use crate::runtime::{operations, slices};
+use crate::runtime::{gate, operations, slices};
 
 /// The result of `db_start` for a request that has already ended. No operation has this descriptor.
 const ALREADY_ENDED: u32 = 1;
@@ -209,10 +209,12 @@ pub(super) async fn start(
     });
     guest.host_state.get_or_default::<PendingRequest>().0 = Some((kind, receiver));
     begin_wait(guest, sql);
+    let is_gated = guest.gate.is_some();
     let start_count = &mut guest.host_state.get_or_default::<StartCount>().0;
     *start_count = (*start_count + 1) % OPERATION_EVERY;
     // Poll once before spawning: a cheap local read completes immediately, and costs less than an operation.
-    if *start_count != 0 && poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx).is_ready())).await {
+    let may_poll = *start_count != 0 && !is_gated;
+    if may_poll && poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx).is_ready())).await {
         return Ok(ALREADY_ENDED);
     }
     let mut unspawned = Some(task);
@@ -223,6 +225,7 @@ pub(super) async fn start(
         return Ok(descriptor);
     };
     // No descriptor is free. The request may already have started, so block until it completes.
+    gate::pass(&mut caller, "db_start").await?;
     slices::wait_in_session(&mut caller, task).await;
     Ok(ALREADY_ENDED)
 }
@@ -233,6 +236,10 @@ pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
     let Some((kind, receiver)) = pending.take() else {
         return Ok(0);
     };
+    // An object's request may be waiting for the current turn to be sealed.
+    if caller.data().gate.is_some() && receiver.is_empty() {
+        gate::pass(&mut caller, "db_finish").await?;
+    }
     let (response, ended_at) = slices::wait_in_session(&mut caller, receiver)
         .await
         .unwrap_or_else(|_| {

@@ -174,8 +174,24 @@ impl Sql {
         deadline: Instant,
     ) -> Result<Vec<Rows>, SqlError> {
         let database = self.database(caller.namespace, deadline).await?;
+        self.query_in(&database, queries, read, deadline).await
+    }
+
+    /// Whether this node knows the database's namespace, and not a later one of the same name.
+    pub(crate) fn exists(&self, database: &DatabaseId) -> bool {
+        self.0.databases.created_at(&database.namespace) == Some(database.created_at)
+    }
+
+    /// Like [`Self::query_internal`], in exactly this database.
+    pub(crate) async fn query_in(
+        &self,
+        database: &DatabaseId,
+        queries: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> Result<Vec<Rows>, SqlError> {
         let databases = &self.0.databases;
-        let read = databases.query_own(&database, queries, read, deadline);
+        let read = databases.query_own(database, queries, read, deadline);
         let response = until_deadline(deadline + DEADLINE_GRACE, read).await;
         let response = response.ok_or_else(read_timeout)?.map_err(read_failed)?;
         let rows = |result: Result<Rows, SqlError>| match result {

@@ -34,6 +34,11 @@ pub(crate) const FAMILY: &[Import<Topics>] = &[
 #[derive(Default)]
 struct Count(usize);
 
+/// Restarts the count, for the next event of a Durable Object.
+pub(crate) fn reset_count(guest: &mut Guest) {
+    guest.host_state.get_or_default::<Count>().0 = 0;
+}
+
 /// Counts further messages of the invocation, and rejects those over the limit.
 pub(crate) fn count(caller: &mut Caller<'_, Guest>, messages: usize) -> Result<(), String> {
     let count = &mut caller.data_mut().host_state.get_or_default::<Count>().0;

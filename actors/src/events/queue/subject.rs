@@ -36,9 +36,11 @@ impl<'a> Subject<'a> {
             Trigger::Workflow if matches!(topic, cancelled_run!()) => Self::CancelledRun,
             Trigger::Workflow => Self::Run(topic),
             // Only `Function` is ever stored.
-            Trigger::Function | Trigger::Http | Trigger::Websocket => Self::Call {
-                key: Some(topic).filter(|key| !key.is_empty()),
-            },
+            Trigger::Function | Trigger::Http | Trigger::Websocket | Trigger::Object => {
+                Self::Call {
+                    key: Some(topic).filter(|key| !key.is_empty()),
+                }
+            }
         }
     }
 

@@ -53,7 +53,9 @@ impl Span {
                 Trigger::Http => "http",
                 Trigger::Pubsub | Trigger::Queue => "pubsub",
                 Trigger::Cron => "timer",
-                Trigger::Websocket | Trigger::Function | Trigger::Workflow => "other",
+                Trigger::Websocket | Trigger::Function | Trigger::Workflow | Trigger::Object => {
+                    "other"
+                }
             };
             span.text("faas.trigger", trigger);
             span.text("orama.namespace", function.namespace.as_str());

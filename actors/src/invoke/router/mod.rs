@@ -167,6 +167,11 @@ impl Router {
         }
     }
 
+    /// Sends a job to the background thread that has the fewest. A rejection may happen within this call.
+    pub(crate) fn send_to_worker(&self, job: impl WorkerMessage) {
+        self.0.shared.send(job);
+    }
+
     /// Runs a function that a guest calls, on the guest's own thread and in its slot. The function is stopped
     /// when the future is dropped.
     pub(crate) async fn run_for_guest(

@@ -148,6 +148,21 @@ impl Admission {
         self.enter(namespace).ok().map(|(ticket, ..)| ticket)
     }
 
+    /// The memory of a namespace, for its Durable Objects. They also start during a drain, because running invocations
+    /// call them.
+    pub(crate) fn namespace_memory(self: &Arc<Self>, namespace: &Namespace) -> NamespaceMemory {
+        match self.enter(namespace) {
+            Ok((ticket, _, holder)) => NamespaceMemory {
+                holder,
+                _ticket: Some(ticket),
+            },
+            Err(_) => NamespaceMemory {
+                holder: self.memory.holder(),
+                _ticket: None,
+            },
+        }
+    }
+
     /// The numbers of guests that run and of invocations that wait.
     pub(crate) fn load(&self) -> (u32, u32) {
         let count = |gauge: i64| u32::try_from(gauge.max(0)).unwrap_or(u32::MAX);
@@ -356,6 +371,12 @@ impl Drop for Slot {
     fn drop(&mut self) {
         self.ticket.admission.metrics.running.dec();
     }
+}
+
+/// A namespace's holder of memory, which its invocations share for as long as this exists.
+pub(crate) struct NamespaceMemory {
+    pub(crate) holder: Arc<Holder>,
+    _ticket: Option<Ticket>,
 }
 
 /// Keeps a namespace's entry alive until dropped.

@@ -9,7 +9,7 @@ use prometheus::{Histogram, IntCounter, IntGauge};
 
 use super::rejection::Rejection;
 
-const TRIGGERS: [Trigger; 7] = [
+const TRIGGERS: [Trigger; 8] = [
     Trigger::Http,
     Trigger::Websocket,
     Trigger::Pubsub,
@@ -17,6 +17,7 @@ const TRIGGERS: [Trigger; 7] = [
     Trigger::Function,
     Trigger::Workflow,
     Trigger::Queue,
+    Trigger::Object,
 ];
 const STATUSES: [InvocationStatus; 3] = [
     InvocationStatus::Success,

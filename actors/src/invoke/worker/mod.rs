@@ -12,6 +12,7 @@ mod long_requests;
 mod measure;
 mod metrics;
 mod modules;
+mod objects;
 mod rejection;
 mod resolve;
 mod retry;
@@ -21,7 +22,7 @@ mod thread;
 #[cfg(test)]
 pub(crate) use actor::MAILBOX_CAPACITY;
 pub(crate) use actor::{Assignment, Undelivered, WorkerAddress, WorkerMessage};
-pub(crate) use admission::{Admission, InFlight, Limits, Slot};
+pub(crate) use admission::{Admission, InFlight, Limits, NamespaceMemory, Slot};
 pub(crate) use attempt::Request;
 pub(crate) use bodies::BodyMemoryFull;
 pub use bodies::{Bodies, BodyMemory, Share, UNCOUNTED_BYTES};

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, Waker};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::buffers::Buffers;
 use super::{BufferReservation, Failed};
+use crate::runtime::gate::{OutputGate, Ticket};
 
 /// The backpressure threshold: the guest cannot write while this many bytes are unread.
 const ROOM_BYTES: usize = 256 * KIB;
@@ -48,6 +49,9 @@ struct Part {
     taken: oneshot::Sender<()>,
 }
 
+/// The next bytes of an input, its failure, or its end.
+type Next = Option<Result<Bytes, InputError>>;
+
 #[derive(Default)]
 struct Pipe {
     /// Read before `buffer`.
@@ -65,6 +69,10 @@ struct Pipe {
     writer: Option<Waker>,
     /// For `buffer`, and for the previous one, which the reader is working on.
     memory: Option<BufferReservation>,
+    /// In a Durable Object, the ticket of the latest write or of the end. It covers the earlier writes too.
+    ticket: Option<Ticket>,
+    /// The item that the reader gets once its ticket resolves. Later writes do not delay it.
+    gated: Option<(Next, Ticket)>,
 }
 
 impl Pipe {
@@ -135,6 +143,7 @@ impl Pipe {
         self.unread = 0;
         self.unread_since = None;
         self.memory = None;
+        self.ticket = None;
     }
 
     fn take(&mut self) -> Option<Bytes> {
@@ -145,11 +154,58 @@ impl Pipe {
         }
         (!self.buffer.is_empty()).then(|| std::mem::take(&mut self.buffer).into())
     }
+
+    fn poll_written(&mut self, cx: &mut Context<'_>) -> Poll<Next> {
+        if !self.withholds()
+            && let Some(bytes) = self.take()
+        {
+            self.unread -= bytes.len();
+            self.unread_since = None;
+            self.note_unread();
+            self.wake_writer();
+            return Poll::Ready(Some(Ok(bytes)));
+        }
+        match self.end.clone() {
+            Some(end) => Poll::Ready(end.err().map(Err)),
+            None => {
+                self.reader = Some(cx.waker().clone());
+                Poll::Pending
+            }
+        }
+    }
+
+    /// Like [`Self::poll_written`], behind the output gate.
+    fn poll_released(&mut self, cx: &mut Context<'_>) -> Poll<Next> {
+        let (next, mut ticket) = match self.gated.take() {
+            Some(gated) => gated,
+            None => {
+                let next = ready!(self.poll_written(cx));
+                let Some(ticket) = self.ticket.take() else {
+                    return Poll::Ready(next);
+                };
+                (next, ticket)
+            }
+        };
+        match ticket.as_mut().poll(cx) {
+            Poll::Pending => {
+                self.gated = Some((next, ticket));
+                Poll::Pending
+            }
+            Poll::Ready(Ok(())) => Poll::Ready(next),
+            Poll::Ready(Err(_)) => {
+                // This replaces a successful end, which must not get out either.
+                self.end = None;
+                self.finish(Err(InputError::Aborted));
+                Poll::Ready(Some(Err(InputError::Aborted)))
+            }
+        }
+    }
 }
 
 /// Creates an input that begins with `first`, and must have `length` bytes if that is given.
 pub(super) fn open(
     buffers: Arc<Buffers>,
+    gate: Option<Arc<dyn OutputGate>>,
     first: Bytes,
     length: Option<u64>,
 ) -> (InputWriter, Input) {
@@ -160,6 +216,7 @@ pub(super) fn open(
     let writer = InputWriter {
         pipe: Arc::clone(&pipe),
         buffers,
+        gate,
     };
     if !first.is_empty() {
         drop(writer.push(first));
@@ -171,9 +228,16 @@ pub(super) fn open(
 pub(crate) struct InputWriter {
     pipe: Arc<Mutex<Pipe>>,
     buffers: Arc<Buffers>,
+    gate: Option<Arc<dyn OutputGate>>,
 }
 
 impl InputWriter {
+    fn take_ticket(&self, pipe: &mut Pipe) {
+        if let Some(gate) = &self.gate {
+            pipe.ticket = Some(gate.ticket());
+        }
+    }
+
     /// How many bytes [`Self::write`] takes now.
     pub(crate) fn room(&self) -> Result<usize, Closed> {
         self.pipe.lock().room()
@@ -206,6 +270,7 @@ impl InputWriter {
         }
         pipe.count(bytes.len())?;
         pipe.buffer.extend_from_slice(bytes);
+        self.take_ticket(&mut pipe);
         pipe.wake_reader();
         Ok(bytes.len())
     }
@@ -227,6 +292,7 @@ impl InputWriter {
             pipe.parts.push_back(earlier);
         }
         pipe.parts.push_back(Part { bytes, taken });
+        self.take_ticket(&mut pipe);
         pipe.wake_reader();
         receiver
     }
@@ -239,6 +305,7 @@ impl InputWriter {
             Some(length) if written < length => Err(InputError::TooShort { written, length }),
             _ => Ok(()),
         };
+        self.take_ticket(&mut pipe);
         pipe.finish(end);
     }
 }
@@ -268,23 +335,7 @@ impl Stream for Input {
     type Item = Result<Bytes, InputError>;
 
     fn poll_next(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        let mut pipe = self.0.lock();
-        if !pipe.withholds()
-            && let Some(bytes) = pipe.take()
-        {
-            pipe.unread -= bytes.len();
-            pipe.unread_since = None;
-            pipe.note_unread();
-            pipe.wake_writer();
-            return Poll::Ready(Some(Ok(bytes)));
-        }
-        match pipe.end.clone() {
-            Some(end) => Poll::Ready(end.err().map(Err)),
-            None => {
-                pipe.reader = Some(cx.waker().clone());
-                Poll::Pending
-            }
-        }
+        self.0.lock().poll_released(cx)
     }
 }
 
@@ -293,6 +344,7 @@ impl Drop for Input {
         let mut pipe = self.0.lock();
         pipe.finish(Err(InputError::Aborted));
         pipe.discard();
+        pipe.gated = None;
     }
 }
 

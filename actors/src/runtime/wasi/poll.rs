@@ -75,13 +75,15 @@ async fn poll_oneoff(
         .min()
         .unwrap_or(0);
     if wait > 0 {
-        // The sleep needs no cap, because the function's timeout ends it.
+        caller.data_mut().suspend_deadline();
+        // The sleep needs no cap, because the function's timeout ends it, or the eviction of an object.
         let sleep = tokio::time::sleep(Duration::from_nanos(wait));
         if !subscriptions.iter().any(|s| s.descriptor().is_some()) {
             slices::wait(&mut caller, sleep).await;
         } else if wait_for_operations(&mut caller, &subscriptions, sleep).await {
             wait = 0;
         }
+        caller.data_mut().renew_deadline();
     }
     let reported = report(&mut caller, &subscriptions, wait, events, event_count_ptr);
     to_errno(reported)

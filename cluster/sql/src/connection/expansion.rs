@@ -110,7 +110,7 @@ impl Connection {
         }
     }
     /// Clears the cache if the schema has changed. A writer tracks its own changes, and a reader checks the version.
-    fn refresh_expansion_cache(&self) -> Result<(), Failure> {
+    pub(super) fn refresh_expansion_cache(&self) -> Result<(), Failure> {
         if self.tenant == Mode::Write && !self.shared.schema_changed() {
             return Ok(());
         }

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use orama_proto::sql::{DatabaseId, Rows, SqlCode, SqlError, SqlValue, StatementStats};
 
-use super::super::{EngineFault, Query};
+use super::super::{EngineFault, Query, actor_tables};
 use super::apply::WriterError;
 use super::readers::ReaderError;
 use super::slot::Slot;
@@ -90,14 +90,19 @@ impl Databases {
         Err(EngineFault::Io("its file keeps being replaced".into()))
     }
 
-    /// Like [`Self::read`] for a tenant's queries (text and arguments), but does not block, and stops at the deadline.
+    /// Like [`Self::read`], but does not block, and stops at the deadline. With `own`, the queries are the platform's.
     /// Returns `None` if a query is not known to be cheap, or if anything is unusual. Call [`Self::read`] then.
     pub fn read_inline<'a>(
         &self,
         id: &DatabaseId,
         queries: impl Iterator<Item = (&'a str, &'a [SqlValue])> + Clone,
+        own: bool,
         deadline: Instant,
     ) -> Option<Vec<Rows>> {
+        let mut texts = queries.clone().map(|(sql, _)| sql);
+        if own && !texts.all(actor_tables::may_read_inline) {
+            return None;
+        }
         self.check_open().ok()?;
         let slot = self.table.get(id)?;
         let is_readable = || {
@@ -113,7 +118,11 @@ impl Databases {
         }
         let mut pooled = self.readers.checkout_idle(&slot)?;
         let reader = pooled.reader()?;
-        let results = reader.run_inline(queries, deadline);
+        let results = if own {
+            reader.run_own_inline(queries, deadline)
+        } else {
+            reader.run_inline(queries, deadline)
+        };
         let timings = reader.take_timings();
         pooled.release();
         // The file may have been replaced or fenced meanwhile.

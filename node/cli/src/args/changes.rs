@@ -6,6 +6,7 @@ use super::{
 };
 use crate::auth_providers::{IssuersCommand, WalletsCommand};
 use crate::cache::CacheCommand;
+use crate::durable_objects::DurableObjectCommand;
 use crate::objects::ObjectCommand;
 use crate::push::{ConfigCommand, PushCommand};
 use crate::storage::StorageCommand;
@@ -33,6 +34,12 @@ impl Command {
             Self::Kv(command) | Self::R2(command) => {
                 !matches!(command, ObjectCommand::Get(_) | ObjectCommand::List { .. })
             }
+            Self::DurableObject(command) => !matches!(
+                command,
+                DurableObjectCommand::List { .. }
+                    | DurableObjectCommand::Keys { .. }
+                    | DurableObjectCommand::Export { .. }
+            ),
             Self::Storage(command) => !matches!(
                 command,
                 StorageCommand::Get { .. }

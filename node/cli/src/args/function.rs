@@ -178,6 +178,9 @@ pub struct DeployArgs {
     /// Deploy only if this is still the latest version, to avoid overwriting a concurrent deploy
     #[arg(long, value_name = "N")]
     pub if_version: Option<u64>,
+    /// Confirm a migration that deletes this Durable Object class and all its objects; may be repeated
+    #[arg(long, value_name = "CLASS")]
+    pub delete_class: Vec<String>,
     /// See [`DeployAllArgs::dev`].
     #[arg(skip)]
     pub dev: bool,
@@ -211,6 +214,9 @@ pub struct DeployAllArgs {
     /// Let migrations drop or empty tables with rows, although the database has no record of earlier migrations
     #[arg(long)]
     pub allow_data_loss: bool,
+    /// Confirm a migration that deletes this Durable Object class and all its objects; may be repeated
+    #[arg(long, value_name = "CLASS")]
+    pub delete_class: Vec<String>,
     /// Set by `orama dev`, which deploys while files are being edited
     #[arg(long, hide = true)]
     pub dev: bool,

@@ -156,7 +156,7 @@ fn namespace_names(manifest: &Manifest) -> impl Iterator<Item = &str> {
 }
 
 /// A human-readable size.
-fn format_size(bytes: u64) -> String {
+pub fn format_size(bytes: u64) -> String {
     match bytes {
         0..10_000 => format!("{bytes} bytes"),
         10_000..10_000_000 => format!("{} kB", bytes / 1_000),

@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use orama_proto::Timestamp;
 use orama_proto::api::database::{
-    DatabaseRestorePreview, DatabaseRestoreRequest, DatabaseRestored,
+    DatabaseRestorePreview, DatabaseRestoreRequest, DatabaseRestored, HistoryResponse,
 };
-use orama_proto::sql_history::{ChangeKind, DatabaseHistory};
+use orama_proto::sql_history::ChangeKind;
 use serde::Serialize;
 
 use super::Statement;
@@ -28,7 +28,11 @@ pub(super) async fn list(app: &mut App, client: &Client, limit: usize) -> Result
     let response = client.get(&["rqlite", "history"], &[]).await?;
     let orama = app.orama();
     let out = &mut app.out;
-    out.response(&response, |out, history: DatabaseHistory| {
+    out.response(&response, |out, body: HistoryResponse| {
+        let HistoryResponse { history, warning } = body;
+        if let Some(warning) = warning {
+            out.warn(warning);
+        }
         let Some(since) = history.since else {
             return out.line(
                 "The database has no history: the operator has turned point-in-time recovery off.",

@@ -23,10 +23,11 @@ use super::super::interrupt::Interrupt;
 use super::super::output::{printable, seconds};
 use super::advice;
 use super::build::{BuildLock, BuildRecord, MARK, build, external_sources};
+use super::class_changes;
 use super::project::{Freshness, Project, WASM, read_wasm};
 use super::static_assets;
 use super::toolchain::{Finder, Tool};
-use super::wrangler::{self, d1, findings};
+use super::wrangler::{self, class_bindings, d1, findings};
 
 /// Enough for uploading and compiling the largest module on a slow machine.
 pub(super) const DEPLOY_TIMEOUT: Duration = Duration::from_secs(600);
@@ -40,17 +41,21 @@ const CHUNK_BYTES: usize = 64 * 1024;
 
 pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
-    let project = Project::open(&args.dir, target.environment.as_deref())?;
+    let mut project = Project::open(&args.dir, target.environment.as_deref())?;
     if args.release.canary.is_some() {
         // On the route used below, an older node would ignore the canary and release the version to everyone.
-        return super::deploy_all::publish(app, &[project], args, None, interrupt).await;
+        return super::deploy_all::publish(app, &mut [project], args, None, interrupt).await;
     }
     let token = target.require_credential()?;
     let client = Client::new(target.url, Some(token))?;
+    let prepare = async {
+        prepare_classes(&client, std::slice::from_mut(&mut project), args).await?;
+        prepare_module(app, &client, &project, args).await
+    };
     let wasm = tokio::select! {
         biased;
         () = interrupt.next() => return Err(interrupted_before_publish()),
-        wasm = prepare_module(app, &client, &project, args) => wasm?,
+        wasm = prepare => wasm?,
     };
     d1::check_single(&client, std::slice::from_ref(&project)).await?;
     for trigger in project.manifest.triggers.iter().flatten() {
@@ -59,7 +64,7 @@ pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) ->
         }
     }
     let (response, interrupted) =
-        upload_with_retries(app, &client, &project, wasm, args.if_version, interrupt).await?;
+        upload_with_retries(app, &client, &mut project, wasm, args.if_version, interrupt).await?;
     if app.out.json() {
         app.out.raw(&response.body)?;
     }
@@ -94,6 +99,7 @@ pub fn report_rollout(app: &mut App, deployed: &DeployResponse) -> Result<()> {
     if let Some(replaced) = deployed.replaces {
         app.out.line(format!("  It replaces version {replaced}."))?;
     }
+    class_changes::print(app, &deployed.class_changes)?;
     warn_of_late_nodes(app, &deployed.late_nodes);
     deployed.warnings.iter().for_each(|text| app.out.warn(text));
     Ok(())
@@ -169,7 +175,7 @@ struct Files {
 async fn upload_with_retries(
     app: &mut App,
     client: &Client,
-    project: &Project,
+    project: &mut Project,
     wasm: Vec<u8>,
     replaces: Option<u64>,
     interrupt: &mut Interrupt,
@@ -190,6 +196,11 @@ async fn upload_with_retries(
             Err(CliError::Api(failure)) => failure,
             result => return result,
         };
+        if class_changes::can_ask(&failure) {
+            class_changes::ask(app, &failure, interrupt).await?;
+            class_changes::confirm_all(&mut project.manifest.class_migrations);
+            continue;
+        }
         let pause = retry_delay(app, failure, attempts)?;
         tokio::select! {
             () = interrupt.next() => return Err(interrupted_before_publish()),
@@ -277,6 +288,19 @@ async fn upload(
         seconds(started_at.elapsed())
     ));
     Ok((response, interrupted))
+}
+
+/// Applies `--delete-class`, and checks the bindings to classes of other Workers.
+pub(super) async fn prepare_classes(
+    client: &Client,
+    projects: &mut [Project],
+    args: &DeployArgs,
+) -> Result<()> {
+    for project in projects.iter_mut() {
+        let migrations = &mut project.manifest.class_migrations;
+        migrations.confirm_delete.clone_from(&args.delete_class);
+    }
+    class_bindings::resolve(client, projects).await
 }
 
 /// Returns the module to deploy, building it unless the flags say otherwise or a prebuilt module can be used.

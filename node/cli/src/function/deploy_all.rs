@@ -19,8 +19,10 @@ use serde_json::json;
 
 use super::advice;
 use super::canary;
+use super::class_changes;
 use super::deploy::{
-    DEPLOY_TIMEOUT, interrupted_before_publish, prepare_module, retry_delay, warn_of_late_nodes,
+    DEPLOY_TIMEOUT, interrupted_before_publish, prepare_classes, prepare_module, retry_delay,
+    warn_of_late_nodes,
 };
 use super::project::{Project, SKIPPED};
 use super::static_assets;
@@ -42,7 +44,7 @@ const DEPTH_MAX: usize = 5;
 
 pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
-    let projects = projects(&args.dir, target.environment.as_deref())?;
+    let mut projects = projects(&args.dir, target.environment.as_deref())?;
     let migrations = MigrateOptions {
         dry_run: false,
         is_dev: args.dev,
@@ -54,16 +56,17 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
         skip_unsupported: args.skip_unsupported,
         rebuild: false,
         if_version: None,
+        delete_class: args.delete_class.clone(),
         dev: args.dev,
         release: args.release,
     };
-    publish(app, &projects, &args, Some(migrations), interrupt).await
+    publish(app, &mut projects, &args, Some(migrations), interrupt).await
 }
 
 /// Builds the projects and publishes those that changed.
 pub(super) async fn publish(
     app: &mut App,
-    projects: &[Project],
+    projects: &mut [Project],
     args: &DeployArgs,
     migrations: Option<MigrateOptions>,
     interrupt: &mut Interrupt,
@@ -82,11 +85,12 @@ pub(super) async fn publish(
     {
         suggest_import(app, &client, &project.dir).await?;
     }
-    let (request, involves_canary) = tokio::select! {
+    let (mut request, involves_canary) = tokio::select! {
         biased;
         () = interrupt.next() => return Err(interrupted_before_publish()),
         request = build_and_upload(app, &client, projects, args) => request?,
     };
+    let projects = &*projects;
     // Migrations run after all builds, so that a compile error leaves the database unchanged.
     d1::check_single(&client, projects).await?;
     let source = match (projects, wrangler::is_project(&args.dir)) {
@@ -101,18 +105,17 @@ pub(super) async fn publish(
     let migrated = match source.filter(|it| it.dir.is_dir()).zip(migrations) {
         None => Vec::new(),
         Some((source, options)) => {
-            // Only the node knows whether the deploy conflicts with a canary, or a Worker with another site.
+            // Only the node knows whether the deploy conflicts with a canary, or a Worker with another site, and
+            // whether it would delete Durable Objects.
             if involves_canary || projects.iter().any(|it| it.manifest.spec.options.wrangler) {
-                let check = PublishTogetherRequest {
-                    dry_run: true,
-                    ..request.clone()
-                };
-                send(&client, &check, involves_canary).await?;
+                request.dry_run = true;
+                send_confirmed(app, &client, &mut request, involves_canary, interrupt).await?;
+                request.dry_run = false;
             }
             migrate(app, &client, source, options).await?.names
         }
     };
-    let response = send(&client, &request, involves_canary).await?;
+    let response = send_confirmed(app, &client, &mut request, involves_canary, interrupt).await?;
     let mut deployment: PublishTogetherResponse = response.parse()?;
     let published = &mut deployment.published;
     if let Some(duration) = args.release.watch.filter(|_| !published.is_empty()) {
@@ -126,6 +129,7 @@ pub(super) async fn publish(
             "ready_nodes": deployment.ready_nodes,
             "late_nodes": deployment.late_nodes,
             "warnings": deployment.warnings,
+            "class_changes": deployment.class_changes,
         }));
     }
     for NewVersion { function, replaces } in &deployment.published {
@@ -143,11 +147,33 @@ pub(super) async fn publish(
         app.out
             .line(format!("Unchanged: {name} version {version}"))?;
     }
+    class_changes::print(app, &deployment.class_changes)?;
     warn_of_late_nodes(app, &deployment.late_nodes);
     for text in &deployment.warnings {
         app.out.warn(text);
     }
     Ok(())
+}
+
+/// Like [`send`]. If the deploy would delete Durable Objects, asks the user and adds the confirmation to `request`.
+async fn send_confirmed(
+    app: &mut App,
+    client: &Client,
+    request: &mut PublishTogetherRequest,
+    canary: bool,
+    interrupt: &mut Interrupt,
+) -> Result<Response> {
+    let failure = match send(client, request, canary).await {
+        Err(CliError::Api(failure)) if class_changes::can_ask(&failure) => failure,
+        result => return result,
+    };
+    class_changes::ask(app, &failure, interrupt).await?;
+    for function in &mut request.functions {
+        if let Some(migrations) = &mut function.metadata.class_migrations {
+            class_changes::confirm_all(migrations);
+        }
+    }
+    send(client, request, canary).await
 }
 
 async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -> Result<Response> {
@@ -187,15 +213,16 @@ fn warn_of_other_migrations(app: &mut App, projects: &[Project], applied_dir: &P
 async fn build_and_upload(
     app: &mut App,
     client: &Client,
-    projects: &[Project],
+    projects: &mut [Project],
     args: &DeployArgs,
 ) -> Result<(PublishTogetherRequest, bool)> {
     client.check_credential().await?;
+    prepare_classes(client, projects, args).await?;
     // Listed before building, so that a concurrent deploy is detected instead of overwritten.
     let list: FunctionList = client.get(&["functions"], &[]).await?.parse()?;
     let mut involves_canary = args.release.canary.is_some();
     let mut functions = Vec::with_capacity(projects.len());
-    for project in projects {
+    for project in projects.iter() {
         let name = project.manifest.name.as_str();
         let wasm = prepare_module(app, client, project, args).await?;
         let wasm_cid = ContentId::of(&wasm).to_string();

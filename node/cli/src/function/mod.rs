@@ -3,6 +3,7 @@
 mod advice;
 mod build;
 mod canary;
+mod class_changes;
 mod connect;
 mod dead_letters;
 mod deploy;

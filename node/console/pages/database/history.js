@@ -74,7 +74,7 @@ async function restore(view, label, at, name) {
 
 /** @param {View} view */
 async function changes(view) {
-  const { since, bytes, changes } = await view.api.get("/v1/rqlite/history");
+  const { since, bytes, changes, warning } = await view.api.get("/v1/rqlite/history");
   if (!since) return h("div.card", empty("No history", "The operator has turned point-in-time recovery off."));
 
   const [undo, name] = [view.query.get("undo"), view.query.get("restored")];
@@ -99,6 +99,7 @@ async function changes(view) {
     h("a", { href: historyLink({ at, table: TARGET.exec(statement)?.[1] }) }, "Preview before");
   return [
     restored,
+    warning && notice("warn", `Note that ${warning}`),
     h(
       "div.row.spread",
       h("p.muted", "You can restore any time since ", moment(since), `. The history uses ${format.bytes(bytes)}.`),

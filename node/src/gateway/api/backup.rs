@@ -4,16 +4,19 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use actix_web::HttpResponse;
+use actix_web::http::header::USER_AGENT;
 use bytes::Bytes;
 use orama_actors::database::SqlCaller;
 use orama_actors::invoke::Share;
 use orama_actors::secrets::MasterKeys;
 use orama_proto::api::{RestoredKeys, RestoredModule, RestoredNamespace};
 use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord, PlatformRows};
+use orama_proto::durable_objects::CLASSES_FLAG;
 use orama_proto::invocation::Principal;
 use orama_proto::limits::{ASSETS_MAX_BYTES, BACKUP_RECORD_MAX_BYTES, SQL_BODY_MAX_BYTES};
 use orama_proto::sealed::WrappedKey;
 use orama_proto::sql::DatabaseId;
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, Namespace, record};
 use serde::de::DeserializeOwned;
 
@@ -28,6 +31,23 @@ use crate::gateway::{body, path, respond};
 
 /// The key id and namespace name that represent the operator where a tenant is expected.
 const OPERATOR: &str = "operator";
+
+/// The CLI picks the rows to restore from the backup's file, and an older one would skip Durable Objects without an
+/// error.
+fn check_cli_restores_all(call: &Call, record: &NamespaceRecord) -> Result<(), ApiError> {
+    let needed = Release::DURABLE_OBJECTS;
+    let agent = call.request.headers().get(USER_AGENT);
+    let version = agent.and_then(|agent| agent.to_str().ok()?.strip_prefix("orama-cli/"));
+    let is_too_old = version.is_some_and(|version| Release::from_version(version) < needed);
+    let mut settings = record.settings.iter();
+    if is_too_old && settings.any(|(name, _)| name.as_str() == CLASSES_FLAG) {
+        return Err(ApiError::validation(format!(
+            "namespace {} has Durable Objects, which this CLI cannot restore: use release {needed} or later",
+            record.name
+        )));
+    }
+    Ok(())
+}
 
 impl Api {
     pub(super) async fn backup_keys(&self, call: &Call) -> HttpResult {
@@ -112,6 +132,7 @@ impl Api {
             .large_body(&mut call, limit, namespace.as_str())
             .await?;
         let record: NamespaceRecord = decode(&body)?;
+        check_cli_restores_all(&call, &record)?;
         let with_default_limits = path::flag(call.request.query_string(), "default_limits")?;
         self.reauthenticate(&call)?;
         let actor = self.actor(&call);

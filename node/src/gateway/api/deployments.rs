@@ -84,6 +84,7 @@ impl Api {
             ready_nodes: deployment.ready_nodes,
             late_nodes: deployment.late_nodes,
             warnings: deployment.warnings,
+            class_changes: deployment.class_changes,
         })
     }
 }

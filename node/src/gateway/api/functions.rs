@@ -42,6 +42,7 @@ fn published(message: String, published: Published) -> DeployResponse {
         ready_nodes: published.ready_nodes,
         late_nodes: published.late_nodes,
         warnings: published.warnings,
+        class_changes: published.class_changes,
     }
 }
 

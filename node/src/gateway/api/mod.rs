@@ -10,6 +10,7 @@ mod cluster;
 mod database;
 mod deployments;
 mod domains;
+mod durable_objects;
 mod end_user_auth;
 mod events;
 mod function_socket;

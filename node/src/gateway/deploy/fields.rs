@@ -136,6 +136,7 @@ impl Fields {
             name,
             spec,
             triggers,
+            class_migrations: meta.class_migrations.unwrap_or_default(),
             replaces: None,
             canary: None,
         })

@@ -18,6 +18,7 @@ const ABOUT: &str = "Every response has an `X-Request-ID` header, and the body o
 const CAPTURES: &[(&str, &str)] = &[
     ("operator", "The name of an operator."),
     ("cid", "A file's content id."),
+    ("class", "The name of a Durable Object class."),
     ("domain", "A host name."),
     ("event", "The event's id, as passed to the function."),
     (
@@ -156,6 +157,7 @@ impl Route {
             ("/v1/modules", "Functions"),
             ("/v1/deployments", "Functions"),
             ("/v1/rqlite", "Database"),
+            ("/v1/durable-objects", "Durable Objects"),
             ("/v1/pubsub", "Messages"),
             ("/v1/admin/cluster", "Cluster"),
             ("/v1/admin", "Administration"),

@@ -110,6 +110,16 @@ async fn the_scope_admin_equals_the_admin_token() {
 }
 
 #[actix_web::test]
+async fn no_operator_reaches_durable_objects() {
+    let is_of_objects = |route: &&Route| route.pattern.starts_with("/v1/durable-objects/");
+    let routes: Vec<&Route> = ROUTES.iter().filter(is_of_objects).collect();
+    assert!(!routes.is_empty());
+    for route in routes {
+        assert_eq!(send_as("admin", route).await.status, 403, "{}", name(route));
+    }
+}
+
+#[actix_web::test]
 async fn a_rejection_names_the_missing_scope() {
     let request = TestRequest::get()
         .uri("/v1/admin/backup/keys")

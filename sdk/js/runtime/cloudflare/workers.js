@@ -5,10 +5,16 @@ export { importedEnvironment as env } from "../environment.js";
 export { WorkerEntrypoint } from "../handlers.js";
 export { waitUntil } from "../loop.js";
 
-export const DurableObject = absent(
-  "DurableObject of cloudflare:workers",
-  "use the database, or a function with `ws_persistent: true`",
-);
+/** The base class of a Durable Object whose methods can be called by RPC. */
+export class DurableObject {
+  constructor(ctx, env) {
+    if (typeof ctx !== "object" || ctx === null)
+      throw new TypeError("a DurableObject needs its `ctx`: call `super(ctx, env)`, and get objects from a binding");
+    this.ctx = ctx;
+    this.env = env;
+  }
+}
+
 export const WorkflowEntrypoint = absent(
   "WorkflowEntrypoint of cloudflare:workers",
   "export a `workflow` handler, and start runs with workflows.start",

@@ -6,7 +6,7 @@ const SQL: &str = "SELECT n FROM t";
 
 fn inline(databases: &Databases, id: &DatabaseId) -> Option<Vec<u8>> {
     let deadline = Instant::now() + Duration::from_secs(20);
-    let results = databases.read_inline(id, [(SQL, &[][..])].into_iter(), deadline);
+    let results = databases.read_inline(id, [(SQL, &[][..])].into_iter(), false, deadline);
     results.map(|mut results| results.remove(0).json)
 }
 

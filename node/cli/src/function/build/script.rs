@@ -194,7 +194,8 @@ fn write(
     module: &Path,
 ) -> Result<()> {
     if let Some(config) = &project.wrangler {
-        script.declared = Some(bindings::declared(config, &script)?);
+        let classes = &project.manifest.spec.options.durable_objects;
+        bindings::declare(config, classes, &mut script)?;
     }
     let bytes = script.module(source_map).map_err(|missing| CliError::Toolchain {
         message: missing.to_string(),

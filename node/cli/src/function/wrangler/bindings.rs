@@ -10,8 +10,8 @@ use orama_proto::Timestamp;
 use serde_json::json;
 
 use super::config::Config;
-use super::cron;
 use super::settings::Producer;
+use super::{cron, durable_objects};
 use crate::error::Result;
 use crate::output::Output;
 
@@ -112,6 +112,10 @@ fn expressions(config: &Config) -> Vec<Expression> {
         let source = format!("hyperdrive({{ secret: {} }})", json!(hyperdrive.binding));
         add("hyperdrive", &hyperdrive.binding, source);
     }
+    for binding in &settings.durable_objects.bindings {
+        let source = durable_objects::expression(config, binding);
+        add(durable_objects::BINDINGS_KEY, &binding.name, source);
+    }
     if let Some(metadata) = &settings.version_metadata {
         let id = uuid::Uuid::new_v4();
         let value = json!({"id": id, "tag": "", "timestamp": Timestamp::now().to_string()});
@@ -155,8 +159,16 @@ fn bindings(config: &Config) -> Result<BTreeMap<String, String>> {
     Ok(bindings)
 }
 
+/// Gives a script its `declared.js`, and the engine that it needs. `classes` are its own Durable Object classes.
+pub fn declare(config: &Config, classes: &[String], script: &mut Script) -> Result<()> {
+    let binds_classes = !config.settings.durable_objects.bindings.is_empty();
+    script.durable_objects = binds_classes || !classes.is_empty();
+    script.declared = Some(declared(config, classes, script)?);
+    Ok(())
+}
+
 /// The source of `declared.js`.
-pub fn declared(config: &Config, script: &Script) -> Result<String> {
+fn declared(config: &Config, classes: &[String], script: &Script) -> Result<String> {
     let bindings = bindings(config)?;
     let mut source = format!(
         "import {{ d1 }} from \"./d1.js\";\n\
@@ -169,6 +181,13 @@ pub fn declared(config: &Config, script: &Script) -> Result<String> {
             source += &format!("import {kind} from \"./bindings/{kind}.js\";\n");
         }
     }
+    source += if script.durable_objects {
+        "import { durableObjects, runObject } from \"./bindings/durable-objects/index.js\";\n\
+         export { runObject };\n"
+    } else {
+        "export const runObject = undefined;\n"
+    };
+    source += &format!("export const objectClasses = {};\n", json!(classes));
     for (name, value) in bindings {
         source += &format!("bindings[{}] = {value};\n", json!(name));
     }

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::config::{Config, Table};
-use super::keys::{self, Class, KEYS};
+use super::keys::{self, Class, Group, KEYS};
 use crate::error::{CliError, Result};
 use crate::output::Output;
 
@@ -83,6 +83,32 @@ impl Findings {
                 self.reject(key, &names, "this kind of binding is unknown");
             }
         }
+        let exports = table.get("exports").and_then(Value::as_object);
+        for (name, export) in exports.into_iter().flatten() {
+            self.add_unsupported_export(name, export);
+        }
+    }
+
+    /// Reports an entry of `exports` once, for the first unsupported option that it uses.
+    fn add_unsupported_export(&mut self, name: &str, export: &Value) {
+        let applies = |group: &&Group| {
+            let keys = group.keys.keys();
+            let mut options = keys.filter_map(|key| key.strip_prefix("exports.*."));
+            !matches!(group.class, Class::Honoured | Class::NoEffect)
+                && options.any(|option| is_in_use(&export[option]))
+        };
+        let is_known = matches!(export["type"].as_str(), Some("worker" | "durable-object"));
+        match KEYS.groups.iter().find(applies) {
+            Some(group) if group.class == Class::Unsupported => {
+                self.reject("exports", &[name], &group.note);
+            }
+            _ if !is_known => self.reject("exports", &[name], "this kind of export is unknown"),
+            Some(group) => self.warn(format!(
+                "an option of 'exports.{name}' is not supported: {}",
+                group.note
+            )),
+            None => {}
+        }
     }
 
     pub fn add_unsupported_flags(&mut self, flags: &[String]) {
@@ -91,7 +117,7 @@ impl Findings {
         }
     }
 
-    fn reject(&mut self, key: &str, names: &[&str], advice: &str) {
+    pub fn reject(&mut self, key: &str, names: &[&str], advice: &str) {
         let names = names.join(", ");
         self.unsupported.push(format!("{names} ({key}): {advice}"));
     }
@@ -187,10 +213,6 @@ pub(super) fn is_in_use(value: &Value) -> bool {
 fn asks_for_something(key: &str, value: &Value) -> bool {
     match (key, value) {
         ("assets.base_path", Value::String(path)) if path == "/" => false,
-        ("exports", Value::Object(exports)) => {
-            let mut exports = exports.values();
-            exports.any(|export| export["type"] != "worker" || is_in_use(&export["cache"]))
-        }
         _ => is_in_use(value),
     }
 }
@@ -203,15 +225,10 @@ fn declared_names<'a>(key: &str, value: &'a Value) -> Vec<&'a str> {
         ("wasm_modules" | "text_blobs" | "data_blobs", Value::Object(files)) => {
             files.keys().map(String::as_str).collect()
         }
-        ("exports", Value::Object(exports)) => {
-            let is_class = |export: &Value| {
-                let state = export["state"].as_str();
-                let is_gone = matches!(state, Some("deleted" | "renamed" | "transferred"));
-                export["type"] != "worker" && !is_gone
-            };
-            let classes = exports.iter().filter(|(_, export)| is_class(export));
-            classes.map(|(name, _)| name.as_str()).collect()
-        }
+        ("migrations.transferred_classes", Value::Array(transfers)) => transfers
+            .iter()
+            .filter_map(|it| it["to"].as_str())
+            .collect(),
         _ => binding_names(key, value),
     }
 }

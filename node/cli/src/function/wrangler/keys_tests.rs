@@ -144,7 +144,7 @@ fn a_key_that_is_safe_to_ignore_gets_one_warning() {
         ("cache.enabled = true", "'cache' is not supported"),
         (
             "exports.default = { type = 'worker', cache.enabled = true }",
-            "'exports' is not supported",
+            "'exports.default' is not supported",
         ),
         (
             "r2_buckets = [{ binding = 'A' }, { binding = 'B', jurisdiction = 'eu' }]",
@@ -201,8 +201,13 @@ fn a_key_that_is_safe_to_ignore_gets_one_warning() {
 fn a_key_that_the_application_would_miss_is_unsupported() {
     for (text, expected) in [
         (
-            "exports.Room = { type = 'durable-object', storage = 'sqlite' }",
+            "exports.Room = { type = 'durable-object', storage = 'sqlite', container = 'a' }",
             "Room (exports)",
+        ),
+        ("exports.Next = { type = 'future' }", "Next (exports)"),
+        (
+            "migrations = [{ tag = 'v1', transferred_classes = [{ from = 'A', from_script = 'a', to = 'B' }] }]",
+            "B (migrations.transferred_classes)",
         ),
         (
             "exports.Flow = { type = 'workflow', name = 'flow' }",

@@ -3,9 +3,11 @@
 pub mod assets;
 pub mod bindings;
 pub mod bundler;
+pub mod class_bindings;
 pub mod config;
 mod cron;
 pub mod d1;
+mod durable_objects;
 pub mod entry;
 pub mod findings;
 mod keys;
@@ -92,6 +94,7 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
     let is_public = settings.workers_dev != Some(false)
         || settings.route.is_some()
         || !settings.routes.is_empty();
+    let classes = durable_objects::classes(config)?;
     let defaults = json!({
         "name": settings.name,
         "wrangler": true,
@@ -109,6 +112,7 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
         "private_versions": !settings.preview_urls,
         "asset_routing": assets::routing(config)?,
         "d1_database": d1::name(config)?,
+        "durable_objects": classes.names,
         "build": {"command": settings.build.command},
     });
     let defaults = queues::with_consumers(config, defaults)?;
@@ -126,6 +130,7 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
         let triggers = manifest.triggers.get_or_insert_default();
         triggers.extend(schedules.map(TriggerSource::Schedule));
     }
+    manifest.class_migrations = classes.migrations;
     manifest.stage = config.environment.clone().or(manifest.stage);
     Ok(manifest)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use orama_proto::asset_routing::{HtmlHandling, NotFoundHandling};
+use orama_proto::durable_objects::ClassRename;
 use orama_proto::function::QueueConsumer;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -32,6 +33,9 @@ pub struct Settings {
     pub queues: Queues,
     pub hyperdrive: Vec<Binding>,
     pub version_metadata: Option<Binding>,
+    pub durable_objects: DurableObjects,
+    pub migrations: Vec<Migration>,
+    pub exports: BTreeMap<String, Export>,
 
     pub build: Build,
     pub alias: BTreeMap<String, String>,
@@ -141,6 +145,71 @@ pub struct Consumer {
 pub enum ConsumerKind {
     Worker,
     HttpPull,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub struct DurableObjects {
+    pub bindings: Vec<ClassBinding>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct ClassBinding {
+    pub name: String,
+    pub class_name: String,
+    /// The Worker that has the class, if it is another one.
+    pub script_name: Option<String>,
+    /// The environment of that Worker.
+    pub environment: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Migration {
+    pub tag: String,
+    #[serde(default)]
+    pub new_classes: Vec<String>,
+    #[serde(default)]
+    pub new_sqlite_classes: Vec<String>,
+    #[serde(default)]
+    pub renamed_classes: Vec<ClassRename>,
+    #[serde(default)]
+    pub transferred_classes: Vec<Transfer>,
+    #[serde(default)]
+    pub deleted_classes: Vec<String>,
+}
+
+/// A class that comes from another Worker.
+#[derive(Debug, Deserialize)]
+pub struct Transfer {
+    pub to: String,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Export {
+    #[serde(rename = "type")]
+    pub kind: ExportKind,
+    #[serde(default)]
+    pub state: ExportState,
+    pub renamed_to: Option<String>,
+}
+
+#[derive(Debug, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ExportKind {
+    DurableObject,
+    #[serde(other)]
+    Other,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum ExportState {
+    #[default]
+    Created,
+    Deleted,
+    Renamed,
+    Transferred,
+    ExpectingTransfer,
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -26,7 +26,8 @@ fn an_environment_inherits_settings_but_no_variables_or_bindings() {
     let file = json!({
         "name": "shop", "main": "a.js", "assets": assets, "triggers": {"crons": ["* * * * *"]},
         "vars": {"A": 1}, "define": {"B": "1"}, "kv_namespaces": [{"binding": "KV"}], "ai": {"binding": "AI"},
-        "queues": {"consumers": [{"queue": "jobs"}]}, "durable_objects": {"bindings": [{"name": "ROOM"}]},
+        "queues": {"consumers": [{"queue": "jobs"}]},
+        "durable_objects": {"bindings": [{"name": "ROOM", "class_name": "Room"}]},
         "env": {"staging": {"triggers": {}}, "named": {"name": "other"}},
     });
     let dir = directory(&[("wrangler.json", &file.to_string()), ("wrangler.toml", "(")]);

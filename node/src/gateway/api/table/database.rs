@@ -2,11 +2,10 @@
 
 use orama_proto::api::database::{
     Committed, CreateTableRequest, DatabaseRestorePreview, DatabaseRestoreRequest,
-    DatabaseRestored, DatabaseScrubbed, Done, DropTableRequest, Executed, FindRequest, Items,
-    PastQueryRequest, RolledBack, SelectRequest, SqlExecRequest, SqlQueryRequest, StatementList,
-    Tables, TransactionRequest,
+    DatabaseRestored, DatabaseScrubbed, Done, DropTableRequest, Executed, FindRequest,
+    HistoryResponse, Items, PastQueryRequest, RolledBack, SelectRequest, SqlExecRequest,
+    SqlQueryRequest, StatementList, Tables, TransactionRequest,
 };
-use orama_proto::sql_history::DatabaseHistory;
 use serde_json::Value;
 
 use super::*;
@@ -64,7 +63,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Downloads the database as an SQLite file.", &[(200, database)]),
     on(GET, "/v1/rqlite/history", Owner, Audit::Read, LimitClass::Sql)
         .calls("DbHistory", handler!(|api, call| api.db_history(&call).await))
-        .returns("Lists large changes, schema changes and restores, and how far back the database can be restored.", &[(200, json::<DatabaseHistory>)]),
+        .returns("Lists large changes, schema changes and restores, and how far back the database can be restored.", &[(200, json::<HistoryResponse>)]),
     on(POST, "/v1/rqlite/history/query", Owner, Audit::Sampled("database.read_past"), LimitClass::Sql)
         .calls("DbQueryPast", handler!(|api, call| api.db_query_past(call).await))
         .takes(json::<PastQueryRequest>)

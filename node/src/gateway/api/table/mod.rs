@@ -20,6 +20,7 @@ mod backup;
 mod cache;
 mod cluster;
 mod database;
+mod durable_objects;
 mod events;
 mod functions;
 mod invoke;
@@ -90,6 +91,7 @@ pub(crate) static ROUTES: LazyLock<Vec<Route>> = LazyLock::new(|| {
         backup::ROUTES,
         cluster::ROUTES,
         database::ROUTES,
+        durable_objects::ROUTES,
     ]
     .concat()
 });

@@ -116,7 +116,7 @@ pub(super) const LOG_DELETION_PARAMS: &[Parameter] = &[
         "`1`, without other parameters, deletes all logs of the namespace.",
     ),
 ];
-const NEXT_PAGE: Parameter = query(
+pub(super) const NEXT_PAGE: Parameter = query(
     "after",
     "Pagination cursor: `next` from the previous response.",
 );

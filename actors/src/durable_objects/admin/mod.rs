@@ -1,0 +1,213 @@
+//! Lists, reads, exports and deletes the objects of a namespace. Reads use committed rows, and wake no object.
+
+mod export;
+mod graph;
+mod keys;
+
+use orama_proto::api::durable_objects::{
+    DurableClass, DurableClassList, DurableObjectDeleted, DurableObjectInfo, DurableObjectPage,
+};
+use orama_proto::durable_objects::{ObjectId, ObjectKey, validate_classes};
+use orama_proto::sql::DatabaseId;
+use orama_proto::topology::Release;
+use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
+
+use super::DurableObjects;
+use super::ids::Ids;
+use super::store::{Class, ClassChange, ClassError, ClassSummary, ObjectRow, Usage};
+use crate::database::api_error;
+use crate::metadata::Metadata;
+pub(super) use export::EXPORTS_PER_NAMESPACE;
+pub use export::ObjectExport;
+
+const PAGE_SIZE_DEFAULT: usize = 100;
+const PAGE_SIZE_MAX: usize = 1000;
+
+/// A class, by its current name or a former one.
+pub struct ClassName {
+    pub function: FunctionName,
+    pub class: String,
+}
+
+/// An object in its class.
+pub enum ObjectAddress {
+    Id(ObjectId),
+    Name(String),
+}
+
+/// The objects of one namespace, for one request.
+pub struct ObjectAdmin<'a> {
+    objects: &'a DurableObjects,
+    meta: &'a Metadata,
+    database: DatabaseId,
+}
+
+impl<'a> ObjectAdmin<'a> {
+    /// # Errors
+    /// `SERVICE_UNAVAILABLE` until every member supports Durable Objects.
+    pub async fn open(
+        objects: &'a DurableObjects,
+        meta: &'a Metadata,
+        namespace: Namespace,
+    ) -> Result<Self, ApiError> {
+        meta.require(Release::DURABLE_OBJECTS)?;
+        let created_at = meta.namespace_confirmed(&namespace).await?.created_at;
+        Ok(Self {
+            objects,
+            meta,
+            database: DatabaseId {
+                namespace,
+                created_at,
+            },
+        })
+    }
+
+    pub async fn classes(&self) -> Result<DurableClassList, ApiError> {
+        let summaries = self.objects.store.class_summaries(&self.database).await;
+        let summaries = summaries.map_err(|error| api_error(&error))?;
+        let describe = |summary: ClassSummary| DurableClass {
+            declared: self.is_declared(&summary.class),
+            function: summary.class.function.to_string(),
+            class: summary.class.name,
+            former_names: summary.class.former_names,
+            objects: summary.objects,
+            bytes: summary.bytes,
+        };
+        let classes: Vec<DurableClass> = summaries.into_iter().map(describe).collect();
+        Ok(DurableClassList {
+            bytes: classes.iter().map(|class| class.bytes).sum(),
+            limit_bytes: self.limit_bytes(),
+            classes,
+        })
+    }
+
+    pub async fn list(
+        &self,
+        name: &ClassName,
+        after: Option<ObjectId>,
+        limit: Option<u64>,
+    ) -> Result<DurableObjectPage, ApiError> {
+        let limit = page_size(limit)?;
+        let class = self.class(name).await?;
+        let store = &self.objects.store;
+        let found = store.objects(&self.database, class.id, after, limit + 1);
+        let found = found.await.map_err(|error| api_error(&error))?;
+        let has_more = found.len() > limit;
+        let page = found.into_iter().take(limit).map(|it| DurableObjectInfo {
+            id: it.id.to_string(),
+            name: it.name,
+            bytes: it.bytes,
+            alarm: it.alarm,
+        });
+        let objects: Vec<DurableObjectInfo> = page.collect();
+        let next = objects.last().filter(|_| has_more).map(|it| it.id.clone());
+        Ok(DurableObjectPage { objects, next })
+    }
+
+    /// Resolves an address. The object need not have stored anything.
+    pub async fn find(
+        &self,
+        name: &ClassName,
+        address: &ObjectAddress,
+    ) -> Result<ObjectKey, ApiError> {
+        let class = self.class(name).await?;
+        let ids = Ids::new(&class.key);
+        let id = match address {
+            ObjectAddress::Id(id) => {
+                let checked = ids.check(*id, None);
+                checked
+                    .map_err(|_| ApiError::validation("the id does not belong to this class"))?;
+                *id
+            }
+            ObjectAddress::Name(name) => ids.named(name.as_bytes()),
+        };
+        Ok(ObjectKey {
+            class: class.id,
+            id,
+        })
+    }
+
+    pub async fn delete(&self, key: ObjectKey) -> Result<DurableObjectDeleted, ApiError> {
+        Ok(DurableObjectDeleted {
+            id: key.id.to_string(),
+            existed: self.objects.delete(&self.database, key).await?,
+        })
+    }
+
+    /// Deletes a class that its function no longer declares, with all its objects.
+    pub async fn delete_class(&self, name: &ClassName, is_confirmed: bool) -> Result<(), ApiError> {
+        let class = self.class(name).await?;
+        let function = &class.function;
+        if class.name != name.class {
+            return Err(ApiError::validation(format!(
+                "{} is a former name: the class is now named {}",
+                name.class, class.name
+            )));
+        }
+        // This node may not have applied the latest deploy yet.
+        self.meta.catch_up().await?;
+        if self.is_declared(&class) {
+            let message = format!(
+                "function {function} still declares the class {}: deploy a version without it, or delete the \
+                 function, first",
+                class.name
+            );
+            return Err(ApiError::new(ErrorCode::Conflict, message));
+        }
+        if !is_confirmed {
+            let message = format!(
+                "this would permanently delete all objects of the class: to confirm, add confirm={}",
+                class.name
+            );
+            return Err(ApiError::new(ErrorCode::ConfirmationRequired, message));
+        }
+        let changes = [ClassChange::Delete {
+            name: class.name.clone(),
+        }];
+        let store = &self.objects.store;
+        let changed = store.change_classes(&self.database, function, &[], &changes);
+        changed.await.map_err(|error| match error {
+            ClassError::Sql(error) => api_error(&error),
+            other => ApiError::new(ErrorCode::Conflict, other.to_string()),
+        })
+    }
+
+    async fn class(&self, name: &ClassName) -> Result<Class, ApiError> {
+        let ClassName { function, class } = name;
+        validate_classes([class])?;
+        let store = &self.objects.store;
+        let found = store.class_by_name(&self.database, function, class).await;
+        found.map_err(|error| api_error(&error))?.ok_or_else(|| {
+            ApiError::not_found(format!(
+                "function {function} has no Durable Object class {class}"
+            ))
+        })
+    }
+
+    async fn row(&self, key: ObjectKey) -> Result<ObjectRow, ApiError> {
+        let row = self.objects.store.inspect(&self.database, key).await;
+        let row = row.map_err(|error| api_error(&error))?;
+        row.ok_or_else(|| ApiError::not_found("the object has stored nothing"))
+    }
+
+    /// A disabled function still declares its classes. After a rollback, it does so under a former name.
+    fn is_declared(&self, class: &Class) -> bool {
+        let namespace = &self.database.namespace;
+        let running = self.meta.resolve(namespace, &class.function, None);
+        let latest = self.meta.function(namespace, &class.function, None);
+        let is_its_name = |name: &String| *name == class.name || class.former_names.contains(name);
+        let mut versions = running.into_iter().chain(latest);
+        versions.any(|it| it.spec.options.durable_objects.iter().any(is_its_name))
+    }
+
+    /// The room that objects have in an empty database.
+    fn limit_bytes(&self) -> u64 {
+        self.objects.store.room(&self.database, Usage::default())
+    }
+}
+
+fn page_size(limit: Option<u64>) -> Result<usize, ApiError> {
+    let size = limit.map_or(Some(PAGE_SIZE_DEFAULT), |it| usize::try_from(it).ok());
+    size.filter(|size| (1..=PAGE_SIZE_MAX).contains(size))
+        .ok_or_else(|| ApiError::validation(format!("limit must be 1 to {PAGE_SIZE_MAX}")))
+}

@@ -1,0 +1,209 @@
+//! The host functions with which any function finds and calls Durable Objects.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use orama_proto::FunctionName;
+use orama_proto::durable_objects::ObjectId;
+use orama_proto::limits::{DURABLE_CLASS_NAME_MAX_BYTES, DURABLE_MESSAGE_MAX_BYTES, KIB, MIB};
+use orama_proto::topology::Release;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use wasmtime::Caller;
+
+use super::Calls;
+use super::order::CallOrder;
+use super::outgoing::{OutgoingCall, send_failure};
+use crate::durable_objects::classes::Binding;
+use crate::durable_objects::instances::{CallFailure, Depth};
+use crate::hostfn::bytes::{bytes, return_bytes, text};
+use crate::runtime::guest::Guest;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
+use crate::runtime::operations::{self, Failed};
+use crate::runtime::slices;
+
+/// The longest name from which an id is derived.
+const NAME_MAX_BYTES: usize = 64 * KIB;
+/// The longest JSON argument. Escapes make a name up to six times as long.
+const JSON_MAX_BYTES: usize = MIB;
+/// A longer label is cut off.
+const LABEL_MAX_BYTES: usize = 256;
+
+// The kinds of `durable_id`.
+const UNIQUE: u32 = 0;
+const FROM_NAME: u32 = 1;
+const FROM_TEXT: u32 = 2;
+
+pub(crate) const FAMILY: &[Import<Arc<Calls>>] = &[
+    // Creates a Durable Object's id (`kind` 0), derives it from a name (1), or checks its text (2). Returns the byte 0 and the id, or 1 and an error.
+    import!(bytes durable_id(binding: Slice, kind: u32, input: Slice) = durable_id(calls)).since(Release::DURABLE_OBJECTS),
+    // Starts a call to a Durable Object, and returns its descriptor.
+    import!(async durable_call_start(request: Slice, message: Slice) -> u32 = durable_call_start(calls)).since(Release::DURABLE_OBJECTS),
+];
+
+/// A class. Without `function`, it belongs to the caller's own function.
+#[derive(Deserialize)]
+struct BindingJson {
+    function: Option<String>,
+    class: String,
+}
+
+#[derive(Deserialize)]
+struct RequestJson {
+    function: Option<String>,
+    class: String,
+    id: String,
+    name: Option<String>,
+    label: String,
+    /// The 8 bytes that began the stub's last reply, in hexadecimal.
+    instance: Option<String>,
+    #[serde(default)]
+    body: bool,
+}
+
+fn failed(error: impl std::fmt::Display) -> Failed {
+    Failed(error.to_string())
+}
+
+fn read_json<T: DeserializeOwned>(
+    caller: &mut Caller<'_, Guest>,
+    json: Slice,
+) -> Result<T, Failed> {
+    let json = text(caller, "the JSON argument", json, JSON_MAX_BYTES)?;
+    // Report only the column, because the parser's message may quote the tenant's data.
+    serde_json::from_str(&json).map_err(|error| {
+        let column = error.column();
+        Failed(format!("the JSON argument is invalid at column {column}"))
+    })
+}
+
+fn binding(guest: &Guest, function: Option<&str>, class: String) -> Result<Binding, Failed> {
+    if !guest.in_call {
+        return Err(failed(
+            "Durable Objects cannot be used while the module initialises",
+        ));
+    }
+    if class.len() > DURABLE_CLASS_NAME_MAX_BYTES {
+        return Err(failed("the name of the Durable Object class is too long"));
+    }
+    let function = match function {
+        Some(name) => FunctionName::parse(name).map_err(failed)?,
+        None => guest.function.name.clone(),
+    };
+    Ok(Binding {
+        caller: Arc::clone(&guest.function),
+        principal: Arc::clone(&guest.principal),
+        function,
+        class,
+    })
+}
+
+async fn durable_id(
+    mut caller: Caller<'_, Guest>,
+    calls: Arc<Calls>,
+    binding: Slice,
+    kind: u32,
+    input: Slice,
+) -> HostResult {
+    let result = match find_id(&mut caller, &calls, binding, kind, input).await {
+        Ok(id) => format!("\0{id}"),
+        Err(error) => format!("\u{1}{error}"),
+    };
+    return_bytes(&mut caller, result.as_bytes()).await
+}
+
+async fn find_id(
+    caller: &mut Caller<'_, Guest>,
+    calls: &Calls,
+    json: Slice,
+    kind: u32,
+    input: Slice,
+) -> Result<ObjectId, Failed> {
+    let BindingJson { function, class } = read_json(caller, json)?;
+    let binding = binding(caller.data(), function.as_deref(), class)?;
+    let input = bytes(caller, input, NAME_MAX_BYTES)?;
+    let class = slices::wait_in_session(caller, calls.classes.resolve(&binding)).await;
+    let ids = &class.map_err(failed)?.ids;
+    match kind {
+        UNIQUE => Ok(ids.unique()),
+        FROM_NAME => Ok(ids.named(&input)),
+        FROM_TEXT => {
+            let id: ObjectId = String::from_utf8_lossy(&input).parse().map_err(failed)?;
+            ids.check(id, None).map_err(failed)?;
+            Ok(id)
+        }
+        _ => Err(failed("the kind of a Durable Object ID must be 0, 1 or 2")),
+    }
+}
+
+async fn durable_call_start(
+    mut caller: Caller<'_, Guest>,
+    calls: Arc<Calls>,
+    request: Slice,
+    message: Slice,
+) -> HostResult<u32> {
+    let call = read_call(&mut caller, &calls, request, message);
+    let guest = caller.data_mut();
+    Ok(match call {
+        Ok((call, true)) => {
+            operations::start_with_input(guest, Bytes::new(), None, |frames, input| {
+                call.run(frames, Some(input))
+            })
+        }
+        Ok((call, false)) => operations::start(guest, |frames| call.run(frames, None)),
+        Err(Failed(message)) => {
+            let failure = CallFailure::permanent(message);
+            calls.metrics.count_failure(&failure);
+            operations::start_ungated(guest, |frames| send_failure(frames, failure))
+        }
+    })
+}
+
+/// Returns the call, and whether it has a streamed body.
+fn read_call(
+    caller: &mut Caller<'_, Guest>,
+    calls: &Arc<Calls>,
+    json: Slice,
+    message: Slice,
+) -> Result<(OutgoingCall, bool), Failed> {
+    let size = message.len as usize;
+    if size > DURABLE_MESSAGE_MAX_BYTES {
+        return Err(Failed(format!(
+            "the serialized arguments have {size} bytes, the limit is {} MiB",
+            DURABLE_MESSAGE_MAX_BYTES / MIB
+        )));
+    }
+    let request: RequestJson = read_json(caller, json)?;
+    let binding = binding(caller.data(), request.function.as_deref(), request.class)?;
+    let id: ObjectId = request.id.parse().map_err(failed)?;
+    let instance = request
+        .instance
+        .as_deref()
+        .map(parse_instance)
+        .transpose()?;
+    let memory = operations::hold(caller.data_mut(), size + json.len as usize)?;
+    let message = memory.attach(bytes(caller, message, size)?);
+    let label = &request.label[..request.label.floor_char_boundary(LABEL_MAX_BYTES)];
+    let guest = caller.data_mut();
+    let call = OutgoingCall {
+        calls: Arc::clone(calls),
+        binding,
+        id,
+        name: request.name,
+        label: label.to_owned(),
+        request_id: guest.request_id.cause(Some(&guest.function.name)),
+        depth: Depth::of(&guest.lineage),
+        instance,
+        message,
+        position: guest.host_state.get_or_default::<CallOrder>().enter(id),
+    };
+    Ok((call, request.body))
+}
+
+fn parse_instance(hex: &str) -> Result<u64, Failed> {
+    let number = u64::from_str_radix(hex, 16);
+    let number = number.map_err(|_| failed("the instance must be 16 hexadecimal digits"))?;
+    // The text has the bytes in the order of the reply, which is little-endian.
+    Ok(number.swap_bytes())
+}

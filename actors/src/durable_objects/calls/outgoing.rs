@@ -1,0 +1,202 @@
+//! The task of a guest's call: finds the owner, sends the call until it starts, and gives the reply to the guest.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use orama_proto::durable_objects::{ObjectId, ObjectKey};
+use orama_proto::limits::DURABLE_OBJECT_NAME_MAX_BYTES;
+use orama_proto::{NodeId, RequestId};
+use tokio::sync::mpsc;
+
+use super::order::Position;
+use super::retry::{Miss, Retries};
+use super::upload::{QUEUED_PARTS, Upload};
+use super::{Calls, unknown_outcome};
+use crate::durable_objects::classes::{Binding, ClassError};
+use crate::durable_objects::instances::{CallFailure, Depth, ObjectCall, Rejected, ReplyPart};
+use crate::runtime::operations::{BufferReservation, Failed, Frames, Input};
+
+// The kinds of frames.
+const REPLY: u8 = 1;
+const CHUNK: u8 = 2;
+const FAILURE: u8 = 3;
+
+type Body = Upload<Input, BufferReservation>;
+
+pub(super) struct OutgoingCall {
+    pub(super) calls: Arc<Calls>,
+    pub(super) binding: Binding,
+    pub(super) id: ObjectId,
+    pub(super) name: Option<String>,
+    pub(super) label: String,
+    pub(super) request_id: RequestId,
+    pub(super) depth: Depth,
+    pub(super) instance: Option<u64>,
+    pub(super) message: Bytes,
+    pub(super) position: Position,
+}
+
+impl OutgoingCall {
+    pub(super) async fn run(self, frames: Frames, input: Option<Input>) -> Result<(), Failed> {
+        let Err(failure) = self.send(&frames, input.map(Upload::new)).await else {
+            return Ok(());
+        };
+        self.calls.metrics.count_failure(&failure);
+        // This frees the message, and lets the next call go.
+        drop(self);
+        send_failure(frames, failure).await
+    }
+
+    async fn send(&self, frames: &Frames, mut body: Option<Body>) -> Result<(), CallFailure> {
+        let mut retries = Retries::new();
+        loop {
+            self.position.wait_for_turn().await;
+            retries.check_deadline()?;
+            let miss = match self
+                .attempt(frames, body.as_mut(), retries.declined_by)
+                .await
+            {
+                Ok(()) => return Ok(()),
+                Err(Miss::Failed(failure)) => return Err(failure),
+                Err(miss) => miss,
+            };
+            if body.as_ref().is_some_and(|body| !body.is_repeatable()) {
+                return Err(CallFailure::retryable(
+                    "the Durable Object has moved, and the request's body cannot be sent again. The call has not run",
+                ));
+            }
+            self.position.wait_again();
+            self.calls.metrics.retries.inc();
+            retries.pause_after(miss).await?;
+        }
+    }
+
+    async fn attempt(
+        &self,
+        frames: &Frames,
+        body: Option<&mut Body>,
+        declined_by: Option<NodeId>,
+    ) -> Result<(), Miss> {
+        let calls = &self.calls;
+        let class = match calls.classes.resolve(&self.binding).await {
+            Ok(class) => class,
+            Err(ClassError::Unavailable) => return Err(Miss::Later),
+            Err(error) => return Err(CallFailure::permanent(error.to_string()).into()),
+        };
+        let name = self.name.as_deref();
+        let checked = class.ids.check(self.id, name);
+        checked.map_err(|error| CallFailure::permanent(error.to_string()))?;
+        let node = calls.route(&class.database, self.id, declined_by).await?;
+        if !self.position.may_send_to(node) {
+            return Err(Miss::Later);
+        }
+
+        let (parts, receiver) = body.is_some().then(|| mpsc::channel(QUEUED_PARTS)).unzip();
+        let (reply, replies) = mpsc::channel(1);
+        let call = ObjectCall {
+            database: class.database.clone(),
+            key: ObjectKey {
+                class: class.id,
+                id: self.id,
+            },
+            // As in workerd, an object does not see a longer name.
+            name: name
+                .filter(|name| name.len() <= DURABLE_OBJECT_NAME_MAX_BYTES)
+                .map(str::to_owned),
+            label: self.label.clone(),
+            request_id: self.request_id.clone(),
+            depth: self.depth,
+            instance: self.instance,
+            message: self.message.clone(),
+            body: receiver,
+            reply,
+        };
+        let exchange = futures::future::try_join(
+            self.deliver(node, call, frames),
+            self.receive_reply(replies, frames),
+        );
+        let upload = async {
+            let Some((body, parts)) = body.zip(parts) else {
+                return std::future::pending().await;
+            };
+            let Err(error) = body.send(parts, |bytes| frames.hold(bytes).ok()).await;
+            CallFailure::permanent(error.to_string())
+        };
+        let result = tokio::select! {
+            biased;
+            result = exchange => result,
+            failure = upload => Err(Rejected::Failed(failure)),
+        };
+        match result {
+            Ok(((), ())) => Ok(()),
+            Err(Rejected::NotOwner) => Err(Miss::Declined(node)),
+            Err(Rejected::UnknownClass) => {
+                // The next attempt finds that the class is gone, or that the owner was behind.
+                calls.classes.forget(&self.binding);
+                Err(Miss::Later)
+            }
+            Err(Rejected::Failed(failure)) => Err(Miss::Failed(failure)),
+        }
+    }
+
+    async fn deliver(
+        &self,
+        node: NodeId,
+        call: ObjectCall,
+        frames: &Frames,
+    ) -> Result<(), Rejected> {
+        // A reply channel that closed before a rejection is returned would look like an unknown outcome.
+        let _reply = call.reply.clone();
+        let on_delivered = || self.position.delivered_to(node);
+        if let Some(remote) = self.calls.remote_for(node) {
+            self.calls.metrics.remote.inc();
+            let has_successor = self.position.has_successor();
+            let call = remote.call(node, call, has_successor, frames, on_delivered);
+            // Boxed, so that the future of a local call stays small.
+            return Box::pin(call).await;
+        }
+        self.calls.metrics.local.inc();
+        self.calls.instances.deliver(call).await?;
+        on_delivered();
+        Ok(())
+    }
+
+    async fn receive_reply(
+        &self,
+        mut replies: mpsc::Receiver<ReplyPart>,
+        frames: &Frames,
+    ) -> Result<(), Rejected> {
+        let no_memory = |Failed(message)| CallFailure::permanent(message);
+        while let Some(part) = replies.recv().await {
+            match part {
+                ReplyPart::Head {
+                    instance,
+                    was_reset,
+                    message,
+                    has_body,
+                } => {
+                    self.position.leave();
+                    let was_reset = [u8::from(was_reset)];
+                    let frame = [&instance.to_le_bytes()[..], &was_reset, &message].concat();
+                    drop(message);
+                    frames.send(REPLY, frame).await.map_err(no_memory)?;
+                    if !has_body {
+                        return Ok(());
+                    }
+                }
+                ReplyPart::Data(bytes) => frames.send(CHUNK, bytes).await.map_err(no_memory)?,
+                ReplyPart::End => return Ok(()),
+                ReplyPart::NotStarted => return Err(Rejected::NotOwner),
+                ReplyPart::Failed(failure) => return Err(failure.into()),
+            }
+        }
+        Err(unknown_outcome().into())
+    }
+}
+
+/// Ends a call's operation with a failure.
+pub(super) async fn send_failure(frames: Frames, failure: CallFailure) -> Result<(), Failed> {
+    // This type can always be serialized.
+    let json = serde_json::to_vec(&failure).unwrap_or_default();
+    frames.send(FAILURE, json).await
+}

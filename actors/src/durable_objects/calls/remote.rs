@@ -1,0 +1,260 @@
+//! Sends calls to the objects of other nodes.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use orama_cluster::Cluster;
+use orama_cluster::mesh::channel::{Channel, Stream, StreamError, StreamReceiver, StreamSender};
+use orama_proto::durable_objects::ObjectKey;
+use orama_proto::sql::DatabaseId;
+use orama_proto::{Namespace, NodeId};
+use prometheus::Registry;
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
+
+use super::incoming::Incoming;
+use super::wire::{Action, CallHead, Request, Response, decode, encode};
+use crate::durable_objects::instances::{
+    BodyPart, CallFailure, Instances, ObjectCall, Rejected, ReplyPart,
+};
+use crate::invoke::BodyMemory;
+use crate::keyed_semaphore::KeyedSemaphore;
+use crate::runtime::operations::{Failed, Frames};
+
+/// A quarter of the channel's streams, so that one namespace leaves room for others.
+const STREAMS_PER_NAMESPACE: usize = 4_096;
+/// A call can start once its request and the guest's message have arrived.
+const CALL_MESSAGES: u64 = 2;
+
+/// Limits each namespace's calls between this node and others, in both directions.
+pub(super) struct StreamSlots(KeyedSemaphore<Namespace>);
+
+impl StreamSlots {
+    pub(super) fn take(&self, namespace: &Namespace) -> Result<OwnedSemaphorePermit, CallFailure> {
+        let slot = self.0.for_key(namespace).try_acquire_owned();
+        slot.map_err(|_| CallFailure::overloaded("the namespace has too many calls between nodes"))
+    }
+}
+
+/// Why an exchange with the owner ended without a result.
+#[derive(Debug, thiserror::Error)]
+enum Interrupted {
+    #[error(transparent)]
+    Stream(#[from] StreamError),
+    #[error(transparent)]
+    Rejected(#[from] Rejected),
+    #[error("the owner's response is not understood")]
+    Unexpected,
+}
+
+impl Interrupted {
+    /// The owner acts only once it has the first `request_messages` messages.
+    fn into_rejected(self, request_messages: u64) -> Rejected {
+        match self {
+            Self::Rejected(rejected) => rejected,
+            Self::Stream(StreamError::Broken { maybe_delivered })
+                if maybe_delivered < request_messages =>
+            {
+                Rejected::NotOwner
+            }
+            Self::Stream(StreamError::TooManyStreams) => {
+                CallFailure::overloaded("there are too many calls between nodes").into()
+            }
+            Self::Stream(_) | Self::Unexpected => super::unknown_outcome().into(),
+        }
+    }
+}
+
+pub(super) struct Remote {
+    channel: Channel,
+    slots: Arc<StreamSlots>,
+}
+
+impl Remote {
+    /// Also serves the calls of other nodes. `None` if the node has no mesh.
+    pub(super) fn start(
+        cluster: &Cluster,
+        instances: Instances,
+        bodies: Arc<BodyMemory>,
+        registry: &Registry,
+    ) -> Result<Option<Self>, prometheus::Error> {
+        let Some(mesh) = cluster.mesh() else {
+            return Ok(None);
+        };
+        let slots = Arc::new(StreamSlots(KeyedSemaphore::new(STREAMS_PER_NAMESPACE)));
+        let incoming = Arc::new(Incoming {
+            instances,
+            bodies,
+            slots: Arc::clone(&slots),
+        });
+        let meta = cluster.meta().clone();
+        let accept = move |stream| {
+            tokio::spawn(Arc::clone(&incoming).serve(stream));
+        };
+        let channel = Channel::start(mesh, move || meta.topology(), accept, registry)?;
+        Ok(Some(Self { channel, slots }))
+    }
+
+    /// Like [`Instances::deliver`] on another node, but it returns only when the reply has ended, and calls
+    /// `on_delivered` before. A node that certainly did not get the call counts as [`Rejected::NotOwner`].
+    pub(super) async fn call(
+        &self,
+        node: NodeId,
+        call: ObjectCall,
+        has_successor: bool,
+        frames: &Frames,
+        on_delivered: impl Fn(),
+    ) -> Result<(), Rejected> {
+        let _slot = self.slots.take(&call.database.namespace)?;
+        let head = CallHead {
+            name: call.name,
+            label: call.label,
+            parent: call.request_id.parent(),
+            request_id: call.request_id,
+            depth: call.depth,
+            instance: call.instance,
+            has_body: call.body.is_some(),
+            has_successor,
+        };
+        let request = Request {
+            database: call.database,
+            key: call.key,
+            action: Action::Call(head),
+        };
+        let opened = self
+            .channel
+            .open(node, vec![encode(&request), call.message]);
+        let Stream {
+            mut sender,
+            mut receiver,
+        } = opened.map_err(|error| Interrupted::Stream(error).into_rejected(CALL_MESSAGES))?;
+        sender.cancel_on_drop();
+        let parts = call.body;
+        let body = async {
+            if let Some(parts) = parts {
+                send_body(&mut sender, parts).await;
+            }
+            std::future::pending().await
+        };
+        let result = tokio::select! {
+            result = receive_reply(&mut receiver, &call.reply, frames, on_delivered) => result,
+            never = body => never,
+        };
+        result.map_err(|interrupted| interrupted.into_rejected(CALL_MESSAGES))
+    }
+
+    /// [`Instances::delete`] on another node.
+    pub(super) async fn delete(
+        &self,
+        node: NodeId,
+        database: &DatabaseId,
+        key: ObjectKey,
+    ) -> Result<bool, Rejected> {
+        let request = Request {
+            database: database.clone(),
+            key,
+            action: Action::Delete,
+        };
+        let exchange = async {
+            let mut stream = self.channel.open(node, vec![encode(&request)])?;
+            match receive_response(&mut stream.receiver).await? {
+                Response::Deleted { had_storage } => Ok(had_storage),
+                Response::Failed(failure) => Err(Rejected::Failed(failure).into()),
+                _ => Err(Interrupted::Unexpected),
+            }
+        };
+        let result: Result<bool, Interrupted> = exchange.await;
+        result.map_err(|interrupted| interrupted.into_rejected(1))
+    }
+}
+
+/// The next response, unless it is a rejection.
+async fn receive_response(receiver: &mut StreamReceiver) -> Result<Response, Interrupted> {
+    match decode(&receiver.receive().await?) {
+        Ok(Response::NotOwner) => Err(Rejected::NotOwner.into()),
+        Ok(Response::UnknownClass) => Err(Rejected::UnknownClass.into()),
+        Ok(response) => Ok(response),
+        Err(_) => Err(Interrupted::Unexpected),
+    }
+}
+
+/// Stops at an error, which the reader of the reply sees too.
+async fn send_body(sender: &mut StreamSender, mut parts: mpsc::Receiver<BodyPart>) {
+    while let Some(part) = parts.recv().await {
+        let message = match part {
+            BodyPart::Data(bytes) => bytes,
+            BodyPart::End => Bytes::new(),
+        };
+        if sender.send(message).await.is_err() {
+            return;
+        }
+    }
+}
+
+async fn receive_reply(
+    receiver: &mut StreamReceiver,
+    reply: &mpsc::Sender<ReplyPart>,
+    frames: &Frames,
+    on_delivered: impl Fn(),
+) -> Result<(), Interrupted> {
+    loop {
+        let (part, is_final) = match receive_response(receiver).await? {
+            Response::Delivered => {
+                on_delivered();
+                continue;
+            }
+            Response::Head {
+                instance,
+                was_reset,
+                has_body,
+            } => {
+                // The next call need not wait until a large message has arrived.
+                on_delivered();
+                let memory = frames.hold(receiver.next_size().await?);
+                let memory = memory
+                    .map_err(|Failed(message)| Rejected::Failed(CallFailure::permanent(message)))?;
+                let head = ReplyPart::Head {
+                    instance,
+                    was_reset,
+                    message: memory.attach(receiver.receive().await?),
+                    has_body,
+                };
+                (head, !has_body)
+            }
+            Response::Data => (ReplyPart::Data(receiver.receive().await?), false),
+            Response::End => (ReplyPart::End, true),
+            // It must not overtake the parts that the guest has yet to get.
+            Response::Failed(failure) => (ReplyPart::Failed(failure), true),
+            Response::NotOwner | Response::UnknownClass | Response::Deleted { .. } => {
+                return Err(Interrupted::Unexpected);
+            }
+        };
+        if reply.send(part).await.is_err() || is_final {
+            return Ok(());
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_request_that_certainly_did_not_arrive_whole_is_sent_again() {
+        let outcome = |error| Interrupted::Stream(error).into_rejected(CALL_MESSAGES);
+        let broken = |maybe_delivered| outcome(StreamError::Broken { maybe_delivered });
+        let unknown = Rejected::Failed(super::super::unknown_outcome());
+        assert_eq!(broken(0), Rejected::NotOwner);
+        assert_eq!(broken(1), Rejected::NotOwner);
+        assert_eq!(broken(2), unknown);
+        assert_eq!(outcome(StreamError::Closed), unknown);
+    }
+
+    #[test]
+    fn namespace_has_a_limited_number_of_streams() {
+        let slots = StreamSlots(KeyedSemaphore::new(1));
+        let [busy, other] = ["busy", "other"].map(|name| Namespace::parse(name).unwrap());
+        let _slot = slots.take(&busy).unwrap();
+        assert!(slots.take(&busy).unwrap_err().overloaded);
+        assert!(slots.take(&other).is_ok());
+    }
+}

@@ -1,0 +1,109 @@
+//! A call to an object, and the parts of its reply.
+
+use bytes::Bytes;
+use orama_proto::RequestId;
+use orama_proto::durable_objects::ObjectKey;
+use orama_proto::sql::DatabaseId;
+use serde::{Deserialize, Serialize};
+use tokio::sync::mpsc;
+
+use super::Depth;
+
+/// A call to an object of this node.
+pub(crate) struct ObjectCall {
+    pub(crate) database: DatabaseId,
+    pub(crate) key: ObjectKey,
+    /// The name from which the id was derived, if the stub has it.
+    pub(crate) name: Option<String>,
+    /// `fetch` or the RPC method, for the record.
+    pub(crate) label: String,
+    /// The event's own id, which the caller has derived from its id with [`RequestId::cause`].
+    pub(crate) request_id: RequestId,
+    pub(crate) depth: Depth,
+    /// The instance that sent the stub's last reply.
+    pub(crate) instance: Option<u64>,
+    pub(crate) message: Bytes,
+    pub(crate) body: Option<mpsc::Receiver<BodyPart>>,
+    /// Needs room for one part. If it closes without a final part, the outcome is unknown.
+    pub(crate) reply: mpsc::Sender<ReplyPart>,
+}
+
+/// A part of a streamed request body. The body is broken if its channel closes before `End`.
+pub(crate) enum BodyPart {
+    Data(Bytes),
+    End,
+}
+
+/// A part of a reply. All but `Data` and a `Head` with a body are final.
+pub(crate) enum ReplyPart {
+    Head {
+        instance: u64,
+        /// Whether the instance was aborted, which breaks the stub.
+        was_reset: bool,
+        message: Bytes,
+        /// Whether `Data` parts follow, and then `End` or `Failed`.
+        has_body: bool,
+    },
+    Data(Bytes),
+    End,
+    /// The call has not run and none of its body was read, because the shard moved. The caller sends it again.
+    NotStarted,
+    Failed(CallFailure),
+}
+
+/// A failure of the platform, as the calling JavaScript sees it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct CallFailure {
+    pub(crate) message: String,
+    /// Whether another try may succeed. It does not say that the call had no effect.
+    pub(crate) retryable: bool,
+    pub(crate) overloaded: bool,
+    /// Whether the object was reset, which breaks the stub.
+    pub(crate) reset: bool,
+}
+
+impl CallFailure {
+    /// A failure that another try would repeat.
+    pub(crate) fn permanent(message: impl Into<String>) -> Self {
+        Self {
+            message: message.into(),
+            retryable: false,
+            overloaded: false,
+            reset: false,
+        }
+    }
+
+    pub(crate) fn retryable(message: impl Into<String>) -> Self {
+        Self {
+            retryable: true,
+            ..Self::permanent(message)
+        }
+    }
+
+    pub(crate) fn overloaded(reason: &str) -> Self {
+        Self {
+            overloaded: true,
+            ..Self::permanent(format!("Durable Object is overloaded: {reason}"))
+        }
+    }
+
+    /// The same failure, which also breaks the stub.
+    pub(super) fn with_reset(self) -> Self {
+        Self {
+            reset: true,
+            ..self
+        }
+    }
+}
+
+/// Why a call did not enter the object's mailbox. It has not run.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Rejected {
+    #[error("this node does not own the object's shard")]
+    NotOwner,
+    #[error("the object's class does not exist")]
+    UnknownClass,
+    #[error(transparent)]
+    Failed(#[from] CallFailure),
+}

@@ -1,0 +1,196 @@
+//! Limits the live objects of the node and of each namespace, and evicts idle ones for instances and for memory.
+
+use std::collections::HashMap;
+use std::pin::pin;
+use std::sync::Arc;
+
+use hashlink::LinkedHashMap;
+use orama_proto::Namespace;
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use crate::budget::IdleMemory;
+use crate::keyed_semaphore::KeyedSemaphore;
+
+/// The range of the limit on live objects. Each takes 4 GiB of address space, and eight memory mappings.
+const LIVE_OBJECTS_RANGE: (usize, usize) = (64, 6_144);
+/// A namespace may have this multiple of the instances that stay free. That is three quarters for a single one.
+const FREE_MULTIPLE_MAX: usize = 3;
+
+/// The most live objects of a node with this many concurrency slots.
+pub(crate) fn live_objects_max(slots: usize) -> usize {
+    (slots - slots / 4).clamp(LIVE_OBJECTS_RANGE.0, LIVE_OBJECTS_RANGE.1)
+}
+
+/// An idle instance. Its memory counts for no namespace.
+struct Parked {
+    _memory: IdleMemory,
+    evicted: Arc<Notify>,
+}
+
+#[derive(Default)]
+struct Usage {
+    live: usize,
+    by_namespace: HashMap<Namespace, usize>,
+    /// By instance id, the least recently used first.
+    parked: LinkedHashMap<u64, Parked>,
+    has_waiters: bool,
+}
+
+pub(super) struct Capacity {
+    usage: Mutex<Usage>,
+    /// Notified when an instance has ended, or can be evicted.
+    changed: Notify,
+    /// Only one object of each namespace waits and evicts at a time.
+    queues: KeyedSemaphore<Namespace>,
+}
+
+impl Default for Capacity {
+    fn default() -> Self {
+        Self {
+            usage: Mutex::default(),
+            changed: Notify::new(),
+            queues: KeyedSemaphore::new(1),
+        }
+    }
+}
+
+/// Permission for one live instance.
+pub(super) struct InstanceSlot {
+    capacity: Arc<Capacity>,
+    namespace: Namespace,
+}
+
+impl Capacity {
+    /// Waits for one of the node's `max` instances, and evicts idle objects to get it.
+    pub(super) async fn acquire(
+        self: &Arc<Self>,
+        namespace: &Namespace,
+        max: usize,
+    ) -> InstanceSlot {
+        let queue = self.queues.for_key(namespace);
+        let _first = queue.acquire().await;
+        loop {
+            let mut changed = pin!(self.changed.notified());
+            changed.as_mut().enable();
+            if let Some(slot) = self.try_acquire(namespace, max) {
+                return slot;
+            }
+            self.evict();
+            changed.await;
+        }
+    }
+
+    fn try_acquire(self: &Arc<Self>, namespace: &Namespace, max: usize) -> Option<InstanceSlot> {
+        let mut usage = self.usage.lock();
+        let own = usage.by_namespace.get(namespace).copied().unwrap_or(0);
+        let free = max.saturating_sub(usage.live);
+        if free == 0 || own > (free - 1) * FREE_MULTIPLE_MAX {
+            usage.has_waiters = true;
+            return None;
+        }
+        usage.live += 1;
+        usage.by_namespace.insert(namespace.clone(), own + 1);
+        Some(InstanceSlot {
+            capacity: Arc::clone(self),
+            namespace: namespace.clone(),
+        })
+    }
+
+    /// Offers an idle instance for eviction, which notifies `evicted`.
+    pub(super) fn park(&self, instance: u64, memory: IdleMemory, evicted: Arc<Notify>) {
+        let parked = Parked {
+            _memory: memory,
+            evicted,
+        };
+        let mut usage = self.usage.lock();
+        usage.parked.insert(instance, parked);
+        self.wake_waiters(&mut usage);
+    }
+
+    /// Withdraws the offer, and releases the idle memory. Returns false if the instance was evicted.
+    pub(super) fn unpark(&self, instance: u64) -> bool {
+        self.usage.lock().parked.remove(&instance).is_some()
+    }
+
+    pub(super) fn is_parked(&self, instance: u64) -> bool {
+        self.usage.lock().parked.contains_key(&instance)
+    }
+
+    /// Evicts the least recently used idle instance, if there is one. Its memory counts as free at once, and its own
+    /// thread stops it a moment later.
+    pub(super) fn evict(&self) -> bool {
+        let Some((_, parked)) = self.usage.lock().parked.pop_front() else {
+            return false;
+        };
+        parked.evicted.notify_one();
+        true
+    }
+
+    fn wake_waiters(&self, usage: &mut Usage) {
+        if std::mem::take(&mut usage.has_waiters) {
+            self.changed.notify_waiters();
+        }
+    }
+}
+
+impl Drop for InstanceSlot {
+    fn drop(&mut self) {
+        let mut usage = self.capacity.usage.lock();
+        usage.live -= 1;
+        if let Some(own) = usage.by_namespace.get_mut(&self.namespace) {
+            *own -= 1;
+            if *own == 0 {
+                usage.by_namespace.remove(&self.namespace);
+            }
+        }
+        self.capacity.wake_waiters(&mut usage);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt;
+
+    use super::*;
+    use crate::budget::MemoryBudget;
+
+    fn fill(capacity: &Arc<Capacity>, namespace: &str, max: usize) -> Vec<InstanceSlot> {
+        let namespace = Namespace::parse(namespace).unwrap();
+        std::iter::from_fn(|| capacity.try_acquire(&namespace, max)).collect()
+    }
+
+    #[test]
+    fn namespace_gets_a_thousand_objects_by_default_and_leaves_room_for_others() {
+        let capacity = Arc::<Capacity>::default();
+        let max = live_objects_max(2048);
+        let first = fill(&capacity, "first", max);
+        let second = fill(&capacity, "second", max);
+        assert_eq!(first.len(), 1152);
+        assert_eq!(second.len(), 288);
+        drop((first, second));
+        assert!(capacity.usage.lock().by_namespace.is_empty());
+    }
+
+    #[tokio::test]
+    async fn waiting_object_evicts_the_least_recently_used() {
+        let budget = MemoryBudget::register(800, &prometheus::Registry::new()).unwrap();
+        let capacity = Arc::<Capacity>::default();
+        let namespace = Namespace::parse("shop").unwrap();
+        let mut slots = fill(&capacity, "shop", 4);
+        let mut waiting = pin!(capacity.acquire(&namespace, 4));
+        assert!(waiting.as_mut().now_or_never().is_none());
+
+        let evicted = Arc::new(Notify::new());
+        for instance in [1, 2] {
+            let memory = budget.holder().reserve(50).unwrap().split_idle(50);
+            capacity.park(instance, memory, Arc::clone(&evicted));
+        }
+        assert!(waiting.as_mut().now_or_never().is_none());
+        evicted.notified().await;
+        assert!(!capacity.unpark(1));
+        assert!(capacity.is_parked(2));
+        slots.pop();
+        assert!(waiting.now_or_never().is_some());
+    }
+}

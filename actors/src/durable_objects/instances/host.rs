@@ -1,0 +1,178 @@
+//! The host functions with which an object takes its events and replies to them.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, KIB};
+use orama_proto::topology::Release;
+use serde_json::json;
+use wasmtime::Caller;
+
+use super::instance::Instance;
+use crate::admission::quotas::Quotas;
+use crate::budget::with_guard;
+use crate::hostfn::bytes::{bytes, return_bytes};
+use crate::runtime::guest::Guest;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
+use crate::runtime::{Stop, slices};
+
+/// A larger reply is charged to the node's memory budget until it is sent.
+const UNCOUNTED_MESSAGE_BYTES: usize = KIB;
+/// How often a busy object checks its namespace's limit of CPU time.
+const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+
+pub(crate) const FAMILY: &[Import] = &[
+    // The Durable Object that this instance runs, as `{"class":"Counter","id":"…","name":"…"}`. The name may be null.
+    import!(bytes durable_self() = describe).since(Release::DURABLE_OBJECTS),
+    // An operation that never ends, and sends an empty frame of kind 1 when the object's mailbox may have events.
+    import!(durable_mailbox_start() -> u32 = start_mailbox).since(Release::DURABLE_OBJECTS),
+    // Starts the object's next event, if there is one: its number as a `u32`, a byte for its kind (1 call, 2 alarm), a
+    // byte that is 1 if it has a streamed body, and its message.
+    import!(bytes durable_next_event() = next_event).since(Release::DURABLE_OBJECTS),
+    // An operation that sends the streamed body of an event's request, in frames of kind 2.
+    import!(durable_body_start(event: u32) -> u32 = start_body).since(Release::DURABLE_OBJECTS),
+    // Ends an event. The caller gets the message once the object's writes are committed. The outcome is 0, or 1 if the
+    // handler threw.
+    import!(durable_reply(event: u32, outcome: u32, message: Slice) = reply)
+        .since(Release::DURABLE_OBJECTS),
+    // Like `durable_reply`, as an operation whose input is the body of the reply. The event ends with the operation.
+    import!(durable_reply_start(event: u32, message: Slice) -> u32 = start_reply)
+        .since(Release::DURABLE_OBJECTS),
+    // Ends the object's turn, whose writes commit together. `idle` is 1 if the object has nothing left to do.
+    import!(async durable_seal(idle: u32) = seal).since(Release::DURABLE_OBJECTS),
+    // Resets the object, and discards its unconfirmed writes. All running and queued calls get the message.
+    import!(durable_abort(message: Slice) = abort).since(Release::DURABLE_OBJECTS),
+];
+
+#[derive(Debug, thiserror::Error)]
+enum HostError {
+    #[error("only a Durable Object has events")]
+    NotAnObject,
+    #[error("the Durable Object has no memory for its next event")]
+    NoMemory,
+    #[error("the reply of the Durable Object is not valid: {0}")]
+    InvalidReply(String),
+}
+
+/// The host state of a guest that is an object.
+struct Attached {
+    instance: Arc<Instance>,
+    quotas: Quotas,
+    next_quota_check: Instant,
+}
+
+/// Makes the guest the instance of an object.
+pub(super) fn attach(guest: &mut Guest, instance: &Arc<Instance>, quotas: Quotas) {
+    *guest.host_state.get_or_default::<Option<Attached>>() = Some(Attached {
+        instance: Arc::clone(instance),
+        quotas,
+        next_quota_check: Instant::now(),
+    });
+}
+
+fn attached(guest: &mut Guest) -> Result<&mut Attached, HostError> {
+    let attached: &mut Option<Attached> = guest.host_state.get_or_default();
+    attached.as_mut().ok_or(HostError::NotAnObject)
+}
+
+fn instance(caller: &mut Caller<'_, Guest>) -> Result<Arc<Instance>, HostError> {
+    Ok(Arc::clone(&attached(caller.data_mut())?.instance))
+}
+
+/// Stops a guest that cannot take the bytes, because it would mistake 0 for an empty mailbox.
+async fn hand_over(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -> HostResult {
+    match return_bytes(caller, bytes).await? {
+        0 => Err(HostError::NoMemory.into()),
+        packed => Ok(packed),
+    }
+}
+
+/// Copies a message that waits at the output gate.
+fn read_message(caller: &mut Caller<'_, Guest>, message: Slice) -> HostResult<Bytes> {
+    let message =
+        bytes(caller, message, DURABLE_MESSAGE_MAX_BYTES).map_err(HostError::InvalidReply)?;
+    if message.len() <= UNCOUNTED_MESSAGE_BYTES {
+        return Ok(message);
+    }
+    let memory = caller.data().account.separate_reservation();
+    if memory
+        .as_ref()
+        .is_some_and(|memory| !memory.grow_to(message.len()))
+    {
+        return Err(Stop::NodeMemory.into());
+    }
+    Ok(with_guard(message, memory))
+}
+
+async fn describe(mut caller: Caller<'_, Guest>) -> HostResult {
+    let instance = instance(&mut caller)?;
+    let description = json!({
+        "class": &*instance.program.class_name,
+        "id": instance.object.key.id.to_string(),
+        "name": instance.state.name(),
+    });
+    hand_over(&mut caller, description.to_string().as_bytes()).await
+}
+
+fn start_mailbox(caller: &mut Caller<'_, Guest>) -> HostResult<u32> {
+    Ok(instance(caller)?.start_doorbell(caller.data_mut()))
+}
+
+async fn next_event(mut caller: Caller<'_, Guest>) -> HostResult {
+    let event = instance(&mut caller)?.next_event(caller.data_mut());
+    match event {
+        Some(event) => hand_over(&mut caller, &event).await,
+        None => Ok(0),
+    }
+}
+
+fn start_body(caller: &mut Caller<'_, Guest>, event: u32) -> HostResult<u32> {
+    Ok(instance(caller)?.start_request_body(caller.data_mut(), event))
+}
+
+fn reply(
+    caller: &mut Caller<'_, Guest>,
+    event: u32,
+    outcome: u32,
+    message: Slice,
+) -> HostResult<()> {
+    let instance = instance(caller)?;
+    let message = read_message(caller, message)?;
+    Ok(instance.reply(caller.data_mut(), event, outcome != 0, message)?)
+}
+
+fn start_reply(caller: &mut Caller<'_, Guest>, event: u32, message: Slice) -> HostResult<u32> {
+    let instance = instance(caller)?;
+    let message = read_message(caller, message)?;
+    Ok(instance.start_reply(caller.data_mut(), event, message)?)
+}
+
+async fn seal(mut caller: Caller<'_, Guest>, idle: u32) -> HostResult<()> {
+    let instance = instance(&mut caller)?;
+    slices::wait_in_session(&mut caller, instance.state.seal()).await;
+    let now = Instant::now();
+    instance.turn_ended(caller.data_mut(), idle != 0, now);
+    let attached = attached(caller.data_mut())?;
+    if now >= attached.next_quota_check {
+        attached.next_quota_check = now + QUOTA_CHECK_INTERVAL;
+        let quotas = attached.quotas.clone();
+        // Timers and calls between objects pass no other check, so an object pauses while its namespace is over the limit.
+        while let Some(pause) = quotas.cpu_pause(instance.object.database.namespace.as_str()) {
+            caller.data_mut().suspend_deadline();
+            slices::wait(&mut caller, tokio::time::sleep(pause)).await;
+            caller.data_mut().renew_deadline();
+        }
+    }
+    Ok(())
+}
+
+fn abort(caller: &mut Caller<'_, Guest>, message: Slice) -> HostResult<()> {
+    let instance = instance(caller)?;
+    // This comes first, so that the committer proposes nothing more even if the message is not valid.
+    instance.state.discard_unproposed();
+    let message = read_message(caller, message)?;
+    instance.events.lock().abort_message = Some(message);
+    Err(Stop::Exit(0).into())
+}

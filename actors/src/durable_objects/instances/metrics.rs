@@ -1,0 +1,91 @@
+//! Metrics of live objects and their events.
+
+use orama_proto::metrics::Counters;
+use prometheus::{IntCounter, IntGauge};
+
+use super::lifetime::StopReason;
+use super::{CallFailure, Rejected};
+
+const KINDS: [&str; 2] = ["call", "alarm"];
+const RESULTS: [&str; 3] = ["success", "exception", "reset"];
+
+/// How an event ended, in the order of [`RESULTS`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum EventResult {
+    Success,
+    /// Its handler threw, or its streamed body failed.
+    Exception,
+    /// Its instance stopped first.
+    Reset,
+}
+
+/// The limit for which a call is rejected.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Overload {
+    Mailbox,
+    Memory,
+    Instances,
+}
+
+impl Overload {
+    const ALL: [Self; 3] = [Self::Mailbox, Self::Memory, Self::Instances];
+
+    fn label(self) -> &'static str {
+        match self {
+            Self::Mailbox => "mailbox",
+            Self::Memory => "memory",
+            Self::Instances => "instances",
+        }
+    }
+
+    fn reason(self) -> &'static str {
+        match self {
+            Self::Mailbox => "too many requests are queued",
+            Self::Memory => "its node has no more memory for the namespace",
+            Self::Instances => "its node has too many active objects",
+        }
+    }
+}
+
+orama_proto::metrics! {
+    pub(super) struct Metrics {
+        /// Durable Objects that have an instance on this node.
+        pub(super) live: IntGauge("orama_durable_objects_live"),
+        /// Instances of Durable Objects that were started.
+        pub(super) starts: IntCounter("orama_durable_object_starts_total"),
+        /// Instances of Durable Objects that were stopped, by reason.
+        stops: Counters("orama_durable_object_stops_total", &[("reason", &StopReason::ALL.map(StopReason::label))]),
+        /// Calls and alarms of Durable Objects that ended.
+        _events: Counters("orama_durable_object_events_total", &[("kind", &KINDS), ("result", &RESULTS)]),
+        events: Vec<[IntCounter; 3]> = KINDS
+            .map(|kind| RESULTS.map(|result| _events.with_label_values(&[kind, result])))
+            .to_vec(),
+        /// Times that calls to a Durable Object were rejected as overloaded, by the limit that was reached.
+        rejected: Counters("orama_durable_object_overloads_total", &[("limit", &Overload::ALL.map(Overload::label))]),
+    }
+}
+
+impl Metrics {
+    pub(super) fn stopped(&self, reason: StopReason) {
+        self.stops.with_label_values(&[reason.label()]).inc();
+    }
+
+    pub(super) fn event_ended(&self, is_alarm: bool, result: EventResult) {
+        self.events[usize::from(is_alarm)][result as usize].inc();
+    }
+
+    /// Counts a rejection, and returns its error.
+    pub(super) fn reject(&self, limit: Overload) -> Rejected {
+        self.rejected.with_label_values(&[limit.label()]).inc();
+        CallFailure::overloaded(limit.reason()).into()
+    }
+
+    pub(super) fn events_handled(&self) -> u64 {
+        self.events.iter().flatten().map(IntCounter::get).sum()
+    }
+
+    pub(super) fn failed_instances(&self) -> u64 {
+        let failed = StopReason::Failed.label();
+        self.stops.with_label_values(&[failed]).get()
+    }
+}

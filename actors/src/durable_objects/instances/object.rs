@@ -1,0 +1,330 @@
+//! An object that has work on this node, and the task that runs its instances one after another.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use orama_proto::RequestId;
+use orama_proto::durable_objects::ObjectKey;
+use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::sql::DatabaseId;
+use parking_lot::Mutex;
+use prometheus::IntGauge;
+use tokio::sync::{Notify, mpsc};
+use tokio::time::{Instant, timeout_at};
+
+use super::capacity::{InstanceSlot, live_objects_max};
+use super::instance::{Events, Instance};
+use super::lifetime::{self, StopReason};
+use super::mailbox::Mailbox;
+use super::metrics::Overload;
+use super::program::Environment;
+use super::records::Recorder;
+use super::replies::Outgoing;
+use super::{CallFailure, Inner, Rejected, ReplyPart, host};
+use crate::admission::cpu::bill_polls;
+use crate::budget::Reservation;
+use crate::durable_objects::ownership::ShardLease;
+use crate::durable_objects::state::ObjectState;
+use crate::errors;
+use crate::invoke::Invoker;
+use crate::invoke::worker::{Assignment, NamespaceMemory, Undelivered, WorkerMessage};
+use crate::runtime::{Call, GUEST_BYTES, PreparedModule, Resident};
+
+/// How long an object waits for an instance and its memory, before its calls fail as overloaded.
+const START_TIMEOUT: Duration = Duration::from_secs(5);
+
+pub(super) struct Object {
+    pub(super) database: DatabaseId,
+    pub(super) key: ObjectKey,
+    pub(super) memory: NamespaceMemory,
+    pub(super) mailbox: Mutex<Mailbox>,
+    /// Tells the guest to take events.
+    pub(super) doorbell: Notify,
+    /// Tells the task that its instance may have to stop.
+    pub(super) attention: Arc<Notify>,
+}
+
+impl Object {
+    pub(super) fn new(database: DatabaseId, key: ObjectKey, memory: NamespaceMemory) -> Self {
+        Self {
+            database,
+            key,
+            memory,
+            mailbox: Mutex::default(),
+            doorbell: Notify::new(),
+            attention: Arc::default(),
+        }
+    }
+
+    /// Adds work to the mailbox, and announces it.
+    pub(super) fn post<T>(&self, change: impl FnOnce(&mut Mailbox) -> T) -> T {
+        let mut mailbox = self.mailbox.lock();
+        let was_empty = mailbox.queued() == 0;
+        let result = change(&mut mailbox);
+        if was_empty && mailbox.queued() > 0 {
+            self.doorbell.notify_one();
+        }
+        if mailbox.has_deletes() {
+            self.attention.notify_one();
+        }
+        result
+    }
+}
+
+/// Serves an object until it has neither an instance nor work. Dropping it earlier returns the queued calls to their
+/// callers.
+pub(super) struct ObjectTask {
+    pub(super) node: Arc<Inner>,
+    pub(super) invoker: Arc<Invoker>,
+    pub(super) object: Arc<Object>,
+}
+
+impl WorkerMessage for ObjectTask {
+    async fn run(self, _assignment: Assignment) {
+        while !self.leave(|mailbox| mailbox.queued() == 0 && !mailbox.has_deletes()) {
+            let deletes = self.object.mailbox.lock().take_deletes();
+            if deletes.is_empty() {
+                if let Err(rejected) = self.run_instance().await {
+                    self.reject_queued(&rejected);
+                }
+                continue;
+            }
+            let result = Box::pin(self.delete()).await;
+            for sender in deletes {
+                let _ = sender.send(result.clone());
+            }
+        }
+    }
+
+    fn reject(self, _: Undelivered) {}
+}
+
+impl Drop for ObjectTask {
+    fn drop(&mut self) {
+        self.leave(|_| true);
+        self.reject_queued(&Rejected::NotOwner);
+    }
+}
+
+/// An instance whose guest has not run yet.
+struct Prepared {
+    instance: Arc<Instance>,
+    resident: Resident,
+    outbox: mpsc::UnboundedReceiver<Outgoing>,
+    slot: InstanceSlot,
+}
+
+impl ObjectTask {
+    /// Removes the object's entry if `is_done`, and returns that.
+    fn leave(&self, is_done: impl FnOnce(&Mailbox) -> bool) -> bool {
+        let mut objects = self.node.objects.lock();
+        if !is_done(&self.object.mailbox.lock()) {
+            return false;
+        }
+        let key = (self.object.database.clone(), self.object.key);
+        if objects
+            .get(&key)
+            .is_some_and(|entry| Arc::ptr_eq(entry, &self.object))
+        {
+            objects.remove(&key);
+        }
+        if objects.is_empty() {
+            self.node.emptied.notify_waiters();
+        }
+        true
+    }
+
+    /// Fails the queued calls, and postpones the alarm.
+    fn reject_queued(&self, rejected: &Rejected) {
+        let mut mailbox = self.object.mailbox.lock();
+        drop(mailbox.take_alarm());
+        let calls = mailbox.take_calls();
+        drop(mailbox);
+        for call in calls {
+            let part = match rejected {
+                // The next try gets the rejection that makes the caller look the class up again.
+                Rejected::NotOwner | Rejected::UnknownClass => ReplyPart::NotStarted,
+                Rejected::Failed(failure) => ReplyPart::Failed(failure.clone()),
+            };
+            // The first part always has room, but the caller may have left.
+            let _ = call.reply.try_send(part);
+        }
+    }
+
+    /// Runs one instance, until its last commit has ended.
+    async fn run_instance(&self) -> Result<(), Rejected> {
+        // Boxed, so that a live object does not keep the memory of this future.
+        let Prepared {
+            instance,
+            mut resident,
+            outbox,
+            slot,
+        } = Box::pin(self.prepare()).await?;
+        self.node.metrics.starts.inc();
+        let live = Live::new(&self.node.metrics.live);
+        let mut outputs = pin!(instance.send_outputs(outbox));
+        let reason = {
+            let guest = pin!(resident.run());
+            // Each branch is polled once for each poll of the task, so a guest that yields really does.
+            tokio::select! {
+                biased;
+                reason = lifetime::until_stopped(&instance) => reason,
+                // It ends only after `Instance::end` has closed the outbox.
+                never = async { outputs.as_mut().await; std::future::pending().await } => never,
+                () = bill_polls(&instance.recorder.account, guest) => StopReason::Failed,
+            }
+        };
+        let outcome = resident.finish();
+        drop((live, slot));
+        instance.end(reason, outcome, outputs).await;
+        Ok(())
+    }
+
+    async fn prepare(&self) -> Result<Prepared, Rejected> {
+        let node = &self.node;
+        let object = &self.object;
+        if node.is_stopping() {
+            return Err(Rejected::NotOwner);
+        }
+        let changes = node.meta.changes();
+        let environment = Environment::read(&node.meta, &object.database.namespace);
+        let program = node
+            .programs
+            .resolve(&object.database, object.key.class)
+            .await?;
+        let function = Arc::clone(&program.function);
+        let request_id = RequestId::random();
+        let module = self.invoker.modules.get(function.wasm_cid).await;
+        let module = module.map_err(|error| {
+            CallFailure::retryable(errors::module_at_invoke(&error, &request_id, &function).message)
+        })?;
+        let (slot, memory) = self.reserve(&module).await?;
+        // The lease comes after all long waits, because it holds up a handover.
+        let lease = node.acquire(&object.database, object.key).await?;
+        let state = self.open(&lease, &memory).await?;
+
+        let call = Call {
+            request_id,
+            function,
+            // An object serves many callers, and has the rights of none.
+            principal: Arc::new(Principal::Anonymous),
+            trigger: Trigger::Object,
+            lineage: Lineage::default(),
+            http_request: None,
+            input: Bytes::new(),
+            memory: Some(Arc::clone(&memory)),
+            slow_lane: self.invoker.slow_lane(),
+            activity: None,
+            long_requests: None,
+        };
+        let mut resident = self.invoker.runtime.resident(&module, call);
+        state.attach(resident.guest());
+        let (sender, outbox) = mpsc::unbounded_channel();
+        let instance = Arc::new(Instance {
+            // 0 may stand for no instance.
+            id: rand::random::<u64>().max(1),
+            node: Arc::clone(node),
+            object: Arc::clone(object),
+            recorder: Recorder::new(&self.invoker, &program, object.key.id),
+            program,
+            environment,
+            lease,
+            state,
+            memory,
+            events: Mutex::new(Events::new(sender, changes)),
+        });
+        host::attach(resident.guest(), &instance, self.invoker.quotas.clone());
+        Ok(Prepared {
+            instance,
+            resident,
+            outbox,
+            slot,
+        })
+    }
+
+    async fn reserve(
+        &self,
+        module: &PreparedModule,
+    ) -> Result<(InstanceSlot, Arc<Reservation>), Rejected> {
+        let metrics = &self.node.metrics;
+        let deadline = Instant::now() + START_TIMEOUT;
+        let max = live_objects_max(self.invoker.admission.limits().running);
+        let slot = self
+            .node
+            .capacity
+            .acquire(&self.object.database.namespace, max);
+        let slot = timeout_at(deadline, slot).await;
+        let slot = slot.map_err(|_| metrics.reject(Overload::Instances))?;
+        let holder = &self.object.memory.holder;
+        let memory = holder.wait_for(module.initial_memory_bytes() + GUEST_BYTES);
+        let memory = timeout_at(deadline, memory).await.map_err(|_| {
+            holder.count_rejection();
+            metrics.reject(Overload::Memory)
+        })?;
+        Ok((slot, Arc::new(memory)))
+    }
+
+    async fn open(
+        &self,
+        lease: &ShardLease,
+        memory: &Arc<Reservation>,
+    ) -> Result<Arc<ObjectState>, Rejected> {
+        let name = self.object.mailbox.lock().name.clone();
+        let opened = ObjectState::open(
+            self.node.store.clone(),
+            lease.clone(),
+            self.object.key,
+            name,
+            Arc::clone(memory),
+            Arc::clone(&self.node.state_metrics),
+        );
+        opened.await.map_err(|error| storage_failed(lease, &error))
+    }
+
+    /// Deletes the storage, while no instance runs. Returns whether there was any.
+    async fn delete(&self) -> Result<bool, Rejected> {
+        let object = &self.object;
+        let lease = self.node.acquire(&object.database, object.key).await?;
+        let row = self
+            .node
+            .store
+            .load(&object.database, object.key, lease.high_water());
+        let row = row.await.map_err(|error| storage_failed(&lease, &error))?;
+        let memory = object.memory.holder.wait_for(0).await;
+        let state = self.open(&lease, &Arc::new(memory)).await?;
+        state.delete_all();
+        let ticket = state.ticket();
+        state.close().await;
+        ticket
+            .await
+            .map_err(|error| storage_failed(&lease, &error))?;
+        Ok(row.is_some())
+    }
+}
+
+/// The rejection of work that can be repeated, here or at the shard's next owner.
+fn storage_failed(lease: &ShardLease, error: &impl ToString) -> Rejected {
+    if lease.is_stopping() {
+        Rejected::NotOwner
+    } else {
+        CallFailure::retryable(error.to_string()).into()
+    }
+}
+
+/// Counts a live instance until it is dropped.
+struct Live<'a>(&'a IntGauge);
+
+impl<'a> Live<'a> {
+    fn new(gauge: &'a IntGauge) -> Self {
+        gauge.inc();
+        Self(gauge)
+    }
+}
+
+impl Drop for Live<'_> {
+    fn drop(&mut self) {
+        self.0.dec();
+    }
+}

@@ -1,0 +1,168 @@
+//! Sends the replies of an instance through its output gate, in the order of their tickets.
+
+use std::future::ready;
+use std::time::Instant;
+
+use bytes::Bytes;
+use futures::{StreamExt, stream};
+use orama_proto::invocation::InvocationStatus;
+use orama_proto::limits::DURABLE_RUNNING_EVENTS_MAX;
+use tokio::sync::{mpsc, oneshot};
+
+use super::event::{self, Event, Origin};
+use super::instance::Instance;
+use super::lifetime::StopReason;
+use super::mailbox::AlarmJob;
+use super::metrics::EventResult;
+use super::{CallFailure, ReplyPart};
+use crate::runtime::gate::{self, Ticket};
+use crate::runtime::guest::Guest;
+
+const HANDLER_THREW: &str = "the handler threw an exception";
+
+/// The guest has named an event that cannot take this reply.
+#[derive(Debug, thiserror::Error)]
+#[error("event {0} is not waiting for this reply")]
+pub(super) struct NotRunning(pub(super) u32);
+
+pub(super) struct Outgoing {
+    /// `None` if the output only has to follow the earlier ones.
+    pub(super) ticket: Option<Ticket>,
+    pub(super) output: Output,
+}
+
+pub(super) enum Output {
+    Reply {
+        event: Event,
+        message: Bytes,
+        has_thrown: bool,
+    },
+    /// The start of a streamed reply. Its event keeps running.
+    Head {
+        reply: mpsc::Sender<ReplyPart>,
+        message: Bytes,
+        sent: oneshot::Sender<()>,
+    },
+    EndOfStream {
+        event: Event,
+        failure: Option<CallFailure>,
+    },
+    AlarmNotDue(AlarmJob),
+}
+
+impl Instance {
+    /// Ends an event. Its caller gets `message` once the writes so far are committed.
+    pub(super) fn reply(
+        &self,
+        guest: &mut Guest,
+        number: u32,
+        has_thrown: bool,
+        message: Bytes,
+    ) -> Result<(), NotRunning> {
+        let mut events = self.events.lock();
+        if events.running.get(&number).is_some_and(Event::is_streaming) {
+            return Err(NotRunning(number));
+        }
+        let mut event = events.running.remove(&number).ok_or(NotRunning(number))?;
+        event.record.take_from(guest);
+        event.record.output_size = message.len() as u64;
+        match &mut event.origin {
+            Origin::Call { body, .. } => *body = None,
+            Origin::Alarm { run, .. } => {
+                self.state.end_alarm(*run, !has_thrown);
+                events.ended_alarm = Some(*run);
+                events.lifetime.alarm_started = None;
+            }
+        }
+        events.send(self.gated(Output::Reply {
+            event,
+            message,
+            has_thrown,
+        }));
+        Ok(())
+    }
+
+    /// Sends outputs until the guest has stopped and none is left.
+    pub(super) async fn send_outputs(&self, mut outbox: mpsc::UnboundedReceiver<Outgoing>) {
+        let pass_gate = |Outgoing { ticket, output }: Outgoing| async move {
+            (gate::released(ticket).await.is_ok(), output)
+        };
+        stream::poll_fn(|cx| outbox.poll_recv(cx))
+            .map(pass_gate)
+            .buffered(DURABLE_RUNNING_EVENTS_MAX)
+            .for_each(|(is_confirmed, output)| {
+                if is_confirmed {
+                    self.release(output);
+                } else {
+                    self.withhold(output);
+                }
+                ready(())
+            })
+            .await;
+    }
+
+    fn release(&self, output: Output) {
+        match output {
+            Output::Reply {
+                event,
+                message,
+                has_thrown,
+            } => {
+                let error = has_thrown.then(|| HANDLER_THREW.to_owned());
+                self.answer(event, Some(event::head(self.id, message, false)), error);
+            }
+            Output::Head {
+                reply,
+                message,
+                sent,
+            } => {
+                // The first part always has room. If the caller has left, the stream notices.
+                let _ = reply.try_send(event::head(self.id, message, true));
+                let _ = sent.send(());
+            }
+            Output::EndOfStream { event, failure } => {
+                let error = failure.as_ref().map(ToString::to_string);
+                self.answer(event, failure.map(ReplyPart::Failed), error);
+            }
+            Output::AlarmNotDue(job) => job.finish(),
+        }
+    }
+
+    /// Keeps the event for the error that the end of the instance sends.
+    fn withhold(&self, output: Output) {
+        let mut events = self.events.lock();
+        if let Output::Reply { event, .. } | Output::EndOfStream { event, .. } = output {
+            events.unconfirmed.push(event);
+        }
+        self.stop(&mut events, StopReason::Storage);
+    }
+
+    fn answer(&self, event: Event, last_part: Option<ReplyPart>, error: Option<String>) {
+        let is_alarm = matches!(event.origin, Origin::Alarm { .. });
+        match (event.origin, last_part) {
+            (Origin::Call { reply, .. }, Some(part)) => event::send_last(reply, part),
+            (Origin::Call { .. }, None) => {}
+            (Origin::Alarm { job, .. }, _) => job.finish(),
+        }
+        let result = match error {
+            Some(_) => EventResult::Exception,
+            None => EventResult::Success,
+        };
+        self.node.metrics.event_ended(is_alarm, result);
+        let error = error.map(|message| (InvocationStatus::Error, message));
+        self.recorder.end(event.record, error);
+
+        let mut events = self.events.lock();
+        if events.unanswered == DURABLE_RUNNING_EVENTS_MAX {
+            self.object.doorbell.notify_one();
+        }
+        events.unanswered -= 1;
+        events.lifetime.needed_at = Instant::now();
+        if is_alarm {
+            events.ended_alarm = None;
+        }
+        if events.unanswered == 0 && events.lifetime.is_stopping() {
+            self.object.attention.notify_one();
+        }
+    }
+}

@@ -1,0 +1,117 @@
+//! An object's alarm. It stays stored while its handler runs, so that it runs again after a failover.
+
+use orama_proto::Timestamp;
+
+use super::ObjectState;
+use super::overlay::Overlay;
+use crate::durable_objects::store::Alarm;
+
+/// As on Cloudflare.
+const RETRIES_MAX: u32 = 6;
+/// The delay doubles with each retry.
+const FIRST_RETRY_MS: i64 = 2000;
+
+/// One run of the alarm handler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct AlarmRun {
+    /// In milliseconds since 1970.
+    pub(crate) scheduled_time: i64,
+    pub(crate) retry_count: u32,
+    generation: u64,
+}
+
+/// What the end of a run has done to the alarm.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Ending {
+    /// The alarm was set or deleted during the run, and that write stays.
+    Replaced,
+    Done,
+    Retried,
+    Abandoned,
+}
+
+impl AlarmRun {
+    pub(super) fn begin(overlay: &Overlay, now: i64) -> Option<Self> {
+        let current = overlay.alarm();
+        let alarm = current.alarm.filter(|alarm| alarm.due <= now)?;
+        Some(Self {
+            scheduled_time: alarm.time,
+            retry_count: alarm.attempts,
+            generation: current.generation,
+        })
+    }
+
+    pub(super) fn end(self, overlay: &mut Overlay, succeeded: bool, now: i64) -> Ending {
+        if overlay.alarm().generation != self.generation {
+            return Ending::Replaced;
+        }
+        if succeeded || self.retry_count >= RETRIES_MAX {
+            overlay.write_alarm(None);
+            return if succeeded {
+                Ending::Done
+            } else {
+                Ending::Abandoned
+            };
+        }
+        overlay.write_alarm(Some(Alarm {
+            time: self.scheduled_time,
+            due: now.saturating_add(FIRST_RETRY_MS << self.retry_count),
+            attempts: self.retry_count + 1,
+        }));
+        Ending::Retried
+    }
+}
+
+impl ObjectState {
+    /// Starts a run, if an alarm is due at `now` (in milliseconds since 1970) and none is running.
+    pub(crate) fn begin_alarm(&self, now: i64) -> Option<AlarmRun> {
+        let mut inner = self.lock_intact().ok()?;
+        if inner.running_alarm.is_some() {
+            return None;
+        }
+        let run = AlarmRun::begin(&inner.turns.overlay, now)?;
+        inner.running_alarm = Some(run.generation);
+        Some(run)
+    }
+
+    /// Deletes the alarm or schedules its retry, as a part of the open turn. After a trap, discard the turn first.
+    pub(crate) fn end_alarm(&self, run: AlarmRun, succeeded: bool) {
+        let now = i64::try_from(Timestamp::now().0 / 1000).unwrap_or(i64::MAX);
+        let mut inner = self.inner.lock();
+        inner.running_alarm = None;
+        let ending = run.end(&mut inner.turns.overlay, succeeded, now);
+        let next = inner.turns.overlay.alarm().alarm;
+        drop(inner);
+        match (ending, next) {
+            (Ending::Abandoned, _) => self.metrics.abandoned_alarms.inc(),
+            // It may have become due during the run, when it could not start.
+            (Ending::Replaced, Some(next)) => self.lease.note_alarm(next.due),
+            _ => {}
+        }
+    }
+
+    /// The time of the alarm. An alarm whose handler is running is no longer set.
+    pub(super) fn alarm_time(&self) -> Option<i64> {
+        let inner = self.inner.lock();
+        let current = inner.turns.overlay.alarm();
+        let is_running = inner.running_alarm == Some(current.generation);
+        current
+            .alarm
+            .filter(|_| !is_running)
+            .map(|alarm| alarm.time)
+    }
+
+    pub(super) fn set_alarm(&self, time: Option<i64>) {
+        let alarm = time.map(|time| Alarm {
+            time,
+            due: time,
+            attempts: 0,
+        });
+        let mut inner = self.inner.lock();
+        let overlay = &mut inner.turns.overlay;
+        // The same time is written again, so that the end of a running handler does not delete it.
+        if alarm.is_some() || overlay.alarm().alarm.is_some() {
+            overlay.write_alarm(alarm);
+        }
+    }
+}

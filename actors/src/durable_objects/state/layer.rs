@@ -1,0 +1,104 @@
+//! The writes of one turn, or of several that were merged.
+
+use bytes::Bytes;
+
+use crate::durable_objects::store::{Alarm, Changes};
+
+/// The memory of an entry besides its key and value.
+const ENTRY_OVERHEAD: usize = 64;
+
+/// A value, or `None` for a key or page that was deleted.
+pub(super) type Written = Option<Bytes>;
+
+pub(super) fn key_cost(key: &[u8], value: Option<&Bytes>) -> usize {
+    key.len() + page_cost(value)
+}
+
+pub(super) fn page_cost(page: Option<&Bytes>) -> usize {
+    ENTRY_OVERHEAD + page.map_or(0, Bytes::len)
+}
+
+/// An object's alarm, and the write that set or deleted it. Two writes may set the same time.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct AlarmVersion {
+    pub(super) alarm: Option<Alarm>,
+    pub(super) generation: u64,
+}
+
+#[derive(Default)]
+pub(super) struct Layer {
+    changes: Changes,
+    alarm_generation: u64,
+    bytes: usize,
+}
+
+impl Layer {
+    /// A layer that hides all keys and pages below it.
+    pub(super) fn cleared() -> Self {
+        let mut layer = Self::default();
+        layer.changes.clear = true;
+        layer
+    }
+
+    pub(super) fn changes(&self) -> &Changes {
+        &self.changes
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.bytes == 0 && !self.changes.clear && self.changes.alarm.is_none()
+    }
+
+    pub(super) fn alarm(&self) -> Option<AlarmVersion> {
+        self.changes.alarm.map(|alarm| AlarmVersion {
+            alarm,
+            generation: self.alarm_generation,
+        })
+    }
+
+    /// With `None`, the layer leaves the alarm as it is.
+    pub(super) fn set_alarm(&mut self, version: Option<AlarmVersion>) {
+        self.changes.alarm = version.map(|version| version.alarm);
+        self.alarm_generation = version.map_or(0, |version| version.generation);
+    }
+
+    /// Returns the entry that the layer had for the key.
+    pub(super) fn set_key(&mut self, key: &Bytes, value: Written) -> Option<Written> {
+        self.bytes += key_cost(key, value.as_ref());
+        let previous = self.changes.keys.insert(key.clone(), value)?;
+        self.bytes -= key_cost(key, previous.as_ref());
+        Some(previous)
+    }
+
+    /// Removes the key's entry, so that the layers below show through.
+    pub(super) fn forget_key(&mut self, key: &Bytes) {
+        if let Some(previous) = self.changes.keys.remove(key) {
+            self.bytes -= key_cost(key, previous.as_ref());
+        }
+    }
+
+    pub(super) fn set_page(&mut self, number: u32, page: Written) {
+        self.bytes += page_cost(page.as_ref());
+        if let Some(previous) = self.changes.pages.insert(number, page) {
+            self.bytes -= page_cost(previous.as_ref());
+        }
+    }
+
+    /// Applies a later layer. A layer that clears also writes the alarm.
+    pub(super) fn merge(&mut self, later: Self) {
+        if later.changes.clear || self.is_empty() {
+            *self = later;
+            return;
+        }
+        self.set_alarm(later.alarm().or(self.alarm()));
+        for (key, value) in later.changes.keys {
+            self.set_key(&key, value);
+        }
+        for (number, page) in later.changes.pages {
+            self.set_page(number, page);
+        }
+    }
+}

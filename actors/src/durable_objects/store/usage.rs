@@ -1,0 +1,116 @@
+//! How much of its database a namespace's objects use, and how much more they may write.
+
+use std::time::{Duration, Instant};
+
+use orama_proto::limits::DURABLE_SHARE_PERCENT;
+use orama_proto::sql::{DatabaseId, SqlError};
+use serde::Deserialize;
+
+use super::{Store, local, number};
+use crate::database::PAGE_BYTES;
+use crate::database::tables::{platform_query, read_rows};
+
+pub(super) const OBJECT_BYTES: &str = "SELECT bytes AS number FROM _orama_actor_usage WHERE id = 1";
+
+/// How long the measured size of a database is reused.
+const MEASUREMENT_TTL: Duration = Duration::from_secs(1);
+/// How long the measurement of an idle database stays in memory.
+const MEASUREMENT_KEPT: Duration = Duration::from_secs(60);
+/// Objects stop growing this fraction of the size limit before the database is full. The rest takes the turns that
+/// were already accepted, and their staged rows.
+const MARGIN_DIVISOR: u64 = 16;
+
+/// The space that a namespace's database uses.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Usage {
+    /// The size of all objects, including an estimate of their rows' overhead.
+    pub(crate) bytes: u64,
+    /// The size of everything else, such as the tenant's tables. It may be a second old.
+    pub(crate) other_bytes: u64,
+}
+
+impl Usage {
+    fn room(self, limit: u64) -> u64 {
+        let share = limit / 100 * DURABLE_SHARE_PERCENT;
+        let unused = (limit - limit / MARGIN_DIVISOR).saturating_sub(self.other_bytes);
+        share.min(unused).saturating_sub(self.bytes)
+    }
+}
+
+pub(super) struct Measurement {
+    at: Instant,
+    other_bytes: u64,
+}
+
+#[derive(Deserialize)]
+struct Pages {
+    #[serde(alias = "page_count", alias = "freelist_count")]
+    count: u64,
+}
+
+impl Store {
+    /// The bytes by which the objects may still grow.
+    pub(crate) fn room(&self, database: &DatabaseId, usage: Usage) -> u64 {
+        usage.room(self.0.sql.max_bytes_of(&database.namespace))
+    }
+
+    /// Whether the objects have used up their share, or the database is nearly at its size limit.
+    pub(crate) fn is_full(&self, database: &DatabaseId, usage: Usage) -> bool {
+        self.room(database, usage) == 0
+    }
+
+    /// Completes the size of the objects with that of the rest of the database.
+    pub(super) async fn usage(&self, database: &DatabaseId, bytes: u64) -> Usage {
+        let (mut other_bytes, must_measure) = self.last_measurement(database);
+        // A failure must not fail the caller's commit, which is already durable.
+        if must_measure && let Ok(measured) = self.measure(database).await {
+            other_bytes = measured;
+            let at = Instant::now();
+            let mut sizes = self.0.sizes.lock();
+            sizes.insert(database.clone(), Measurement { at, other_bytes });
+        }
+        Usage { bytes, other_bytes }
+    }
+
+    /// Also returns whether the caller should measure again. Concurrent callers reuse the old value meanwhile.
+    fn last_measurement(&self, database: &DatabaseId) -> (u64, bool) {
+        let mut sizes = self.0.sizes.lock();
+        let Some(last) = sizes.get_mut(database) else {
+            sizes.retain(|_, other| other.at.elapsed() < MEASUREMENT_KEPT);
+            return (0, true);
+        };
+        let is_outdated = last.at.elapsed() >= MEASUREMENT_TTL;
+        if is_outdated {
+            last.at = Instant::now();
+        }
+        (last.other_bytes, is_outdated)
+    }
+
+    async fn measure(&self, database: &DatabaseId) -> Result<u64, SqlError> {
+        let queries = ["PRAGMA page_count", "PRAGMA freelist_count", OBJECT_BYTES];
+        let queries = queries.map(|sql| platform_query(sql, Vec::new()));
+        let [total, free, objects] = self.snapshot(database, queries, local(0)).await?;
+        let bytes = |pages: Vec<Pages>| pages.first().map_or(0, |it| it.count * PAGE_BYTES);
+        let used = bytes(read_rows(&total)?).saturating_sub(bytes(read_rows(&free)?));
+        Ok(used.saturating_sub(number(&objects)?))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn room_is_limited_by_the_share_and_by_the_rest_of_the_database() {
+        for (bytes, other_bytes, room) in [
+            (0, 0, 1200),
+            (1100, 100, 100),
+            (1300, 0, 0),
+            (100, 1000, 400),
+            (0, 1500, 0),
+            (0, 9000, 0),
+        ] {
+            assert_eq!(Usage { bytes, other_bytes }.room(1600), room);
+        }
+    }
+}

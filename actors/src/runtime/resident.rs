@@ -1,0 +1,107 @@
+//! A command that stays for many events: the instance of a Durable Object.
+//!
+//! Its timeout limits only the time between two rests. It rests while it waits in `poll_oneoff`, and when it takes an
+//! event.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use orama_proto::RequestId;
+use orama_proto::invocation::{LogLevel, LogLine, Trigger};
+use wasmtime::Store;
+
+use super::call::{Call, Outcome};
+use super::failure::Failure;
+use super::guest::{Guest, Stdout};
+use super::output::LineStream;
+use super::prepared::PreparedModule;
+use super::{Runtime, extensible, run, warm_memory};
+
+/// The distance of a suspended deadline.
+const SUSPENDED_FOR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+
+/// An instance that its owner runs, and may stop at any time.
+pub(crate) struct Resident {
+    runtime: Runtime,
+    module: Arc<PreparedModule>,
+    store: Store<Guest>,
+    failure: Option<Failure>,
+}
+
+impl Runtime {
+    /// Prepares an instance for a call with [`Trigger::Object`].
+    pub(crate) fn resident(&self, module: &Arc<PreparedModule>, call: Call) -> Resident {
+        let snapshot = self.snapshot_for(module, &call.function);
+        let module = snapshot.unwrap_or_else(|| Arc::clone(module));
+        let mut store = run::store(&module, call);
+        let guest = store.data_mut();
+        guest.stdout = Stdout::Log(LineStream::new(LogLevel::Info));
+        guest.lane.make_resident(&guest.function.namespace);
+        Resident {
+            runtime: self.clone(),
+            module,
+            store,
+            failure: None,
+        }
+    }
+}
+
+impl Resident {
+    pub(crate) fn guest(&mut self) -> &mut Guest {
+        self.store.data_mut()
+    }
+
+    /// Runs the guest until it exits or fails. Dropping the future stops it. Call it only once.
+    pub(crate) async fn run(&mut self) {
+        let _running = self.runtime.inner.ticker.enter();
+        self.runtime.inner.idle.make_room();
+        let deadline = self.store.data_mut().extend();
+        let command = async {
+            let start = run::entry_point(&self.module, &mut self.store).await?;
+            run::call(&start, &mut self.store, ()).await
+        };
+        let result = extensible::until(&deadline, command).await;
+        self.failure = result.unwrap_or(Err(Failure::Timeout)).err();
+    }
+
+    /// Cancels the guest's operations and frees its instance. The outcome has the log lines that were not taken.
+    pub(crate) fn finish(mut self) -> Outcome {
+        let result = self.failure.take().map_or(Ok(None), Err);
+        let outcome = run::finish(self.store.data_mut(), result);
+        if run::lacked_instance(&outcome) {
+            self.runtime.inner.metrics.rejected.inc();
+        }
+        warm_memory::release_pages(&mut self.store);
+        outcome
+    }
+}
+
+impl Guest {
+    /// Stops the clock of an object that is about to wait. Does nothing for other guests.
+    pub(crate) fn suspend_deadline(&mut self) {
+        if self.trigger == Trigger::Object {
+            self.move_deadline(Instant::now() + SUSPENDED_FOR);
+        }
+    }
+
+    /// Gives an object its whole timeout again. Does nothing for other guests.
+    pub(crate) fn renew_deadline(&mut self) {
+        if self.trigger == Trigger::Object {
+            self.move_deadline(Instant::now() + self.deadline.after);
+        }
+    }
+
+    /// Starts an object's next event. Whatever the guest calls or publishes from now on belongs to that request.
+    pub(crate) fn begin_event(&mut self, request_id: RequestId) {
+        self.request_id = request_id;
+        self.account.hit_limit = false;
+        self.restarts_read_session = true;
+        self.renew_deadline();
+    }
+
+    /// Takes the log lines and the number of dropped ones, which resets the log's limits.
+    pub(crate) fn take_log(&mut self) -> (Vec<LogLine>, u64) {
+        let log = std::mem::take(&mut self.log);
+        (log.lines, log.dropped)
+    }
+}

@@ -1,0 +1,110 @@
+//! `/v1/durable-objects/*`: lists, reads, exports and deletes Durable Objects.
+
+use actix_web::HttpResponse;
+use actix_web::body::SizedStream;
+use actix_web::http::StatusCode;
+use actix_web::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
+use futures::stream;
+use orama_actors::durable_objects::admin::{ClassName, ObjectAddress, ObjectAdmin};
+use orama_actors::reports::audit::AuditScope;
+use orama_proto::ApiError;
+use orama_proto::durable_objects::{ObjectId, ObjectKey};
+
+use super::admin::message;
+use super::logs::reject_unknown_parameters;
+use super::{Api, HttpResult};
+use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::pipeline::Call;
+use crate::gateway::{download, respond};
+
+fn class_name(call: &Call) -> Result<ClassName, ApiError> {
+    Ok(ClassName {
+        function: FunctionRef::without_version(call.capture(0))?,
+        class: call.capture(1).to_owned(),
+    })
+}
+
+fn id_parameter(query: &str, name: &str) -> Result<Option<ObjectId>, ApiError> {
+    let id = path::query(query, name)?.map(|text| text.parse::<ObjectId>());
+    id.transpose()
+        .map_err(|_| ApiError::validation(format!("{name} must be 64 hexadecimal digits")))
+}
+
+/// Finds the object that a request addresses. The audit log gets its id, because a name may be personal data.
+async fn find_object(admin: &ObjectAdmin<'_>, call: &Call) -> Result<ObjectKey, ApiError> {
+    let query = call.request.query_string();
+    let address = match (id_parameter(query, "id")?, path::query(query, "name")?) {
+        (Some(id), None) => ObjectAddress::Id(id),
+        (None, Some(name)) => ObjectAddress::Name(name.into_owned()),
+        _ => return Err(ApiError::validation("give either id or name")),
+    };
+    let key = admin.find(&class_name(call)?, &address).await?;
+    AuditScope::describe(|record| record.detail("object", key.id));
+    Ok(key)
+}
+
+impl Api {
+    async fn object_admin(&self, call: &Call) -> Result<ObjectAdmin<'_>, ApiError> {
+        let objects = self.platform.durable_objects();
+        ObjectAdmin::open(objects, self.platform.meta(), call.namespace()?).await
+    }
+
+    pub(super) async fn durable_classes(&self, call: &Call) -> HttpResult {
+        let admin = self.object_admin(call).await?;
+        respond::ok(&admin.classes().await?)
+    }
+
+    pub(super) async fn delete_durable_class(&self, call: &Call) -> HttpResult {
+        let query = call.request.query_string();
+        // A request that names an object must not delete all of them.
+        reject_unknown_parameters(query, &["confirm"])?;
+        let name = class_name(call)?;
+        let is_confirmed = path::query(query, "confirm")?.is_some_and(|it| it == name.class);
+        let admin = self.object_admin(call).await?;
+        admin.delete_class(&name, is_confirmed).await?;
+        message("Class deleted")
+    }
+
+    pub(super) async fn durable_objects(&self, call: &Call) -> HttpResult {
+        let query = call.request.query_string();
+        let after = id_parameter(query, "after")?;
+        let limit = path::number(query, "limit")?;
+        let admin = self.object_admin(call).await?;
+        respond::ok(&admin.list(&class_name(call)?, after, limit).await?)
+    }
+
+    pub(super) async fn delete_durable_object(&self, call: &Call) -> HttpResult {
+        // Otherwise a request that names a key would delete the whole object.
+        reject_unknown_parameters(call.request.query_string(), &["id", "name"])?;
+        let admin = self.object_admin(call).await?;
+        let key = find_object(&admin, call).await?;
+        respond::ok(&admin.delete(key).await?)
+    }
+
+    pub(super) async fn durable_object_keys(&self, call: &Call) -> HttpResult {
+        let query = call.request.query_string();
+        let prefix = path::query(query, "prefix")?.unwrap_or_default();
+        let after = path::query(query, "after")?;
+        let limit = path::number(query, "limit")?;
+        let admin = self.object_admin(call).await?;
+        let key = find_object(&admin, call).await?;
+        respond::ok(&admin.keys(key, &prefix, after.as_deref(), limit).await?)
+    }
+
+    pub(super) async fn export_durable_object(&self, call: &Call) -> HttpResult {
+        let admin = self.object_admin(call).await?;
+        let key = find_object(&admin, call).await?;
+        let export = admin.export(key).await?;
+        let bytes = export.bytes();
+        let chunks = stream::try_unfold(export, |mut export| async move {
+            let chunk = export.next_chunk().await?;
+            Ok::<_, ApiError>(chunk.map(|chunk| (chunk, export)))
+        });
+        let body = SizedStream::new(bytes, chunks);
+        let mut response = HttpResponse::with_body(StatusCode::OK, body).map_into_boxed_body();
+        download::set(&mut response, CONTENT_TYPE, "application/vnd.sqlite3");
+        let file = format!("attachment; filename=\"{}.db\"", key.id);
+        download::set(&mut response, CONTENT_DISPOSITION, &file);
+        Ok(response)
+    }
+}

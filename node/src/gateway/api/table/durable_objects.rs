@@ -1,0 +1,43 @@
+//! Routes for managing Durable Objects.
+
+use orama_proto::api::Message;
+use orama_proto::api::durable_objects::{
+    DurableClassList, DurableKeyPage, DurableObjectDeleted, DurableObjectPage,
+};
+
+use super::*;
+use crate::gateway::routes::Parameter;
+
+const ID: Parameter = query("id", "The object's id. Give either `id` or `name`.");
+const NAME: Parameter = query("name", "The name from which the object's id is derived.");
+const PAGE_SIZE: Parameter = query("limit", "The size of a page, 1 to 1,000. Default: 100.");
+
+#[rustfmt::skip]
+pub(super) const ROUTES: &[Route] = &[
+    on(GET, "/v1/durable-objects/classes", READ, Audit::Read, LimitClass::Sql)
+        .calls("ListDurableClasses", handler!(|api, call| api.durable_classes(&call).await))
+        .returns("Lists the Durable Object classes of the namespace, with the number and size of their objects.", &[(200, json::<DurableClassList>)]),
+    on(DELETE, "/v1/durable-objects/classes/{function}/{class}", Owner, Audit::Request("durable_object.delete_class"), LimitClass::Standard)
+        .calls("DeleteDurableClass", handler!(|api, call| api.delete_durable_class(&call).await))
+        .with(&[query("confirm", "Required: the class's name again.")])
+        .returns("Permanently deletes a class with all its objects. Returns 409 while its function declares it.", &[(200, json::<Message>)]),
+    on(GET, "/v1/durable-objects/classes/{function}/{class}/objects", READ, Audit::Read, LimitClass::Sql)
+        .calls("ListDurableObjects", handler!(|api, call| api.durable_objects(&call).await))
+        .with(&[PAGE_SIZE, NEXT_PAGE])
+        .returns("Lists the objects of a class that have stored data or an alarm.", &[(200, json::<DurableObjectPage>)]),
+    on(DELETE, "/v1/durable-objects/classes/{function}/{class}/object", Owner, Audit::Request("durable_object.delete"), LimitClass::Standard)
+        .calls("DeleteDurableObject", handler!(|api, call| api.delete_durable_object(&call).await))
+        .with(&[ID, NAME])
+        .returns("Resets an object, and permanently deletes its keys, SQL database and alarm.", &[(200, json::<DurableObjectDeleted>)]),
+    on(GET, "/v1/durable-objects/classes/{function}/{class}/object/keys", READ, Audit::Read, LimitClass::Sql)
+        .calls("ListDurableObjectKeys", handler!(|api, call| api.durable_object_keys(&call).await))
+        .with(&[ID, NAME, query("prefix", "Only keys that start with this text."), PAGE_SIZE, NEXT_PAGE])
+        .returns("Reads the key-value storage of an object.", &[(200, json::<DurableKeyPage>)]),
+    on(GET, "/v1/durable-objects/classes/{function}/{class}/object/export", READ, Audit::Request("durable_object.export"), LimitClass::Sql)
+        .calls("ExportDurableObject", handler!(|api, call| api.export_durable_object(&call).await))
+        .with(&[ID, NAME])
+        .returns(
+            "Downloads the SQL database of an object as an SQLite file, which does not include its keys. From 4 MiB, the response may be cut off if the object writes meanwhile.",
+            &[(200, database)],
+        ),
+];

@@ -1,0 +1,3 @@
+// Durable Objects: what the generated declared.js imports.
+export { runObject } from "./instance.js";
+export { durableObjects } from "./namespace.js";

@@ -1,0 +1,83 @@
+// Nested transactions over all of an object's storage. The host rolls back keys and the alarm, and SQLite its pages.
+import { host, sqlite } from "orama:native";
+
+/** The operations of `durable_transaction`. */
+const [BEGIN_SYNC, BEGIN_ASYNC, COMMIT, ROLL_BACK] = [0, 1, 2, 3];
+
+export class Transactions {
+  /** How many are open. */
+  depth = 0;
+  /** How many of them SQLite has begun. It joins on first use, so that an object without SQL never opens it. */
+  #sqlDepth = 0;
+  #abort;
+
+  /** @param {(error: unknown) => never} abort Resets the object, and discards its unconfirmed writes. */
+  constructor(abort) {
+    this.#abort = abort;
+  }
+
+  /** @param {"sync" | "async"} kind */
+  begin(kind) {
+    host.durable_transaction(kind === "sync" ? BEGIN_SYNC : BEGIN_ASYNC);
+    this.depth++;
+  }
+
+  /** If this throws, for example for a deferred foreign key, the transaction has been rolled back. */
+  commit() {
+    if (this.#sqlDepth === this.depth) {
+      try {
+        sqlite.run(this.depth === 1 ? "COMMIT" : "RELEASE nested");
+      } catch (error) {
+        if (sqlite.isDamaged()) this.#abort(error);
+        this.rollBack();
+        throw error;
+      }
+      this.#sqlDepth--;
+    }
+    host.durable_transaction(COMMIT);
+    this.depth--;
+  }
+
+  rollBack() {
+    if (this.#sqlDepth === this.depth) {
+      try {
+        if (this.depth > 1) sqlite.run("ROLLBACK TO nested; RELEASE nested");
+        // After most failures of a commit, SQLite has rolled back already.
+        else if (sqlite.inTransaction()) sqlite.run("ROLLBACK");
+      } catch (error) {
+        this.#abort(error);
+      }
+      this.#sqlDepth--;
+    }
+    host.durable_transaction(ROLL_BACK);
+    this.depth--;
+  }
+
+  /** Runs the callback in a transaction, which is rolled back if it throws. */
+  runSync(callback) {
+    this.begin("sync");
+    let result;
+    try {
+      result = callback();
+    } catch (error) {
+      this.rollBack();
+      throw error;
+    }
+    this.commit();
+    return result;
+  }
+
+  /** Opens the database, and makes it a part of the open transactions. */
+  prepareForSql() {
+    sqlite.open();
+    for (; this.#sqlDepth < this.depth; this.#sqlDepth++) sqlite.run(this.#sqlDepth ? "SAVEPOINT nested" : "BEGIN");
+  }
+
+  /**
+   * Aborts the object after an error of SQL that a script must not catch and continue from: the database is damaged,
+   * or SQLite has rolled back a transaction whose later statements would then commit on their own.
+   */
+  abortIfCritical(error) {
+    if (sqlite.isDamaged() || (this.#sqlDepth > 0 && !sqlite.inTransaction())) this.#abort(error);
+  }
+}
