@@ -6,6 +6,7 @@
 //! - [`Orama`]: the CLI in an isolated home directory.
 //! - [`documented`]: runs the commands in the documentation.
 //! - [`sql`]: a database client, SQL workloads, and replica comparison.
+//! - [`durable_objects`]: a client and a checked workload for counters and ledgers.
 //! - [`Acknowledged`]: stores data of every kind in a namespace, and verifies it later.
 //! - [`disk_faults`]: I/O errors in chosen directories of a node.
 //! - [`Subscriber`]: a WebSocket that subscribes to a topic.
@@ -28,6 +29,7 @@ pub mod collector;
 pub mod console;
 pub mod disk_faults;
 pub mod documented;
+pub mod durable_objects;
 pub mod gate;
 pub mod guests;
 pub mod history;

@@ -11,6 +11,7 @@ mod latency;
 mod lifecycle;
 mod load;
 mod network;
+mod outage;
 mod registers;
 mod status;
 
@@ -20,6 +21,7 @@ pub use faults::Flapping;
 pub use latency::Latency;
 pub use load::{Invocations, Outcomes};
 pub use network::{Net, free_port, in_private_network};
+pub use outage::Outage;
 pub use registers::{Registers, final_reads};
 pub use status::Convergence;
 

@@ -4,6 +4,8 @@
 //! CI injects each fault once, which takes about a minute. `tests/chaos` runs for ten minutes or more, with several
 //! seeds. `ORAMA_CHAOS_SECS` sets the length of one run, and `ORAMA_TEST_SEED` replays it.
 
+mod durable_objects;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};

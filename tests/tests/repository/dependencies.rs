@@ -124,9 +124,10 @@ const ACTORS: &str = "
     sockets: budget admission cache database errors hostfn instrumentation runtime
     auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets storage
     events: admission database errors hostfn instrumentation invoke metadata runtime
+    durable_objects: admission budget database errors hostfn instrumentation invoke keyed_semaphore metadata runtime
     reports: database instrumentation invoke metadata storage
-    admin: admission auth database errors instrumentation invoke metadata reports runtime secrets storage
-    deploy: auth errors events invoke keyed_semaphore metadata runtime secrets
+    admin: admission auth database durable_objects errors instrumentation invoke metadata reports runtime secrets storage
+    deploy: auth database durable_objects errors events invoke keyed_semaphore metadata runtime secrets
     platform: *";
 
 const EVENTS: &str = "

@@ -4,6 +4,7 @@ mod assets;
 mod cache_scopes;
 mod caches;
 mod declarations;
+mod durable_objects;
 mod frameworks;
 mod kv_and_r2;
 mod migrations;

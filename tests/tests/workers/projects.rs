@@ -40,7 +40,7 @@ version_metadata.binding = "VERSION"
 d1_databases = [{ binding = "DATA", database_name = "shop", migrations_dir = "schema" }]
 ai.binding = "AI"
 future_things = [{ binding = "THING" }]
-durable_objects.bindings = [{ name = "ROOM", class_name = "Room" }]
+durable_objects.bindings = [{ name = "ROOM", class_name = "Room", script_name = "absent" }]
 "#;
 const SHOP_WORKER: &str = r#"import { env } from "cloudflare:workers";
 const early: string = env.KEY;

@@ -21,8 +21,11 @@ const { ORAMA_TEST_SEED = "1", ORAMA_TEST_ROUNDS = "1" } = process.env;
 const here = fileURLToPath(new URL(".", import.meta.url));
 const packages = join(here, "../../../../.build/npm/node_modules");
 const require = createRequire(packages);
+/** These areas run only if they are named, because a project with Durable Objects gets another engine. */
+const isDurable = (area) => area.startsWith("durable_");
 const allAreas = readdirSync(join(here, "cases")).map((file) => parse(file).name);
-const chosen = (filters.length > 0 ? filters : allAreas).map((filter) => filter.split(":"));
+const defaultAreas = allAreas.filter((area) => !isDurable(area));
+const chosen = (filters.length > 0 ? filters : defaultAreas).map((filter) => filter.split(":"));
 
 /** Writes the project with the chosen areas, and returns its configuration. @param {string} dir */
 function writeProject(dir) {
@@ -30,7 +33,9 @@ function writeProject(dir) {
   const config = JSON.parse(readFileSync(join(here, "wrangler.json"), "utf8"));
   for (const section of ["assets", "queues"]) if (!areas.includes(section)) delete config[section];
   const imports = areas.map((area) => `import * as ${area} from "./cases/${area}.js";\n`).join("");
-  const entry = `${imports}import { workerOf } from "./worker.js";\nexport default workerOf({ ${areas} });`;
+  let entry = `${imports}import { workerOf } from "./worker.js";\nexport default workerOf({ ${areas} });`;
+  if (areas.some(isDurable)) entry += `\nexport { Plain, Probe } from "./durable-objects.js";`;
+  else for (const section of ["durable_objects", "migrations"]) delete config[section];
   cpSync(here, dir, { recursive: true });
   symlinkSync(packages, join(dir, "node_modules"));
   writeFileSync(join(dir, config.main), entry);
@@ -55,9 +60,15 @@ function startMiniflare(dir, config) {
     modulesRoot: dir,
     modulesRules: [{ type: "ESModule", include: ["**/*.js"] }],
     compatibilityDate: config.compatibility_date,
+    // Errors that cross an RPC call keep their own fields.
+    compatibilityFlags: config.durable_objects ? ["enhanced_error_serialization"] : [],
     kvNamespaces: byBinding(config.kv_namespaces, "id"),
     r2Buckets: byBinding(config.r2_buckets, "bucket_name"),
     d1Databases: byBinding(config.d1_databases, "database_id"),
+    durableObjects: Object.fromEntries(
+      config.durable_objects?.bindings.map((item) => [item.name, { className: item.class_name, useSQLite: true }]) ??
+        [],
+    ),
     queueProducers: byBinding(config.queues?.producers ?? [], "queue"),
     queueConsumers: Object.fromEntries(config.queues?.consumers.map((item) => [item.queue, consumer(item)]) ?? []),
     assets: config.assets && {

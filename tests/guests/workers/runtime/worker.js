@@ -41,7 +41,7 @@ const cases = (request) => [
   [() => WebAssembly.instantiate(font), "Rust or Go function"],
   [() => import("./absent.wasm"), "Rust or Go function"],
   [() => new EmailMessage(), "HTTP API"],
-  [() => new DurableObject(), "use the database"],
+  [() => typeof DurableObject, "function"],
   [() => new NonRetryableError("no"), "NonRetryableError: no"],
   [() => crypto.subtle.generateKey({ name: "RSA-OAEP" }, true, ["encrypt"]), "use ECDH"],
   [() => new Intl.DurationFormat("en", { style: request.method }), ": Intl.DurationFormat is not a function"],

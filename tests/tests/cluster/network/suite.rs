@@ -3,14 +3,19 @@
 //!
 //! These tests measure time, so each runs alone.
 
+mod durable_objects;
+
 use std::ops::Range;
 
 use orama_tests::clock::Clock;
 use orama_tests::cluster::{Latency, Net, in_private_network};
+use orama_tests::durable_objects::{self as objects, WorkloadOptions};
+use orama_tests::{Rng, seed};
 use tokio::time::{sleep, sleep_until};
 
 use super::workload::{Call, Kind, Workload};
 use super::*;
+use durable_objects::FAILOVER_MAX;
 
 const ZONES: [&str; 5] = ["north", "north", "south", "south", "west"];
 const WORKER: usize = 5;
@@ -26,6 +31,7 @@ fn secs(seconds: u64) -> Duration {
 struct Trial {
     // Declared before `cluster`, so that the clients are dropped first.
     load: Workload,
+    objects: objects::Workload,
     cluster: Cluster,
     shop: Tenant,
     key: CreateKeyResponse,
@@ -50,6 +56,19 @@ fn median(calls: &[Call], kind: Kind) -> Duration {
     *times
         .get(times.len() / 2)
         .unwrap_or_else(|| panic!("no {kind:?} call was recorded"))
+}
+
+/// A light load of Durable Objects through every node.
+async fn start_objects(cluster: &Cluster, shop: &Tenant) -> objects::Workload {
+    objects::deploy(shop, 1).await;
+    let tenants = ALL.map(|node| cluster.node(node).client_for(shop));
+    let options = WorkloadOptions {
+        clients_per_node: 1,
+        pause: Duration::from_millis(400),
+        timeout: FAILOVER_MAX,
+        aborts: false,
+    };
+    objects::Workload::start(tenants.to_vec(), options, &mut Rng::new(seed()))
 }
 
 impl Trial {
@@ -94,6 +113,7 @@ impl Trial {
             .into_iter()
             .find(is_voter)
             .expect("a voter in each zone");
+        let objects = start_objects(&cluster, &shop).await;
         let load = Workload::start(&cluster, &shop).await;
         sleep(secs(5)).await;
         cluster.make_leader(0, 0, 0).await;
@@ -121,6 +141,7 @@ impl Trial {
             cluster,
             shop,
             load,
+            objects,
             key,
             clock,
             follower,
@@ -160,6 +181,18 @@ impl Trial {
         self.cluster.heal();
         self.load.stop().await;
         self.load.verify().await;
+        self.objects.finish().await;
+    }
+
+    /// Asserts that every call to a Durable Object through these nodes succeeded, once the time for a failover had
+    /// passed.
+    fn assert_objects_available(&self, nodes: &[usize], fault: Range<Instant>) {
+        let period = fault.start + FAILOVER_MAX..fault.end;
+        let mut calls = self.objects.calls();
+        calls.retain(|call| nodes.contains(&call.node) && period.contains(&call.began));
+        assert!(calls.len() > 50, "only {} calls", calls.len());
+        calls.retain(|call| call.error.is_some());
+        assert!(calls.is_empty(), "{calls:#?}");
     }
 
     /// Asserts that every call through these nodes succeeded, with a median latency of at most three times the baseline
@@ -268,6 +301,7 @@ fn cluster_stays_available_when_a_zone_is_lost() {
         let end = trial.wait_out(began).await;
         trial.finish().await;
         trial.assert_available(&connected, began + secs(5)..end, LATENCY_MARGIN);
+        trial.assert_objects_available(&connected, began..end);
         trial.assert_rejected(&[0, 1], began + secs(5)..end - secs(1));
     });
 }
@@ -293,6 +327,7 @@ fn cluster_stays_available_when_links_to_the_leader_are_cut() {
         let end = trial.wait_out(began).await;
         assert_eq!(trial.cluster.status(0).await.workers.len(), 1);
         trial.finish().await;
+        trial.assert_objects_available(&ALL, began..end);
         trial.assert_available(&ALL, began + secs(5)..end, LATENCY_MARGIN);
     });
 }
@@ -315,6 +350,7 @@ fn cluster_stays_available_when_a_member_and_a_worker_are_isolated() {
         let end = trial.wait_out(began).await;
         trial.finish().await;
         trial.assert_available(&connected, began + secs(5)..end, LATENCY_MARGIN);
+        trial.assert_objects_available(&connected, began..end);
         trial.assert_rejected(&[0, WORKER], began + secs(5)..end - secs(1));
     });
 }

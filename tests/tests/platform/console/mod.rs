@@ -1,6 +1,7 @@
 //! The web console, in Chromium against real nodes.
 
 mod database;
+mod durable_objects;
 mod files_and_topics;
 mod functions;
 mod operator;

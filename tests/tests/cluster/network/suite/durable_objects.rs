@@ -1,0 +1,53 @@
+//! How long a Durable Object is unavailable after its owner is lost.
+
+use std::time::{Duration, Instant};
+
+use orama_tests::cluster::{Convergence, Options, in_private_network};
+use orama_tests::durable_objects::{Object, deploy};
+
+use crate::network::start_three_nodes;
+
+pub(super) const FAILOVER_MAX: Duration = Duration::from_secs(10);
+
+#[test]
+#[ignore = "measures time, so it must run alone; `./check --full` runs it"]
+fn object_fails_over_within_ten_seconds() {
+    in_private_network(async |net| {
+        let options = Options {
+            net,
+            ..Options::default()
+        };
+        let mut cluster = start_three_nodes(options).await;
+        let shop = cluster.node(0).tenant("shop").await;
+        deploy(&shop, 1).await;
+        let group = cluster.group_of(0, "shop").await;
+
+        // Each outage hits another node, which still owns shards.
+        for (owner, outage) in cluster.outages().into_iter().enumerate() {
+            let survivor = (owner + 1) % 3;
+            let prefix = format!("{outage:?}");
+            let counter = Object::counter_owned_by(cluster.node(owner), &shop, &prefix).await;
+            let counter = counter.via(cluster.node(survivor));
+            // In the worst case, the failover has to wait for elections.
+            for group in [0, group] {
+                cluster.make_leader(survivor, group, owner).await;
+            }
+            assert_eq!(counter.ok("increment").await, 1);
+
+            let began = Instant::now();
+            cluster.begin_outage(owner, outage);
+            let count = counter.retry("increment").await;
+            let took = began.elapsed();
+            println!("{outage:?}: the object was unavailable for {took:.1?}");
+            assert!(count.as_u64() >= Some(2), "{count}");
+            assert!(took <= FAILOVER_MAX, "{outage:?}: {took:?}");
+
+            cluster.end_outage(owner, outage).await;
+            let expected = Convergence {
+                members: 3,
+                voters: 3,
+            };
+            cluster.converged(expected).await;
+        }
+    });
+}
