@@ -7,6 +7,7 @@
 mod cache;
 mod cluster;
 mod cold_start;
+mod durable_objects;
 mod events;
 mod fetch;
 mod instructions;
@@ -46,7 +47,7 @@ type Benchmark = (
     fn() -> LocalBoxFuture<'static, anyhow::Result<String>>,
 );
 
-/// The benchmarks in `benches/RESULTS.md`, in order. Keep them under ten minutes in all.
+/// The benchmarks in `benches/RESULTS.md`, in order. Keep them under fifteen minutes in all.
 const PAGE: &[Benchmark] = &[
     ("shop", || Box::pin(shop::section())),
     ("pages", || Box::pin(pages::section())),
@@ -58,6 +59,15 @@ const PAGE: &[Benchmark] = &[
     ("storage", || Box::pin(storage::section())),
     ("events", || Box::pin(events::section())),
     ("workflows", || Box::pin(workflows::section())),
+    ("durable_objects/calls", || {
+        Box::pin(durable_objects::calls::section())
+    }),
+    ("durable_objects/commit", || {
+        Box::pin(durable_objects::commit::section())
+    }),
+    ("durable_objects/memory", || {
+        Box::pin(durable_objects::memory::section())
+    }),
     ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
     ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
 ];
