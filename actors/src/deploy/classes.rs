@@ -6,6 +6,7 @@
 use orama_cluster::meta::AuditScope;
 use orama_proto::command::MetaCommand;
 use orama_proto::durable_objects::{AppliedClassChanges, ClassMigrations, ClassRename};
+use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
 use orama_proto::sql::DatabaseId;
 use orama_proto::topology::Release;
@@ -129,11 +130,44 @@ impl Deployer {
         }
         let message = format!(
             "this deploy would permanently delete Durable Object classes with the storage and alarms of all their \
-             objects: {}. Nothing was changed. To confirm, deploy with `{}`",
+             objects: {}. Bindings of other Workers to these classes would fail. Nothing was changed. To confirm, \
+             deploy with `{}`",
             losses.join("; "),
             flags.join(" ")
         );
         Err(ApiError::new(ErrorCode::ConfirmationRequired, message))
+    }
+
+    /// Rejects a rollback to a version that declares a class which has been deleted.
+    pub(super) async fn check_classes_exist(
+        &self,
+        target: &FunctionVersion,
+    ) -> Result<(), ApiError> {
+        let namespace = &target.namespace;
+        let function = &target.name;
+        let current = self.meta.function(namespace, function, None);
+        let in_use = current.map(|it| it.spec.options.durable_objects.clone());
+        let in_use = in_use.unwrap_or_default();
+        for class in &target.spec.options.durable_objects {
+            // A declared class cannot be deleted, so most rollbacks work without the database.
+            if in_use.contains(class) {
+                continue;
+            }
+            let database = DatabaseId {
+                namespace: namespace.clone(),
+                created_at: self.meta.existing_namespace(namespace)?.created_at,
+            };
+            let found = self.objects.class_by_name(&database, function, class).await;
+            if found.map_err(|error| api_error(&error))?.is_none() {
+                let message = format!(
+                    "version {} of {function} declares the Durable Object class {class}, which was deleted with its \
+                     objects: deploy that version's source instead, which creates an empty class",
+                    target.version
+                );
+                return Err(ApiError::new(ErrorCode::Conflict, message));
+            }
+        }
+        Ok(())
     }
 
     /// Applies the updates that precede `command`, in one transaction for each function, and adds them to `applied`.

@@ -37,6 +37,7 @@ impl Deployer {
         if options.wrangler && options.site {
             self.check_site(namespace, name, None)?;
         }
+        self.check_classes_exist(&target).await?;
         let queue = self.events.queue();
         queue.check_consumers(namespace, name, &options.queue_consumers)?;
         let changes = options.origin.as_ref().map(|target_origin| {

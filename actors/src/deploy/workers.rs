@@ -51,8 +51,9 @@ impl Deployer {
             Some(site) if site != *name => Err(ApiError::new(
                 ErrorCode::Conflict,
                 format!(
-                    "{name} would replace function {site} as the site of namespace {namespace}; deploy it to a new \
-                     namespace (`orama namespace create NAME`), or delete {site} first"
+                    "{name} would replace function {site} as the site of namespace {namespace}. To deploy it beside \
+                     {site}, give it a function.yaml with the lines `wrangler: true` and `site: false`. Otherwise \
+                     deploy it to a new namespace (`orama namespace create NAME`), or delete {site} first"
                 ),
             )),
             _ => Ok(()),

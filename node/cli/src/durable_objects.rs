@@ -9,7 +9,6 @@ use orama_proto::api::durable_objects::{
 };
 use serde_json::json;
 
-use crate::backup::format_size;
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
@@ -17,9 +16,10 @@ use crate::new_file::{PartialFile, Target, sync_file};
 use crate::output::{last_used, printable};
 use crate::storage::TRANSFER_TIMEOUT;
 use crate::table::Table;
+use crate::usage::mebibytes;
 use crate::{App, prompt};
 
-const CLASSES_PATH: [&str; 2] = ["durable-objects", "classes"];
+pub const CLASSES_PATH: [&str; 2] = ["durable-objects", "classes"];
 const PAGE_SIZE: &str = "1000";
 /// Longer keys and values are cut in the table, where each row is as wide as the widest.
 const CELL_MAX_CHARS: usize = 200;
@@ -29,10 +29,9 @@ pub enum DurableObjectCommand {
     /// List the classes, or with FUNCTION and CLASS the objects that have stored data or an alarm
     #[command(visible_alias = "ls")]
     List {
-        /// The function that exports the class
-        #[arg(requires = "class")]
+        /// List only the classes of this function
         function: Option<String>,
-        /// The class
+        /// List the objects of this class
         class: Option<String>,
     },
     /// Print the keys and values of an object
@@ -119,9 +118,11 @@ impl ObjectArgs {
 pub async fn run(app: &mut App, command: DurableObjectCommand) -> Result<()> {
     let client = app.client()?;
     match command {
-        DurableObjectCommand::List { function, class } => match function.zip(class) {
-            Some((function, class)) => objects(app, &client, &ClassArgs { function, class }).await,
-            None => classes(app, &client).await,
+        DurableObjectCommand::List { function, class } => match (function, class) {
+            (Some(function), Some(class)) => {
+                objects(app, &client, &ClassArgs { function, class }).await
+            }
+            (function, _) => classes(app, &client, function.as_deref()).await,
         },
         DurableObjectCommand::Keys { object, prefix } => keys(app, &client, &object, &prefix).await,
         DurableObjectCommand::Export {
@@ -138,39 +139,43 @@ pub async fn run(app: &mut App, command: DurableObjectCommand) -> Result<()> {
     }
 }
 
-async fn classes(app: &mut App, client: &Client) -> Result<()> {
-    let response = client.get(&CLASSES_PATH, &[]).await?;
-    app.out.response(&response, |out, list: DurableClassList| {
-        let head = [
-            "FUNCTION",
-            "CLASS",
-            "OBJECTS",
-            "BYTES",
-            "DECLARED",
-            "FORMER NAMES",
-        ];
-        let mut table = Table::new(&head);
-        for class in list.classes {
-            table.row([
-                class.function,
-                class.class,
-                class.objects.to_string(),
-                class.bytes.to_string(),
-                if class.declared { "yes" } else { "no" }.to_owned(),
-                class.former_names.join(", "),
-            ]);
-        }
-        out.table(&table, "No Durable Object classes.")?;
-        if table.is_empty() {
-            return Ok(());
-        }
-        out.line(format!(
-            "\nObjects use {} of {} ({}%).",
-            format_size(list.bytes),
-            format_size(list.limit_bytes),
-            list.bytes.saturating_mul(100) / list.limit_bytes.max(1)
-        ))
-    })
+async fn classes(app: &mut App, client: &Client, function: Option<&str>) -> Result<()> {
+    let mut list: DurableClassList = client.get(&CLASSES_PATH, &[]).await?.parse()?;
+    if let Some(function) = function {
+        list.classes.retain(|class| class.function == function);
+    }
+    if app.out.json() {
+        return app.out.value(&json!(list));
+    }
+    let head = [
+        "FUNCTION",
+        "CLASS",
+        "OBJECTS",
+        "BYTES",
+        "DECLARED",
+        "FORMER NAMES",
+    ];
+    let mut table = Table::new(&head);
+    for class in list.classes {
+        table.row([
+            class.function,
+            class.class,
+            class.objects.to_string(),
+            class.bytes.to_string(),
+            if class.declared { "yes" } else { "no" }.to_owned(),
+            class.former_names.join(", "),
+        ]);
+    }
+    app.out.table(&table, "No Durable Object classes.")?;
+    if table.is_empty() {
+        return Ok(());
+    }
+    app.out.line(format!(
+        "\nThe namespace's objects use {} of {} ({}%).",
+        mebibytes(list.bytes),
+        mebibytes(list.limit_bytes),
+        list.bytes.saturating_mul(100) / list.limit_bytes.max(1)
+    ))
 }
 
 async fn objects(app: &mut App, client: &Client, class: &ClassArgs) -> Result<()> {
@@ -189,11 +194,16 @@ async fn objects(app: &mut App, client: &Client, class: &ClassArgs) -> Result<()
         return app.out.value(&json!({ "objects": objects }));
     }
     let time = |millis: i64| Timestamp(u64::try_from(millis).unwrap_or(0).saturating_mul(1000));
-    let mut table = Table::new(&["ID", "BYTES", "ALARM", "NAME"]);
+    let mut table = Table::new(&["ID", "BYTES", "ALARM", "FAILURES", "RETRY", "NAME"]);
     for object in objects {
-        let alarm = last_used(object.alarm.map(time));
-        let name = object.name.unwrap_or_default();
-        table.row([object.id, object.bytes.to_string(), alarm, name]);
+        table.row([
+            object.id,
+            object.bytes.to_string(),
+            last_used(object.alarm.map(time)),
+            object.alarm_failures.to_string(),
+            last_used(object.alarm_retry.map(time)),
+            object.name.unwrap_or_default(),
+        ]);
     }
     app.out.table(&table, "No objects have stored anything.")
 }
@@ -316,6 +326,22 @@ mod tests {
         assert!(outcome.out.ends_with("é…\n"), "{}", outcome.out);
         let request = "/classes/app/Room/object/keys?name=a%26b&prefix=&limit=1000&after=YQA ";
         assert!(outcome.requests[1].contains(request));
+    }
+
+    #[tokio::test]
+    async fn classes_of_one_function_are_listed() {
+        let class = |function: &str, class: &str| {
+            json!({
+                "function": function, "class": class, "former_names": [], "declared": true, "objects": 0, "bytes": 0,
+            })
+        };
+        let classes = [class("cart", "Basket"), class("chat", "Room")];
+        let list = json!({"classes": classes, "bytes": 0, "limit_bytes": 805_306_368}).to_string();
+        let outcome = run_mocked(&["durable-object", "list", "cart"], vec![(200, &*list)]).await;
+        outcome.result.unwrap();
+        assert!(outcome.out.contains("Basket"), "{}", outcome.out);
+        assert!(!outcome.out.contains("Room"), "{}", outcome.out);
+        assert!(outcome.out.contains("of 768.0 MiB"), "{}", outcome.out);
     }
 
     #[tokio::test]

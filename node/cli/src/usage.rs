@@ -183,7 +183,7 @@ async fn disk_usage(app: &mut App, name: Option<&Namespace>) -> Result<()> {
     app.out.table(&table, "No namespaces.")
 }
 
-fn mebibytes(bytes: u64) -> String {
+pub fn mebibytes(bytes: u64) -> String {
     format!("{:.1} MiB", bytes as f64 / f64::from(1 << 20))
 }
 

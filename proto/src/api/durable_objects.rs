@@ -52,6 +52,10 @@ pub struct DurableObjectInfo {
     pub bytes: u64,
     /// The time of its alarm, in Unix milliseconds.
     pub alarm: Option<i64>,
+    /// How many runs of that alarm have failed.
+    pub alarm_failures: u32,
+    /// The time of the alarm's next attempt after a failed run, in Unix milliseconds.
+    pub alarm_retry: Option<i64>,
 }
 
 /// One page of the key-value storage of a Durable Object.

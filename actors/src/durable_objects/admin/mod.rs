@@ -98,6 +98,8 @@ impl<'a> ObjectAdmin<'a> {
             name: it.name,
             bytes: it.bytes,
             alarm: it.alarm,
+            alarm_failures: it.attempts,
+            alarm_retry: it.due.filter(|_| it.attempts > 0),
         });
         let objects: Vec<DurableObjectInfo> = page.collect();
         let next = objects.last().filter(|_| has_more).map(|it| it.id.clone());

@@ -8,18 +8,18 @@ const SECONDS: &[f64] = &[0.0005, 0.001, 0.0025, 0.005, 0.01, 0.05, 0.25, 1.0, 5
 orama_proto::metrics! {
     pub(crate) struct StateMetrics {
         /// Duration of the commits of Durable Objects, retries included.
-        pub(super) commit_seconds: Histogram("orama_durable_commit_seconds", SECONDS),
+        pub(super) commit_seconds: Histogram("orama_durable_object_commit_seconds", SECONDS),
         /// Bytes of the keys, values and pages that Durable Objects have committed.
-        pub(super) committed_bytes: IntCounter("orama_durable_committed_bytes_total"),
+        pub(super) committed_bytes: IntCounter("orama_durable_object_committed_bytes_total"),
         /// Times that a Durable Object confirmed its ownership with a read, because it had nothing to commit.
-        pub(super) confirmations: IntCounter("orama_durable_confirmations_total"),
+        pub(super) confirmations: IntCounter("orama_durable_object_confirmations_total"),
         /// Turns of Durable Objects that waited because earlier turns were not committed yet.
-        pub(super) backpressure: IntCounter("orama_durable_backpressure_total"),
+        pub(super) backpressure: IntCounter("orama_durable_object_backpressure_total"),
         /// Durable Objects that were reset because a commit or a confirmation failed.
-        pub(super) broken: Counters("orama_durable_commit_failures_total", &[("reason", &["lost", "rejected", "full"])]),
+        pub(super) broken: Counters("orama_durable_object_commit_failures_total", &[("reason", &["lost", "rejected", "full"])]),
         /// Writes of Durable Objects that were rejected at a limit.
-        pub(super) rejected_writes: Counters("orama_durable_writes_rejected_total", &[("limit", &["namespace", "turn", "value"])]),
+        pub(super) rejected_writes: Counters("orama_durable_object_writes_rejected_total", &[("limit", &["namespace", "turn", "value"])]),
         /// Alarms of Durable Objects that were dropped because their last retry failed.
-        pub(super) abandoned_alarms: IntCounter("orama_durable_alarms_abandoned_total"),
+        pub(super) abandoned_alarms: IntCounter("orama_durable_object_alarms_abandoned_total"),
     }
 }

@@ -14,7 +14,7 @@ use crate::database::tables::{params, platform_query, read_rows};
 
 const TOTALS: &str =
     "SELECT class, count(*) AS objects, sum(bytes) AS bytes FROM _orama_actors GROUP BY class";
-pub(super) const OBJECTS: &str = "SELECT id, name, bytes, alarm FROM _orama_actors \
+pub(super) const OBJECTS: &str = "SELECT id, name, bytes, alarm, due, attempts FROM _orama_actors \
     WHERE class = ?1 AND id > ?2 ORDER BY id LIMIT ?3";
 
 /// The pages that one read of an export returns.
@@ -36,6 +36,10 @@ pub(crate) struct ObjectSummary {
     pub(crate) bytes: u64,
     /// In milliseconds since 1970.
     pub(crate) alarm: Option<i64>,
+    /// When the alarm runs next.
+    pub(crate) due: Option<i64>,
+    /// The failed runs of the alarm.
+    pub(crate) attempts: u32,
 }
 
 fn object_id<'de, D: serde::Deserializer<'de>>(column: D) -> Result<ObjectId, D::Error> {

@@ -47,7 +47,9 @@ pub(super) fn print(app: &mut App, all: &[AppliedClassChanges]) -> Result<()> {
             app.out.line(format!("  applied migration {tag}"))?;
         }
         for class in &changes.deleted {
-            app.out.line(format!("  deleted {class} and its objects"))?;
+            app.out.line(format!(
+                "  deleted {class} and its objects; any binding of another Worker to it now fails"
+            ))?;
         }
         for ClassRename { from, to } in &changes.renamed {
             app.out.line(format!("  renamed {from} to {to}"))?;

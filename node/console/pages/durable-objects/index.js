@@ -55,6 +55,15 @@ function objects(view, functionName, className) {
       { title: "Id", cell: ({ id }) => h("span.mono", id) },
       { title: "Size", class: "number", cell: ({ bytes }) => format.bytes(bytes) },
       { title: "Alarm", class: "number optional", cell: ({ alarm }) => ago(alarm, "–") },
+      {
+        title: "Retry",
+        class: "number optional",
+        cell: ({ alarm_failures, alarm_retry }) => [
+          alarm_failures > 0 && badge(`${alarm_failures} failed`, "warn"),
+          " ",
+          ago(alarm_retry, "–"),
+        ],
+      },
     ],
   });
   const about = ["To read, export or delete an object, use ", h("code", "orama durable-object"), "."];

@@ -39,7 +39,12 @@ export class Room extends DurableObject {
     for (let n = 0; n < 50; n++) sql.exec("INSERT INTO notes VALUES (randomblob(100000))");
     sql.exec("INSERT INTO notes VALUES (zeroblob(100000))");
   }
-  alarm() {}
+  ring() {
+    return this.ctx.storage.setAlarm(Date.now());
+  }
+  alarm() {
+    throw new Error("out of order");
+  }
 }
 export default {
   async fetch(request, { ROOM }) {
@@ -188,6 +193,23 @@ async fn classes_objects_and_keys_are_listed() {
     let other = app.node.tenant("other").await;
     assert_eq!(other.get(CLASSES).await.json()["classes"], json!([]));
     other.get(&format!("{ROOM}/objects")).await.expect(404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_failing_alarm_is_listed_with_its_retry() {
+    let app = App::start().await;
+    app.call("a", "ring").await;
+    let object = eventually(async || {
+        let object = app.json("list app Room").await["objects"][0].clone();
+        if object["alarm_failures"].as_u64() > Some(0) {
+            Ok(object)
+        } else {
+            Err(object.to_string())
+        }
+    })
+    .await;
+    let time = |field: &str| object[field].as_i64().unwrap();
+    assert!(time("alarm_retry") > time("alarm"), "{object}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

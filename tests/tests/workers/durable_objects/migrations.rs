@@ -16,6 +16,9 @@ const ADD: &str = "{ tag = 'v1', new_sqlite_classes = ['Counter'] }";
 const RENAME: &str = "{ tag = 'v2', renamed_classes = [{ from = 'Counter', to = 'Tally' }] }";
 const DELETE: &str = "{ tag = 'v2', deleted_classes = ['Counter'] }";
 const ADD_AGAIN: &str = "{ tag = 'v3', new_classes = ['Counter'] }";
+const FRONT: &str = "name = 'front'
+main = 'a.js'
+durable_objects.bindings = [{ name = 'COUNTER', class_name = 'Counter', script_name = 'app' }]";
 
 /// Responds with the next number of one object. It exports the class under both of the names that the tests use.
 const WORKER: &str = r#"import { DurableObject } from "cloudflare:workers";
@@ -139,7 +142,7 @@ async fn deleting_a_class_needs_a_confirmation_and_the_admin_scope() {
     assert_eq!(project.count("app").await, "1");
 
     project.configure(&keys(None, &[ADD, DELETE]));
-    let words = ["Counter of app", "--delete-class Counter"];
+    let words = ["Counter of app", "other Workers", "--delete-class Counter"];
     for args in [
         DEPLOY,
         &["deploy", "--skip-unsupported", "--allow-data-loss"],
@@ -162,6 +165,10 @@ async fn deleting_a_class_needs_a_confirmation_and_the_admin_scope() {
 
     let output = project.run(&confirmed).await;
     assert!(output.contains("deleted Counter"), "{output}");
+    let rollback = ["function", "rollback", "app", "1"];
+    project
+        .fails(&rollback, &["Counter, which was deleted"])
+        .await;
     eventually(async || {
         let log = project.tenant.get("/v1/audit").await;
         let is_recorded = log.text().contains("classes_deleted");
@@ -273,9 +280,7 @@ async fn a_canary_cannot_change_classes() {
 async fn a_worker_binds_the_class_of_another_that_allows_it() {
     let project = Project::start().await;
     let front = project.orama.home().join("front");
-    let config = "name = 'front'\nmain = 'a.js'\n\
-                  durable_objects.bindings = [{ name = 'COUNTER', class_name = 'Counter', script_name = 'app' }]";
-    write(&front, &[("wrangler.toml", config), ("a.js", WORKER)]);
+    write(&front, &[("wrangler.toml", FRONT), ("a.js", WORKER)]);
     let words = ["COUNTER", "no Worker app with the class Counter"];
     fails(&project.orama, &front, DEPLOY, &words).await;
     project
@@ -307,6 +312,28 @@ async fn a_worker_binds_the_class_of_another_that_allows_it() {
         .await;
     assert!(reply.text().contains("invocable_by"), "{}", reply.text());
     assert_eq!(project.count("app").await, "3");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn errors_say_how_to_deploy_a_worker_that_binds_another() {
+    let project = Project::start().await;
+    project.deploy(&keys(Some("Counter"), &[ADD])).await;
+    let front = project.orama.home().join("front");
+    write(&front, &[("wrangler.toml", FRONT), ("a.js", WORKER)]);
+    let words = ["`wrangler: true` and `site: false`"];
+    fails(&project.orama, &front, DEPLOY, &words).await;
+    write(&front, &[("function.yaml", "wrangler: true\nsite: false")]);
+    project.orama.ok_in(&front, DEPLOY).await;
+    assert_eq!(project.count("front").await, "1");
+
+    // The rename is first in the same deploy, and then deployed.
+    let words = ["Counter of app was renamed to Tally"];
+    write(&project.dir, &[("function.yaml", "wrangler: true")]);
+    project.configure(&keys(Some("Tally"), &[ADD, RENAME]));
+    project.fails(&["deploy", ".."], &words).await;
+    project.run(DEPLOY).await;
+    fails(&project.orama, &front, DEPLOY, &words).await;
+    assert_eq!(project.count("front").await, "2");
 }
 
 #[tokio::test(flavor = "multi_thread")]

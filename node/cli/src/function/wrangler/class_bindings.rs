@@ -3,12 +3,42 @@
 use std::collections::BTreeMap;
 
 use orama_proto::api::FunctionList;
+use orama_proto::api::durable_objects::DurableClassList;
+use orama_proto::durable_objects::ClassRename;
 use orama_proto::function::KnownOptions;
 
 use super::super::project::Project;
 use super::durable_objects::{BINDINGS_KEY, other_worker};
 use crate::client::Client;
+use crate::durable_objects::CLASSES_PATH;
 use crate::error::Result;
+
+/// A function as it will be after the deploy.
+struct Worker {
+    options: KnownOptions,
+    /// The renames in its project, if that is a part of the deploy.
+    renames: Vec<ClassRename>,
+}
+
+impl Worker {
+    /// The name under which it declares the class that was named `former`.
+    async fn new_name(&self, client: &Client, function: &str, former: &str) -> Option<String> {
+        let declared = &self.options.durable_objects;
+        for ClassRename { from, to } in &self.renames {
+            if from == former && declared.contains(to) {
+                return Some(to.clone());
+            }
+        }
+        // This only improves an error message, so a failure is ignored.
+        let response = client.get(&CLASSES_PATH, &[]).await.ok()?;
+        let list: DurableClassList = response.parse().ok()?;
+        let mut classes = list.classes.into_iter();
+        let renamed = classes.find(|it| {
+            it.function == function && it.former_names.iter().any(|name| name == former)
+        })?;
+        declared.contains(&renamed.class).then_some(renamed.class)
+    }
+}
 
 /// Reports each binding as unsupported whose class is neither deployed nor in `projects`, and removes it. So it fails
 /// the deploy, or stays undefined with `--skip-unsupported`.
@@ -22,20 +52,29 @@ pub async fn resolve(client: &Client, projects: &mut [Project]) -> Result<()> {
         return Ok(());
     }
     let deployed: FunctionList = client.get(&["functions"], &[]).await?.parse()?;
-    let deployed = deployed.functions.into_iter();
-    let mut functions: BTreeMap<String, KnownOptions> =
-        deployed.map(|it| (it.name, it.options)).collect();
+    let mut functions = BTreeMap::new();
+    for function in deployed.functions {
+        let worker = Worker {
+            options: function.options,
+            renames: Vec::new(),
+        };
+        functions.insert(function.name, worker);
+    }
     for Project { manifest, .. } in projects.iter() {
         let options = KnownOptions::clone(&manifest.spec.options);
-        functions.insert(manifest.name.to_string(), options);
+        let mut renames = manifest.class_migrations.renamed.clone();
+        for migration in &manifest.class_migrations.history {
+            renames.extend_from_slice(&migration.renamed);
+        }
+        functions.insert(manifest.name.to_string(), Worker { options, renames });
     }
     for project in projects {
-        resolve_in(project, &functions);
+        resolve_in(client, project, &functions).await;
     }
     Ok(())
 }
 
-fn resolve_in(project: &mut Project, functions: &BTreeMap<String, KnownOptions>) {
+async fn resolve_in(client: &Client, project: &mut Project, functions: &BTreeMap<String, Worker>) {
     let Some(config) = &mut project.wrangler else {
         return;
     };
@@ -44,11 +83,21 @@ fn resolve_in(project: &mut Project, functions: &BTreeMap<String, KnownOptions>)
         if let Some(worker) = other_worker(config, &binding) {
             let name = &binding.name;
             let class = &binding.class_name;
-            let options = functions.get(&worker);
+            let target = functions.get(&worker);
+            let options = target.map(|it| &it.options);
             let Some(options) = options.filter(|it| it.durable_objects.contains(class)) else {
-                let advice = format!(
-                    "the namespace has no Worker {worker} with the class {class}; deploy that Worker first"
-                );
+                let new_name = match target {
+                    Some(target) => target.new_name(client, &worker, class).await,
+                    None => None,
+                };
+                let advice = match new_name {
+                    Some(new_name) => format!(
+                        "the class {class} of {worker} was renamed to {new_name}; set `class_name` to that"
+                    ),
+                    None => format!(
+                        "the namespace has no Worker {worker} with the class {class}; deploy that Worker first"
+                    ),
+                };
                 config
                     .findings
                     .reject(BINDINGS_KEY, &[name.as_str()], &advice);

@@ -9,6 +9,7 @@ const PAGE_BYTES = 1024;
 /** As in workerd, a value of another type is bound as its text: `true` becomes "true". */
 function toParameter(value) {
   if (typeof value === "number" || typeof value === "string" || value === null || value === undefined) return value;
+  if (typeof value === "bigint") throw new TypeError("Cannot convert a BigInt value to a number");
   return isBinary(value) ? bytesOf(value) : `${value}`;
 }
 

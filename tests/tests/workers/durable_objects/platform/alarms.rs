@@ -74,7 +74,7 @@ async fn an_alarm_is_dropped_after_six_retries() {
     let app = App::create(&node, "shop").await;
     let faults = ["throw"; 8];
     app.call("a", "schedule", json!([0, faults])).await;
-    let abandoned = "orama_durable_alarms_abandoned_total";
+    let abandoned = "orama_durable_object_alarms_abandoned_total";
     node.await_metric(abandoned, 1.0).await;
     app.await_no_alarm("a").await;
     let runs = (0..=6).map(|retry| format!("alarm of a, retry {retry}"));
