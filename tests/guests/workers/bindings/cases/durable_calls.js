@@ -3,7 +3,7 @@ import { cloneableValues, describe, fresh, remote, sleep } from "../durable-obje
 import { errorClass, fingerprint, outcome, outcomes, pattern } from "../helpers.js";
 
 const identity = remote(({ ctx }) => [`${ctx.id}`, ctx.id.name]);
-const append = remote(({ log }, item) => log.push(item) && log);
+const append = remote(({ log }, item) => log.push(item));
 const fail = remote((_, kind) => {
   if (kind === "fields") throw Object.assign(new Error("with fields"), { name: "HttpError", code: "E1", status: 404 });
   throw new globalThis[kind](`a ${kind}`);
@@ -119,7 +119,7 @@ export default {
   async "calls on one stub arrive in order"(env) {
     const stub = fresh(env);
     const calls = Array.from({ length: 100 }, (_, at) => append(stub, at % 10 ? at : pattern(300_000).subarray(at)));
-    return (await Promise.all(calls)).map((log) => log.length);
+    return Promise.all(calls);
   },
 
   "objects call each other back": (env) => pingPong(fresh(env), fresh(env).name, 6),

@@ -82,7 +82,7 @@ export default {
       ["PRAGMA journal_mode = OFF"],
       ["CREATE TEMP TABLE t (a)"],
       ["SELECT json('{')"],
-      ["SELECT zeroblob(3000000)"],
+      ["SELECT zeroblob(5000000)"],
     ];
     return outcomes(statements, (args) => sql.exec(...args).toArray());
   }),
