@@ -133,6 +133,7 @@ fn golden_forwarded_invocations() {
         ("failed-last-code", ErrorCode::Timeout),
         ("failed-upstream", ErrorCode::UpstreamFailed),
         ("failed-not-direct", ErrorCode::FunctionNotDirectlyInvocable),
+        ("failed-unconfirmed", ErrorCode::ConfirmationRequired),
     ];
     has_every_variant(codes.iter().map(|(_, it)| it));
     let replies = [

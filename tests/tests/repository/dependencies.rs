@@ -124,7 +124,7 @@ const ACTORS: &str = "
     sockets: budget admission cache database errors hostfn instrumentation runtime
     auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets storage
     events: admission database errors hostfn instrumentation invoke metadata runtime
-    durable_objects: admission budget database errors hostfn instrumentation invoke keyed_semaphore metadata runtime
+    durable_objects: admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime
     reports: database instrumentation invoke metadata storage
     admin: admission auth database durable_objects errors instrumentation invoke metadata reports runtime secrets storage
     deploy: auth database durable_objects errors events invoke keyed_semaphore metadata runtime secrets
@@ -215,12 +215,18 @@ fn dependencies_run_one_way() {
         checked_crates.insert(name.clone());
         for dependency in package["dependencies"].as_array().unwrap() {
             let dependency_name = dependency["name"].as_str().unwrap();
-            if dependency_name.starts_with("orama-") && !allowed.contains(&dependency_name) {
+            // Development dependencies are not part of the binary.
+            let is_shipped = dependency["kind"] != "dev";
+            // Unit tests run the platform's statements on the real SQL engine.
+            let is_engine_for_tests =
+                name == "orama-actors" && dependency_name == "orama-sql" && !is_shipped;
+            if dependency_name.starts_with("orama-")
+                && !allowed.contains(&dependency_name)
+                && !is_engine_for_tests
+            {
                 violations.push(format!("{name} must not depend on {dependency_name}"));
             }
             let is_test_or_bench = ["orama-tests", "orama-benches"].contains(&name.as_str());
-            // Development dependencies are not part of the binary.
-            let is_shipped = dependency["kind"] != "dev";
             if let Some((_, owners)) = OWNERS
                 .iter()
                 .find(|(library, _)| *library == dependency_name)

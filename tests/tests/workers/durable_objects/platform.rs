@@ -77,7 +77,7 @@ impl App {
         let read = |file: &str| fs::read_to_string(Path::new(GUEST).join(file)).unwrap();
         let mut config: Value = serde_json::from_str(&read("wrangler.json")).unwrap();
         change(&mut config);
-        let overrides = format!("wrangler: true\ntimeout: {timeout}");
+        let overrides = format!("wrangler: true\nsite: false\ntimeout: {timeout}");
         let orama = self.cli();
         let files = [
             ("wrangler.json", config.to_string()),

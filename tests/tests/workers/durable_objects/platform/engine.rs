@@ -36,6 +36,7 @@ async fn deployed_engine(orama: &Orama, name: &str, keys: &str) -> Vec<u8> {
     let config = format!("name = '{name}'\nmain = 'a.js'\n{keys}");
     let source = "export class Counter {}\nexport default { fetch: () => new Response() };";
     write(&dir, &[("wrangler.toml", &config), ("a.js", source)]);
+    write(&dir, &[("function.yaml", "wrangler: true\nsite: false")]);
     orama.ok_in(&dir, &["function", "deploy"]).await;
     let mut module = fs::read(dir.join(".wrangler/orama/function.wasm")).unwrap();
     module.truncate(position(&module, "orama.engine").unwrap());

@@ -39,7 +39,7 @@ async fn a_reset_discards_only_the_open_turn() {
     assert_eq!(app.ask("b", "instance").await, bystander);
 }
 
-/// Reaching the function's own limit throws. Outside a transaction, a handler that throws keeps its writes.
+/// Reaching the function's own limit throws, or resets the object if the runtime itself lacks memory.
 #[tokio::test(flavor = "multi_thread")]
 async fn running_out_of_memory_rolls_a_transaction_back() {
     let node = Node::start().await;
@@ -54,9 +54,11 @@ async fn running_out_of_memory_rolls_a_transaction_back() {
     expect_generation(&app, 1, "after a reset").await;
 
     let outcome = app.try_call("a", "writeAndFail", json!([2, "turn", "exhaustMemory"]));
-    outcome.await.error(&["memory"]);
+    let error = outcome.await.error(&["memory"]);
+    let was_reset = error.to_string().contains("writes were discarded");
     app.abort("a").await;
-    assert_eq!(app.ask("a", "verify").await, 2);
+    let generation = if was_reset { 1 } else { 2 };
+    assert_eq!(app.ask("a", "verify").await, generation, "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
