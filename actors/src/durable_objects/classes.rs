@@ -73,8 +73,15 @@ struct Key {
     class: String,
 }
 
-/// The number and creation time of a stable version. A function that is deleted and deployed again repeats numbers.
-type Version = (u64, Timestamp);
+/// Identifies a function's stable version.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Version {
+    number: u64,
+    /// A function that is deleted and deployed again repeats numbers.
+    created_at: Timestamp,
+    /// A namespace that is restored from a backup repeats versions, but has another database.
+    namespace_created_at: Timestamp,
+}
 
 /// Concurrent callers share one read.
 type Slot = Arc<OnceCell<Arc<BoundClass>>>;
@@ -123,12 +130,19 @@ impl Classes {
         let stable = self
             .meta
             .resolve(&caller.namespace, &binding.function, None);
-        let stable = stable.ok_or_else(|| ClassError::NoFunction(binding.function.clone()))?;
+        let no_function = || ClassError::NoFunction(binding.function.clone());
+        let stable = stable.ok_or_else(no_function)?;
         check_invocable_by(&stable, &binding.principal, Some(&caller.name))
             .map_err(|error| ClassError::NotInvocable(error.message))?;
-        let version = (stable.version, stable.created_at);
+        let namespace = self.meta.namespace(&caller.namespace);
+        let version = Version {
+            number: stable.version,
+            created_at: stable.created_at,
+            namespace_created_at: namespace.ok_or_else(no_function)?.created_at,
+        };
         let slot = self.cache.slot(binding.key(), version);
-        let class = slot.get_or_try_init(|| Box::pin(self.read(binding))).await;
+        let read = || Box::pin(self.read(binding, version));
+        let class = slot.get_or_try_init(read).await;
         if let Err(ClassError::NoClass { .. }) = class {
             // Otherwise unknown names would push the classes of other tenants out of the cache.
             self.forget(binding);
@@ -141,13 +155,16 @@ impl Classes {
         self.cache.0.lock().remove(&binding.key());
     }
 
-    async fn read(&self, binding: &Binding) -> Result<Arc<BoundClass>, ClassError> {
+    async fn read(
+        &self,
+        binding: &Binding,
+        version: Version,
+    ) -> Result<Arc<BoundClass>, ClassError> {
         let namespace = &binding.caller.namespace;
         let function = &binding.function;
-        let created_at = self.meta.namespace(namespace).map(|entry| entry.created_at);
         let database = DatabaseId {
             namespace: namespace.clone(),
-            created_at: created_at.ok_or_else(|| ClassError::NoFunction(function.clone()))?,
+            created_at: version.namespace_created_at,
         };
         self.metrics.reads.inc();
         let class = self
@@ -182,7 +199,12 @@ mod tests {
                 function: FunctionName::parse("cart").unwrap(),
                 class: class.to_owned(),
             };
-            cache.slot(key, (1, Timestamp(created_at)))
+            let version = Version {
+                number: 1,
+                created_at: Timestamp(created_at),
+                namespace_created_at: Timestamp(0),
+            };
+            cache.slot(key, version)
         };
         let first = slot("Cart", 1);
         assert!(Arc::ptr_eq(&first, &slot("Cart", 1)));

@@ -48,6 +48,22 @@ async fn a_backup_restores_objects_on_another_node_and_under_another_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_backup_restores_the_objects_of_a_deleted_namespace_under_its_own_name() {
+    let node = Node::start().await;
+    let app = App::create(&node, "shop").await;
+    assert_eq!(app.ask("a", "increment").await, 1);
+    let orama = operator(&node);
+    let dir = node.scratch().join("backup").display().to_string();
+    orama.ok(&["backup", &dir]).await;
+    assert_eq!(app.ask("a", "increment").await, 2);
+
+    orama.ok(&["namespace", "delete", "shop", "--force"]).await;
+    orama.ok(&["restore", &dir, "-n", "shop"]).await;
+    orama.ok(&["namespace", "resume", "shop"]).await;
+    assert_eq!(app.ask("a", "increment").await, 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_point_in_time_restore_leaves_objects_as_they_are() {
     let node = Node::start().await;
     let app = App::create(&node, "shop").await;
