@@ -18,6 +18,12 @@ pub(crate) enum PlanError {
          choose another name"
     )]
     NameTaken { from: String, to: String },
+    #[error(
+        "{name} is a former name of the Durable Object class {class}, so no other class can have it: earlier versions \
+         and other Workers that bind {name} would silently reach other objects. Choose another name, or bind {class} \
+         if you mean that class"
+    )]
+    FormerName { name: String, class: String },
     #[error("the Durable Object class {0} cannot be deleted, because this version declares it")]
     StillDeclared(String),
     #[error(
@@ -112,7 +118,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Follows Wrangler's order, in which a name that a migration frees can be used again by the same migration.
+    /// Follows Wrangler's order, in which a migration can use the name of a class that it deletes.
     fn migrate(&mut self, migration: &ClassMigration) -> Result<(), PlanError> {
         let unknown = |class: &String| PlanError::UnknownClass {
             tag: migration.tag.clone(),
@@ -130,19 +136,27 @@ impl<'a> Planner<'a> {
         }
         for name in &migration.new {
             // An earlier version may have declared the class without a migration.
-            if !self.classes.contains_key(name) {
-                self.insert(name, Planned::default());
-            }
+            self.classes.entry(name.clone()).or_default();
         }
         self.plan.tags.push(migration.tag.clone());
         Ok(())
     }
 
-    /// Gives a class a free name, which stops being a former name of any class.
-    fn insert(&mut self, name: &str, class: Planned<'a>) {
-        self.classes.insert(name.to_owned(), class);
-        for class in self.classes.values_mut() {
-            class.former_names.remove(name);
+    /// The current name of the class that has this former name.
+    fn renamed_from(&self, name: &str) -> Option<&String> {
+        let mut classes = self.classes.iter();
+        let renamed = classes.find(|(_, class)| class.former_names.contains(name));
+        renamed.map(|(current, _)| current)
+    }
+
+    /// A name means the same class for as long as that class exists, because earlier versions still bind it.
+    fn check_not_former(&self, name: &str) -> Result<(), PlanError> {
+        match self.renamed_from(name) {
+            Some(class) => Err(PlanError::FormerName {
+                name: name.to_owned(),
+                class: class.clone(),
+            }),
+            None => Ok(()),
         }
     }
 
@@ -181,19 +195,21 @@ impl<'a> Planner<'a> {
             });
         }
         if class.stored.is_some() {
+            self.check_not_former(to)?;
             class.former_names.insert(from.clone());
+            class.former_names.remove(to);
             self.plan.changes.push(ClassChange::Rename {
                 from: from.clone(),
                 to: to.clone(),
             });
             self.plan.renamed.push(rename.clone());
         }
-        self.insert(to, class);
+        self.classes.insert(to.clone(), class);
         Ok(true)
     }
 
     /// Adds the classes that are missing. A former name means the renamed class, so that earlier code can be deployed
-    /// again, unless the version also declares that class under another name.
+    /// again. If the version also declares that class under another name, it asks for a new class, which is rejected.
     fn declare(&mut self, declared: &[String]) -> Result<(), PlanError> {
         let mut in_use: BTreeSet<String> = declared.iter().cloned().collect();
         for name in declared {
@@ -203,17 +219,20 @@ impl<'a> Planner<'a> {
             if self.plan.deleted.iter().any(|it| it.name == *name) {
                 return Err(PlanError::StillDeclared(name.clone()));
             }
-            let mut classes = self.classes.iter();
-            let renamed = classes.find(|(_, class)| class.former_names.contains(name));
-            let is_former_name = renamed.is_some_and(|(current, _)| in_use.insert(current.clone()));
+            let renamed = self.renamed_from(name);
+            let is_former_name = renamed.is_some_and(|current| in_use.insert(current.clone()));
             if !is_former_name {
-                self.insert(name, Planned::default());
+                self.classes.insert(name.clone(), Planned::default());
             }
         }
         Ok(())
     }
 
     fn finish(self, applied_tags: usize) -> Result<Plan, PlanError> {
+        // New classes are checked last, because a history may pass through names that it does not keep.
+        for name in self.classes.keys() {
+            self.check_not_former(name)?;
+        }
         let Self { classes, mut plan } = self;
         if classes.len() > DURABLE_CLASSES_MAX {
             return Err(PlanError::TooManyClasses);

@@ -29,7 +29,7 @@ impl Stored {
     fn change(&mut self, change: &ClassChange) {
         match change {
             ClassChange::Create { name } => {
-                self.take_name(name);
+                assert_eq!(self.resolve(name), None);
                 self.last_id += 1;
                 self.classes.push(Class {
                     id: ClassId(self.last_id),
@@ -40,8 +40,10 @@ impl Stored {
                 });
             }
             ClassChange::Rename { from, to } => {
-                self.take_name(to);
+                let holder = self.resolve(to);
                 let class = self.classes.iter_mut().find(|it| it.name == *from).unwrap();
+                assert!(holder.is_none_or(|id| id == class.id));
+                class.former_names.retain(|former| former != to);
                 class.name.clone_from(to);
                 class.former_names.push(from.clone());
             }
@@ -49,13 +51,6 @@ impl Stored {
                 let index = self.classes.iter().position(|it| it.name == *name);
                 self.classes.remove(index.unwrap());
             }
-        }
-    }
-
-    fn take_name(&mut self, name: &str) {
-        for class in &mut self.classes {
-            assert_ne!(class.name, name);
-            class.former_names.retain(|former| former != name);
         }
     }
 
@@ -89,19 +84,45 @@ fn a_first_deploy_creates_only_what_its_history_leaves() {
 }
 
 #[test]
-fn a_former_name_means_the_renamed_class_unless_both_names_are_declared() {
+fn a_former_name_means_the_renamed_class() {
     let mut stored = with_classes(&["A"]);
     let id = stored.resolve("A");
     stored.deploy(&["B"], rename("A", "B")).unwrap();
     assert!(stored.deploy(&["A"], json!({})).unwrap().is_empty());
     let plan = stored.deploy(&["B"], json!({"deleted": ["A"]})).unwrap();
     assert!(plan.is_empty());
-    assert_eq!(
-        stored.deploy(&["A", "B"], json!({})).unwrap().created,
-        ["A"]
-    );
-    assert_eq!(stored.resolve("B"), id);
-    assert_ne!(stored.resolve("A"), id);
+    let back = json!({"renamed": [{"from": "B", "to": "A"}]});
+    assert_eq!(stored.deploy(&["A"], back).unwrap().renamed.len(), 1);
+    assert_eq!([stored.resolve("A"), stored.resolve("B")], [id, id]);
+}
+
+#[test]
+fn a_former_name_is_reserved_until_its_class_is_deleted() {
+    let reserved = PlanError::FormerName {
+        name: "A".into(),
+        class: "Old".into(),
+    };
+    let reuse = json!({"history": [
+        {"tag": "v1", "renamed": [{"from": "A", "to": "Old"}], "new": ["A"]},
+    ]});
+    let mut stored = with_classes(&["A", "B"]);
+    let error = stored.deploy(&["A", "Old"], reuse.clone()).unwrap_err();
+    assert_eq!(error, reserved);
+
+    stored.deploy(&["Old"], rename("A", "Old")).unwrap();
+    for migrations in [json!({}), json!({"renamed": [{"from": "B", "to": "A"}]})] {
+        let error = stored.deploy(&["A", "Old"], migrations).unwrap_err();
+        assert_eq!(error, reserved);
+    }
+    let plan = stored.deploy(&["A"], json!({"deleted": ["Old"]})).unwrap();
+    assert_eq!(plan.created, ["A"]);
+
+    // No version has bound the name before a first deploy.
+    let mut history = reuse;
+    let first = json!({"tag": "v0", "new": ["A"]});
+    history["history"].as_array_mut().unwrap().insert(0, first);
+    let plan = Stored::default().deploy(&["A", "Old"], history).unwrap();
+    assert_eq!(plan.created, ["A", "Old"]);
 }
 
 #[test]
@@ -155,9 +176,17 @@ proptest! {
     ) {
         let mut stored = Stored::default();
         let mut model: BTreeMap<String, Option<ClassId>> = BTreeMap::new();
+        let mut former_names: BTreeMap<String, ClassId> = BTreeMap::new();
         let mut history = Vec::new();
         let mut deletions = 0;
         for (name, other, is_deployed) in steps {
+            let is_reserved = match model.get(&name) {
+                None => former_names.contains_key(&name),
+                Some(id) => former_names.get(&other).is_some_and(|owner| Some(*owner) != *id),
+            };
+            if is_reserved {
+                continue;
+            }
             let tag = format!("v{}", history.len());
             history.push(match model.remove(&name) {
                 None => {
@@ -166,10 +195,13 @@ proptest! {
                 }
                 Some(id) if name == other || model.contains_key(&other) => {
                     deletions += usize::from(id.is_some());
+                    former_names.retain(|_, owner| Some(*owner) != id);
                     json!({"tag": tag, "deleted": [name]})
                 }
                 Some(id) => {
                     model.insert(other.clone(), id);
+                    former_names.remove(&other);
+                    former_names.extend(id.map(|id| (name.clone(), id)));
                     json!({"tag": tag, "renamed": [{"from": name, "to": other}]})
                 }
             });

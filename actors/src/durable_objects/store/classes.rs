@@ -35,9 +35,13 @@ const CREATE: &str = "INSERT INTO _orama_actor_classes VALUES (?1, ?2, ?3, ?4)";
 const CHECK_EXISTS: &str = "UPDATE _orama_actor_usage SET bytes = NULL \
     WHERE NOT EXISTS (SELECT 1 FROM _orama_actor_classes WHERE function = ?1 AND name = ?2)";
 const RENAME: &str = "UPDATE _orama_actor_classes SET name = ?3 WHERE function = ?1 AND name = ?2";
+/// Fails if the name that a class has just received belongs to another class.
+const CHECK_NAME: &str = "UPDATE _orama_actor_usage SET bytes = NULL \
+    WHERE (SELECT class FROM _orama_actor_names WHERE function = ?1 AND name = ?2) \
+    <> (SELECT id FROM _orama_actor_classes WHERE function = ?1 AND name = ?2)";
 const ADD_NAME: &str = "INSERT INTO _orama_actor_names \
     SELECT function, name, id FROM _orama_actor_classes WHERE function = ?1 AND name = ?2 \
-    ON CONFLICT DO UPDATE SET class = excluded.class";
+    ON CONFLICT DO NOTHING";
 const DELETE_NAMES: &str = "DELETE FROM _orama_actor_names WHERE function = ?1 \
     AND class = (SELECT id FROM _orama_actor_classes WHERE function = ?1 AND name = ?2)";
 /// The row stays until the sweeper has deleted the class's objects.
@@ -75,7 +79,7 @@ pub(crate) enum ClassChange {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ClassError {
-    /// A tag is already applied, a class to create exists, or a class to change does not. Nothing was changed.
+    /// A tag is already applied, a name belongs to another class, or a class to change does not. Nothing was changed.
     #[error("the function's Durable Object classes were changed by another deploy")]
     Conflict,
     #[error(
@@ -104,7 +108,7 @@ struct NameRow {
 }
 
 impl Store {
-    /// The class that has this name now, or had it last.
+    /// The class that has this current or former name.
     pub(crate) async fn class_by_name(
         &self,
         database: &DatabaseId,
@@ -212,12 +216,14 @@ fn push_change(
             let key: [u8; 32] = rand::random();
             let create = platform_op(CREATE, params![random_id(), function, name, &key[..]]);
             transaction.push_guard(Guard::Unchanged, create);
+            transaction.push_guard(Guard::Unchanged, with_name(CHECK_NAME, name));
             transaction.push(with_name(ADD_NAME, name));
         }
         ClassChange::Rename { from, to } => {
             let rename = platform_op(RENAME, params![function, from, to]);
             transaction.push_guard(Guard::Unchanged, with_name(CHECK_EXISTS, from));
             transaction.push_guard(Guard::Unchanged, rename);
+            transaction.push_guard(Guard::Unchanged, with_name(CHECK_NAME, to));
             transaction.push(with_name(ADD_NAME, to));
         }
         ClassChange::Delete { name } => {

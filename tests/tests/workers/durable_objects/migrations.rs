@@ -131,6 +131,12 @@ async fn a_renamed_class_keeps_its_objects_for_all_versions() {
         assert!(!output.contains("Durable Object"), "{output}");
         assert_eq!(project.count("app").await, count);
     }
+
+    // A new class under the former name would get the calls of version 1.
+    project.configure(&keys(Some("Counter"), &[ADD, RENAME, ADD_AGAIN]));
+    let words = ["Counter is a former name", "Choose another name"];
+    project.fails(DEPLOY, &words).await;
+    assert_eq!(project.count("app@1").await, "8");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -1,7 +1,7 @@
 use super::*;
 
 #[tokio::test]
-async fn former_name_resolves_until_another_class_takes_it() {
+async fn former_name_resolves_and_only_its_own_class_can_take_it() {
     let db = Fixture::new().await;
     let rename = ClassChange::Rename {
         from: "Counter".into(),
@@ -12,10 +12,14 @@ async fn former_name_resolves_until_another_class_takes_it() {
     assert_eq!((renamed.id, &*renamed.name), (db.key.class, "Tally"));
     assert_eq!(renamed.former_names, ["Counter"]);
 
-    db.migrate("v3", create("Counter")).await.unwrap();
-    assert_ne!(db.class("Counter").await.unwrap().id, db.key.class);
-    let renamed = db.store.class(&db.database, db.key.class).await.unwrap();
-    assert!(renamed.unwrap().former_names.is_empty());
+    let result = db.migrate("v3", create("Counter")).await;
+    assert!(matches!(result, Err(ClassError::Conflict)), "{result:?}");
+    let back = ClassChange::Rename {
+        from: "Tally".into(),
+        to: "Counter".into(),
+    };
+    db.migrate("v3", back).await.unwrap();
+    assert_eq!(db.class("Counter").await.unwrap().former_names, ["Tally"]);
 }
 
 #[tokio::test]
