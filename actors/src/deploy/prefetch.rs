@@ -185,7 +185,8 @@ fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
     jobs
 }
 
-/// The distinct modules of each function's latest active version and canary, newest first.
+/// The distinct modules of each function's latest active version and canary, newest first. Those with Durable Object
+/// classes precede all others, because an object cannot be forwarded to a node that has its module.
 fn modules_to_warm(versions: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
     let mut latest: HashMap<(Namespace, FunctionName, bool), Arc<FunctionVersion>> = HashMap::new();
     for function in versions {
@@ -199,7 +200,10 @@ fn modules_to_warm(versions: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job
         }
     }
     let mut latest: Vec<_> = latest.into_values().collect();
-    latest.sort_by_key(|f| (std::cmp::Reverse(f.created_at), f.wasm_cid));
+    latest.sort_by_key(|f| {
+        let runs_objects = !f.is_canary() && !f.spec.options.durable_objects.is_empty();
+        (std::cmp::Reverse((runs_objects, f.created_at)), f.wasm_cid)
+    });
     let mut jobs: Vec<Job> = Vec::new();
     let mut positions = HashMap::new();
     for function in latest {
@@ -254,7 +258,7 @@ impl Plan {
         self.refill_queue(now);
     }
 
-    /// The modules to load, newest first.
+    /// The modules to load, the most important first.
     fn warm_ids(&self) -> impl Iterator<Item = ContentId> {
         let warm = self.wanted.iter().take_while(|job| !job.warm.is_empty());
         warm.map(|job| job.cid)

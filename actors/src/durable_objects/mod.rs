@@ -83,11 +83,16 @@ impl DurableObjects {
     /// Lets objects run on the router's threads, and starts the background tasks.
     pub(crate) fn start(&self, cluster: &Cluster, invoker: &Arc<Invoker>) -> Vec<AbortHandle> {
         self.instances.start(invoker);
-        let mut tasks = self.ownership.start();
+        let mut tasks = self.ownership.start(invoker.router.clone());
         let sweepers = self.store.start(cluster);
         tasks.extend(sweepers.iter().map(JoinHandle::abort_handle));
         tasks.push(self.alarms.start());
         tasks
+    }
+
+    /// Ends the start-up warm-up. Until then, this node owns objects only if no other replica is ready.
+    pub(crate) fn mark_warm(&self) {
+        self.ownership.mark_warm();
     }
 
     /// Moves this node's objects to other replicas, if there are any.

@@ -35,8 +35,17 @@ impl Platform {
             admin: Arc::clone(&services.admin),
             deployer: Arc::clone(&services.deployer),
         };
+        let deployer = Arc::clone(&services.deployer);
+        let router = services.invoker.router.clone();
+        let durable_objects = services.durable_objects.clone();
+        let warm_up = async move {
+            deployer.warmed_up().await;
+            durable_objects.mark_warm();
+            router.mark_warm();
+        };
         let mut tasks = services.tasks.lock();
         tasks.extend([
+            tokio::spawn(warm_up).abort_handle(),
             tokio::spawn(namespaces).abort_handle(),
             tokio::spawn(eraser.run()).abort_handle(),
             tokio::spawn(receipts).abort_handle(),

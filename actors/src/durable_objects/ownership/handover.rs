@@ -12,6 +12,7 @@ use super::holdings::{HandoverReason, STOP_TIMEOUT};
 use super::liveness::GAP_MAX;
 use super::namespace::NamespaceShards;
 use super::policy::{DECLINE_TTL, Decision};
+use crate::invoke::router::Router;
 
 const REVIEW_INTERVAL: Duration = Duration::from_millis(200);
 /// How often a stopping node checks whether its handovers are complete.
@@ -94,12 +95,12 @@ impl Ownership {
         }
     }
 
-    pub(super) async fn supervise(self) {
+    pub(super) async fn supervise(self, router: Router) {
         loop {
             let slept_at = Instant::now();
             tokio::time::sleep(REVIEW_INTERVAL).await;
             let was_suspended = slept_at.elapsed() > GAP_MAX;
-            self.observe_members();
+            self.observe_members(&router);
             for namespace in self.cached_namespaces() {
                 self.check_replica(&namespace, was_suspended);
             }

@@ -16,10 +16,10 @@ mod policy;
 mod policy_tests;
 mod route;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use orama_cluster::Cluster;
 use orama_proto::NodeId;
@@ -33,6 +33,7 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 
 use super::store::Store;
+use crate::invoke::router::Router;
 pub(crate) use lease::ShardLease;
 use liveness::Liveness;
 use metrics::Metrics;
@@ -90,6 +91,10 @@ struct Inner {
     /// The namespaces whose objects were used recently.
     namespaces: Mutex<HashMap<DatabaseId, Arc<NamespaceShards>>>,
     liveness: Mutex<Liveness>,
+    /// The members whose load reports ask for work, and since when. The others are warming up or draining.
+    open_since: Mutex<BTreeMap<NodeId, Instant>>,
+    /// The node has loaded its modules after its start. Until then it owns shards only if no other replica is ready.
+    is_warm: AtomicBool,
     /// These members would run alarms at the wrong time, so they own shards only if no other replica can.
     wrong_clocks: Mutex<BTreeSet<NodeId>>,
     /// The node is stopping, so it owns shards only if no other replica can.
@@ -128,6 +133,8 @@ impl Ownership {
             boot: random_token(),
             namespaces: Mutex::default(),
             liveness: Mutex::new(Liveness::new(Instant::now())),
+            open_since: Mutex::default(),
+            is_warm: AtomicBool::new(false),
             wrong_clocks: Mutex::default(),
             is_stopping: AtomicBool::new(false),
             is_stopped: AtomicBool::new(false),
@@ -137,9 +144,14 @@ impl Ownership {
     }
 
     /// Starts the task that watches the other members and hands shards over.
-    pub(crate) fn start(&self) -> Vec<AbortHandle> {
-        self.observe_members();
-        vec![tokio::spawn(self.clone().supervise()).abort_handle()]
+    pub(crate) fn start(&self, router: Router) -> Vec<AbortHandle> {
+        self.observe_members(&router);
+        vec![tokio::spawn(self.clone().supervise(router)).abort_handle()]
+    }
+
+    /// Ends this node's start-up warm-up.
+    pub(crate) fn mark_warm(&self) {
+        self.0.is_warm.store(true, Ordering::SeqCst);
     }
 
     /// The notes of [`ShardLease::note_alarm`]. Only the first call returns them.
@@ -213,7 +225,7 @@ impl Ownership {
         Ok(namespace)
     }
 
-    fn observe_members(&self) {
+    fn observe_members(&self, router: &Router) {
         let mut members = Vec::new();
         if let Some(mesh) = self.0.cluster.mesh() {
             let topology = self.0.cluster.topology();
@@ -221,8 +233,24 @@ impl Ownership {
             members.extend(nodes.map(|node| (*node, mesh.is_responsive(*node))));
             let wrong_clocks = self.0.cluster.wrong_clocks();
             *self.0.wrong_clocks.lock() = wrong_clocks;
+            self.observe_loads(&members, router);
         }
         self.0.liveness.lock().observe(&members, Instant::now());
+    }
+
+    fn observe_loads(&self, members: &[(NodeId, bool)], router: &Router) {
+        let loads = BTreeMap::from_iter(router.loads());
+        // A member without a report may be starting. But a node that is starting itself has no reports yet, and must
+        // not conclude that it is as ready as the others.
+        let is_starting = !self.0.is_warm.load(Ordering::SeqCst);
+        let now = Instant::now();
+        let mut open_since = self.0.open_since.lock();
+        let previous = std::mem::take(&mut *open_since);
+        for (node, _) in members {
+            if loads.get(node).map_or(is_starting, |load| !load.closed) {
+                open_since.insert(*node, previous.get(node).copied().unwrap_or(now));
+            }
+        }
     }
 
     /// What this node knows now about the replicas of a database.
@@ -238,13 +266,24 @@ impl Ownership {
         let now = Instant::now();
         let liveness = self.0.liveness.lock();
         let wrong_clocks = self.0.wrong_clocks.lock();
+        let open_since = self.0.open_since.lock();
+        let is_warm = self.0.is_warm.load(Ordering::SeqCst);
         let replicas = members.map(|member| {
             let is_me = member.id == me;
+            let warm_for = if is_me {
+                is_warm.then_some(Duration::MAX)
+            } else {
+                let since = open_since.get(&member.id);
+                since.map(|since| now.saturating_duration_since(*since))
+            };
+            let is_active = member.state == NodeState::Active
+                && warm_for.is_some()
+                && !wrong_clocks.contains(&member.id);
             let readiness = if member.release() < Release::DURABLE_OBJECTS || (is_me && !can_host) {
                 Readiness::Unable
             } else if is_me && self.is_stopping() {
                 Readiness::Stopping
-            } else if member.state == NodeState::Active && !wrong_clocks.contains(&member.id) {
+            } else if is_active {
                 Readiness::Active
             } else {
                 Readiness::Draining
@@ -258,6 +297,7 @@ impl Ownership {
                 node: member.id,
                 readiness,
                 link,
+                warm_for: warm_for.unwrap_or_default(),
             }
         });
         View {

@@ -11,7 +11,7 @@ use super::holdings::HandoverReason;
 
 /// An owner that has not responded for this long may be replaced.
 pub(super) const GONE_AFTER: Duration = Duration::from_secs(3);
-/// A node gets its shards back when it has been responsive for this long.
+/// A node gets its shards back when it has been responsive and warm for this long.
 pub(super) const STABLE_AFTER: Duration = Duration::from_secs(30);
 /// For this long after a node has declined a free shard, calls try the other replicas first.
 pub(super) const DECLINE_TTL: Duration = Duration::from_secs(3);
@@ -20,7 +20,7 @@ pub(super) const DECLINE_TTL: Duration = Duration::from_secs(3);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Readiness {
     Active,
-    /// The member is drained or leaving, or its clock is wrong.
+    /// The member is warming up, drained or leaving, or its clock is wrong.
     Draining,
     /// The process is stopping. Only that process knows this.
     Stopping,
@@ -52,6 +52,8 @@ pub(super) struct Replica {
     pub(super) node: NodeId,
     pub(super) readiness: Readiness,
     pub(super) link: Link,
+    /// The time since its start-up warm-up has ended.
+    pub(super) warm_for: Duration,
 }
 
 /// Why a shard may be claimed.
@@ -163,8 +165,9 @@ impl View {
         }
         // A preferred node that was already there at the claim has declined the shard, and might do so again. So each
         // return of a node moves a shard at most once.
-        let up_for = self.replica(self.preferred(shard)?)?.link.up_for()?;
-        (STABLE_AFTER <= up_for && up_for < age).then_some(HandoverReason::Rebalance)
+        let preferred = self.replica(self.preferred(shard)?)?;
+        let ready_for = preferred.link.up_for()?.min(preferred.warm_for);
+        (STABLE_AFTER <= ready_for && ready_for < age).then_some(HandoverReason::Rebalance)
     }
 
     fn replica(&self, node: NodeId) -> Option<&Replica> {

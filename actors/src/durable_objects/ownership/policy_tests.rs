@@ -21,6 +21,7 @@ fn view_of(me: NodeId, seed: u64, states: &[(Readiness, Link)]) -> View {
         node,
         readiness,
         link: if node == me { Link::OWN } else { link },
+        warm_for: Duration::MAX,
     });
     View {
         me,
@@ -124,14 +125,19 @@ proptest! {
     }
 
     #[test]
-    fn a_shard_returns_only_to_a_stable_node_that_came_after_the_claim(
+    fn a_shard_returns_only_to_a_stable_and_warm_node_that_came_after_the_claim(
         seed: u64,
         shard in shards(),
         up_for in times(),
+        warm_for in times(),
         age in times(),
     ) {
-        let view = view_of(ME, seed, &[(Readiness::Active, Link::Up(up_for)); 3]);
-        let is_due = view.preferred(shard) != Some(ME) && up_for >= STABLE_AFTER && age > up_for;
+        let mut view = view_of(ME, seed, &[(Readiness::Active, Link::Up(up_for)); 3]);
+        for other in &mut view.replicas[1..] {
+            other.warm_for = warm_for;
+        }
+        let ready_for = up_for.min(warm_for);
+        let is_due = view.preferred(shard) != Some(ME) && ready_for >= STABLE_AFTER && age > ready_for;
         prop_assert_eq!(view.handover(shard, age), is_due.then_some(HandoverReason::Rebalance));
     }
 

@@ -74,6 +74,8 @@ struct Shared {
     active: AtomicBool,
     /// Whether the node is shutting down, and so accepts no forwarded invocations.
     leaving: AtomicBool,
+    /// Whether the node still loads its modules after its start, and so asks for no work.
+    warming_up: AtomicBool,
     rounds: AtomicU64,
     restarts: AtomicU64,
     stopped: AtomicBool,
@@ -87,7 +89,9 @@ impl Router {
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         let peers = Members::new(cluster).map(|members| Arc::new(members) as Arc<dyn Peers>);
-        Self::with_peers(cluster.node_id(), cluster.name(), peers, cpu, registry)
+        let router = Self::with_peers(cluster.node_id(), cluster.name(), peers, cpu, registry)?;
+        router.0.shared.warming_up.store(true, Ordering::Relaxed);
+        Ok(router)
     }
 
     fn with_peers(
@@ -112,6 +116,7 @@ impl Router {
                 relays: Relays::default(),
                 active: AtomicBool::new(true),
                 leaving: AtomicBool::new(false),
+                warming_up: AtomicBool::new(false),
                 rounds: AtomicU64::new(0),
                 restarts: AtomicU64::new(0),
                 stopped: AtomicBool::new(false),
@@ -234,6 +239,11 @@ impl Router {
         }
     }
 
+    /// Ends the start-up warm-up. Until then, this node's load reports say that it is closed.
+    pub(crate) fn mark_warm(&self) {
+        self.0.shared.warming_up.store(false, Ordering::Relaxed);
+    }
+
     /// Takes no more invocations from other nodes, which learn that with the next round of reports.
     pub(crate) fn leave(&self) {
         self.0.shared.leaving.store(true, Ordering::Relaxed);
@@ -293,7 +303,7 @@ impl Shared {
     /// This node's load, or `None` during startup and shutdown.
     fn report(&self) -> Option<LoadReport> {
         let mut report = self.invoker()?.load();
-        report.closed |= !self.accepts_forwarding();
+        report.closed |= !self.accepts_forwarding() || self.warming_up.load(Ordering::Relaxed);
         Some(report)
     }
 }
