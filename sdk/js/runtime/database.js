@@ -2,6 +2,7 @@
 import { host } from "orama:native";
 import { bytesOf, isBinary } from "./bytes.js";
 import { isWorkers } from "./loop.js";
+import { inObject } from "./operations.js";
 import { OramaError, parsed, payload } from "./platform.js";
 import { QUERIES, READ, READ_ALONE, TRANSACTION, WRITE, finishStatements, joined, sendSql } from "./sql-queue.js";
 
@@ -57,6 +58,11 @@ const runBlocking = (call, statement) => parseResponse(call(statement.sql, argum
 const queued = (statement) => sendSql(QUERIES, operation(statement, "query"), READ);
 const rowsOf = (envelope) => checked(checked(envelope).results[0]).rows;
 
+function execAndPublish(request, topic, message) {
+  finishStatements();
+  return parseResponse(host.exec_and_publish(request, topic, message));
+}
+
 // Blocking calls do not `await`, so that the stack of their errors shows the caller.
 /** @type {typeof import("orama").db} */
 export const db = {
@@ -89,10 +95,10 @@ export const db = {
   },
 
   async execAndPublish(topic, message, ...statements) {
-    finishStatements();
-    const { results, seq, publish_error } = parseResponse(
-      host.exec_and_publish(`{"ops":[${operations(statements, "exec")}]}`, topic, payload(message)),
-    );
+    const request = `{"ops":[${operations(statements, "exec")}]}`;
+    const { results, seq, publish_error } = inObject
+      ? await inObject.later(execAndPublish, request, topic, payload(message))
+      : execAndPublish(request, topic, payload(message));
     if (publish_error) throw new OramaError(`the statements are committed, the message is not sent: ${publish_error}`);
     return { results: results.map(result), seq };
   },

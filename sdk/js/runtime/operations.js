@@ -25,6 +25,23 @@ export let readAhead;
 export const trackReadAhead = () => (readAhead = new Map());
 
 /**
+ * @typedef {object} ObjectLoop
+ * @property {(call: (...args: any[]) => any, ...args: unknown[]) => Promise<any>} later Takes bytes and texts as they are now,
+ *   and makes the call after the current turn. Calls keep their order, and must not run code of the script.
+ * @property {<T>(promise: Promise<T>) => Promise<T>} inOwnTurn Settles like the promise, but in a turn of its own, and
+ *   not during a `blockConcurrencyWhile` that begins after this call.
+ * @property {(descriptor: number) => void} neverHold Lets the current wait for a descriptor end during
+ *   `blockConcurrencyWhile`. Its callback must reach the script only through `inOwnTurn`.
+ */
+/**
+ * Set only in a Durable Object, where the host functions in blocking-calls.js return promises. Other functions must not
+ * await their results: that takes time, and removes the caller from the stack of an error.
+ * @type {ObjectLoop | undefined}
+ */
+export let inObject;
+export const setObjectLoop = (/** @type {ObjectLoop} */ loop) => (inObject = loop);
+
+/**
  * Registers a callback for the end of an operation without frames. This is much cheaper than an `Operation`.
  * @param {number} descriptor
  * @param {() => void} callback

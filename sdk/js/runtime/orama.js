@@ -4,9 +4,9 @@ import { contentOf } from "./blob.js";
 import { asBytes } from "./body.js";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { isWorkers } from "./loop.js";
-import { Operation } from "./operations.js";
+import { Operation, inObject } from "./operations.js";
 import { OramaError, done, duration, jsonOrBytes, parsed, payload, readAs, seconds, textOf } from "./platform.js";
-import { afterWrites } from "./sql-queue.js";
+import { afterWrites, finishWrites } from "./sql-queue.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Upload } from "./upload.js";
 
@@ -31,14 +31,22 @@ const SET = 1;
 /** @type {typeof import("orama").cache} */
 export const cache = {
   async get(key, form = "text") {
-    const bytes = host.cache_get(key);
+    const result = host.cache_get(key);
+    const bytes = inObject ? await result : result;
     return bytes ? readAs(form, bytes) : undefined;
   },
-  set: async (key, value, { ttl } = {}) =>
-    void done("cache.set", afterWrites().cache_put(key, payload(value), seconds(ttl))),
-  setIfAbsent: async (key, value, { ttl } = {}) =>
-    done("cache.setIfAbsent", afterWrites().cache_put_if_absent(key, payload(value), seconds(ttl))) === SET,
-  delete: async (key) => void done("cache.delete", afterWrites().cache_delete(key)),
+  async set(key, value, { ttl } = {}) {
+    const result = afterWrites().cache_put(key, payload(value), seconds(ttl));
+    done("cache.set", inObject ? await result : result);
+  },
+  async setIfAbsent(key, value, { ttl } = {}) {
+    const result = afterWrites().cache_put_if_absent(key, payload(value), seconds(ttl));
+    return done("cache.setIfAbsent", inObject ? await result : result) === SET;
+  },
+  async delete(key) {
+    const result = afterWrites().cache_delete(key);
+    done("cache.delete", inObject ? await result : result);
+  },
   add: async (key, by = 1, { ttl } = {}) =>
     ttl ? afterWrites().cache_incr_ttl(key, by, seconds(ttl)) : afterWrites().cache_incr_by(key, by),
 };
@@ -68,36 +76,47 @@ export const storage = {
     if (content instanceof ReadableStream) return putStreamed(name, new Upload(content));
     const data = content instanceof Blob ? contentOf(content) : payload(content);
     if (data.length > PUT_MAX_BYTES) return putStreamed(name, new Upload(asBytes(data)));
-    return decode(done("storage.put", afterWrites().storage_put(name, data)));
+    const result = afterWrites().storage_put(name, data);
+    return decode(done("storage.put", inObject ? await result : result));
   },
 
   async get(cid, { from = 0, length } = {}) {
-    const bytes = length === 0 ? null : host.storage_get(cid, from, length ?? 0);
+    const result = length === 0 ? null : host.storage_get(cid, from, length ?? 0);
+    const bytes = inObject ? await result : result;
     if (bytes) return bytes;
     // The host returns null both for a failure and for an empty range.
-    const size = host.storage_size(cid);
+    const size = inObject ? await host.storage_size(cid) : host.storage_size(cid);
     if (size < 0) return undefined;
     done("storage.get", from >= size || length === 0);
     return new Uint8Array();
   },
 
   async size(cid) {
-    const size = host.storage_size(cid);
+    const size = inObject ? await host.storage_size(cid) : host.storage_size(cid);
     return size < 0 ? undefined : size;
   },
 
-  url: async (cid, { type = "", ttl } = {}) => decode(done("storage.url", host.storage_url(cid, type, seconds(ttl)))),
-  delete: async (cid) => void done("storage.delete", afterWrites().storage_delete(cid)),
+  async url(cid, { type = "", ttl } = {}) {
+    const result = host.storage_url(cid, type, seconds(ttl));
+    return decode(done("storage.url", inObject ? await result : result));
+  },
+
+  async delete(cid) {
+    const result = afterWrites().storage_delete(cid);
+    done("storage.delete", inObject ? await result : result);
+  },
 };
 
 export async function publish(topic, message) {
-  done("publish", afterWrites().pubsub_publish(topic, payload(message)));
+  const result = afterWrites().pubsub_publish(topic, payload(message));
+  done("publish", inObject ? await result : result);
 }
 
 export async function publishBatch(messages) {
   const base64 = (data) => (isBinary(data) ? bytesOf(data) : encode(/** @type {string} */ (payload(data)))).toBase64();
   const batch = messages.map(({ topic, data }) => ({ topic, data_base64: base64(data) }));
-  done("publishBatch", afterWrites().pubsub_publish_batch(JSON.stringify(batch)));
+  const result = afterWrites().pubsub_publish_batch(JSON.stringify(batch));
+  done("publishBatch", inObject ? await result : result);
 }
 
 /** The error of the invocation that has just failed, with a code such as "NOT_FOUND". */
@@ -110,7 +129,8 @@ function invokeError(message) {
 const OUTPUT = 1;
 
 async function invokeInParallel(name, input) {
-  const operation = new Operation(afterWrites().function_invoke_start(name, input));
+  const result = afterWrites().function_invoke_start(name, input);
+  const operation = new Operation(inObject ? await result : result);
   const { kind, data } = /** @type {import("./operations.js").Frame} */ (await operation.next());
   operation.cancel();
   if (kind === OUTPUT) return data;
@@ -126,12 +146,23 @@ export async function invoke(name, input, form = "json") {
   return readAs(form, output);
 }
 
-/** Sends a request about a scheduled invocation or a workflow run. */
+/** Sends a request about a scheduled invocation or a workflow run. In a Durable Object, it returns a promise. */
 function durable(request, input) {
   const response = afterWrites().durable_request(JSON.stringify(request), jsonOrBytes(input));
-  const { result, error, code } = parsed(request.op, response);
+  if (inObject) return Promise.resolve(response).then((bytes) => durableResult(request.op, bytes));
+  return durableResult(request.op, response);
+}
+
+function durableResult(op, response) {
+  const { result, error, code } = parsed(op, response);
   if (error) throw new OramaError(error, code);
   return result;
+}
+
+/** The next invocation replaces the host's last error, so this reads it at once. */
+function invokeInBackground(name, input) {
+  finishWrites();
+  if (!host.function_invoke_async(name, input)) throw invokeError("invokeAsync was refused");
 }
 
 /** @returns {Promise<any>} */
@@ -140,10 +171,12 @@ export async function invokeAsync(name, input, rawOptions) {
     // The host rejects unknown options.
     const options = { ...rawOptions, delay: duration(rawOptions.delay) };
     if (rawOptions.at != null) options.at = new Date(rawOptions.at).toISOString();
-    const { invocation_id, duplicate = false } = durable({ op: "invoke", function: name, options }, input);
+    const result = durable({ op: "invoke", function: name, options }, input);
+    const { invocation_id, duplicate = false } = inObject ? await result : result;
     return { id: invocation_id, duplicate };
   }
-  if (!afterWrites().function_invoke_async(name, jsonOrBytes(input))) throw invokeError("invokeAsync was refused");
+  if (inObject) await inObject.later(invokeInBackground, name, jsonOrBytes(input));
+  else invokeInBackground(name, jsonOrBytes(input));
 }
 
 export const cancelInvocation = async (id) => durable({ op: "cancel_invocation", id });
@@ -159,7 +192,8 @@ export const workflows = {
 /** @type {typeof import("orama").issueToken} */
 export async function issueToken(subject, { claims, ttl } = {}) {
   const request = { subject, custom: claims, expires_in: seconds(ttl) || undefined };
-  const { access_token, error } = parsed("issueToken", host.issue_token(JSON.stringify(request)));
+  const result = host.issue_token(JSON.stringify(request));
+  const { access_token, error } = parsed("issueToken", inObject ? await result : result);
   if (error) throw new OramaError(error);
   return access_token;
 }
@@ -175,10 +209,8 @@ export const checkPassword = async (password, hash) => host.check_password(check
 
 /** @type {typeof import("orama").push} */
 export async function push(user, { pushToken, ...notification }) {
-  const report = parsed(
-    "push",
-    afterWrites().push_send_v2(user, JSON.stringify({ ...notification, push_token: pushToken })),
-  );
+  const result = afterWrites().push_send_v2(user, JSON.stringify({ ...notification, push_token: pushToken }));
+  const report = parsed("push", inObject ? await result : result);
   const deliveries = (report.results ?? []).map(({ device_id, ...rest }) => ({ deviceId: device_id, ...rest }));
   if (report.ok) return deliveries;
   const failed = deliveries.find(({ success, unregistered }) => !success && !unregistered);

@@ -1,6 +1,7 @@
 // WebSocket connections, broadcasts and ephemeral state.
 import { host } from "orama:native";
 import { decode, isBinary } from "./bytes.js";
+import { inObject } from "./operations.js";
 import { done, parsed, payload, textOf } from "./platform.js";
 import { afterWrites } from "./sql-queue.js";
 
@@ -8,31 +9,38 @@ export const socketClient = () => textOf(host.get_ws_client_id());
 
 /** Sends bytes as a binary frame, and everything else as a text frame. */
 export async function send(client, data) {
-  done("send", afterWrites().ws_send_as(client, payload(data), isBinary(data)));
+  const result = afterWrites().ws_send_as(client, payload(data), isBinary(data));
+  done("send", inObject ? await result : result);
 }
 
 export async function broadcast(topic, data) {
-  done("broadcast", afterWrites().ws_broadcast(topic, payload(data)));
+  const result = afterWrites().ws_broadcast(topic, payload(data));
+  done("broadcast", inObject ? await result : result);
 }
 
 export async function bridge(client, topic) {
-  done("bridge", host.ws_pubsub_bridge(client, topic));
+  const result = host.ws_pubsub_bridge(client, topic);
+  done("bridge", inObject ? await result : result);
 }
 
 export async function unbridge(client, topic) {
-  done("unbridge", host.ws_pubsub_unbridge(client, topic));
+  const result = host.ws_pubsub_unbridge(client, topic);
+  done("unbridge", inObject ? await result : result);
 }
 
 export async function setState(topic, key, value, { ttl = 0 } = {}) {
-  done("setState", afterWrites().ephemeral_state_set(topic, key, payload(value), Math.ceil(ttl * 1000)));
+  const result = afterWrites().ephemeral_state_set(topic, key, payload(value), Math.ceil(ttl * 1000));
+  done("setState", inObject ? await result : result);
 }
 
 export async function clearState(topic, key) {
-  done("clearState", afterWrites().ephemeral_state_clear(topic, key));
+  const result = afterWrites().ephemeral_state_clear(topic, key);
+  done("clearState", inObject ? await result : result);
 }
 
 export async function states(topic) {
-  return parsed("states", host.ephemeral_state_list(topic)).entries.map((entry) => ({
+  const result = host.ephemeral_state_list(topic);
+  return parsed("states", inObject ? await result : result).entries.map((entry) => ({
     key: entry.key,
     client: entry.client_id,
     value: textOrBytes(Uint8Array.fromBase64(entry.payload ?? "")),

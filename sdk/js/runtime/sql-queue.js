@@ -2,7 +2,7 @@
 // their order. Consecutive single reads are batched into one host call.
 import { host } from "orama:native";
 import { finished, isWorkers, keepRunning } from "./loop.js";
-import { close, onEnd } from "./operations.js";
+import { close, inObject, onEnd } from "./operations.js";
 import { parsed } from "./platform.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
@@ -30,11 +30,6 @@ let running;
 
 const resolved = Promise.resolve();
 
-/** @type {((envelope: Promise<unknown>) => Promise<unknown>) | undefined} */
-let deliver;
-/** Several requests may settle at once, but a Durable Object must get each result in a turn of its own. */
-export const deliverStatementsBy = (/** @type {typeof deliver} */ callback) => (deliver = callback);
-
 /**
  * A faster `items.map(toText).join()`. `for…of` and array destructuring are also slow in the interpreter, so single
  * reads avoid them.
@@ -55,9 +50,11 @@ const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
  * @param {number} kind
  * @param {string} ops The JSON of the statements, separated by commas.
  * @param {number} access
+ * @param {boolean} [isDue] Whether a Durable Object's turn has ended. The queue may block, which would split the turn.
  */
-export function sendSql(kind, ops, access) {
+export function sendSql(kind, ops, access, isDue) {
   if (!isWorkers()) return parsed("the statement", callBlocking(kind, ops));
+  if (inObject && !isDue) return inObject.later(sendSql, kind, ops, access, true);
   if (queue.length >= QUEUED_MAX || queuedSize > QUEUED_SIZE_MAX)
     blockUntil(() => queue.length < QUEUED_MAX && queuedSize <= QUEUED_SIZE_MAX);
   const envelope = new Promise((resolve, reject) => queue.push({ kind, ops, access, resolve, reject }));
@@ -66,7 +63,7 @@ export function sendSql(kind, ops, access) {
   if (access !== READ) startNext();
   // Start in a microtask, so that the other reads of a `Promise.all` join the batch.
   else if (queue.length === 1) resolved.then(startNext);
-  return deliver ? deliver(envelope) : envelope;
+  return envelope;
 }
 
 /** How many requests from the head of the queue go into the next call. */
@@ -168,9 +165,17 @@ function blockUntil(isDone) {
   for (startNext(); !isDone(); startNext()) finishRunning();
 }
 
-/** Waits for queued SQL writes and returns `host`, so that a visible side effect cannot overtake those writes. */
-export function afterWrites() {
+/** Blocks until the queued SQL writes have ended. */
+export function finishWrites() {
   if (queuedWrites > 0) blockUntil(() => queuedWrites === 0);
+}
+
+/**
+ * Waits for queued SQL writes and returns `host`, so that a visible side effect cannot overtake those writes. A Durable
+ * Object must not block within a turn, so it waits when it makes the deferred call.
+ */
+export function afterWrites() {
+  if (queuedWrites > 0 && !inObject) finishWrites();
   return host;
 }
 

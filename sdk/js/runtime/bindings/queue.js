@@ -1,4 +1,5 @@
 // The producer binding of a queue.
+import { inObject } from "../operations.js";
 import { parsed } from "../platform.js";
 import { afterWrites } from "../sql-queue.js";
 import { serialize } from "./queue-body.js";
@@ -16,7 +17,8 @@ export default function producer({ queue, delay, contentType }) {
     });
     if (messages.length === 0) throw new TypeError("sendBatch needs at least one message");
     const request = JSON.stringify({ op: "send", queue, messages });
-    const { error } = parsed("send", afterWrites().durable_request(request, ""));
+    const result = afterWrites().durable_request(request, "");
+    const { error } = parsed("send", inObject ? await result : result);
     if (error) throw new Error(`Queue send failed: ${error}`);
   }
   return {

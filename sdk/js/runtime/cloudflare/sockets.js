@@ -1,7 +1,7 @@
 // The module `cloudflare:sockets`: outbound TCP and TLS.
 import { host } from "orama:native";
 import { bytesOf, decode, encode } from "../bytes.js";
-import { Operation } from "../operations.js";
+import { Operation, inObject } from "../operations.js";
 import { deferred, ignore } from "../streams/promises.js";
 import { ReadableStream, stateOf } from "../streams/readable.js";
 import { WritableStream, sinkOf } from "../streams/writable.js";
@@ -16,8 +16,14 @@ function dial(address) {
   /** @type {PromiseWithResolvers<Uint8Array>[]} The latest command of each kind. */
   const pending = [];
   const connected = (pending[CONNECTED] = deferred()).promise;
+  function next() {
+    const frame = operation.next();
+    // This wait serves all commands, including those of a later `blockConcurrencyWhile`.
+    inObject?.neverHold(operation.descriptor);
+    return frame;
+  }
   const ended = (async () => {
-    for (let frame; (frame = await operation.next()); ) pending[frame.kind].resolve(frame.data);
+    for (let frame; (frame = await next()); ) pending[frame.kind].resolve(frame.data);
     throw new Error("the socket is closed");
   })();
   ended.catch((error) => pending.map((command) => command.reject(error)));
@@ -33,16 +39,20 @@ function dial(address) {
  * @param {Promise<unknown>} [flushed] The writes that precede the TLS handshake.
  */
 function socketOf(connection, options, flushed) {
-  const { send } = connection;
   const closed = deferred();
   const opened = connection.connected.then(async (address) => {
     await flushed;
-    if (options.secureTransport === "on") await send(START_TLS, options.hostname);
+    if (options.secureTransport === "on") await connection.send(START_TLS, options.hostname);
     return { remoteAddress: decode(address) };
   });
+  // In a Durable Object, each command waits for the connection by itself, so that its result belongs to its caller.
+  const loop = inObject;
+  const started = loop ? undefined : opened;
+  /** @type {typeof connection.send} */
+  const send = loop ? (kind, data) => loop.inOwnTurn(opened.then(() => connection.send(kind, data))) : connection.send;
   const readable = new ReadableStream({
     type: "bytes",
-    start: () => opened,
+    start: () => started,
     /** @param {import("../streams/byte-source.js").ReadableByteStreamController} controller */
     async pull(controller) {
       const chunk = await send(READ);
@@ -57,7 +67,7 @@ function socketOf(connection, options, flushed) {
     start({ signal }) {
       // Unlike a sink's `abort`, the signal does not wait for a write that is blocked.
       signal.addEventListener("abort", release);
-      return opened;
+      return started;
     },
     /** @param {string | BufferSource} chunk */
     async write(chunk) {
@@ -77,7 +87,7 @@ function socketOf(connection, options, flushed) {
   const socket = {
     readable,
     writable,
-    opened,
+    opened: loop?.inOwnTurn(opened) ?? opened,
     closed: closed.promise,
     secureTransport: options.secureTransport,
     upgraded: false,
@@ -97,7 +107,8 @@ function socketOf(connection, options, flushed) {
     },
   };
   closed.promise.catch(ignore);
-  connection.ended.catch((error) => {
+  if (loop) socket.opened.catch(ignore);
+  (loop?.inOwnTurn(connection.ended) ?? connection.ended).catch((error) => {
     closed.reject(error);
     source.fail(error);
     sink.fail(error);

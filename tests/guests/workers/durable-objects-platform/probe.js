@@ -1,5 +1,6 @@
+import { connect } from "cloudflare:sockets";
 import { DurableObject } from "cloudflare:workers";
-import { cache, publishBatch } from "orama";
+import { cache, invoke, invokeAsync, publish, publishBatch, storage as files } from "orama";
 
 const MB = 1_000_000;
 /** More rows than SQLite's cache holds, so that a transaction which changes them all writes pages before its end. */
@@ -19,7 +20,12 @@ const faults = {
     throw new Error("planned failure");
   },
   abort: (ctx) => ctx.abort("planned abort"),
-  trap: ({ storage }) => storage.transactionSync(() => void cache.set("leak", "leaked")),
+  /** Running out of memory cannot be caught. */
+  trap() {
+    try {
+      return new Uint8Array(1000 * MB).length;
+    } catch {}
+  },
   spin() {
     for (;;);
   },
@@ -128,6 +134,58 @@ export class Probe extends DurableObject {
       this.fail(fault);
     };
     return scope === "transactionSync" ? this.#storage.transactionSync(run) : run();
+  }
+
+  async callPlatformAndAbort() {
+    this.#storage.kv.put("before", true);
+    mark(this.env, "leak");
+    this.env.QUEUE.send("leak");
+    this.env.PROBE.getByName("b").instance();
+    await null;
+    cache.get("leak");
+    cache.set("leak", "leaked");
+    publish("news", "leak");
+    files.put("leak", "leaked");
+    invoke("other");
+    invokeAsync("other");
+    this.ctx.abort("planned abort");
+  }
+
+  /** Runs the callback in a method of `ctx` or of its storage. */
+  #within(scope, callback) {
+    return (scope in this.ctx ? this.ctx : this.#storage)[scope](callback);
+  }
+
+  /** The results show that the calls keep their order, and take their arguments at once. */
+  async callPlatformIn(scope) {
+    const results = await this.#within(scope, () => {
+      const bytes = new TextEncoder().encode("first");
+      const calls = [cache.set(scope, bytes), cache.get(scope), cache.set(scope, "second"), cache.get(scope)];
+      bytes.fill(0);
+      return Promise.all([...calls, this.env.QUEUE.send(scope)]);
+    });
+    return results.filter(Boolean);
+  }
+
+  /** Uses one socket within the scope, while the echo of another one arrives. Returns the order of events. */
+  async echoIn(scope, address, isOpen) {
+    const log = [];
+    const echo = async (socket, text) => {
+      await socket.writable.getWriter().write(new TextEncoder().encode(text));
+      const { value } = await socket.readable.getReader().read();
+      log.push(new TextDecoder().decode(value));
+      await socket.close();
+    };
+    const sockets = [connect(address), connect(address)];
+    if (isOpen) await Promise.all(sockets.map((socket) => socket.opened));
+    const outside = echo(sockets[0], "outside");
+    await this.#within(scope, async () => {
+      await echo(sockets[1], "inside");
+      await sleep(50);
+      log.push("end");
+    });
+    await outside;
+    return log;
   }
 
   /** Has an effect right after a `write`, and never replies. */

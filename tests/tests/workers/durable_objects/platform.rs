@@ -7,6 +7,7 @@ mod engine;
 mod faults;
 mod lifecycle;
 mod limits;
+mod turns;
 
 use std::fs;
 use std::path::Path;

@@ -5,10 +5,11 @@
 import { host, system } from "orama:native";
 import { bind } from "../../async-context.js";
 import { enterObject } from "../../loop.js";
-import { trackReadAhead, waiting } from "../../operations.js";
+import { setObjectLoop, trackReadAhead, waiting } from "../../operations.js";
 import { report } from "../../report.js";
-import { advance as advanceStatements, deliverStatementsBy } from "../../sql-queue.js";
+import { advance as advanceStatements } from "../../sql-queue.js";
 import { stateOf } from "../../streams/readable.js";
+import { deferBlockingCalls } from "./blocking-calls.js";
 import { errorMessage } from "./messages.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
@@ -41,8 +42,12 @@ let epoch = 0;
 const locks = [];
 /** @type {Task[]} Calls of `blockConcurrencyWhile` whose callback has not begun. */
 const lockRequests = [];
-/** @type {Task[]} The results of SQL statements, which arrive in batches. */
+/** @type {(() => void)[]} The calls that `later` has deferred in this turn. */
+const calls = [];
+/** @type {Task[]} The results of `inOwnTurn`. */
 const results = [];
+/** @type {WeakSet<() => void>} Callbacks of operations that run no code of the script. */
+const neverHeld = new WeakSet([advanceStatements]);
 /** @type {{ timer: import("../../timer-queue.js").Timer, order: number }[]} Timers that a lock has postponed. */
 const heldTimers = [];
 let openEvents = 0;
@@ -87,8 +92,7 @@ async function runLocked(callback, resolve) {
   for (const [descriptor, waiter] of heldOperations) {
     // These run no code of the script, and the callback may depend on them.
     const stream = readAhead.get(descriptor)?.stream;
-    if (waiter === advanceStatements || (stream && stateOf(stream).reads.length === 0))
-      heldOperations.delete(descriptor);
+    if (neverHeld.has(waiter) || (stream && stateOf(stream).reads.length === 0)) heldOperations.delete(descriptor);
   }
   const deadline = system.now() + LOCK_MAX_MS;
   const lock = { epoch: ++epoch, lastTimerId: shared.lastTimerId(), heldOperations, deadline };
@@ -133,7 +137,7 @@ function takeTask(tasks) {
 const isHeld = (descriptor) =>
   locks.length > 0 && locks[locks.length - 1].heldOperations.get(descriptor) === waiting.get(descriptor);
 
-/** Returns a promise that settles like the given one, but in a turn of its own. @param {Promise<unknown>} promise */
+/** @type {import("../../operations.js").ObjectLoop["inOwnTurn"]} */
 function inOwnTurn(promise) {
   const began = epoch;
   return new Promise((resolve, reject) => {
@@ -144,19 +148,52 @@ function inOwnTurn(promise) {
   });
 }
 
+/** The argument of a host function, as the host would read it now. @param {unknown} value */
+function captured(value) {
+  if (value instanceof Uint8Array) return new Uint8Array(value);
+  return typeof value === "object" && value !== null ? `${value}` : value;
+}
+
+/** @type {import("../../operations.js").ObjectLoop["later"]} */
+function later(call, ...args) {
+  const copies = args.map(captured);
+  const { promise, resolve, reject } = Promise.withResolvers();
+  calls.push(() => {
+    try {
+      resolve(call(...copies));
+    } catch (error) {
+      reject(error);
+    }
+  });
+  return inOwnTurn(promise);
+}
+
+function makeCalls() {
+  for (const call of calls.splice(0)) call();
+}
+
+/** @param {number} descriptor */
+function neverHold(descriptor) {
+  const waiter = waiting.get(descriptor);
+  if (waiter) neverHeld.add(waiter);
+}
+
 function seal() {
   const isIdle =
     openEvents === 0 &&
     waiting.size === 0 &&
     !shared.timers.first &&
-    locks.length + lockRequests.length + results.length === 0;
+    locks.length + lockRequests.length + calls.length + results.length === 0;
   // Nothing is left to settle the promises of `waitUntil`, and they must not pile up.
   if (isIdle && shared.backgroundWork.size > 0) shared.backgroundWork.clear();
   host.durable_seal(isIdle);
   isSealed = true;
 }
 
-/** Runs a turn, and then begins the locks that it has asked for. @param {(() => void) | undefined} callback */
+/**
+ * Runs a turn, makes the calls that it has deferred, and then begins the locks that it has asked for.
+ * @param {(() => void) | undefined} callback
+ */
 function turn(callback) {
   while (callback) {
     shared.beginTurn();
@@ -167,7 +204,8 @@ function turn(callback) {
     }
     shared.runJobs();
     seal();
-    callback = lockRequests.length > 0 ? takeTask(lockRequests)?.run : undefined;
+    if (calls.length > 0) callback = makeCalls;
+    else callback = lockRequests.length > 0 ? takeTask(lockRequests)?.run : undefined;
   }
 }
 
@@ -220,7 +258,8 @@ function runTimers() {
 export function runLoop(takeEvent) {
   shared = enterObject();
   readAhead = trackReadAhead();
-  deliverStatementsBy(inOwnTurn);
+  setObjectLoop({ later, inOwnTurn, neverHold });
+  deferBlockingCalls(later);
   const mailbox = host.durable_mailbox_start();
   let hasMail = true;
   seal();

@@ -47,6 +47,12 @@ const writeAndAbort = remote(({ storage, ctx }) => {
   storage.put("key", "discarded");
   ctx.abort("on purpose");
 });
+const callAndAbort = remote(({ storage, ctx, env }) => {
+  storage.kv.put("key", "discarded");
+  env.DATA.prepare("CREATE TABLE IF NOT EXISTS unawaited (a)").run();
+  fresh(env).echo();
+  ctx.abort("on purpose");
+});
 const hang = remote(({ log }) => log.push("hanging") && new Promise(() => {}));
 const waitForSignal = remote((object) => new Promise((resolve) => (object.signal = resolve)));
 const signal = remote((object) => object.signal?.("signalled") ?? "signal" in object);
@@ -133,6 +139,11 @@ export default {
       () => readLog(again(env, stub)),
       () => get(again(env, stub), "key"),
     ]);
+  },
+
+  async "a call after an SQL write does not end the turn"(env) {
+    const stub = fresh(env);
+    return [await callAndAbort(stub).catch(flags), (await get(again(env, stub), "key")) ?? null];
   },
 
   async "one event settles another"(env) {

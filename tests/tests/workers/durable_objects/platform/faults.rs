@@ -17,10 +17,9 @@ async fn a_reset_discards_only_the_open_turn() {
     let node = Node::start().await;
     let app = App::create(&node, "shop").await;
     let bystander = app.ask("b", "instance").await;
-    let blocked = "cannot be called inside transactionSync()";
     let cases = [
-        ("turn", "trap", blocked),
-        ("transaction", "trap", blocked),
+        ("turn", "trap", "memory"),
+        ("transaction", "trap", "memory"),
         ("transaction", "abort", "planned abort"),
         ("transactionSync", "ignoreRollback", "UNIQUE"),
     ];
@@ -33,32 +32,22 @@ async fn a_reset_discards_only_the_open_turn() {
         assert_ne!(app.ask("a", "instance").await, instance, "{case}");
         expect_generation(&app, generation, &case).await;
     }
-    // The call that blocked had no effect.
-    let cached = app.task("cached", json!(["leak"])).await;
-    assert_eq!(cached.value(), Value::Null);
     assert_eq!(app.ask("b", "instance").await, bystander);
 }
 
-/// Reaching the function's own limit throws, or resets the object if the runtime itself lacks memory.
+/// A script cannot catch the error, so the object is reset and its open turn is discarded.
 #[tokio::test(flavor = "multi_thread")]
 async fn running_out_of_memory_rolls_a_transaction_back() {
     let node = Node::start().await;
     let app = App::create(&node, "shop").await;
     app.call("a", "write", json!([1])).await;
-    for scope in ["transactionSync", "transaction"] {
+    for scope in ["transactionSync", "transaction", "turn"] {
+        let instance = app.ask("a", "instance").await;
         let outcome = app.try_call("a", "writeAndFail", json!([0, scope, "exhaustMemory"]));
         outcome.await.error(&["memory"]);
+        assert_ne!(app.ask("a", "instance").await, instance, "{scope}");
         expect_generation(&app, 1, scope).await;
     }
-    app.abort("a").await;
-    expect_generation(&app, 1, "after a reset").await;
-
-    let outcome = app.try_call("a", "writeAndFail", json!([2, "turn", "exhaustMemory"]));
-    let error = outcome.await.error(&["memory"]);
-    let was_reset = error.to_string().contains("writes were discarded");
-    app.abort("a").await;
-    let generation = if was_reset { 1 } else { 2 };
-    assert_eq!(app.ask("a", "verify").await, generation, "{error}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
