@@ -23,9 +23,9 @@ import {
 /** @typedef {Schemas["AuditEvent"]} AuditEvent */
 
 /** The prefixes of audit actions, such as `secret` in `secret.delete`. */
-const SUBJECTS = `auth backup cache console data_key database dead_letters domain file function group invocation key
-  limits logs master_key namespace node object operator provider push restore results run secret signing_key token topic
-  trigger url wallets`.split(/\s+/);
+const SUBJECTS = `auth backup cache console data_key database dead_letters domain durable_object file function group
+  invocation key limits logs master_key namespace node object operator provider push restore results run secret
+  signing_key token topic trigger url wallets`.split(/\s+/);
 const ACTIONS = { "": "All actions", ...Object.fromEntries(SUBJECTS.map((subject) => [subject, `${subject}.*`])) };
 const RESULTS = { "": "Any result", success: "Success", failure: "Failure" };
 const PERIODS = {

@@ -288,15 +288,15 @@ async fn an_instance_is_reused_until_a_rule_discards_it() {
 #[tokio::test(flavor = "multi_thread")]
 async fn idle_instances_are_evicted_when_memory_or_slots_are_needed() {
     let small = LARGE.replace("128", "1");
-    for (setting, module, reason) in [
-        (("ORAMA_MEMORY_LIMIT", "256MiB"), LARGE, "memory"),
-        (("ORAMA_MAX_RUNNING", "1"), &small, "slots"),
+    for (setting, module, count, reason) in [
+        (("ORAMA_MEMORY_LIMIT", "256MiB"), LARGE, 36, "memory"),
+        (("ORAMA_MAX_RUNNING", "1"), &small, 100, "slots"),
     ] {
         let node = Node::builder().env(setting.0, setting.1).start().await;
         let tenant = node.tenant("shop").await;
         let module = guests::wat(module);
         // The node cannot keep an idle instance of each of these functions.
-        let names: Vec<_> = (0..36).map(|number| format!("f{number}")).collect();
+        let names: Vec<_> = (0..count).map(|number| format!("f{number}")).collect();
         for name in &names {
             // Disable snapshots, because compiling one could evict the idle instances at any moment.
             let deploy = reusing(name, &module).metadata("snapshot", json!(false));

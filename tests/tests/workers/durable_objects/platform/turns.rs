@@ -27,14 +27,16 @@ async fn calls_to_the_platform_do_not_split_a_turn() {
 #[tokio::test(flavor = "multi_thread")]
 async fn an_earlier_socket_works_while_other_events_are_kept_out() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let address = listener.local_addr().unwrap().to_string();
+    let address = listener.local_addr().unwrap();
     tokio::spawn(async move {
         while let Ok((socket, _)) = listener.accept().await {
             let (mut reader, mut writer) = socket.into_split();
             tokio::spawn(async move { tokio::io::copy(&mut reader, &mut writer).await });
         }
     });
-    let builder = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
+    let builder = Node::builder()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
+        .env("ORAMA_EGRESS_TCP_PORTS", address.port().to_string());
     let node = builder.start().await;
     let app = App::create(&node, "shop").await;
     for scope in ["transaction", "blockConcurrencyWhile"] {
