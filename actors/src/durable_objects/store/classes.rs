@@ -57,7 +57,7 @@ pub(crate) struct Class {
     pub(crate) id: ClassId,
     pub(crate) function: FunctionName,
     pub(crate) name: String,
-    /// The names from before renames, unless another class has taken them over.
+    /// The names from before renames. No other class may take them.
     pub(crate) former_names: Vec<String>,
     /// The secret from which the ids of objects are derived.
     pub(crate) key: [u8; 32],

@@ -6,7 +6,7 @@
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use futures::future::try_join_all;
 use orama_benches::load::{self, Connection, Request};
 use orama_benches::report::Comparison;
@@ -22,7 +22,6 @@ const LIVE_METRIC: &str = "orama_durable_objects_live";
 const STARTS_METRIC: &str = "orama_durable_object_starts_total";
 /// The number of objects of each kind that are woken.
 const WAKES: u64 = 200;
-const MIB: f64 = 1_048_576.0;
 const COMPARISON: Comparison = Comparison {
     measure: "memory, lower is better",
     baseline: "node before them",
@@ -82,7 +81,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     call_each(node, live, |number| with_table.write_request(number)).await?;
     // Creating them may take so long that the first ones are evicted.
     call_each(node, live, |number| with_table.read_request(number)).await?;
-    let live_mib = node.resident_bytes() as f64 / MIB;
+    let live_mib = resident_mib(node)?;
     let running = node.metric(LIVE_METRIC).await;
     ensure!(
         running >= live as f64,
@@ -104,7 +103,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          One node first serves writes to a single object, to warm its caches. Then it creates {live} objects with \
          one row in an indexed table. It then creates {} objects with one key, {created_per_second:.0} per \
          second, and evicts all of them. The times are medians of whole HTTP requests that read the stored \
-         value.\n\n\
+         value. Memory is the proportional set size, which counts shared pages once.\n\n\
          | Measurement | Result | Baseline | Ratio | Goal |\n|---|---|---|---|---|\n\
          | Resident memory, {live} live objects | {live_mib:.0} MiB (**{:+.0} MiB**) | {:.0} MiB before | {:.2} | \
          1,000 add at most 1 GiB |\n\
@@ -155,6 +154,14 @@ async fn call_each(
     Ok(())
 }
 
+/// The proportional set size. `VmRSS` would count the pages of the shared snapshot once for each instance.
+fn resident_mib(node: &Node) -> anyhow::Result<f64> {
+    let rollup = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", node.pid()))?;
+    let line = rollup.lines().find_map(|line| line.strip_prefix("Pss:"));
+    let kib = line.and_then(|line| line.split_whitespace().next());
+    Ok(kib.context("the kernel reports no Pss")?.parse::<f64>()? / 1_024.0)
+}
+
 async fn await_eviction(node: &Node) -> anyhow::Result<()> {
     let deadline = Instant::now() + Duration::from_secs(6 * DURABLE_IDLE_SECONDS);
     loop {
@@ -174,7 +181,7 @@ async fn idle_cost(node: &Node) -> anyhow::Result<IdleCost> {
     // The kernel counts in ticks of 10 ms. Assume at least one, so that a ratio exists.
     let seconds = (cpu_seconds(node.pid())? - before).max(0.01);
     Ok(IdleCost {
-        mib: node.resident_bytes() as f64 / MIB,
+        mib: resident_mib(node)?,
         millicores: 1_000.0 * seconds / duration.as_secs_f64(),
     })
 }
