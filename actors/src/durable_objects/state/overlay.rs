@@ -63,7 +63,7 @@ impl Overlay {
             .chain(self.in_flight.as_deref())
     }
 
-    /// `None` if the replica has the answer.
+    /// `None` if no uncommitted write covers it, so the caller must read the replica.
     pub(super) fn key(&self, key: &[u8]) -> Option<Written> {
         self.layers().map(Layer::changes).find_map(|changes| {
             let written = changes.keys.get(key).cloned();
@@ -71,7 +71,7 @@ impl Overlay {
         })
     }
 
-    /// `None` if the replica has the answer.
+    /// `None` if no uncommitted write covers it, so the caller must read the replica.
     pub(super) fn page(&self, number: u32) -> Option<Written> {
         self.layers().map(Layer::changes).find_map(|changes| {
             let written = changes.pages.get(&number).cloned();
