@@ -101,6 +101,13 @@ func storeFile(name string, content io.Reader, length int64) (string, error) {
 	return StoragePut(name, data)
 }
 
+// Native tests never get a descriptor.
+type operation uint32
+
+func (operation) Read([]byte) (int, error) { return 0, io.EOF }
+
+func fdClose(uint32) uint32 { return 0 }
+
 // A native pointer does not fit into a packed result, so byte results are stored here under a handle.
 var pending = struct {
 	sync.Mutex

@@ -50,8 +50,108 @@ func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64 {
 	return onNode("db_transaction", at(ops, opsLen)).kept()
 }
 
+func durableAbort(message unsafe.Pointer, messageLen uint32) {
+	return
+}
+
+func durableBodyStart(event uint32) uint32 {
+	return 0
+}
+
+func durableCallStart(request unsafe.Pointer, requestLen uint32, message unsafe.Pointer, messageLen uint32) uint32 {
+	return 0
+}
+
+func durableCommitWith(kind uint32, json unsafe.Pointer, jsonLen uint32) uint64 {
+	return 0
+}
+
+func durableDelete(key unsafe.Pointer, keyLen uint32) uint32 {
+	return 0
+}
+
+func durableDeleteAll() {
+	return
+}
+
+func durableGet(key unsafe.Pointer, keyLen uint32) uint64 {
+	return 0
+}
+
+func durableGetAlarm() int64 {
+	return 0
+}
+
+func durableID(binding unsafe.Pointer, bindingLen uint32, kind uint32, input unsafe.Pointer, inputLen uint32) uint64 {
+	return 0
+}
+
+func durableList(start unsafe.Pointer, startLen uint32, end unsafe.Pointer, endLen uint32, limit uint32, reverse uint32) uint64 {
+	return 0
+}
+
+func durableMailboxStart() uint32 {
+	return 0
+}
+
+func durableNextEvent() uint64 {
+	return 0
+}
+
+func durablePut(key unsafe.Pointer, keyLen uint32, value unsafe.Pointer, valueLen uint32) uint32 {
+	return 0
+}
+
+func durableReply(event uint32, outcome uint32, message unsafe.Pointer, messageLen uint32) {
+	return
+}
+
+func durableReplySocket(event uint32, message unsafe.Pointer, messageLen uint32, handle uint32) {
+	return
+}
+
 func durableRequest(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64 {
 	return 0
+}
+
+func durableSeal(idle uint32) {
+	return
+}
+
+func durableSelf() uint64 {
+	return 0
+}
+
+func durableSetAlarm(time int64) {
+	return
+}
+
+func durableSocketAccept(handle uint32, hibernates uint32, tags unsafe.Pointer, tagsLen uint32) uint32 {
+	return 0
+}
+
+func durableSocketAttach(id uint32, slot uint32, data unsafe.Pointer, dataLen uint32) uint32 {
+	return 0
+}
+
+func durableSocketConfigure(configuration unsafe.Pointer, configurationLen uint32) uint32 {
+	return 0
+}
+
+func durableSocketDescribe(id uint32) uint64 {
+	return 0
+}
+
+func durableSocketList(tag unsafe.Pointer, tagLen uint32, hasTag uint32) uint64 {
+	return 0
+}
+
+func durableSocketSend(id uint32, kind uint32, data unsafe.Pointer, dataLen uint32) uint32 {
+	return 0
+}
+
+func durableTransaction(op uint32) {
+	return
 }
 
 func ephemeralStateClear(topic unsafe.Pointer, topicLen uint32, key unsafe.Pointer, keyLen uint32) uint32 {
@@ -175,6 +275,22 @@ func storageURL(cid unsafe.Pointer, cidLen uint32, kind unsafe.Pointer, kindLen 
 }
 
 func streamHTTPResponse(data unsafe.Pointer, dataLen uint32) uint32 {
+	return 0
+}
+
+func websocketPair() uint32 {
+	return 0
+}
+
+func websocketRelease(handle uint32) {
+	return
+}
+
+func websocketRespond(handle uint32, headers unsafe.Pointer, headersLen uint32) uint32 {
+	return 0
+}
+
+func websocketTake(descriptor uint32) uint32 {
 	return 0
 }
 

@@ -37,8 +37,83 @@ func dbQueryV2(sql unsafe.Pointer, sqlLen uint32, args unsafe.Pointer, argsLen u
 //go:wasmimport env db_transaction
 func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64
 
+//go:wasmimport env durable_abort
+func durableAbort(message unsafe.Pointer, messageLen uint32)
+
+//go:wasmimport env durable_body_start
+func durableBodyStart(event uint32) uint32
+
+//go:wasmimport env durable_call_start
+func durableCallStart(request unsafe.Pointer, requestLen uint32, message unsafe.Pointer, messageLen uint32) uint32
+
+//go:wasmimport env durable_commit_with
+func durableCommitWith(kind uint32, json unsafe.Pointer, jsonLen uint32) uint64
+
+//go:wasmimport env durable_delete
+func durableDelete(key unsafe.Pointer, keyLen uint32) uint32
+
+//go:wasmimport env durable_delete_all
+func durableDeleteAll()
+
+//go:wasmimport env durable_get
+func durableGet(key unsafe.Pointer, keyLen uint32) uint64
+
+//go:wasmimport env durable_get_alarm
+func durableGetAlarm() int64
+
+//go:wasmimport env durable_id
+func durableID(binding unsafe.Pointer, bindingLen uint32, kind uint32, input unsafe.Pointer, inputLen uint32) uint64
+
+//go:wasmimport env durable_list
+func durableList(start unsafe.Pointer, startLen uint32, end unsafe.Pointer, endLen uint32, limit uint32, reverse uint32) uint64
+
+//go:wasmimport env durable_mailbox_start
+func durableMailboxStart() uint32
+
+//go:wasmimport env durable_next_event
+func durableNextEvent() uint64
+
+//go:wasmimport env durable_put
+func durablePut(key unsafe.Pointer, keyLen uint32, value unsafe.Pointer, valueLen uint32) uint32
+
+//go:wasmimport env durable_reply
+func durableReply(event uint32, outcome uint32, message unsafe.Pointer, messageLen uint32)
+
+//go:wasmimport env durable_reply_socket
+func durableReplySocket(event uint32, message unsafe.Pointer, messageLen uint32, handle uint32)
+
 //go:wasmimport env durable_request
 func durableRequest(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64
+
+//go:wasmimport env durable_seal
+func durableSeal(idle uint32)
+
+//go:wasmimport env durable_self
+func durableSelf() uint64
+
+//go:wasmimport env durable_set_alarm
+func durableSetAlarm(time int64)
+
+//go:wasmimport env durable_socket_accept
+func durableSocketAccept(handle uint32, hibernates uint32, tags unsafe.Pointer, tagsLen uint32) uint32
+
+//go:wasmimport env durable_socket_attach
+func durableSocketAttach(id uint32, slot uint32, data unsafe.Pointer, dataLen uint32) uint32
+
+//go:wasmimport env durable_socket_configure
+func durableSocketConfigure(configuration unsafe.Pointer, configurationLen uint32) uint32
+
+//go:wasmimport env durable_socket_describe
+func durableSocketDescribe(id uint32) uint64
+
+//go:wasmimport env durable_socket_list
+func durableSocketList(tag unsafe.Pointer, tagLen uint32, hasTag uint32) uint64
+
+//go:wasmimport env durable_socket_send
+func durableSocketSend(id uint32, kind uint32, data unsafe.Pointer, dataLen uint32) uint32
+
+//go:wasmimport env durable_transaction
+func durableTransaction(op uint32)
 
 //go:wasmimport env ephemeral_state_clear
 func ephemeralStateClear(topic unsafe.Pointer, topicLen uint32, key unsafe.Pointer, keyLen uint32) uint32
@@ -138,6 +213,18 @@ func storageURL(cid unsafe.Pointer, cidLen uint32, kind unsafe.Pointer, kindLen 
 
 //go:wasmimport env stream_http_response
 func streamHTTPResponse(data unsafe.Pointer, dataLen uint32) uint32
+
+//go:wasmimport env websocket_pair
+func websocketPair() uint32
+
+//go:wasmimport env websocket_release
+func websocketRelease(handle uint32)
+
+//go:wasmimport env websocket_respond
+func websocketRespond(handle uint32, headers unsafe.Pointer, headersLen uint32) uint32
+
+//go:wasmimport env websocket_take
+func websocketTake(descriptor uint32) uint32
 
 //go:wasmimport env workflow_step
 func workflowStep(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64

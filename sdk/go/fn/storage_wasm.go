@@ -6,6 +6,8 @@ import (
 	"runtime"
 	"strconv"
 	"unsafe"
+
+	"orama/fn/internal/turn"
 )
 
 // WASI is called directly, because the syscall package of TinyGo lacks some of these functions.
@@ -48,6 +50,9 @@ type operation uint32
 func (o operation) complete(input io.Reader) ([]byte, error) {
 	defer fdClose(uint32(o))
 	if _, err := io.CopyBuffer(o, input, make([]byte, 64<<10)); err == nil {
+		if err := turn.Seal(); err != nil {
+			return nil, err
+		}
 		sockShutdown(uint32(o), shutdownWrite)
 	} else if !errors.Is(err, errInputClosed) {
 		return nil, err
@@ -74,6 +79,7 @@ func (o operation) Read(buffer []byte) (int, error) {
 }
 
 func (o operation) Write(data []byte) (written int, err error) {
+	err = turn.Seal()
 	for written < len(data) && err == nil {
 		var count int
 		count, err = o.transfer(eventWrite, data[written:])

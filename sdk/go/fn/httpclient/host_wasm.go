@@ -7,6 +7,8 @@ import (
 	"os"
 	"syscall"
 	"unsafe"
+
+	"orama/fn/internal/turn"
 )
 
 // Modify http.DefaultTransport instead of replacing it, because libraries assert that it is an *http.Transport.
@@ -23,6 +25,9 @@ func init() {
 func fetchStart(request unsafe.Pointer, requestLen uint32, body unsafe.Pointer, bodyLen uint32) uint32
 
 func start(head, body []byte) (operation, error) {
+	if err := turn.Seal(); err != nil {
+		return nil, err
+	}
 	descriptor := fetchStart(
 		unsafe.Pointer(unsafe.SliceData(head)), uint32(len(head)),
 		unsafe.Pointer(unsafe.SliceData(body)), uint32(len(body)),
@@ -39,5 +44,17 @@ type file struct {
 	descriptor int
 }
 
+func (f *file) Write(data []byte) (int, error) {
+	if err := turn.Seal(); err != nil {
+		return 0, err
+	}
+	return f.File.Write(data)
+}
+
 // CloseWrite is harmless after Close, because the platform does not reuse descriptors.
-func (f *file) CloseWrite() error { return syscall.Shutdown(f.descriptor, syscall.SHUT_WR) }
+func (f *file) CloseWrite() error {
+	if err := turn.Seal(); err != nil {
+		return err
+	}
+	return syscall.Shutdown(f.descriptor, syscall.SHUT_WR)
+}

@@ -72,7 +72,7 @@ impl<T: Into<Arg>> From<Option<T>> for Arg {
     }
 }
 
-fn list(args: &[Arg]) -> String {
+pub(crate) fn list(args: &[Arg]) -> String {
     let args: Vec<&str> = args.iter().map(|arg| arg.0.as_str()).collect();
     format!("[{}]", args.join(","))
 }

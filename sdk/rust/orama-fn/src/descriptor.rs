@@ -1,5 +1,6 @@
 //! Non-blocking WASI descriptors: those of operations, and stdin.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::io::{self, ErrorKind, Read};
 
@@ -7,6 +8,19 @@ const CHUNK_BYTES: usize = 64 * 1024;
 
 /// The kind of frame that holds the message of a failure.
 pub(crate) const FAILURE: u8 = 0;
+
+type Seal = fn() -> io::Result<()>;
+
+thread_local! {
+    /// Set in a Durable Object. It is a variable so that other functions do not import the host function.
+    pub(crate) static SEAL_TURN: Cell<Option<Seal>> = const { Cell::new(None) };
+}
+
+/// Ends the turn of a Durable Object before it starts or feeds an operation. The platform holds an operation back until
+/// the object's earlier writes are committed, which they cannot be while their turn is open.
+pub(crate) fn seal_turn() -> io::Result<()> {
+    SEAL_TURN.get().map_or(Ok(()), |seal| seal())
+}
 
 /// Host work in progress. Reading it yields its frames, and dropping it cancels it.
 #[derive(Debug)]
@@ -35,7 +49,9 @@ impl Operation {
     pub(crate) fn send(&mut self, input: &mut dyn Read) -> io::Result<()> {
         let mut chunk = vec![0; CHUNK_BYTES];
         loop {
-            let length = match input.read(&mut chunk) {
+            let read = input.read(&mut chunk);
+            seal_turn()?;
+            let length = match read {
                 Ok(0) => break,
                 Ok(length) => length,
                 Err(error) if error.kind() == ErrorKind::Interrupted => continue,

@@ -14,7 +14,7 @@ pub struct Request<'a> {
     pub body: &'a [u8],
 }
 
-/// The HTTP response that [`fetch`] received.
+/// An HTTP response: from [`fetch`], or of a Durable Object.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Response {
     /// The HTTP status code.
@@ -26,6 +26,15 @@ pub struct Response {
 }
 
 impl Response {
+    /// A response without headers.
+    pub fn new(status: u16, body: impl Into<Vec<u8>>) -> Self {
+        Self {
+            status,
+            headers: Vec::new(),
+            body: body.into(),
+        }
+    }
+
     /// The first value of a header. The name is case-insensitive.
     pub fn header(&self, name: &str) -> Option<&str> {
         let mut headers = self.headers.iter();

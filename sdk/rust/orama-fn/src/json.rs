@@ -125,6 +125,7 @@ macro_rules! from {
 }
 
 from! {
+    () => |()| Json::Null;
     bool => Json::Bool;
     i8 => |n| Json::Integer(i64::from(n));
     i16 => |n| Json::Integer(i64::from(n));

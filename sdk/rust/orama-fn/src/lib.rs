@@ -35,6 +35,7 @@ pub mod json;
 mod messages;
 #[cfg(not(target_family = "wasm"))]
 mod node;
+pub mod objects;
 mod request;
 mod sockets;
 mod storage;

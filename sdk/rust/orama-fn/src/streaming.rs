@@ -2,7 +2,7 @@
 
 use std::io::{self, Read};
 
-use crate::descriptor::{Operation, FAILURE};
+use crate::descriptor::{seal_turn, Operation, FAILURE};
 use crate::host::call;
 use crate::{Error, Json, Request, Result};
 
@@ -63,6 +63,7 @@ fn start(request: Request<'_>, mut fields: Vec<(String, Json)>) -> io::Result<Op
     fields.push(("headers".to_owned(), headers));
     let head = Json::Object(fields).to_string();
     let body = request.body;
+    seal_turn()?;
     Operation::new(call!(fetch_start(head, body)))
 }
 

@@ -16,6 +16,7 @@ use serde::de::{DeserializeOwned, Deserializer, Error as _, IntoDeserializer, Vi
 use serde::{forward_to_deserialize_any, Deserialize, Serialize};
 
 use crate::db::{self, Arg, Row};
+use crate::objects::FromJson;
 use crate::{base64, Error, Json, Result};
 
 type Problem = serde_json::Error;
@@ -153,6 +154,25 @@ pub fn invoke_async<T: Serialize + ?Sized>(name: &str, input: &T) -> Result<()> 
 /// [`crate::send`] for a frame of any type.
 pub fn send<T: Serialize + ?Sized>(client: &str, frame: &T) -> Result<()> {
     crate::send(client, encoded("send", frame)?)
+}
+
+/// A serde type as an argument, a result or a stored value of a Durable Object: `fn book(&mut self, Typed(order):
+/// Typed<Order>)`. [`to_json`] converts the other way.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Typed<T>(pub T);
+
+impl<T: DeserializeOwned> FromJson for Typed<T> {
+    fn from_json(value: Json) -> std::result::Result<Self, String> {
+        let value = serde_json::from_str(&value.to_string());
+        value.map(Self).map_err(|problem| problem.to_string())
+    }
+}
+
+/// Converts a serde type to [`Json`].
+pub fn to_json<T: Serialize + ?Sized>(value: &T) -> Result<Json> {
+    let text = serde_json::to_vec(value).map_err(|problem| problem.to_string());
+    let json = text.and_then(|text| Json::parse(&text));
+    json.map_err(|problem| Error::new("to json", problem))
 }
 
 /// Deserializes a base64 string.
@@ -419,6 +439,13 @@ mod tests {
         );
         let mismatch = parse_row(r#"{"a":1,"b":2}"#).to::<i64>().unwrap_err();
         assert!(mismatch.message.contains("2 columns"), "{mismatch}");
+    }
+
+    #[test]
+    fn serde_types_convert_to_json_and_back() {
+        let seats = BTreeMap::from([("ada".to_owned(), (3, Some(0.5)))]);
+        assert_eq!(Typed::from_json(to_json(&seats).unwrap()), Ok(Typed(seats)));
+        assert!(Typed::<Rank>::from_json("king".into()).is_err());
     }
 
     #[test]
