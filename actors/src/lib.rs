@@ -30,6 +30,8 @@ pub mod push;
 pub mod reports;
 pub mod runtime;
 pub mod secrets;
+pub mod services;
+mod socket_pairs;
 pub mod sockets;
 pub mod storage;
 

@@ -1,6 +1,7 @@
 //! Invocations: their caller, their result and their record.
 
 use std::collections::BTreeMap;
+use std::num::NonZeroU64;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -79,7 +80,14 @@ pub struct Lineage {
     /// The fencing token of the ordered event that started the chain, if any. It is not stored.
     #[serde(skip)]
     pub fence: Option<Fence>,
+    /// The Durable Objects that take no event until this invocation ends, if any. It is not stored or sent.
+    #[serde(skip)]
+    pub chain: Option<ChainId>,
 }
+
+/// Names a chain of waiting Durable Objects, on one node and while the event that has the chain runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
+pub struct ChainId(pub NonZeroU64);
 
 /// The fencing token of one attempt of an ordered event. The database accepts the attempt's writes while all three
 /// values are current.

@@ -354,6 +354,10 @@ pub const DURABLE_KEY_MAX_BYTES: usize = 2 * KIB;
 pub const DURABLE_VALUE_MAX_BYTES: usize = 2_200_000;
 /// Most bytes that a Durable Object may write in one turn or transaction.
 pub const DURABLE_TURN_MAX_BYTES: usize = 32 * MIB;
+/// Most statements that `commitWith` may add to one turn or transaction. A send to a queue counts as two.
+pub const DURABLE_ATTACHED_OPS_MAX: usize = 1_000;
+/// Most bytes of those statements and messages.
+pub const DURABLE_ATTACHED_MAX_BYTES: usize = 512 * KIB;
 /// Largest serialized arguments or result of a call to a Durable Object.
 pub const DURABLE_MESSAGE_MAX_BYTES: usize = 32 * MIB;
 /// Most calls that wait for one Durable Object.
@@ -370,6 +374,18 @@ pub const DURABLE_BACKGROUND_MAX_SECONDS: u64 = 140;
 pub const DURABLE_ALARM_MAX_SECONDS: u64 = 15 * 60;
 /// Seconds that the running events of a Durable Object get before a deploy or a handover resets it.
 pub const DURABLE_RETIRE_SECONDS: u64 = 5;
+/// Most WebSockets that a Durable Object has accepted.
+pub const DURABLE_SOCKETS_MAX: usize = 32_768;
+/// Most tags of a Durable Object's WebSocket.
+pub const DURABLE_SOCKET_TAGS_MAX: usize = 10;
+/// Longest tag of a Durable Object's WebSocket, in characters.
+pub const DURABLE_SOCKET_TAG_MAX_CHARS: usize = 256;
+/// Largest serialized attachment of a Durable Object's WebSocket.
+pub const DURABLE_ATTACHMENT_MAX_BYTES: usize = 16 * KIB;
+/// Longest automatic response of a Durable Object's WebSockets, and longest request for it, in characters.
+pub const DURABLE_AUTO_RESPONSE_MAX_CHARS: usize = 2_048;
+/// Longest timeout that a Durable Object can set for the events of its WebSockets: seven days.
+pub const DURABLE_SOCKET_TIMEOUT_MAX_MS: u32 = 7 * 24 * 60 * 60 * 1_000;
 /// Longest name that a Durable Object sees as `ctx.id.name`.
 pub const DURABLE_OBJECT_NAME_MAX_BYTES: usize = KIB;
 /// The share of a database's size limit that its Durable Objects may use, in percent.

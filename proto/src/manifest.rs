@@ -3,6 +3,7 @@
 //! An unknown key is an error with a suggestion, because a misspelt key that is ignored is noticed only in
 //! production.
 
+mod class_migrations;
 mod values;
 
 pub(crate) use self::values::FromYaml;
@@ -60,7 +61,7 @@ pub struct Manifest {
     pub spec: FunctionSpec,
     /// The function's triggers. `None` keeps the existing ones.
     pub triggers: Option<Vec<TriggerSource>>,
-    /// Only a Wrangler project has any.
+    /// The changes to the function's Durable Object classes.
     pub class_migrations: ClassMigrations,
     pub build: BuildSettings,
     /// The stage whose overrides were applied, if any.
@@ -72,8 +73,17 @@ const STAGES: &str = "stages";
 
 /// The top-level keys other than [`KnownOptions::KEYS`].
 const KEYS: &[&str] = &[
-    "name", "public", "internal", "memory", "timeout", "retry", "env", "triggers", "build",
+    "name",
+    "public",
+    "internal",
+    "memory",
+    "timeout",
+    "retry",
+    "env",
+    "triggers",
+    "build",
     "reactor",
+    class_migrations::KEY,
 ];
 
 impl Manifest {
@@ -222,11 +232,15 @@ impl Manifest {
         }
         spec.validate_settings()
             .map_err(|setting| invalid(setting.key, setting.error.message))?;
+        let class_migrations = match present(map, class_migrations::KEY) {
+            Some(value) => class_migrations::parse(value, &spec.options.durable_objects)?,
+            None => ClassMigrations::default(),
+        };
         Ok(Self {
             name,
             spec,
             triggers,
-            class_migrations: ClassMigrations::default(),
+            class_migrations,
             build,
             stage: None,
         })

@@ -61,7 +61,7 @@ declare module "orama:native" {
   }
   export type SqlValue = string | number | ArrayBuffer | null;
 
-  /** Implemented in engine/sqlite/. Only the engine for Durable Objects has this export. */
+  /** Implemented in engine/sqlite/. Only the extended engine has this export. */
   export const sqlite: {
     /** Opens the object's database, unless it is open. `run` and `prepare` need that. */
     open(): void;
@@ -116,9 +116,28 @@ type AbortSignal = import("./runtime/events.js").AbortSignal;
 type Blob = InstanceType<typeof Blob>;
 type ReadableStream = import("./runtime/streams/readable.js").ReadableStream;
 type Request = Omit<InstanceType<typeof Request>, "client">;
+type RequestInit = object;
 type Response = InstanceType<typeof Response>;
 type BufferSource = ArrayBuffer | ArrayBufferView;
 
 /** Fails to compile unless runtime/orama.js implements everything that orama.d.ts declares. */
 type Implements<Declared, Implementation extends Declared> = Implementation;
-type Sdk = Implements<typeof import("orama"), typeof import("./runtime/orama.js")>;
+type Sdk = Implements<Omit<typeof import("orama"), "DurableObject">, typeof import("./runtime/orama.js")>;
+
+/** Fails to compile unless a class of the runtime has every member that orama.d.ts declares for it. */
+type HasMembers<Implementation, Declared extends keyof Implementation> = Declared;
+type ObjectContext = import("./runtime/bindings/durable-objects/context.js").DurableObjectState;
+type ObjectStorage = ObjectContext["storage"];
+type ObjectApi = [
+  HasMembers<typeof import("./runtime/orama.js"), "DurableObject">,
+  HasMembers<
+    ReturnType<typeof import("./runtime/bindings/durable-objects/namespace.js").durableObjects>,
+    keyof import("orama").DurableObjectNamespace
+  >,
+  HasMembers<ObjectContext, keyof import("orama").DurableObjectState>,
+  HasMembers<ObjectContext["id"], keyof import("orama").DurableObjectId>,
+  HasMembers<ObjectStorage, keyof import("orama").DurableObjectStorage>,
+  HasMembers<ObjectStorage["kv"], keyof import("orama").DurableObjectStorage["kv"]>,
+  HasMembers<ObjectStorage["sql"], keyof import("orama").DurableObjectStorage["sql"]>,
+  HasMembers<ReturnType<ObjectStorage["sql"]["exec"]>, keyof import("orama").SqlCursor>,
+];

@@ -150,6 +150,22 @@ declare module "orama" {
   /** Builds a statement: `sql("… WHERE id = ?", id)`, or a tagged template whose values become bound arguments. */
   export function sql(text: string | TemplateStringsArray, ...args: Argument[]): Statement;
 
+  /**
+   * Commits statements in the namespace's database together with the current turn of a Durable Object: all of it
+   * happens, or none. They run at the commit and return nothing. If one fails, the object is reset to its last commit.
+   * Throws outside an object.
+   */
+  export function commitWith(text: string | TemplateStringsArray, ...args: Argument[]): void;
+  export function commitWith(statements: CommitStatement | readonly CommitStatement[]): void;
+  /** Sends a message to a queue in the same way. The arguments are those of the binding's `send`. */
+  export function commitWith<Body>(
+    queue: { send(body: Body): Promise<unknown> },
+    body: Body,
+    options?: { contentType?: "json" | "text" | "bytes" | "v8"; delaySeconds?: number },
+  ): void;
+  /** SQL, the result of `sql`, or a prepared statement of D1. */
+  export type CommitStatement = string | Statement | { bind(...values: any[]): unknown; run(): Promise<unknown> };
+
   /** The SQL database of the namespace. */
   export const db: {
     /** Runs a query and returns its rows. */
@@ -365,6 +381,148 @@ declare module "orama" {
     cancel(id: string): Promise<WorkflowRun>;
   };
 
+  /**
+   * Returns the Durable Objects of a class that `durable_objects` in function.yaml lists: this function's, or those of
+   * another function of the namespace. It also works in top-level code. A class in Go or Rust takes only arguments that
+   * are exactly JSON, so no `undefined`, Date or bytes.
+   */
+  export function durableObjects<T = any>(
+    className: string,
+    options?: { function?: string },
+  ): DurableObjectNamespace<T>;
+
+  export interface DurableObjectNamespace<T = any> {
+    /** Returns a stub of the object with this name. The first call creates the object. */
+    getByName(name: string): DurableObjectStub<T>;
+    get(id: DurableObjectId): DurableObjectStub<T>;
+    idFromName(name: string): DurableObjectId;
+    /** Parses the text of an ID of this class. */
+    idFromString(text: string): DurableObjectId;
+    newUniqueId(): DurableObjectId;
+  }
+
+  export interface DurableObjectId {
+    /** The name that the ID was derived from. */
+    readonly name?: string;
+    equals(other: DurableObjectId): boolean;
+    /** Returns 64 hexadecimal digits. */
+    toString(): string;
+  }
+
+  /** Calls an object. Each method of the class `T` returns a promise. */
+  export type DurableObjectStub<T = any> = {
+    readonly id: DurableObjectId;
+    readonly name?: string;
+    /** Calls the object's `fetch`. The response has a `webSocket` if the object has accepted an upgrade. */
+    fetch(input: Request | string, init?: RequestInit): Promise<Response & { readonly webSocket: WebSocket | null }>;
+  } & (0 extends 1 & T ? Record<string, (...args: any[]) => Promise<any>> : RemoteMembers<T>);
+
+  export type RemoteMembers<T> = {
+    [Name in Exclude<keyof T, keyof DurableObject | "id" | "name">]: T[Name] extends (...args: infer A) => infer R
+      ? (...args: A) => Promise<Awaited<R>>
+      : Promise<Awaited<T[Name]>>;
+  };
+
+  /** The base class of a Durable Object. Export the class from the entry file. Stubs can call its other methods. */
+  export class DurableObject<E = Env> {
+    constructor(ctx: DurableObjectState, env: E);
+    readonly ctx: DurableObjectState;
+    readonly env: E;
+    fetch?(request: Request): Response | Promise<Response>;
+    /** Runs at the time of `storage.setAlarm`. If it throws, it is retried six times. */
+    alarm?(info: { isRetry: boolean; retryCount: number; scheduledTime: number }): unknown;
+    /** Handles a message of a socket that `ctx.acceptWebSocket` has accepted. */
+    webSocketMessage?(socket: WebSocket, message: string | ArrayBuffer): unknown;
+    webSocketClose?(socket: WebSocket, code: number, reason: string, wasClean: boolean): unknown;
+    webSocketError?(socket: WebSocket, error: unknown): unknown;
+  }
+
+  export interface DurableObjectState {
+    readonly id: DurableObjectId;
+    readonly storage: DurableObjectStorage;
+    /** Keeps out all other events until the callback's promise settles. If it rejects, the object is reset. */
+    blockConcurrencyWhile<T>(callback: () => T): Promise<Awaited<T>>;
+    waitUntil(promise: Promise<unknown>): void;
+    /** Resets the object, and discards the writes whose commit has not begun. */
+    abort(reason?: string): void;
+    /** Accepts one end of a `WebSocketPair`, with up to 10 tags. It stays open while the object hibernates. */
+    acceptWebSocket(socket: WebSocket, tags?: string[]): void;
+    /** Returns the accepted sockets, or those with a tag. */
+    getWebSockets(tag?: string): WebSocket[];
+    getTags(socket: WebSocket): string[];
+    /** Responds to one exact text without waking the object. Without an argument, it stops that. */
+    setWebSocketAutoResponse(pair?: WebSocketRequestResponsePair): void;
+    getWebSocketAutoResponse(): WebSocketRequestResponsePair | null;
+    getWebSocketAutoResponseTimestamp(socket: WebSocket): Date | null;
+    /** Limits the time of one event of a socket, in milliseconds. */
+    setHibernatableWebSocketEventTimeout(timeout?: number): void;
+    getHibernatableWebSocketEventTimeout(): number | null;
+  }
+
+  /** A range of keys, which are ordered by their UTF-8 bytes. `end` is exclusive. */
+  export interface KeyRange {
+    start?: string;
+    startAfter?: string;
+    end?: string;
+    prefix?: string;
+    reverse?: boolean;
+    limit?: number;
+  }
+
+  /** An object's keys and alarm. Values are copied as by `structuredClone`. */
+  export interface KeysAndAlarm {
+    get<T = any>(key: string): Promise<T | undefined>;
+    get<T = any>(keys: string[]): Promise<Map<string, T>>;
+    list<T = any>(range?: KeyRange): Promise<Map<string, T>>;
+    put(key: string, value: unknown): Promise<void>;
+    put(entries: Record<string, unknown>): Promise<void>;
+    /** Returns whether the key existed, or how many did. */
+    delete(key: string): Promise<boolean>;
+    delete(keys: string[]): Promise<number>;
+    /** Returns Unix time in milliseconds. */
+    getAlarm(): Promise<number | null>;
+    /** Replaces the object's alarm. */
+    setAlarm(time: number | Date): Promise<void>;
+    deleteAlarm(): Promise<void>;
+  }
+
+  /** An object's storage. The writes of a turn commit together, and nothing leaves the object before they have. */
+  export interface DurableObjectStorage extends KeysAndAlarm {
+    /** The object's own SQLite database. */
+    readonly sql: {
+      exec<T = Row>(query: string, ...args: (string | number | BufferSource | null)[]): SqlCursor<T>;
+      /** In bytes. */
+      readonly databaseSize: number;
+    };
+    /** The same keys, without promises. */
+    readonly kv: {
+      get<T = any>(key: string): T | undefined;
+      list<T = any>(range?: KeyRange): Iterable<[string, T]>;
+      put(key: string, value: unknown): void;
+      delete(key: string): boolean;
+    };
+    /** Rolls back SQL, keys and the alarm if the callback throws. */
+    transactionSync<T>(callback: () => T): T;
+    transaction<T>(callback: (transaction: KeysAndAlarm & { rollback(): void }) => Promise<T>): Promise<T>;
+    /** Deletes SQL, keys and the alarm. */
+    deleteAll(): Promise<void>;
+    /** Waits until the earlier writes are committed. */
+    sync(): Promise<void>;
+  }
+
+  /** The rows of a statement in an object's database. A BLOB is returned as an ArrayBuffer. */
+  export interface SqlCursor<T = Row> extends Iterable<T> {
+    next(): IteratorResult<T, undefined>;
+    toArray(): T[];
+    /** Throws unless there is exactly one row. */
+    one(): T;
+    /** Returns each row as an array. */
+    raw<Values = any[]>(): IterableIterator<Values>;
+    readonly columnNames: string[];
+    readonly rowsRead: number;
+    readonly rowsWritten: number;
+  }
+
   /** Issues a JWT that authenticates an end user. It expires after `ttl`: 15 minutes by default, at most a day. */
   export function issueToken(user: string, options?: Lifetime & { claims?: Record<string, string> }): Promise<string>;
   /** Hashes a password for storage. */
@@ -421,6 +579,29 @@ declare module "orama" {
   export function states(
     topic: string,
   ): Promise<{ key: string; client: string; value: string | Uint8Array; ttl: number }[]>;
+}
+
+/** Two connected WebSockets. Accept one, and return the other in a response with the status 101. */
+declare const WebSocketPair: new () => { 0: WebSocket; 1: WebSocket };
+
+/** The argument of `setWebSocketAutoResponse`. */
+declare class WebSocketRequestResponsePair {
+  constructor(request: string, response: string);
+  readonly request: string;
+  readonly response: string;
+}
+
+interface WebSocket {
+  /** Starts the events of one end of a `WebSocketPair`, or of a response's `webSocket`. */
+  accept(): void;
+  /** Keeps a value of up to 16 KiB with the socket, also while its Durable Object hibernates. */
+  serializeAttachment(value: unknown): void;
+  deserializeAttachment(): any;
+}
+
+interface ResponseInit {
+  /** With the status 101: the client's end of a `WebSocketPair`. */
+  webSocket?: WebSocket | null;
 }
 
 /** Files with these extensions are imported as strings. */

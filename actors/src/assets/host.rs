@@ -1,18 +1,16 @@
 //! Host functions for `env.ASSETS`. They read the archive of the version that runs, even if a newer one is deployed.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use orama_proto::asset_rules::Dialect;
 use orama_proto::limits::KIB;
 use orama_proto::topology::Release;
 use serde_json::json;
 use wasmtime::Caller;
 
+use super::response::headers;
 use super::routing::{AssetRequest, AssetResponse, decode};
-use super::{AssetCache, Assets, cache_control};
+use super::{AssetCache, Assets};
 use crate::hostfn::bytes::{name, or_warn, return_bytes};
-use crate::media_type;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -59,31 +57,16 @@ async fn fetch(
         path,
         query,
     };
-    let mut headers = BTreeMap::<String, Vec<String>>::new();
-    for (name, value) in assets.rules.headers(path, Dialect::Wrangler) {
-        let values = headers.entry(name.to_owned()).or_default();
-        match value {
-            Some(value) => values.push(value.into_owned()),
-            None => values.clear(),
-        }
-    }
-    let mut set_default = |name: &str, value: String| {
-        headers.entry(name.into()).or_insert(vec![value]);
-    };
-    let mut response = match request.fetch() {
-        AssetResponse::Empty(status) => json!({"status": status}),
-        AssetResponse::Redirect(status, location) => {
-            set_default("location", location);
+    let found = request.fetch();
+    let headers = headers(&request, &found, spec);
+    let mut response = match found {
+        AssetResponse::Empty(status) | AssetResponse::Redirect(status, _) => {
             json!({"status": status})
         }
         AssetResponse::File(status, (file, asset)) => {
-            set_default("content-type", media_type::header(asset.media_type));
-            set_default("cache-control", cache_control(spec).into());
-            set_default("etag", format!("\"{:032x}\"", asset.hash));
             json!({"status": status, "file": file, "size": asset.content.len()})
         }
     };
-    headers.retain(|_, values| !values.is_empty());
     response["headers"] = json!(headers);
     return_bytes(&mut caller, response.to_string().as_bytes()).await
 }

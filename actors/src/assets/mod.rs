@@ -5,6 +5,7 @@
 
 mod hashed;
 pub(crate) mod host;
+mod response;
 pub mod routing;
 
 use std::collections::HashMap;
@@ -29,6 +30,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::budget::{Holder, MemoryBudget, with_guard};
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::{errors, media_type};
+pub(crate) use response::ServiceRequest;
 
 /// Cached archives use at most 1/8 of the budget, unless there is only one.
 const BUDGET_DIVISOR: usize = 8;

@@ -3,6 +3,7 @@
 //!
 //! Requests are validated here before anything is sent. `orama_cluster::data` runs them on the replicas.
 
+mod attached;
 mod check;
 mod databases;
 mod errors;
@@ -35,6 +36,7 @@ use orama_proto::sql::{
 use orama_proto::{Namespace, RequestId};
 use prometheus::Registry;
 
+pub(crate) use attached::attached_statements;
 pub(crate) use check::{check_query, sql_too_large};
 pub use errors::api_error;
 pub(crate) use failure::guest_message;

@@ -108,7 +108,7 @@ fn needs_write(response: &QueryResponse) -> bool {
 }
 
 /// The statements of the texts, and for each text the index after its last statement.
-fn split(texts: Vec<SqlQuery>) -> Result<(Vec<SqlQuery>, Vec<usize>), SqlError> {
+pub(super) fn split(texts: Vec<SqlQuery>) -> Result<(Vec<SqlQuery>, Vec<usize>), SqlError> {
     let mut statements = Vec::with_capacity(texts.len());
     let mut ends = Vec::with_capacity(texts.len());
     for mut text in texts {

@@ -100,10 +100,10 @@ impl DurableObjects {
         self.ownership.hand_over().await;
     }
 
-    /// Stops the remaining objects, and releases their shards.
+    /// Stops the remaining objects, releases their shards, and delivers the last messages to other nodes.
     pub(crate) async fn stop(&self) {
         self.instances.stop().await;
-        self.ownership.stop().await;
+        tokio::join!(self.ownership.stop(), self.calls.flush());
     }
 
     pub(crate) fn info(&self) -> ActorInfo {

@@ -2,6 +2,7 @@
 
 use orama_proto::function::{FunctionStatus, QueueConsumer};
 use orama_proto::limits::{EVENTS_WAITING_MAX, QUEUE_BATCH_MAX, QUEUE_DELAY_MAX_SECS};
+use orama_proto::sql::SqlOp;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
 use serde_json::json;
@@ -35,6 +36,15 @@ const RELEASE_FULL_BATCH: &str = "WITH clock(now) AS (SELECT CAST(unixepoch('now
     WHERE source = 'batching' AND topic = ?2 AND attempts = 0) \
     UPDATE _orama_events SET due = (SELECT now FROM clock) \
     WHERE id IN (SELECT id FROM batch) AND (SELECT count(*) FROM batch) >= ?4";
+
+/// The statements that send messages to one queue.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct SendOps {
+    /// Adds the messages. It violates a constraint if the queue is full.
+    pub(crate) add: SqlOp,
+    /// Makes a full batch due. It is the same for all sends to the queue, and may follow several of them.
+    pub(crate) release: SqlOp,
+}
 
 impl Queue {
     /// The consumer of a queue. Of several, an enabled function wins, and then the one that was deployed last.
@@ -111,6 +121,27 @@ impl Queue {
         queue: &str,
         messages: &[(String, u32)],
     ) -> Result<(), ApiError> {
+        let (ops, is_undeliverable) = self.prepare_send(context, queue, messages).await?;
+        let mut transaction = Transaction::default();
+        transaction.push_guard(Guard::QueueCapacity, ops.add);
+        transaction.push(ops.release);
+        let written = self.change_guarded(context.namespace(), &context.request_id, transaction);
+        written.await.map(drop).map_err(|failure| {
+            let mut error = self.rejected(&failure);
+            if is_undeliverable && failure.guard == Some(Guard::QueueCapacity) {
+                error.message = UNDELIVERABLE.to_owned();
+            }
+            error
+        })
+    }
+
+    /// Checks a send and builds its statements. Also returns whether the queue lacks an enabled consumer.
+    pub(super) async fn prepare_send(
+        &self,
+        context: &CallerContext,
+        queue: &str,
+        messages: &[(String, u32)],
+    ) -> Result<(SendOps, bool), ApiError> {
         check_name("the name of a queue", queue)?;
         let is_too_late = messages.iter().any(|it| it.1 > QUEUE_DELAY_MAX_SECS);
         if is_too_late || messages.len() > QUEUE_BATCH_MAX as usize {
@@ -144,16 +175,10 @@ impl Queue {
             is_undeliverable,
         ];
         let release_args = params![&function, queue, timeout, settings.max_batch_size];
-        let mut transaction = Transaction::default();
-        transaction.push_guard(Guard::QueueCapacity, platform_op(ADD, add_args));
-        transaction.push(platform_op(RELEASE_FULL_BATCH, release_args));
-        let written = self.change_guarded(namespace, id, transaction);
-        written.await.map(drop).map_err(|failure| {
-            let mut error = self.rejected(&failure);
-            if is_undeliverable && failure.guard == Some(Guard::QueueCapacity) {
-                error.message = UNDELIVERABLE.to_owned();
-            }
-            error
-        })
+        let ops = SendOps {
+            add: platform_op(ADD, add_args),
+            release: platform_op(RELEASE_FULL_BATCH, release_args),
+        };
+        Ok((ops, is_undeliverable))
     }
 }

@@ -32,6 +32,7 @@ use schedules::Schedules;
 
 pub(crate) use invocations::AsyncCall;
 pub use invocations::AsyncInvocations;
+pub(crate) use messages::SendOps;
 pub(crate) use publish::Publisher;
 pub use publish::{Published, Topics};
 pub use queue::Queue;

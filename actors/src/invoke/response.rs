@@ -87,6 +87,28 @@ fn read_response(
         .ok()
         .filter(|status| (200..600).contains(status));
     let status = status.ok_or("the status must be 200 to 599")?;
+    let headers = read_headers(caller, headers)?;
+    if body.len as usize > OUTPUT_MAX_BYTES {
+        return Err(format!(
+            "the body has {} bytes, the limit is {OUTPUT_MAX_BYTES}",
+            body.len
+        ));
+    }
+    let reserved = caller.data().account.keep(body.len as usize);
+    reserved.map_err(|stop| stop.to_string())?;
+    let body = split(caller).0.get(body).map(<[u8]>::to_vec);
+    Ok(GuestResponse {
+        head: HttpHead { status, headers },
+        body: body.map_err(|_| NOT_IN_MEMORY)?,
+        sent: 0,
+    })
+}
+
+/// Reads and checks the JSON of a response's headers.
+pub(crate) fn read_headers(
+    caller: &mut Caller<'_, Guest>,
+    headers: Slice,
+) -> Result<Vec<(String, String)>, String> {
     let headers = text(caller, "the JSON of headers", headers, HEADERS_MAX_BYTES)?;
     let headers = match &*headers {
         "" => None,
@@ -112,23 +134,7 @@ fn read_response(
         ));
     }
     check_headers(&pairs).map_err(|failure| failure.to_string())?;
-    if body.len as usize > OUTPUT_MAX_BYTES {
-        return Err(format!(
-            "the body has {} bytes, the limit is {OUTPUT_MAX_BYTES}",
-            body.len
-        ));
-    }
-    let reserved = caller.data().account.keep(body.len as usize);
-    reserved.map_err(|stop| stop.to_string())?;
-    let body = split(caller).0.get(body).map(<[u8]>::to_vec);
-    Ok(GuestResponse {
-        head: HttpHead {
-            status,
-            headers: pairs,
-        },
-        body: body.map_err(|_| NOT_IN_MEMORY)?,
-        sent: 0,
-    })
+    Ok(pairs)
 }
 
 /// Appends to the body of the response. Returns 1, or logs the error and returns 0.

@@ -13,9 +13,10 @@ use crate::outbound::{self, Outbound};
 use crate::push::{self, PushSender};
 use crate::runtime::ImportTable;
 use crate::secrets::{self, SecretStore};
+use crate::services::{self, ServiceCalls};
 use crate::sockets::{self, Clients};
 use crate::storage::{self, Storage};
-use crate::{hostfn, invoke};
+use crate::{hostfn, invoke, socket_pairs};
 
 /// The services of the node that host functions use.
 #[derive(Clone)]
@@ -32,6 +33,7 @@ pub struct HostServices {
     pub push: Arc<dyn PushSender>,
     pub clients: Arc<Clients>,
     pub durable_objects: DurableObjects,
+    pub service_calls: Arc<ServiceCalls>,
 }
 
 /// All families of host functions. A deploy rejects a module that imports any other function.
@@ -49,6 +51,7 @@ impl HostServices {
 fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
     let cache_store = node.map(|n| n.cache.clone() as Arc<dyn CacheStore>);
     let object_calls = node.map(|n| n.durable_objects.calls.clone());
+    let service_calls = node.map(|n| n.service_calls.clone());
     ImportTable::default()
         .with_optional(assets::host::FAMILY, node.map(|n| n.assets.clone()))
         .with_optional(auth::host::FAMILY, node.map(|n| n.end_users.clone()))
@@ -57,6 +60,11 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with_optional(database::host::FAMILY, node.map(|n| n.sql.clone()))
         .with_optional(durable_objects::calls::host::FAMILY, object_calls)
         .with(durable_objects::instances::host::FAMILY, ())
+        .with_optional(
+            durable_objects::state::commit_with::FAMILY,
+            node.map(|n| n.events.clone()),
+        )
+        .with(durable_objects::instances::sockets::host::FAMILY, ())
         .with(durable_objects::state::host::FAMILY, ())
         .with_optional(calls::FAMILY, node.map(|n| n.events.clone()))
         .with_optional(durable::FAMILY, node.map(|n| n.events.clone()))
@@ -75,6 +83,9 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with_optional(push::host::FAMILY, node.map(|n| n.push.clone()))
         .with_for_top_level(crate::runtime::STACK_FAMILY)
         .with_optional(secrets::host::FAMILY, node.map(|n| n.secrets.clone()))
+        .with_optional(services::host::FAMILY, service_calls)
+        .with(socket_pairs::host::FAMILY, ())
+        .with(socket_pairs::respond::FAMILY, ())
         .with_optional(sockets::host::FAMILY, node.map(|n| n.clients.clone()))
         .with_optional(storage::host::FAMILY, node.map(|n| n.files.clone()))
 }

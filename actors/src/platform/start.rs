@@ -48,6 +48,7 @@ use crate::reports::usage::Usage;
 use crate::runtime::{self, ModuleLimits, Runtime, RuntimeOptions};
 use crate::secrets::vault::{VaultError, VaultOptions, Vaults};
 use crate::secrets::{MasterKeys, Secrets};
+use crate::services::ServiceCalls;
 use crate::sockets::Clients;
 use crate::storage::Storage;
 
@@ -186,7 +187,15 @@ impl Platform {
         let bodies = Arc::new(bodies);
         let durable_objects =
             DurableObjects::new(&cluster, &meta, &sql, Arc::clone(&bodies), registry)?;
+        let service_calls = ServiceCalls::new(
+            router.clone(),
+            Arc::clone(&assets),
+            options.max_running,
+            slots,
+            registry,
+        )?;
         let services = HostServices {
+            service_calls: Arc::new(service_calls),
             assets: Arc::clone(&assets),
             clients: Arc::new(clients.clone()),
             durable_objects: durable_objects.clone(),
@@ -248,12 +257,13 @@ impl Platform {
             confirmations: Confirmations::register(registry)?,
             runtime,
             modules,
-            admission: Admission::new(limits, Arc::clone(&budget), Arc::clone(&metrics)),
+            admission: Admission::new(limits.clone(), Arc::clone(&budget), Arc::clone(&metrics)),
             bodies,
             cpu,
             quotas: quotas.clone(),
             long_requests: worker::long_request_rules(
                 options.max_request_duration,
+                &limits,
                 cluster.meta().clone(),
                 quotas.clone(),
                 registry,

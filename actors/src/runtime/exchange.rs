@@ -1,5 +1,7 @@
 //! The HTTP request that started a guest, and the response on its way to the client while the guest runs.
 
+mod upgrade;
+
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -12,6 +14,8 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use super::request_body::RequestBody;
+pub(crate) use upgrade::AcceptedSocket;
+use upgrade::Upgrade;
 
 /// The backpressure threshold: the guest blocks while this many bytes are unread.
 const UNREAD_MAX_BYTES: usize = 64 * KIB;
@@ -84,6 +88,7 @@ struct State {
     /// Whether the running guest continues after its client disconnects.
     survives: bool,
     peer: Option<Arc<str>>,
+    upgrade: Option<Box<Upgrade>>,
 }
 
 /// The request and response state that all attempts of an invocation share. It allocates no buffer until a guest sends
@@ -95,6 +100,7 @@ pub struct HttpExchange {
     /// Set if the request body is still arriving when the guest starts.
     body: Option<Arc<RequestBody>>,
     streams: bool,
+    is_upgrade: bool,
     state: Mutex<State>,
     readable: Notify,
     writable: Notify,
@@ -270,7 +276,9 @@ impl HttpExchange {
         state.has_given_up |= state.end.is_none() && state.status.is_none();
         state.closed_at.get_or_insert_with(Instant::now);
         state.unread = Vec::new();
+        let unclaimed = state.take_unclaimed_socket();
         drop(state);
+        drop(unclaimed);
         self.writable.notify_waiters();
         self.client_left.notify_waiters();
     }

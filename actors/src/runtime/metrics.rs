@@ -83,6 +83,7 @@ impl Metrics {
         )?
         .set(i64::try_from(warm_memory).unwrap_or(i64::MAX));
         super::operations::register_metrics(registry)?;
+        super::socket_pair::register_metrics(registry)?;
         Self::register(registry)
     }
 }

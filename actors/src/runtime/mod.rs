@@ -31,6 +31,7 @@ mod script;
 mod session;
 pub(crate) mod slices;
 mod snapshot;
+mod socket_pair;
 mod starts;
 #[cfg(test)]
 pub(crate) mod tests;
@@ -56,6 +57,7 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 
 pub use call::{BoxFuture, Call, GuestError, Outcome, PartialOutcome};
+pub(crate) use exchange::AcceptedSocket;
 pub use exchange::{HttpExchange, ResponsePart, StreamEnd};
 pub(crate) use limiter::GUEST_BYTES;
 
@@ -72,6 +74,11 @@ pub(crate) use reuse::next_invocation;
 pub(crate) use script::STACK_FAMILY;
 pub use session::{ClientEvent, Session};
 pub use slices::{Activity, SlowLane};
+pub(crate) use socket_pair::Buffered;
+pub use socket_pair::{
+    CloseFrame, SendError, SocketEnd, SocketMessage, SocketReceiver, SocketSender, socket_pair,
+};
+pub(crate) use time_limit::SocketLimits;
 pub use time_limit::{LongRequestLimit, LongRequests};
 
 use crate::budget::MemoryBudget;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use orama_proto::function::FunctionSpec;
+use orama_proto::function::{Compatibility, FunctionSpec};
 use orama_proto::limits::{MEMORY_MAX_MB, MIB};
 use wasmtime::{Extern, ExternType, Instance, InstancePre, Linker, ModuleExport, Store, ValType};
 
@@ -215,14 +215,12 @@ impl PreparedModule {
                 "`stream_request: true` needs a module that exports `_start` and reads its input from stdin".into(),
             ));
         }
-        let hosts_objects = || {
-            let mut imports = self.pre.module().imports();
-            imports.any(|import| import.name() == "durable_next_event")
-        };
-        if !spec.options.durable_objects.is_empty() && !hosts_objects() {
-            return Err(ModuleError::Invalid(
-                "`durable_objects` needs the module of a Wrangler project that declares these classes, built with `orama` 0.3.3 or later".into(),
-            ));
+        if !spec.options.durable_objects.is_empty()
+            && let Some(need) = self.missing_for_objects(spec)
+        {
+            return Err(ModuleError::Invalid(format!(
+                "`durable_objects` needs {need}"
+            )));
         }
         if spec.options.reuse && !self.is_reusable {
             let remedy = match self.script {
@@ -251,6 +249,30 @@ impl PreparedModule {
             self.min_memory_bytes / PAGE,
             spec.memory_limit_mb
         )))
+    }
+
+    /// What the module or its settings lack for serving Durable Objects, if anything.
+    fn missing_for_objects(&self, spec: &FunctionSpec) -> Option<&'static str> {
+        let mut imports = self.pre.module().imports();
+        let takes_events = imports.any(|import| import.name() == "durable_next_event");
+        if self.script.is_some() {
+            if !takes_events {
+                return Some(
+                    "a script that was built with this setting, by `orama` 0.3.3 or later: build it again",
+                );
+            }
+            // An object's event loop cannot wait for blocking I/O.
+            let is_serial = spec.options.compatibility != Compatibility::Workers;
+            return is_serial
+                .then_some("`compatibility: workers` in the function.yaml of a script");
+        }
+        if !takes_events {
+            return Some(
+                "a module that serves objects: register the classes with the Go or Rust SDK 0.3.3 or later; other languages call `durable_next_event`",
+            );
+        }
+        let is_command = matches!(self.mode, Mode::Command { .. });
+        (!is_command).then_some("a module that exports `_start`, which runs each object")
     }
 
     /// The size of the memory before the guest grows it.

@@ -2,6 +2,9 @@
 //!
 //! Most invocations end at their function's timeout. A long request (`long_requests: true`, or a streamed body) may
 //! pass it. Its other limits are first checked at that timeout, so it costs next to nothing if it ends earlier.
+//! A WebSocket upgrade is a long request while its guest reads a socket that it has accepted.
+
+mod sockets;
 
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
@@ -17,6 +20,8 @@ use rustix::time::{ClockId, clock_gettime};
 use super::HttpExchange;
 use super::call::Call;
 use super::failure::Failure;
+pub(crate) use sockets::SocketLimits;
+use sockets::{SocketSlots, SocketWatch};
 
 /// How often a request that is past its timeout is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,18 +42,23 @@ pub enum LongRequestLimit {
     Withdrawn,
 }
 
+type CurrentVersion = dyn Fn(&FunctionVersion) -> Option<u64> + Send + Sync;
+
 /// A node's rules for requests that last longer than their function's timeout.
 pub struct LongRequests {
     max_duration: Duration,
-    is_served: Box<dyn Fn(&FunctionVersion) -> bool + Send + Sync>,
+    current_version: Box<CurrentVersion>,
+    socket_slots: SocketSlots,
     past_timeout: IntGauge,
 }
 
 impl LongRequests {
-    /// A request continues past its timeout only while `is_served` is true of its function.
+    /// `current_version` returns the version that new requests get in place of the given one. A request continues past
+    /// its timeout only while there is one.
     pub(crate) fn new(
         max_duration: Duration,
-        is_served: impl Fn(&FunctionVersion) -> bool + Send + Sync + 'static,
+        socket_limits: SocketLimits,
+        current_version: impl Fn(&FunctionVersion) -> Option<u64> + Send + Sync + 'static,
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
         let past_timeout = IntGauge::register(
@@ -59,7 +69,8 @@ impl LongRequests {
         )?;
         Ok(Arc::new(Self {
             max_duration,
-            is_served: Box::new(is_served),
+            current_version: Box::new(current_version),
+            socket_slots: SocketSlots::register(socket_limits, registry)?,
             past_timeout,
         }))
     }
@@ -94,6 +105,7 @@ impl TimeLimit {
                 rules: Arc::clone(rules),
                 function: Arc::clone(&call.function),
                 http: call.http_request.clone(),
+                socket: SocketWatch::of(rules, &call.function, call.http_request.as_ref()),
                 is_past_timeout: false,
             }),
         }
@@ -116,6 +128,7 @@ pub(super) struct LongRequest {
     rules: Arc<LongRequests>,
     function: Arc<FunctionVersion>,
     http: Option<Arc<HttpExchange>>,
+    socket: Option<Box<SocketWatch>>,
     is_past_timeout: bool,
 }
 
@@ -128,11 +141,21 @@ impl LongRequest {
         let started = Instant::now();
         let timeout = self.timeout();
         let mut cpu = CpuUse::default();
-        let mut next_check = started + timeout;
+        let mut next_check = match self.socket {
+            Some(_) => started + CHECK_INTERVAL.min(timeout),
+            None => started + timeout,
+        };
         let mut timer = pin!(tokio::time::sleep_until(next_check.into()));
         poll_fn(|cx| {
             if let Poll::Ready(output) = cpu.measure(|| guest.as_mut().poll(cx)) {
                 return Poll::Ready(Ok(output));
+            }
+            if let Some(socket) = &mut self.socket {
+                socket.admit();
+                // The limit is meant for a guest that is stuck, and not for the sum of many cheap messages.
+                if cpu.used >= timeout && socket.take_new_message() {
+                    cpu.used = Duration::ZERO;
+                }
             }
             if cpu.used >= timeout {
                 return Poll::Ready(Err(Failure::Long(LongRequestLimit::CpuTime(timeout))));
@@ -162,10 +185,16 @@ impl LongRequest {
             return Err(Failure::Timeout);
         }
         let total = self.rules.max_duration(timeout);
+        if let Some(socket) = &self.socket {
+            socket.check((started + total).saturating_duration_since(now));
+        }
+        if now < started + timeout {
+            return Ok((started + timeout).min(now + CHECK_INTERVAL));
+        }
         if now >= started + total {
             return Err(Failure::Long(LongRequestLimit::Total(total)));
         }
-        if !(self.rules.is_served)(&self.function) {
+        if (self.rules.current_version)(&self.function).is_none() {
             return Err(Failure::Long(LongRequestLimit::Withdrawn));
         }
         if !self.is_past_timeout {
@@ -175,14 +204,16 @@ impl LongRequest {
         Ok(timeout_at.min(started + total).min(now + CHECK_INTERVAL))
     }
 
-    /// The last moment that restarts the timeout: the guest received a part of a streamed body or, with
-    /// `long_requests`, a client waited for the response.
+    /// The last moment that restarts the timeout: the guest received a part of a streamed body, served a socket or,
+    /// with `long_requests`, a client waited for the response.
     fn last_activity(&self, now: Instant) -> Option<Instant> {
         let http = self.http.as_deref();
         // Without an exchange the client still waits, because its disconnect drops the invocation.
         let client_waited = || http.and_then(HttpExchange::closed_at).unwrap_or(now);
         let client_waited = self.function.spec.options.long_requests.then(client_waited);
-        client_waited.max(http.and_then(HttpExchange::body_progress))
+        let served_socket = http.and_then(|http| http.served_socket_at(now));
+        let body_progress = http.and_then(HttpExchange::body_progress);
+        client_waited.max(served_socket).max(body_progress)
     }
 }
 

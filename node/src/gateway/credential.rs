@@ -14,6 +14,9 @@ use orama_proto::{ApiError, ErrorCode, Namespace};
 use super::headers::{AUTHORIZATION, X_API_KEY};
 use super::path;
 
+/// The query parameters that may hold a credential, in the order of their priority.
+const QUERY_NAMES: [&str; 3] = ["api_key", "token", "jwt"];
+
 /// The unchecked credentials of a request. It omits `Debug` to keep them out of logs.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct Credentials<'a> {
@@ -69,13 +72,39 @@ impl<'a> Credentials<'a> {
 /// # Errors
 /// 400 for a broken escape, 401 when the parameter has no credential in it.
 pub(crate) fn in_query(query: &str) -> Result<Option<Cow<'_, str>>, ApiError> {
-    for name in ["api_key", "token", "jwt"] {
+    for name in QUERY_NAMES {
         if let Some(text) = path::query(query, name)? {
             check_length(&text, format_args!("the parameter {name}"))?;
             return Ok(Some(text));
         }
     }
     Ok(None)
+}
+
+/// Like [`in_query`], but returns all candidates, and skips malformed ones instead of failing.
+pub(crate) fn each_in_query(query: &str) -> impl Iterator<Item = Cow<'_, str>> {
+    let values = QUERY_NAMES
+        .into_iter()
+        .filter_map(move |name| path::query(query, name).ok()?);
+    values.filter(|text| (1..=CREDENTIAL_MAX_BYTES).contains(&text.len()))
+}
+
+/// A query without the parameters that may hold a credential, except those whose values `is_shown` accepts.
+pub(crate) fn strip_from_query(query: &str, is_shown: impl Fn(&str) -> bool) -> String {
+    let is_kept = |pair: &&str| {
+        let (name, value) = pair.split_once('=').unwrap_or((*pair, ""));
+        let may_be_credential =
+            path::decode(name, true).is_ok_and(|name| QUERY_NAMES.contains(&&*name));
+        // Both spellings count, because a client may not have escaped the `+` of an admin token.
+        let is_decoded_shown = || {
+            path::decode(value, true)
+                .ok()
+                .is_none_or(|it| is_shown(&it))
+        };
+        !may_be_credential || is_shown(value) && is_decoded_shown()
+    };
+    let pairs: Vec<&str> = query.split('&').filter(is_kept).collect();
+    pairs.join("&")
 }
 
 /// Authenticates a request.
@@ -279,6 +308,18 @@ mod tests {
         assert_eq!(check(Some("aa"), Some("bb")), Err(403));
         assert_eq!(check(Some("aa"), Some("bad")), Err(401));
         assert_eq!(check(Some("bad"), None), Err(401));
+    }
+
+    #[test]
+    fn only_an_applications_own_credentials_stay_in_a_query() {
+        let query = "a=%20+&token=mine&%74oken=ak%5F1&jwt=x+y&api_key=ak_1&b&c=ak_1";
+        assert_eq!(strip_from_query(query, |_| false), "a=%20+&b&c=ak_1");
+        let is_own = |text: &str| !matches!(text, "ak_1" | "x+y");
+        assert_eq!(
+            strip_from_query(query, is_own),
+            "a=%20+&token=mine&b&c=ak_1"
+        );
+        assert_eq!(strip_from_query("", is_own), "");
     }
 
     #[test]

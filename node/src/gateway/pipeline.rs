@@ -56,6 +56,15 @@ pub(crate) struct Call {
     pub(crate) operator: Option<String>,
     /// The namespace that the host name selects. It agrees with the principal's.
     pub(crate) host_namespace: Option<Namespace>,
+    /// Set if the request asks a function for a WebSocket.
+    pub(crate) upgrade: Option<Box<Upgrade>>,
+}
+
+/// What a WebSocket needs of its request. It omits `Debug` to keep the credential out of logs.
+pub(crate) struct Upgrade {
+    pub(crate) frames: Payload,
+    /// The credential that has identified the caller.
+    pub(crate) credential: Option<String>,
 }
 
 impl Call {
@@ -274,7 +283,9 @@ impl<B: Backend> Pipeline<B> {
             route: Some(index),
             pattern: route.pattern,
         };
-        let admitted = self.admit(&request, route).await;
+        let is_upgrade =
+            is_endless && route.kind.takes_upgrades() && request.method() == Method::GET;
+        let admitted = self.admit(&request, route, is_upgrade).await;
         let admitted = admitted.and_then(|admitted| captures.map(|captures| (admitted, captures)));
         if admitted.is_err()
             && let Some(metering) = self.backend.metering()
@@ -288,7 +299,7 @@ impl<B: Backend> Pipeline<B> {
         }
         let (caller, captures) = match admitted {
             Ok(found) => found,
-            Err(error) if route.kind.is_socket() && error.credential_expired => {
+            Err(error) if (is_upgrade || route.kind.is_socket()) && error.credential_expired => {
                 return sockets::reject_expired(&request, frames).await.ok_or(error);
             }
             Err(error) => {
@@ -300,8 +311,12 @@ impl<B: Backend> Pipeline<B> {
             let text = "there is no WebSocket here: send the request without Upgrade";
             return Err(ApiError::validation(text));
         }
+        let mut upgrade = None;
         if route.kind.is_socket() {
             body = frames;
+        } else if is_upgrade {
+            let credential = caller.upgrade_credential;
+            upgrade = Some(Box::new(Upgrade { frames, credential }));
         }
         let call = Call {
             route,
@@ -313,6 +328,7 @@ impl<B: Backend> Pipeline<B> {
             principal: caller.principal,
             operator: caller.operator,
             host_namespace: caller.host_namespace,
+            upgrade,
         };
         if let Some(metering) = self.backend.metering() {
             traffic::count_call(metering, &call);

@@ -23,6 +23,7 @@ const CLIENT_IP: &str = "Cf-Connecting-Ip";
 pub(super) fn to_json(
     request: &HttpRequest,
     kind: RouteKind,
+    query: &str,
     client: ClientAddress,
     client_ip_header: bool,
     is_shown: &dyn Fn(&str) -> bool,
@@ -32,7 +33,7 @@ pub(super) fn to_json(
         host: host(request),
         path: own_path(request.uri().path(), kind),
         prefix: prefix(request.uri().path(), kind),
-        query: request.query_string(),
+        query,
         headers: Headers {
             all: request.headers(),
             scheme: client.corrected_scheme(request),
@@ -151,7 +152,11 @@ mod tests {
             .peer_addr("203.0.113.7:1234".parse().unwrap())
             .to_http_request();
         let client = ClientAddress::resolve(&request, &Default::default());
-        let head = to_json(&request, RouteKind::InvokeIn, client, false, &|_| false).unwrap();
+        let query = request.query_string();
+        let head = to_json(&request, RouteKind::InvokeIn, query, client, false, &|_| {
+            false
+        })
+        .unwrap();
         let head: Value = serde_json::from_str(&head).unwrap();
         let expected = json!({
             "method": "PATCH",

@@ -86,6 +86,11 @@ pub(crate) enum RouteKind {
 }
 
 impl RouteKind {
+    /// Whether its function may accept a WebSocket.
+    pub(crate) fn takes_upgrades(self) -> bool {
+        matches!(self, Self::Site | Self::InvokeIn)
+    }
+
     /// Whether it opens a WebSocket.
     pub(crate) fn is_socket(self) -> bool {
         matches!(self, Self::Subscribe | Self::FunctionSocket)

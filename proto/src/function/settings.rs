@@ -257,8 +257,8 @@ settings! {
     stream_request: bool, since STREAMING_REQUESTS;
     /// Whether an HTTP request lasts while its client is connected. The timeout then limits its CPU time.
     long_requests: bool, since STREAMING_REQUESTS;
-    /// The Durable Object classes that the version exports. The CLI takes them from the configuration of a Wrangler
-    /// project.
+    /// The Durable Object classes that the version serves. For a Wrangler project, the CLI takes them from its
+    /// configuration.
     durable_objects: Vec<String>, since DURABLE_OBJECTS;
 }
 

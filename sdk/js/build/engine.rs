@@ -15,17 +15,17 @@ const SQLITE_STACK_BYTES: usize = 256 * 1024;
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Engine {
     Plain,
-    /// With SQLite, and the host functions of Durable Objects.
-    DurableObjects,
+    /// With SQLite, and the host functions of Durable Objects, socket pairs and service bindings.
+    Extended,
 }
 
 impl Engine {
-    pub(crate) const ALL: [Self; 2] = [Self::Plain, Self::DurableObjects];
+    pub(crate) const ALL: [Self; 2] = [Self::Plain, Self::Extended];
 
     fn name(self) -> &'static str {
         match self {
             Self::Plain => "engine",
-            Self::DurableObjects => "objects-engine",
+            Self::Extended => "extended-engine",
         }
     }
 
@@ -35,7 +35,7 @@ impl Engine {
     }
 
     pub(crate) fn build(self, sources: &Sources, libraries: &Libraries, out: &Path) -> Result<()> {
-        let has_sqlite = self == Self::DurableObjects;
+        let has_sqlite = self == Self::Extended;
         let sqlite_stack_bytes = if has_sqlite { SQLITE_STACK_BYTES } else { 0 };
         let mut objects = libraries.quickjs.clone();
         for file in files_below("engine", "c")? {

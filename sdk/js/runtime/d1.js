@@ -192,6 +192,11 @@ class D1PreparedStatement {
   }
 }
 
+/** The JSON of a prepared statement, as the host reads it. Undefined for any other value. @param {unknown} value */
+export function preparedOperation(value) {
+  if (value instanceof D1PreparedStatement) return `{"sql":${textOf(value).json},"args":[${argumentsOf(value)}]}`;
+}
+
 const prepare = (query) => new D1PreparedStatement(query);
 const batch = async (statements) => execute([...statements]);
 

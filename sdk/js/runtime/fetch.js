@@ -8,7 +8,7 @@ import { afterDueTimers, isWorkers } from "./loop.js";
 import { Operation, readAhead } from "./operations.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Request, signalOf } from "./request.js";
-import { fetchedResponse } from "./response.js";
+import { fetchedResponse, webSockets } from "./response.js";
 import { Upload } from "./upload.js";
 
 /** Headers that are not forwarded, because a proxied request inherits them from the incoming connection. */
@@ -35,6 +35,8 @@ export async function fetch(input, init) {
   if (isStream(body) || body.length > BUFFERED_MAX_BYTES / 3) body = await bufferedIfSmall(asBytes(body), signal);
   signal?.throwIfAborted();
   const headers = [...request.headers].filter(([name]) => !DROPPED_HEADERS.includes(name));
+  if (webSockets && method === "GET" && request.headers.get("upgrade")?.toLowerCase() === "websocket")
+    return webSockets.fetch(url, headers, signal);
   const head = { method, url, headers, redirect };
   if (body instanceof Upload)
     return streamed(start({ ...head, stream: true, length: body.length }, ""), method, signal, body);

@@ -8,10 +8,24 @@ const UNCALLED = ["email", "tail", "tailStream", "trace", "connect"];
 
 function passThroughOnException() {}
 
-/** The `ctx` argument of a handler, as in Cloudflare Workers. Frameworks add their own properties. */
-const context = () => ({ waitUntil, passThroughOnException, props: {} });
+/** @type {unknown} The props of the service binding through which the invocation came. */
+let props;
+export const setProps = (/** @type {unknown} */ value) => (props = value);
 
-/** The base class of a default export that is instantiated for each invocation. */
+/** The `ctx` argument of a handler, as in Cloudflare Workers. Frameworks add their own properties. */
+export let context = () => ({ waitUntil, passThroughOnException, props: props ?? {} });
+
+/** `ctx.exports`. It is empty until the top level has run, and always in the plain engine. */
+export const ownExports = {};
+
+/** @param {Record<string, unknown>} stubs */
+export function provideExports(stubs) {
+  const withoutExports = context;
+  Object.assign(ownExports, stubs);
+  context = () => ({ ...withoutExports(), exports: ownExports });
+}
+
+/** The base class of an export that is instantiated for each invocation. */
 export class WorkerEntrypoint {
   constructor(ctx, env) {
     this.ctx = ctx;
@@ -19,11 +33,14 @@ export class WorkerEntrypoint {
   }
 }
 
+export const isEntrypointClass = (/** @type {unknown} */ value) =>
+  typeof value === "function" && value.prototype instanceof WorkerEntrypoint;
+
 /** The invocation's instance of a `WorkerEntrypoint`. */
 let instance;
 
 export function forgetEntrypoint() {
-  instance = undefined;
+  instance = props = undefined;
 }
 
 /** @type {Record<string, (input: any, env: object, context: object) => unknown>} Set by service-worker.js. */
@@ -42,11 +59,11 @@ export function uncalledHandlers(/** @type {any} */ script) {
 /**
  * Returns the handlers by name. If the default export is a plain function, it becomes the `json` handler. WebSocket
  * handlers get their arguments unchanged; all others get `env` and `ctx` appended. A script with Durable
- * Object classes needs no handler.
+ * Object classes or entrypoints needs no handler.
  * @returns {Record<string, ((...args: any[]) => any) | undefined>}
  */
-export function handlersOf(/** @type {any} */ script = listenerHandlers, hasObjects = false) {
-  const isClass = typeof script === "function" && script.prototype instanceof WorkerEntrypoint;
+export function handlersOf(/** @type {any} */ script = listenerHandlers, hasClasses = false) {
+  const isClass = isEntrypointClass(script);
   const holder = isClass ? script.prototype : script;
   const self = isClass ? () => (instance ??= new script(context(), environment)) : () => script;
   /** @type {ReturnType<typeof handlersOf>} */
@@ -61,7 +78,7 @@ export function handlersOf(/** @type {any} */ script = listenerHandlers, hasObje
   }
   if (typeof script === "function" && !isClass) handlers.json = (input) => script(input, environment, context());
   const required = ["json", "fetch", "message", "scheduled", "queue", "workflow", "frame"];
-  if (!hasObjects && !required.some((name) => handlers[name])) {
+  if (!hasClasses && !required.some((name) => handlers[name])) {
     throw new TypeError(
       "the default export must be a function, or an object with a handler `fetch`, `message`, `scheduled`, " +
         "`queue`, `workflow` or `frame`",

@@ -4,9 +4,9 @@ import "./globals.js";
 import { collect } from "./body.js";
 import { decode } from "./bytes.js";
 import { openLog } from "./console.js";
-import { consumeQueue, crons, objectClasses, runObject } from "./declared.js";
+import { consumeQueue, crons, entrypoints, objectClasses, runObject } from "./declared.js";
 import { deferFailure } from "./environment.js";
-import { forgetEntrypoint, handlersOf, uncalledHandlers } from "./handlers.js";
+import { forgetEntrypoint, handlersOf, setProps, uncalledHandlers } from "./handlers.js";
 import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
 import { Failure, jsonOrBytes } from "./platform.js";
 import { report } from "./report.js";
@@ -21,9 +21,9 @@ export { rejected } from "./loop.js";
 
 const [STDOUT, STDERR] = [1, 2];
 /** Return values of `get_trigger`. */
-const [WEBSOCKET, TOPIC, SCHEDULE, WORKFLOW, QUEUE, OBJECT] = [1, 2, 3, 5, 6, 7];
+const [WEBSOCKET, TOPIC, SCHEDULE, FUNCTION, WORKFLOW, QUEUE, OBJECT] = [1, 2, 3, 4, 5, 6, 7];
 /** Flags in the return value of `load`. */
-const [READS_REQUEST, SERVES_SOCKETS] = [1, 2];
+const [READS_REQUEST, SERVES_SOCKETS, SERVES_ENTRYPOINTS] = [1, 2, 4];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER, LACKS_QUEUE_HANDLER] = [256, 512, 1024];
 const UNCALLED_HANDLERS_SHIFT = 16;
 /** Return values of `open` and `frame`: keep or close the WebSocket. */
@@ -64,22 +64,25 @@ function checkObjectClasses(script) {
 }
 
 export function load() {
+  const engineFlags = entrypoints ? SERVES_ENTRYPOINTS : 0;
   let script;
   try {
     // An instance runs this again if the top level reads one of its variables or secrets.
     if (system.atTopLevel()) settle(warmUp());
     else openLog();
     script = settle(import("script"));
-    handlers = handlersOf(script.default, objectClasses.length > 0);
+    const hasEntrypoints = entrypoints?.load(script);
+    handlers = handlersOf(script.default, hasEntrypoints || objectClasses.length > 0);
     checkObjectClasses((scriptExports = script));
   } catch (error) {
-    if (!script && deferFailure(report(error))) return READS_REQUEST | SERVES_SOCKETS;
+    if (!script && deferFailure(report(error))) return READS_REQUEST | SERVES_SOCKETS | engineFlags;
     system.exit(fail(error));
   }
   leaveTopLevel({ log, beforeWait: watchClient });
   openLog();
   const takesMessages = handlers.message ?? handlers.json;
   return (
+    engineFlags |
     (handlers.fetch ? READS_REQUEST : 0) |
     (handlers.frame ? SERVES_SOCKETS : 0) |
     (uncalledHandlers(script.default) << UNCALLED_HANDLERS_SHIFT) |
@@ -104,15 +107,31 @@ export function call(input) {
     else if (trigger === WEBSOCKET && handlers.frame)
       finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
     else if (trigger === OBJECT && runObject) runObject(scriptExports);
+    else if (trigger === FUNCTION) serveFunction(input);
     else if (handlers.fetch) serve(input, handlers.fetch);
-    else if (handlers.json) finish(handlers.json(jsonOf(input ?? runUntil(collect(streamedBody())))), output);
-    else throw new TypeError("the script has no handler `fetch`");
+    else serveJson(input);
   } catch (error) {
     if (isDisconnect(error)) settle();
     else code = fail(error);
   }
   stopWatching();
   return isReusable() ? code : system.exit(code);
+}
+
+function serveJson(input) {
+  if (!handlers.json) throw new TypeError("the script has no handler `fetch`");
+  finish(handlers.json(jsonOf(input ?? runUntil(collect(streamedBody())))), output);
+}
+
+/** Serves another function. Only a call through a service binding has a request head, with the field `service`. */
+function serveFunction(input) {
+  const head = host.get_http_request();
+  const service = head ? JSON.parse(decode(head)).service : undefined;
+  if (service?.props) setProps((entrypoints?.readProps ?? JSON.parse)(service.props));
+  const isForJson = handlers.json && service?.request && service.entrypoint === null;
+  if (service && entrypoints && !isForJson) entrypoints.serveCall(service, input, scriptExports, handlers);
+  else if (handlers.fetch) serve(input, handlers.fetch, service?.request);
+  else serveJson(input);
 }
 
 /** Clears the state of the previous invocation in a reused instance. */

@@ -32,6 +32,7 @@ export const trackReadAhead = () => (readAhead = new Map());
  *   not during a `blockConcurrencyWhile` that begins after this call.
  * @property {(descriptor: number) => void} neverHold Lets the current wait for a descriptor end during
  *   `blockConcurrencyWhile`. Its callback must reach the script only through `inOwnTurn`.
+ * @property {(first: any, args: any[]) => void} commitWith Implements the function of the module "orama".
  */
 /**
  * Set only in a Durable Object, where the host functions in blocking-calls.js return promises. Other functions must not

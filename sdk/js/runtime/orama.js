@@ -3,6 +3,7 @@ import { host } from "orama:native";
 import { contentOf } from "./blob.js";
 import { asBytes } from "./body.js";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
+import { durableObjects as namespaceOf } from "./declared.js";
 import { isWorkers } from "./loop.js";
 import { Operation, inObject } from "./operations.js";
 import { OramaError, done, duration, jsonOrBytes, parsed, payload, readAs, seconds, textOf } from "./platform.js";
@@ -10,6 +11,7 @@ import { afterWrites, finishWrites } from "./sql-queue.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Upload } from "./upload.js";
 
+export { DurableObject } from "./cloudflare/workers.js";
 export { db, sql } from "./database.js";
 export { waitUntil } from "./loop.js";
 export { NonRetryableError, OramaError, fail } from "./platform.js";
@@ -24,6 +26,11 @@ export const caller = () => ({
   subject: textOf(host.get_caller_jwt_subject()),
   claim: (name) => textOf(host.get_caller_claim(name)),
 });
+
+export function commitWith(first, ...args) {
+  if (!inObject) throw new OramaError("commitWith can only be called in a Durable Object");
+  inObject.commitWith(first, args);
+}
 
 /** Returned by `cache_put_if_absent` when it has set the value. */
 const SET = 1;
@@ -188,6 +195,15 @@ export const workflows = {
   get: async (id) => durable({ op: "get", id }),
   cancel: async (id) => durable({ op: "cancel", id }),
 };
+
+/** @type {typeof import("orama").durableObjects} */
+export function durableObjects(className, options) {
+  if (!namespaceOf) throw new Error('import this function by its name: `import { durableObjects } from "orama"`');
+  const owner = options?.function ?? null;
+  if (typeof className !== "string" || typeof options === "string" || typeof (owner ?? "") !== "string")
+    throw new TypeError('durableObjects takes names, as in durableObjects("Counter", { function: "other" })');
+  return namespaceOf({ function: owner, class: className });
+}
 
 /** @type {typeof import("orama").issueToken} */
 export async function issueToken(subject, { claims, ttl } = {}) {

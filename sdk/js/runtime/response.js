@@ -9,12 +9,24 @@ import { ReadableStream, sized } from "./streams/readable.js";
 import { URL } from "./url.js";
 
 const REDIRECTS = [301, 302, 303, 307, 308];
-const DEFAULT_DETAILS = { statusText: "", url: "", type: "default", redirected: false };
+const DEFAULT_DETAILS = { statusText: "", url: "", type: "default", redirected: false, webSocket: null };
 const STATUS_TEXT = /^[\t -~\x80-\xff]*$/;
 
-const hasNoBody = (status) => status === 204 || status === 205 || status === 304;
+const hasNoBody = (status) => status === 204 || status === 205 || status === 304 || status === 101;
 /** Makes headers immutable, but only with `compatibility: workers`: other scripts may rely on changing them. */
 const immutable = (headers) => (isWorkers() ? guarded(headers) : headers);
+
+/**
+ * @typedef {object} WebSocketHooks
+ * @property {(socket: unknown, status: number, body: any) => void} check Throws unless these make an upgrade.
+ * @property {(socket: unknown, headers: string, request: any) => Promise<void> | undefined} respond Gives the socket to
+ *   the client. If the script has the other end, the promise resolves when that has closed.
+ * @property {(url: string, headers: string[][], signal?: AbortSignal) => Promise<Response>} fetch Sends an upgrade.
+ * @property {() => void} forget Clears the state of the previous invocation.
+ */
+/** @type {WebSocketHooks | undefined} Set only in the extended engine, by bindings/websockets/. */
+export let webSockets;
+export const setWebSockets = (/** @type {WebSocketHooks} */ hooks) => (webSockets = hooks);
 
 /** The response to a `fetch`. */
 export let fetchedResponse;
@@ -30,10 +42,16 @@ export class Response extends Body {
   #contentType;
 
   static {
-    fetchedResponse = (url, status, headers, content, { statusText = "", redirected = false } = {}) => {
+    fetchedResponse = (
+      url,
+      status,
+      headers,
+      content,
+      { statusText = "", redirected = false, webSocket = null } = {},
+    ) => {
       const response = new Response();
       response.#status = status;
-      response.#details = { statusText, url, type: "basic", redirected };
+      response.#details = { statusText, url, type: "basic", redirected, webSocket };
       response.#headers = immutable(headersFrom(headers));
       const length = response.#headers.get("content-length");
       if (length && content instanceof ReadableStream) sized(content, Number(length));
@@ -56,13 +74,17 @@ export class Response extends Body {
     super();
     if (init !== undefined && init !== null) {
       const { status = 200, statusText = "", headers } = init;
-      if (status !== 200) {
+      if (webSockets && (init.webSocket || status === 101)) {
+        webSockets.check(init.webSocket, status, body);
+        this.#status = 101;
+        this.#details = { ...DEFAULT_DETAILS, webSocket: init.webSocket };
+      } else if (status !== 200) {
         this.#status = Math.trunc(status);
         if (!(this.#status >= 200 && this.#status <= 599))
           throw new RangeError("the status must be in the range of 200 to 599");
       }
       if (statusText !== "") {
-        this.#details = { ...DEFAULT_DETAILS, statusText: `${statusText}` };
+        this.#details = { ...this.#details, statusText: `${statusText}` };
         if (!STATUS_TEXT.test(statusText) && isWorkers()) throw new TypeError("statusText has an invalid character");
       }
       if (headers !== undefined && !(this.#contentType = system.onlyContentType(headers)))
@@ -134,7 +156,12 @@ export class Response extends Body {
     return this.#details.redirected;
   }
 
+  get webSocket() {
+    return this.#details.webSocket;
+  }
+
   clone() {
+    if (this.#status === 101) throw new TypeError("Cannot clone a response to a WebSocket handshake.");
     const copy = new Response();
     setContent(copy, copyContent(this));
     copy.#status = this.#status;

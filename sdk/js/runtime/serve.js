@@ -5,11 +5,11 @@ import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { isWrangler } from "./declared.js";
 import { abort } from "./events.js";
 import { inspect } from "./inspect.js";
-import { endIfIdle, interrupt, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
+import { endIfIdle, interrupt, isIdle, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
 import { Operation, close, onEnd } from "./operations.js";
 import { incomingRequest } from "./request.js";
 import { listsOf } from "./headers.js";
-import { Response, headersAsJson } from "./response.js";
+import { Response, headersAsJson, webSockets } from "./response.js";
 import { stateOf } from "./streams/readable.js";
 
 const STDOUT = 1;
@@ -22,6 +22,7 @@ let request, reader, isWatching, watcher, disconnect;
 
 export function forgetRequest() {
   request = reader = isWatching = watcher = disconnect = undefined;
+  webSockets?.forget();
 }
 
 /** Closes the operation of `watchClient`. The host discards an instance that leaves one open. */
@@ -124,16 +125,33 @@ async function streamWithoutBlocking(response) {
   reader = undefined;
 }
 
-/** @param {(request: any) => unknown} handler */
-export function serve(input, handler) {
-  const head = host.get_http_request();
+/**
+ * @param {(request: any) => unknown} handler
+ * @param {unknown} [head] The request's head, if a service binding has sent it.
+ */
+export function serve(input, handler, head = host.get_http_request()) {
   request = incomingRequest(head, input);
   const response = runUntil(handler(request));
   if (!(response instanceof Response))
     throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(response)}`);
   const text = takeText(response);
   if (head && text !== undefined && endIfIdle()) respond(response, text);
+  else if (webSockets && response.webSocket) upgrade(webSockets, response);
   else finishResponse(head, response, text);
+}
+
+/**
+ * Gives the response's socket to the client, and serves the other end until it closes.
+ * @param {import("./response.js").WebSocketHooks} hooks
+ * @param {Response} response
+ */
+function upgrade(hooks, response) {
+  const closed = hooks.respond(response.webSocket, headersAsJson(response, request), request);
+  // From now on, a disconnect is the socket's `close` event.
+  stopWatching();
+  isWatching = true;
+  runUntil(closed, isIdle);
+  finish(undefined, () => {});
 }
 
 function finishResponse(head, response, text) {

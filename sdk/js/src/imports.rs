@@ -4,8 +4,11 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use crate::builtin_modules;
+use crate::engine_choice::EngineChoice;
 use crate::syntax::{self, Dialect, Import, SyntaxError};
 
+/// The specifier of the SDK's module.
+const SDK: &str = "orama";
 /// The limit on the total size of a script's files.
 const SOURCES_MAX_BYTES: usize = 16 * 1024 * 1024;
 /// The limit on the number of files. Symbolic links could otherwise make the imports endless.
@@ -57,10 +60,13 @@ pub struct Script {
     pub(crate) imports: BTreeMap<(String, String), String>,
     /// The packages that are named in an `import()`.
     dynamic_packages: Vec<String>,
-    /// Replaces `runtime/declared.js`.
+    /// The part of `runtime/declared.js` that comes from Wrangler's configuration.
     pub declared: Option<String>,
-    /// Whether the script exports or binds a class of Durable Objects, and so needs the engine with SQLite.
-    pub durable_objects: bool,
+    /// The Durable Object classes that the script must export.
+    pub(crate) object_classes: Vec<String>,
+    /// Whether the script needs the extended engine, which has Durable Objects, `WebSocketPair` and service bindings.
+    /// [`Self::read`] sets it if the source uses them.
+    pub is_extended: bool,
 }
 
 impl Script {
@@ -75,8 +81,10 @@ impl Script {
             imports: BTreeMap::new(),
             dynamic_packages: Vec::new(),
             declared: None,
-            durable_objects: false,
+            object_classes: Vec::new(),
+            is_extended: false,
         };
+        let mut engine = EngineChoice::default();
         let mut pending = vec![entry.to_owned()];
         let mut bytes = 0;
         while let Some(name) = pending.pop() {
@@ -99,6 +107,9 @@ impl Script {
             // JavaScript normalizes CRLF to LF, even in template literals.
             let text = text.replace("\r\n", "\n");
             let (source, imports) = as_javascript(&name, &text)?;
+            if !is_data(&name) {
+                engine.read(&source, imports.iter().any(|it| it.specifier == SDK));
+            }
             for import in imports {
                 match resolve(files, &name, &import) {
                     Ok(None) => {}
@@ -117,7 +128,14 @@ impl Script {
             }
             script.sources.insert(name, source);
         }
+        script.is_extended = engine.is_extended();
         Ok(script)
+    }
+
+    /// Makes the script serve these Durable Object classes.
+    pub fn declare_classes(&mut self, classes: &[String]) {
+        self.object_classes = classes.to_vec();
+        self.is_extended |= !classes.is_empty();
     }
 
     /// The packages that the script imports with `import()`. Without a bundler, that fails when it runs.
@@ -129,6 +147,12 @@ impl Script {
     pub fn sources(&self) -> impl Iterator<Item = (&str, &str)> {
         self.sources.iter().map(|(name, text)| (&**name, &**text))
     }
+}
+
+/// Whether a file is imported as a value, and so has no code.
+fn is_data(name: &str) -> bool {
+    let extension = name.rsplit('.').next().unwrap_or_default();
+    extension == "json" || TEXT_EXTENSIONS.contains(&extension)
 }
 
 fn as_javascript(name: &str, text: &str) -> Result<(String, Vec<Import>), ScriptError> {
@@ -162,7 +186,7 @@ pub(crate) fn json_module(json: &str) -> String {
     format!("export default JSON.parse({});", string_literal(json))
 }
 
-fn string_literal(text: &str) -> String {
+pub(crate) fn string_literal(text: &str) -> String {
     let mut literal = String::from('"');
     for c in text.chars() {
         match c {
@@ -187,7 +211,7 @@ fn resolve(
         message: format!("cannot import {specifier:?}: {reason}"),
         needs_bundler,
     };
-    if specifier == "orama" || builtin_modules().any(|builtin| builtin == specifier) {
+    if specifier == SDK || builtin_modules().any(|builtin| builtin == specifier) {
         return Ok(None);
     }
     if !specifier.starts_with("./") && !specifier.starts_with("../") {
@@ -295,6 +319,21 @@ mod tests {
         assert_eq!(script.dynamic_packages(), ["zod"]);
         let page = &script.sources["lib/p.html"];
         assert_eq!(page, r#"export default "<a href=\"\\\">\x0a";"#);
+    }
+
+    #[test]
+    fn code_and_classes_choose_the_engine_but_data_does_not() {
+        let project = Project(&[
+            ("caller.js", "import { durableObjects } from 'orama'"),
+            ("plain.js", "import 'orama'; import './a.md'"),
+            ("a.md", "durableObjects, new WebSocketPair()"),
+        ]);
+        assert!(Script::read(&project, "caller.js").unwrap().is_extended);
+        let mut script = Script::read(&project, "plain.js").unwrap();
+        script.declare_classes(&[]);
+        assert!(!script.is_extended);
+        script.declare_classes(&["Counter".to_owned()]);
+        assert!(script.is_extended);
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Builds a JavaScript or TypeScript function into a module that holds the engine and the script's files. See
 //! OVERVIEW.md.
 
+mod engine_choice;
 mod imports;
 mod module;
 mod syntax;

@@ -1,20 +1,34 @@
 //! Writes the module that is deployed: the engine, followed by custom sections with its release and the files.
 
 use crate::Script;
-use crate::imports::json_module;
+use crate::imports::{json_module, string_literal};
 
 /// Empty if clang was not available at build time.
 const ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/engine.wasm"));
-/// The engine with SQLite and the host functions of Durable Objects. It is twice as large, and so takes a node longer
-/// to compile.
-const OBJECTS_ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/objects-engine.wasm"));
+/// The engine with SQLite, and the host functions of Durable Objects, socket pairs and service bindings. It is twice as
+/// large, and so takes a node longer to compile.
+const EXTENDED_ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/extended-engine.wasm"));
 
 /// The files of `runtime/`, by the names under which the engine looks for them.
 const RUNTIME: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runtime.rs"));
 
 const DECLARED: &str = "orama:declared.js";
 const BINDINGS: &str = "orama:bindings/";
-const DURABLE_OBJECTS: &str = "orama:bindings/durable-objects/";
+/// The folders that only the extended engine can run.
+const EXTENSIONS: [&str; 3] = [
+    "orama:bindings/durable-objects/",
+    "orama:bindings/services/",
+    "orama:bindings/websockets/",
+];
+
+/// The first part of a generated `declared.js`, unless the CLI provides that.
+const WITHOUT_WRANGLER: &str = "export const isWrangler = false, bindings = {}, vars = {}, crons = {};\n\
+                                export const consumeQueue = undefined, socketFlags = undefined;\n";
+/// Its second part is one of these.
+const WITH_EXTENSIONS: &str = "import { durableObjects, entrypoints, runObject, service } from \"./bindings/extensions.js\";\n\
+                               export { durableObjects, entrypoints, runObject };\n";
+const WITHOUT_EXTENSIONS: &str =
+    "export const durableObjects = undefined, entrypoints = undefined, runObject = undefined;\n";
 
 /// The modules of Node.js and Cloudflare Workers that the runtime implements, such as `node:crypto`.
 pub fn builtin_modules() -> impl Iterator<Item = String> {
@@ -35,8 +49,8 @@ pub struct NoEngine;
 impl Script {
     /// Builds the module that runs this script. `source_map` describes the entry file, if that is a bundle.
     pub fn module(&self, source_map: Option<&str>) -> Result<Vec<u8>, NoEngine> {
-        let engine = if self.durable_objects {
-            OBJECTS_ENGINE
+        let engine = if self.is_extended {
+            EXTENDED_ENGINE
         } else {
             ENGINE
         };
@@ -53,8 +67,9 @@ impl Script {
                 list.push(0);
             }
         };
+        let declared = self.generate_declared();
         for (name, source) in RUNTIME {
-            let is_replaced = *name == DECLARED && self.declared.is_some();
+            let is_replaced = *name == DECLARED && declared.is_some();
             if !is_replaced && !name.starts_with(BINDINGS) {
                 add(name, source);
             }
@@ -63,10 +78,9 @@ impl Script {
         let map = json_module(source_map.unwrap_or("null"));
         add("orama:source-map.js", &map);
         add("orama:main.js\nscript", &self.entry);
-        for (name, source) in self
-            .declared
+        for (name, source) in declared
             .iter()
-            .flat_map(|source| with_bindings(source, self.durable_objects))
+            .flat_map(|source| with_bindings(source, self.is_extended))
         {
             add(name, source);
         }
@@ -88,15 +102,31 @@ impl Script {
         add_section(&mut module, "orama.script", &list);
         Ok(module)
     }
+
+    /// The source that replaces `runtime/declared.js`, if the script needs any.
+    fn generate_declared(&self) -> Option<String> {
+        let configured = self.declared.as_deref();
+        let configured = configured.or(self.is_extended.then_some(WITHOUT_WRANGLER))?;
+        let extensions = if self.is_extended {
+            WITH_EXTENSIONS
+        } else {
+            WITHOUT_EXTENSIONS
+        };
+        let classes = Vec::from_iter(self.object_classes.iter().map(|it| string_literal(it)));
+        let classes = classes.join(",");
+        Some(format!(
+            "{configured}{extensions}export const objectClasses = [{classes}];\n"
+        ))
+    }
 }
 
 /// `declared.js`, and the files of `runtime/bindings/` that it imports, directly or not.
-fn with_bindings(declared: &str, durable_objects: bool) -> Vec<(&str, &str)> {
+fn with_bindings(declared: &str, is_extended: bool) -> Vec<(&str, &str)> {
     let mut files = vec![(DECLARED, declared)];
-    if durable_objects {
+    if is_extended {
         // The search below would miss these, because they import each other without the name of their folder.
         for &(name, source) in RUNTIME {
-            if name.starts_with(DURABLE_OBJECTS) {
+            if EXTENSIONS.iter().any(|folder| name.starts_with(folder)) {
                 files.push((name, source));
             }
         }
@@ -141,15 +171,33 @@ mod tests {
     use super::*;
 
     #[test]
-    fn files_of_durable_objects_are_packed_once_and_only_on_request() {
-        let count = |declared: &str, durable_objects: bool, file: &str| {
-            let wanted = format!("{DURABLE_OBJECTS}{file}");
-            let files = with_bindings(declared, durable_objects);
+    fn files_of_extensions_are_packed_once_and_only_on_request() {
+        let count = |declared: &str, is_extended: bool, file: &str| {
+            let wanted = format!("{BINDINGS}{file}");
+            let files = with_bindings(declared, is_extended);
             files.iter().filter(|(name, _)| *name == wanted).count()
         };
-        let declared = r#"import { runObject } from "./bindings/durable-objects/index.js";"#;
-        assert_eq!(count(declared, true, "index.js"), 1);
-        assert_eq!(count(declared, true, "sql.js"), 1);
-        assert_eq!(count("", false, "sql.js"), 0);
+        for file in [
+            "extensions.js",
+            "durable-objects/instance.js",
+            "durable-objects/sql.js",
+            "services/index.js",
+            "websockets/index.js",
+        ] {
+            assert_eq!(count(WITH_EXTENSIONS, true, file), 1, "{file}");
+            assert_eq!(count(WITHOUT_EXTENSIONS, false, file), 0, "{file}");
+        }
+    }
+
+    #[test]
+    fn generated_declarations_have_every_export_of_the_default() {
+        let (_, default) = RUNTIME.iter().find(|(name, _)| *name == DECLARED).unwrap();
+        let exports = default.split("export const ").skip(1);
+        for name in exports.filter_map(|export| export.split(' ').next()) {
+            for extensions in [WITH_EXTENSIONS, WITHOUT_EXTENSIONS] {
+                let generated = format!("{WITHOUT_WRANGLER}{extensions}objectClasses");
+                assert!(generated.contains(name), "{name}");
+            }
+        }
     }
 }

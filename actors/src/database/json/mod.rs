@@ -14,5 +14,6 @@ pub(crate) use envelope::{
 };
 pub use envelope::{batch_envelope, execute_envelope, query_envelope, transaction_envelope};
 pub use fields::{Fields, UnknownFields};
+pub(super) use request::parse_statements;
 pub use request::{BatchRequest, TransactionRequest, read_options};
 pub use value::{abbreviate, argument, parse_args, quote_for_error};

@@ -80,18 +80,26 @@ impl BatchRequest {
             fields.text("freshness")?.as_deref(),
             fields.flag("freshness_strict")?.unwrap_or_default(),
         )?;
-        let queries = ops(fields.raw("ops"), |raw, path| {
-            let fields =
-                Fields::from_object(raw, path, &[&["sql", "args"]], UnknownFields::Ignored)?;
-            let (sql, args) = statement(&fields)?;
-            Ok(SqlQuery { sql, args })
-        })?;
+        let queries = ops(fields.raw("ops"), query)?;
         Ok(Self {
             queries,
             read,
             has_level: level.is_some_and(|level| !level.is_empty()),
         })
     }
+}
+
+/// Reads `[{"sql","args"}]`.
+pub(in crate::database) fn parse_statements(json: &[u8]) -> Result<Vec<SqlQuery>, SqlError> {
+    let raw: &RawValue = serde_json::from_slice(json)
+        .map_err(|_| SqlError::invalid("the statements are not valid JSON"))?;
+    ops(Some(raw), query)
+}
+
+fn query(raw: &RawValue, path: String) -> Result<SqlQuery, SqlError> {
+    let fields = Fields::from_object(raw, path, &[&["sql", "args"]], UnknownFields::Ignored)?;
+    let (sql, args) = statement(&fields)?;
+    Ok(SqlQuery { sql, args })
 }
 
 fn ops<T>(

@@ -1,10 +1,12 @@
 //! The host functions with which any function finds and calls Durable Objects.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_proto::FunctionName;
 use orama_proto::durable_objects::ObjectId;
+use orama_proto::invocation::Trigger;
 use orama_proto::limits::{DURABLE_CLASS_NAME_MAX_BYTES, DURABLE_MESSAGE_MAX_BYTES, KIB, MIB};
 use orama_proto::topology::Release;
 use serde::Deserialize;
@@ -15,13 +17,15 @@ use super::Calls;
 use super::order::CallOrder;
 use super::outgoing::{OutgoingCall, send_failure};
 use crate::durable_objects::classes::Binding;
-use crate::durable_objects::instances::{CallFailure, Depth};
+use crate::durable_objects::instances::host::chain_of;
+use crate::durable_objects::instances::{CallFailure, Chain, Depth};
 use crate::hostfn::bytes::{bytes, return_bytes, text};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
 use crate::runtime::operations::{self, Failed};
 use crate::runtime::slices;
+use crate::socket_pairs::SocketOffer;
 
 /// The longest name from which an id is derived.
 const NAME_MAX_BYTES: usize = 64 * KIB;
@@ -60,6 +64,11 @@ struct RequestJson {
     instance: Option<String>,
     #[serde(default)]
     body: bool,
+    /// Whether the reply may bring a WebSocket.
+    #[serde(default)]
+    upgrade: bool,
+    /// The event from which the call descends, if the caller is a script and the event has a chain.
+    event: Option<u32>,
 }
 
 fn failed(error: impl std::fmt::Display) -> Failed {
@@ -145,7 +154,8 @@ async fn durable_call_start(
 ) -> HostResult<u32> {
     let call = read_call(&mut caller, &calls, request, message);
     let guest = caller.data_mut();
-    Ok(match call {
+    let offer = call.as_ref().ok().and_then(|(call, _)| call.offer.clone());
+    let descriptor = match call {
         Ok((call, true)) => {
             operations::start_with_input(guest, Bytes::new(), None, |frames, input| {
                 call.run(frames, Some(input))
@@ -157,7 +167,11 @@ async fn durable_call_start(
             calls.metrics.count_failure(&failure);
             operations::start_ungated(guest, |frames| send_failure(frames, failure))
         }
-    })
+    };
+    if let Some(offer) = offer {
+        offer.register(guest, descriptor);
+    }
+    Ok(descriptor)
 }
 
 /// Returns the call, and whether it has a streamed body.
@@ -177,6 +191,10 @@ fn read_call(
     let request: RequestJson = read_json(caller, json)?;
     let binding = binding(caller.data(), request.function.as_deref(), request.class)?;
     let id: ObjectId = request.id.parse().map_err(failed)?;
+    if request.upgrade && request.body {
+        return Err(failed("a WebSocket upgrade cannot have a streamed body"));
+    }
+    let chain = read_chain(caller.data_mut(), calls, request.event, id)?;
     let instance = request
         .instance
         .as_deref()
@@ -186,6 +204,8 @@ fn read_call(
     let message = memory.attach(bytes(caller, message, size)?);
     let label = &request.label[..request.label.floor_char_boundary(LABEL_MAX_BYTES)];
     let guest = caller.data_mut();
+    // Only an object that takes one event at a time has a chain of its own. Nothing else would end its wait.
+    let blocks_object = guest.trigger == Trigger::Object && guest.lineage.chain.is_some();
     let call = OutgoingCall {
         calls: Arc::clone(calls),
         binding,
@@ -194,11 +214,35 @@ fn read_call(
         label: label.to_owned(),
         request_id: guest.request_id.cause(Some(&guest.function.name)),
         depth: Depth::of(&guest.lineage),
+        chain,
+        timeout: blocks_object.then_some(guest.deadline.after),
+        offer: request.upgrade.then(SocketOffer::new),
+        received: Cell::default(),
         instance,
         message,
         position: guest.host_state.get_or_default::<CallOrder>().enter(id),
     };
     Ok((call, request.body))
+}
+
+/// The objects that wait for a call to `target`. Fails if that is one of them.
+fn read_chain(
+    guest: &mut Guest,
+    calls: &Calls,
+    event: Option<u32>,
+    target: ObjectId,
+) -> Result<Chain, Failed> {
+    let Some(id) = chain_of(guest, event) else {
+        return Ok(Chain::default());
+    };
+    let chain = calls.instances.chain(id);
+    if chain.contains(target) {
+        calls.metrics.cycles.inc();
+        return Err(failed(
+            "deadlock: the Durable Object takes one event at a time, and is itself waiting for this call. The call has not run",
+        ));
+    }
+    Ok(chain)
 }
 
 fn parse_instance(hex: &str) -> Result<u64, Failed> {

@@ -8,11 +8,15 @@ use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::DatabaseId;
 use tokio::sync::mpsc;
 
+use super::bridge::{Bridge, Bridges, Side};
 use super::remote::StreamSlots;
 use super::upload::QUEUED_PARTS;
 use super::wire::{Action, CallHead, Request, Response, decode, encode};
-use crate::durable_objects::instances::{BodyPart, CallFailure, Instances, ObjectCall, ReplyPart};
+use crate::durable_objects::instances::{
+    BodyPart, CallFailure, Generation, Instances, ObjectCall, ReplyPart,
+};
 use crate::invoke::BodyMemory;
+use crate::runtime::SocketEnd;
 
 /// How long a receipt that nobody waits for yet is held back. Its batch would delay a quick reply by a round trip.
 const RECEIPT_DELAY: Duration = Duration::from_millis(5);
@@ -21,15 +25,16 @@ pub(super) struct Incoming {
     pub(super) instances: Instances,
     pub(super) bodies: Arc<BodyMemory>,
     pub(super) slots: Arc<StreamSlots>,
+    pub(super) bridges: Arc<Bridges>,
 }
 
 impl Incoming {
-    pub(super) async fn serve(self: Arc<Self>, mut stream: Stream) {
+    pub(super) async fn serve(self: Arc<Self>, stream: Stream) {
         // After an error the caller has left, so there is nobody to tell.
-        let _ = self.serve_request(&mut stream).await;
+        let _ = self.serve_request(stream).await;
     }
 
-    async fn serve_request(&self, stream: &mut Stream) -> Result<(), StreamError> {
+    async fn serve_request(&self, mut stream: Stream) -> Result<(), StreamError> {
         let Ok(request) = decode::<Request>(&stream.receiver.receive().await?) else {
             let failure = CallFailure::retryable("the Durable Object's node runs an older release");
             return respond(&mut stream.sender, Response::Failed(failure)).await;
@@ -44,7 +49,19 @@ impl Incoming {
             Err(failure) => return respond(&mut stream.sender, Response::Failed(failure)).await,
         };
         match action {
-            Action::Call(head) => self.serve_call(stream, database, key, head).await,
+            Action::Call(head) => {
+                let bridge = match self.prepare_bridge(&stream, &database, &head) {
+                    Ok(bridge) => bridge,
+                    Err(failure) => {
+                        return respond(&mut stream.sender, Response::Failed(failure)).await;
+                    }
+                };
+                let socket = self.serve_call(&mut stream, database, key, *head).await?;
+                if let Some((bridge, socket)) = bridge.zip(socket) {
+                    bridge.start(stream, socket, Side::Object);
+                }
+                Ok(())
+            }
             Action::Delete => {
                 let response = match self.instances.delete(&database, key).await {
                     Ok(had_storage) => Response::Deleted { had_storage },
@@ -55,19 +72,34 @@ impl Incoming {
         }
     }
 
+    fn prepare_bridge(
+        &self,
+        stream: &Stream,
+        database: &DatabaseId,
+        head: &CallHead,
+    ) -> Result<Option<Bridge>, CallFailure> {
+        if !head.is_upgrade {
+            return Ok(None);
+        }
+        stream.receiver.mark_long_lived();
+        self.bridges.reserve(&database.namespace).map(Some)
+    }
+
+    /// Returns the WebSocket of the reply, if the caller expects it on this stream.
     async fn serve_call(
         &self,
         Stream { sender, receiver }: &mut Stream,
         database: DatabaseId,
         key: ObjectKey,
         head: CallHead,
-    ) -> Result<(), StreamError> {
+    ) -> Result<Option<SocketEnd>, StreamError> {
         let size = receiver.next_size().await?;
         let bodies = self.bodies.for_namespace(&database.namespace);
         let Ok(share) = bodies.take(size).await else {
             let failure =
                 CallFailure::overloaded("its node has no memory for the call's arguments");
-            return respond(sender, Response::Failed(failure)).await;
+            respond(sender, Response::Failed(failure)).await?;
+            return Ok(None);
         };
         let message = receiver.receive().await?;
         let (parts, body) = head.has_body.then(|| mpsc::channel(QUEUED_PARTS)).unzip();
@@ -79,16 +111,26 @@ impl Incoming {
             label: head.label,
             request_id: head.request_id.with_parent(head.parent),
             depth: head.depth,
+            chain: head.chain,
+            follows: head.follows,
             instance: head.instance,
             message,
             body,
             reply,
         };
-        if let Err(rejected) = self.instances.deliver(call).await {
-            return respond(sender, rejected.into()).await;
-        }
+        let generation = match self.instances.deliver(call).await {
+            Ok(generation) => generation,
+            Err(rejected) => {
+                respond(sender, rejected.into()).await?;
+                return Ok(None);
+            }
+        };
         // The mailbox accounts for the message from now on.
         drop(share);
+        if head.has_successor {
+            respond(sender, Response::Delivered(generation)).await?;
+        }
+        let receipt = (!head.has_successor).then_some(generation);
         let body = async {
             if let Some(parts) = parts {
                 receive_body(receiver, parts).await;
@@ -96,7 +138,7 @@ impl Incoming {
             std::future::pending().await
         };
         tokio::select! {
-            result = send_reply(sender, replies, head.has_successor) => result,
+            result = send_reply(sender, replies, receipt, head.is_upgrade) => result,
             never = body => never,
         }
     }
@@ -119,56 +161,57 @@ async fn receive_body(receiver: &mut StreamReceiver, parts: mpsc::Sender<BodyPar
     }
 }
 
-/// Passes the reply on until it ends or the caller leaves.
+/// Passes the reply on until it ends or the caller leaves. `receipt` is sent unless the reply is quick.
 async fn send_reply(
     sender: &mut StreamSender,
     mut replies: mpsc::Receiver<ReplyPart>,
-    has_successor: bool,
-) -> Result<(), StreamError> {
-    if has_successor {
-        respond(sender, Response::Delivered).await?;
-    }
-    let mut owes_receipt = !has_successor;
-    loop {
+    mut receipt: Option<Generation>,
+    is_upgrade: bool,
+) -> Result<Option<SocketEnd>, StreamError> {
+    let last = loop {
         let part = tokio::select! {
             biased;
             part = replies.recv() => part,
-            () = sender.closed() => return Ok(()),
-            () = tokio::time::sleep(RECEIPT_DELAY), if owes_receipt => {
-                owes_receipt = false;
-                respond(sender, Response::Delivered).await?;
+            () = sender.closed() => return Ok(None),
+            () = tokio::time::sleep(RECEIPT_DELAY), if receipt.is_some() => {
+                if let Some(generation) = receipt.take() {
+                    respond(sender, Response::Delivered(generation)).await?;
+                }
                 continue;
             }
         };
-        owes_receipt = false;
+        receipt = None;
         match part {
             Some(ReplyPart::Head {
                 instance,
                 was_reset,
                 message,
                 has_body,
+                socket,
             }) => {
+                let socket = socket.filter(|_| is_upgrade);
                 let head = Response::Head {
                     instance,
                     was_reset,
                     has_body,
+                    has_socket: socket.is_some(),
                 };
                 sender.send_all(vec![encode(&head), message]).await?;
                 if !has_body {
-                    return Ok(());
+                    return Ok(socket);
                 }
             }
             Some(ReplyPart::Data(bytes)) => {
                 let messages = vec![encode(&Response::Data), bytes];
                 sender.send_all(messages).await?;
             }
-            Some(ReplyPart::End) => return respond(sender, Response::End).await,
-            Some(ReplyPart::NotStarted) => return respond(sender, Response::NotOwner).await,
-            Some(ReplyPart::Failed(failure)) => {
-                return respond(sender, Response::Failed(failure)).await;
-            }
+            Some(ReplyPart::End) => break Response::End,
+            Some(ReplyPart::NotStarted) => break Response::NotOwner,
+            Some(ReplyPart::Failed(failure)) => break Response::Failed(failure),
             // The caller takes a stream without a final part as an unknown outcome.
-            None => return Ok(()),
+            None => return Ok(None),
         }
-    }
+    };
+    respond(sender, last).await?;
+    Ok(None)
 }

@@ -16,6 +16,10 @@ orama_proto::metrics! {
             "orama_durable_object_call_failures_total",
             &[("cause", &["unknown_outcome", "overloaded", "reset", "unavailable", "rejected"])],
         ),
+        /// Calls to a Durable Object that were rejected because the object was itself waiting for them.
+        pub(super) cycles: IntCounter("orama_durable_object_call_cycles_total"),
+        /// Calls from a Go or Rust Durable Object that had no reply within its function's timeout, as in a deadlock.
+        pub(super) timeouts: IntCounter("orama_durable_object_call_timeouts_total"),
         pub(super) local: IntCounter = _attempts.with_label_values(&["local"]),
         pub(super) remote: IntCounter = _attempts.with_label_values(&["remote"]),
     }

@@ -3,6 +3,7 @@
 //! A call runs at most once. It is sent again only if it certainly did not start. When that is not known, the caller
 //! gets an error that says so.
 
+mod bridge;
 pub(crate) mod host;
 mod incoming;
 mod metrics;
@@ -57,6 +58,13 @@ impl Calls {
             instances,
             metrics: Metrics::register(registry)?,
         })
+    }
+
+    /// Waits a limited time until other nodes have the last replies and Close frames of a node that stops.
+    pub(super) async fn flush(&self) {
+        if let Some(remote) = &self.remote {
+            remote.flush().await;
+        }
     }
 
     /// Has an object's owner delete it. Returns whether it had any storage.

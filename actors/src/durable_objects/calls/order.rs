@@ -8,6 +8,8 @@ use orama_proto::durable_objects::ObjectId;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::durable_objects::instances::Generation;
+
 /// The calls of an instance that may not have started yet. An object without such calls takes no memory.
 #[derive(Default)]
 pub(super) struct CallOrder {
@@ -21,7 +23,7 @@ struct Line {
     /// Only the first may be sent.
     waiting: BTreeMap<u64, Arc<Notify>>,
     /// The calls in a node's mailbox. They come back if the shard moves before they start.
-    delivered: BTreeMap<u64, NodeId>,
+    delivered: BTreeMap<u64, (NodeId, Generation)>,
 }
 
 impl Line {
@@ -83,18 +85,26 @@ impl Position {
     pub(super) fn may_send_to(&self, node: NodeId) -> bool {
         self.holds(|line| {
             let previous = line.delivered.range(..self.number).next_back();
-            line.is_first(self.number) && previous.is_none_or(|(_, holder)| *holder == node)
+            line.is_first(self.number) && previous.is_none_or(|(_, (holder, _))| *holder == node)
         })
+    }
+
+    /// The mailbox that the previous call entered. Its node must still have it, or that call may be coming back.
+    pub(super) fn follows(&self) -> Option<Generation> {
+        let lines = self.lines.lock();
+        let delivered = &lines.get(&self.object)?.delivered;
+        let (_, (_, generation)) = delivered.range(..self.number).next_back()?;
+        Some(*generation)
     }
 
     pub(super) fn has_successor(&self) -> bool {
         self.holds(|line| line.waiting.range(self.number + 1..).next().is_some())
     }
 
-    pub(super) fn delivered_to(&self, node: NodeId) {
+    pub(super) fn delivered_to(&self, node: NodeId, generation: Generation) {
         if self.holds(|line| line.waiting.contains_key(&self.number)) {
             self.update(|line| {
-                line.delivered.insert(self.number, node);
+                line.delivered.insert(self.number, (node, generation));
             });
         }
     }
@@ -127,6 +137,7 @@ mod tests {
     const OBJECT: ObjectId = ObjectId([1; 32]);
     const OLD: NodeId = NodeId(1);
     const NEW: NodeId = NodeId(2);
+    const MAILBOX: Generation = Generation(1);
 
     #[test]
     fn call_waits_only_for_earlier_calls_to_its_object() {
@@ -139,7 +150,7 @@ mod tests {
             let mut turn = Box::pin(third.wait_for_turn());
             drop(cancelled);
             assert!(turn.as_mut().now_or_never().is_none());
-            first.delivered_to(OLD);
+            first.delivered_to(OLD, MAILBOX);
             assert!(turn.now_or_never().is_some());
         }
         drop((first, third, other));
@@ -147,17 +158,31 @@ mod tests {
     }
 
     #[test]
+    fn call_names_the_mailbox_of_its_predecessor_until_that_starts() {
+        let mut order = CallOrder::default();
+        let [first, second] = [(); 2].map(|()| order.enter(OBJECT));
+        first.delivered_to(OLD, MAILBOX);
+        assert_eq!(first.follows(), None);
+        assert_eq!(second.follows(), Some(MAILBOX));
+        first.wait_again();
+        first.delivered_to(OLD, Generation(2));
+        assert_eq!(second.follows(), Some(Generation(2)));
+        first.leave();
+        assert_eq!(second.follows(), None);
+    }
+
+    #[test]
     fn calls_that_come_back_in_any_order_are_sent_again_in_order() {
         let mut order = CallOrder::default();
         let [first, second, third] = [(); 3].map(|()| order.enter(OBJECT));
-        first.delivered_to(OLD);
-        second.delivered_to(OLD);
+        first.delivered_to(OLD, MAILBOX);
+        second.delivered_to(OLD, MAILBOX);
         assert!(third.may_send_to(OLD) && !third.may_send_to(NEW));
         second.wait_again();
         assert!(!second.may_send_to(NEW) && !third.may_send_to(OLD));
         first.wait_again();
         assert!(first.may_send_to(NEW) && !second.may_send_to(NEW));
-        first.delivered_to(NEW);
+        first.delivered_to(NEW, MAILBOX);
         assert!(second.may_send_to(NEW));
     }
 }

@@ -1,6 +1,9 @@
 //! The task of a guest's call: finds the owner, sends the call until it starts, and gives the reply to the guest.
 
+use std::cell::Cell;
+use std::future::pending;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::durable_objects::{ObjectId, ObjectKey};
@@ -13,8 +16,11 @@ use super::retry::{Miss, Retries};
 use super::upload::{QUEUED_PARTS, Upload};
 use super::{Calls, unknown_outcome};
 use crate::durable_objects::classes::{Binding, ClassError};
-use crate::durable_objects::instances::{CallFailure, Depth, ObjectCall, Rejected, ReplyPart};
+use crate::durable_objects::instances::{
+    CallFailure, Chain, Depth, ObjectCall, Rejected, ReplyPart,
+};
 use crate::runtime::operations::{BufferReservation, Failed, Frames, Input};
+use crate::socket_pairs::SocketOffer;
 
 // The kinds of frames.
 const REPLY: u8 = 1;
@@ -22,6 +28,15 @@ const CHUNK: u8 = 2;
 const FAILURE: u8 = 3;
 
 type Body = Upload<Input, BufferReservation>;
+
+/// What the guest has got of the reply.
+#[derive(Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Received {
+    #[default]
+    Nothing,
+    Head,
+    Socket,
+}
 
 pub(super) struct OutgoingCall {
     pub(super) calls: Arc<Calls>,
@@ -31,6 +46,12 @@ pub(super) struct OutgoingCall {
     pub(super) label: String,
     pub(super) request_id: RequestId,
     pub(super) depth: Depth,
+    pub(super) chain: Chain,
+    /// Limits the wait for the head of the reply.
+    pub(super) timeout: Option<Duration>,
+    /// Set for an upgrade.
+    pub(super) offer: Option<SocketOffer>,
+    pub(super) received: Cell<Received>,
     pub(super) instance: Option<u64>,
     pub(super) message: Bytes,
     pub(super) position: Position,
@@ -38,13 +59,37 @@ pub(super) struct OutgoingCall {
 
 impl OutgoingCall {
     pub(super) async fn run(self, frames: Frames, input: Option<Input>) -> Result<(), Failed> {
-        let Err(failure) = self.send(&frames, input.map(Upload::new)).await else {
+        let result = tokio::select! {
+            biased;
+            result = self.send(&frames, input.map(Upload::new)) => result,
+            failure = self.overdue() => Err(failure),
+        };
+        let Err(failure) = result else {
+            if self.received.get() == Received::Socket {
+                // The offer must last until the guest has taken the socket, and then closes the descriptor.
+                return pending().await;
+            }
             return Ok(());
         };
         self.calls.metrics.count_failure(&failure);
         // This frees the message, and lets the next call go.
         drop(self);
         send_failure(frames, failure).await
+    }
+
+    async fn overdue(&self) -> CallFailure {
+        let Some(timeout) = self.timeout else {
+            return pending().await;
+        };
+        tokio::time::sleep(timeout).await;
+        if self.received.get() != Received::Nothing {
+            return pending().await;
+        }
+        self.calls.metrics.timeouts.inc();
+        CallFailure::retryable(format!(
+            "the Durable Object did not reply within the function's timeout of {} seconds, possibly because of a deadlock between objects. The outcome of the call is unknown: it may have run",
+            timeout.as_secs()
+        ))
     }
 
     async fn send(&self, frames: &Frames, mut body: Option<Body>) -> Result<(), CallFailure> {
@@ -106,6 +151,8 @@ impl OutgoingCall {
             label: self.label.clone(),
             request_id: self.request_id.clone(),
             depth: self.depth,
+            chain: self.chain.clone(),
+            follows: self.position.follows(),
             instance: self.instance,
             message: self.message.clone(),
             body: receiver,
@@ -117,7 +164,7 @@ impl OutgoingCall {
         );
         let upload = async {
             let Some((body, parts)) = body.zip(parts) else {
-                return std::future::pending().await;
+                return pending().await;
             };
             let Err(error) = body.send(parts, |bytes| frames.hold(bytes).ok()).await;
             CallFailure::permanent(error.to_string())
@@ -147,17 +194,15 @@ impl OutgoingCall {
     ) -> Result<(), Rejected> {
         // A reply channel that closed before a rejection is returned would look like an unknown outcome.
         let _reply = call.reply.clone();
-        let on_delivered = || self.position.delivered_to(node);
         if let Some(remote) = self.calls.remote_for(node) {
             self.calls.metrics.remote.inc();
-            let has_successor = self.position.has_successor();
-            let call = remote.call(node, call, has_successor, frames, on_delivered);
+            let call = remote.call(node, call, self.offer.is_some(), &self.position, frames);
             // Boxed, so that the future of a local call stays small.
             return Box::pin(call).await;
         }
         self.calls.metrics.local.inc();
-        self.calls.instances.deliver(call).await?;
-        on_delivered();
+        let generation = self.calls.instances.deliver(call).await?;
+        self.position.delivered_to(node, generation);
         Ok(())
     }
 
@@ -174,8 +219,14 @@ impl OutgoingCall {
                     was_reset,
                     message,
                     has_body,
+                    socket,
                 } => {
                     self.position.leave();
+                    self.received.set(Received::Head);
+                    if let Some((offer, socket)) = self.offer.as_ref().zip(socket) {
+                        offer.put(socket);
+                        self.received.set(Received::Socket);
+                    }
                     let was_reset = [u8::from(was_reset)];
                     let frame = [&instance.to_le_bytes()[..], &was_reset, &message].concat();
                     drop(message);

@@ -1,6 +1,7 @@
 //! Sends calls to the objects of other nodes.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use orama_cluster::Cluster;
@@ -10,8 +11,11 @@ use orama_proto::sql::DatabaseId;
 use orama_proto::{Namespace, NodeId};
 use prometheus::Registry;
 use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::time::timeout;
 
+use super::bridge::{Bridges, Side};
 use super::incoming::Incoming;
+use super::order::Position;
 use super::wire::{Action, CallHead, Request, Response, decode, encode};
 use crate::durable_objects::instances::{
     BodyPart, CallFailure, Instances, ObjectCall, Rejected, ReplyPart,
@@ -19,11 +23,14 @@ use crate::durable_objects::instances::{
 use crate::invoke::BodyMemory;
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::runtime::operations::{Failed, Frames};
+use crate::runtime::{SocketEnd, socket_pair};
 
-/// A quarter of the channel's streams, so that one namespace leaves room for others.
+/// A quarter of the streams that bridges leave to calls, so that one namespace leaves room for others.
 const STREAMS_PER_NAMESPACE: usize = 4_096;
 /// A call can start once its request and the guest's message have arrived.
 const CALL_MESSAGES: u64 = 2;
+/// How long a node that stops waits for its sockets' Close frames, and then for the channel to deliver them.
+const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Limits each namespace's calls between this node and others, in both directions.
 pub(super) struct StreamSlots(KeyedSemaphore<Namespace>);
@@ -67,6 +74,7 @@ impl Interrupted {
 pub(super) struct Remote {
     channel: Channel,
     slots: Arc<StreamSlots>,
+    bridges: Arc<Bridges>,
 }
 
 impl Remote {
@@ -81,44 +89,62 @@ impl Remote {
             return Ok(None);
         };
         let slots = Arc::new(StreamSlots(KeyedSemaphore::new(STREAMS_PER_NAMESPACE)));
+        let bridges = Arc::new(Bridges::new(Arc::clone(&bodies), registry)?);
         let incoming = Arc::new(Incoming {
             instances,
             bodies,
             slots: Arc::clone(&slots),
+            bridges: Arc::clone(&bridges),
         });
         let meta = cluster.meta().clone();
         let accept = move |stream| {
             tokio::spawn(Arc::clone(&incoming).serve(stream));
         };
         let channel = Channel::start(mesh, move || meta.topology(), accept, registry)?;
-        Ok(Some(Self { channel, slots }))
+        Ok(Some(Self {
+            channel,
+            slots,
+            bridges,
+        }))
     }
 
-    /// Like [`Instances::deliver`] on another node, but it returns only when the reply has ended, and calls
-    /// `on_delivered` before. A node that certainly did not get the call counts as [`Rejected::NotOwner`].
+    /// After a timeout, the other node closes the remaining sockets when their streams break.
+    pub(super) async fn flush(&self) {
+        let _ = timeout(FLUSH_TIMEOUT, self.bridges.all_closed()).await;
+        let _ = timeout(FLUSH_TIMEOUT, self.channel.flush()).await;
+    }
+
+    /// Like [`Instances::deliver`] on another node, but it returns only when the reply has ended, and updates
+    /// `position` before. A node that certainly did not get the call counts as [`Rejected::NotOwner`].
     pub(super) async fn call(
         &self,
         node: NodeId,
         call: ObjectCall,
-        has_successor: bool,
+        is_upgrade: bool,
+        position: &Position,
         frames: &Frames,
-        on_delivered: impl Fn(),
     ) -> Result<(), Rejected> {
-        let _slot = self.slots.take(&call.database.namespace)?;
+        let namespace = &call.database.namespace;
+        let _slot = self.slots.take(namespace)?;
+        let bridge = is_upgrade.then(|| self.bridges.reserve(namespace));
+        let bridge = bridge.transpose()?;
         let head = CallHead {
             name: call.name,
             label: call.label,
             parent: call.request_id.parent(),
             request_id: call.request_id,
             depth: call.depth,
+            chain: call.chain,
+            follows: call.follows,
             instance: call.instance,
             has_body: call.body.is_some(),
-            has_successor,
+            is_upgrade,
+            has_successor: position.has_successor(),
         };
         let request = Request {
             database: call.database,
             key: call.key,
-            action: Action::Call(head),
+            action: Action::Call(Box::new(head)),
         };
         let opened = self
             .channel
@@ -128,6 +154,9 @@ impl Remote {
             mut receiver,
         } = opened.map_err(|error| Interrupted::Stream(error).into_rejected(CALL_MESSAGES))?;
         sender.cancel_on_drop();
+        if is_upgrade {
+            receiver.mark_long_lived();
+        }
         let parts = call.body;
         let body = async {
             if let Some(parts) = parts {
@@ -136,10 +165,14 @@ impl Remote {
             std::future::pending().await
         };
         let result = tokio::select! {
-            result = receive_reply(&mut receiver, &call.reply, frames, on_delivered) => result,
+            result = receive_reply(&mut receiver, &call.reply, frames, node, position) => result,
             never = body => never,
         };
-        result.map_err(|interrupted| interrupted.into_rejected(CALL_MESSAGES))
+        let socket = result.map_err(|interrupted| interrupted.into_rejected(CALL_MESSAGES))?;
+        if let Some((bridge, socket)) = bridge.zip(socket) {
+            bridge.start(Stream { sender, receiver }, socket, Side::Client);
+        }
+        Ok(())
     }
 
     /// [`Instances::delete`] on another node.
@@ -190,33 +223,41 @@ async fn send_body(sender: &mut StreamSender, mut parts: mpsc::Receiver<BodyPart
     }
 }
 
+/// If the reply has a WebSocket, this passes on one end of a new pair, and returns the other.
 async fn receive_reply(
     receiver: &mut StreamReceiver,
     reply: &mpsc::Sender<ReplyPart>,
     frames: &Frames,
-    on_delivered: impl Fn(),
-) -> Result<(), Interrupted> {
+    node: NodeId,
+    position: &Position,
+) -> Result<Option<SocketEnd>, Interrupted> {
+    let mut bridged = None;
     loop {
         let (part, is_final) = match receive_response(receiver).await? {
-            Response::Delivered => {
-                on_delivered();
+            Response::Delivered(generation) => {
+                position.delivered_to(node, generation);
                 continue;
             }
             Response::Head {
                 instance,
                 was_reset,
                 has_body,
+                has_socket,
             } => {
                 // The next call need not wait until a large message has arrived.
-                on_delivered();
+                position.leave();
                 let memory = frames.hold(receiver.next_size().await?);
                 let memory = memory
                     .map_err(|Failed(message)| Rejected::Failed(CallFailure::permanent(message)))?;
+                let message = memory.attach(receiver.receive().await?);
+                let (socket, other_end) = has_socket.then(socket_pair).unzip();
+                bridged = other_end;
                 let head = ReplyPart::Head {
                     instance,
                     was_reset,
-                    message: memory.attach(receiver.receive().await?),
+                    message,
                     has_body,
+                    socket,
                 };
                 (head, !has_body)
             }
@@ -229,7 +270,7 @@ async fn receive_reply(
             }
         };
         if reply.send(part).await.is_err() || is_final {
-            return Ok(());
+            return Ok(bridged);
         }
     }
 }

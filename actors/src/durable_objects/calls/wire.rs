@@ -2,7 +2,8 @@
 //!
 //! The caller sends a [`Request`]. For a call, the guest's message follows, then the parts of the body, and an empty
 //! message at the body's end. The owner sends [`Response`]s. The guests' bytes are messages of their own, so that they
-//! are not copied into a record, and memory can be reserved before they arrive.
+//! are not copied into a record, and memory can be reserved before they arrive. After a reply with a WebSocket, the
+//! stream belongs to its [bridge](super::bridge).
 
 use bytes::Bytes;
 use orama_proto::RequestId;
@@ -13,7 +14,7 @@ use orama_proto::traceparent::TraceParent;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::durable_objects::instances::{CallFailure, Depth, Rejected};
+use crate::durable_objects::instances::{CallFailure, Chain, Depth, Generation, Rejected};
 
 const VERSION: u8 = 1;
 
@@ -26,7 +27,7 @@ pub(super) struct Request {
 
 #[derive(Serialize, Deserialize)]
 pub(super) enum Action {
-    Call(CallHead),
+    Call(Box<CallHead>),
     Delete,
 }
 
@@ -37,8 +38,12 @@ pub(super) struct CallHead {
     pub(super) request_id: RequestId,
     pub(super) parent: Option<TraceParent>,
     pub(super) depth: Depth,
+    pub(super) chain: Chain,
+    pub(super) follows: Option<Generation>,
     pub(super) instance: Option<u64>,
     pub(super) has_body: bool,
+    /// Whether the reply may bring a WebSocket.
+    pub(super) is_upgrade: bool,
     /// Whether another call waits for this call's [`Response::Delivered`].
     pub(super) has_successor: bool,
 }
@@ -46,7 +51,7 @@ pub(super) struct CallHead {
 #[derive(Serialize, Deserialize)]
 pub(super) enum Response {
     /// The call is in the mailbox. A quick reply makes this unnecessary.
-    Delivered,
+    Delivered(Generation),
     /// The call has not started, and the node does not own its shard.
     NotOwner,
     UnknownClass,
@@ -56,6 +61,7 @@ pub(super) enum Response {
         instance: u64,
         was_reset: bool,
         has_body: bool,
+        has_socket: bool,
     },
     /// A part of the body follows.
     Data,

@@ -24,11 +24,17 @@ fn golden_object_calls() {
             triggers: 2,
             calls: 1,
         },
+        chain: Chain::default().followed_by(ObjectId([4; 32])),
+        follows: Some(Generation(8)),
         instance: Some(9),
         has_body: true,
+        is_upgrade: false,
         has_successor: false,
     };
-    let actions = [("call", Action::Call(head)), ("delete", Action::Delete)];
+    let actions = [
+        ("call", Action::Call(Box::new(head))),
+        ("delete", Action::Delete),
+    ];
     has_every_variant(actions.iter().map(|(_, it)| it));
     for (sample, action) in actions {
         let request = Request {
@@ -48,9 +54,10 @@ fn golden_object_calls() {
         instance: 9,
         was_reset: false,
         has_body: true,
+        has_socket: false,
     };
     let responses = [
-        ("delivered", Response::Delivered),
+        ("delivered", Response::Delivered(Generation(8))),
         ("not-owner", Response::NotOwner),
         ("unknown-class", Response::UnknownClass),
         ("failed", Response::Failed(CallFailure::retryable("no"))),

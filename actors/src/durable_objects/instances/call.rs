@@ -7,7 +7,8 @@ use orama_proto::sql::DatabaseId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
-use super::Depth;
+use super::{Chain, Depth, Generation};
+use crate::runtime::SocketEnd;
 
 /// A call to an object of this node.
 pub(crate) struct ObjectCall {
@@ -20,6 +21,9 @@ pub(crate) struct ObjectCall {
     /// The event's own id, which the caller has derived from its id with [`RequestId::cause`].
     pub(crate) request_id: RequestId,
     pub(crate) depth: Depth,
+    pub(crate) chain: Chain,
+    /// Where the caller's previous call is, unless the caller knows that it has started.
+    pub(crate) follows: Option<Generation>,
     /// The instance that sent the stub's last reply.
     pub(crate) instance: Option<u64>,
     pub(crate) message: Bytes,
@@ -43,6 +47,8 @@ pub(crate) enum ReplyPart {
         message: Bytes,
         /// Whether `Data` parts follow, and then `End` or `Failed`.
         has_body: bool,
+        /// The client's end of a WebSocket. Such a reply has no body.
+        socket: Option<SocketEnd>,
     },
     Data(Bytes),
     End,

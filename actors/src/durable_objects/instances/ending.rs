@@ -34,8 +34,21 @@ impl Cause {
 
     /// Whether the object's code is at fault, so that a run of its alarm counts as an attempt.
     fn is_fault_of_object(&self) -> bool {
-        use StopReason::{Aborted, AlarmTimeout, Expired, Failed};
-        matches!(self.reason, Aborted | AlarmTimeout | Expired | Failed) && !self.lacks_resources()
+        use StopReason::{Aborted, AlarmTimeout, Expired, Failed, SocketTimeout};
+        matches!(
+            self.reason,
+            Aborted | AlarmTimeout | Expired | Failed | SocketTimeout
+        ) && !self.lacks_resources()
+    }
+
+    /// Whether the database has rejected a commit because of `commitWith`. The committer has counted a lost alarm run.
+    fn has_failed_attachment(&self) -> bool {
+        matches!(self.broken, Some(Broken::Attachment(_)))
+    }
+
+    /// Whether a run of the alarm needs no pause before the next, because its failure is stored.
+    fn has_counted_alarm(&self, is_confirmed: bool) -> bool {
+        (is_confirmed && self.is_fault_of_object()) || self.has_failed_attachment()
     }
 
     /// Whether the next instance would start under other conditions.
@@ -46,8 +59,9 @@ impl Cause {
     }
 
     fn text(&self) -> String {
-        let because = match (self.reason, &self.error, self.broken) {
-            (StopReason::Storage, _, Some(broken)) => return broken.to_string(),
+        let because = match (self.reason, &self.error, &self.broken) {
+            (StopReason::Storage, _, Some(broken))
+            | (_, _, Some(broken @ Broken::Attachment(_))) => return broken.to_string(),
             (StopReason::Failed, Some(error), _) => format!("it failed: {error}"),
             (StopReason::Failed, None, _) => "it exited".to_owned(),
             (StopReason::Storage, ..) => "its writes could not be confirmed".to_owned(),
@@ -59,6 +73,9 @@ impl Cause {
             }
             (StopReason::AlarmTimeout, ..) => {
                 format!("its alarm ran for more than {DURABLE_ALARM_MAX_SECONDS} seconds")
+            }
+            (StopReason::SocketTimeout, ..) => {
+                "an event of a WebSocket exceeded its timeout".to_owned()
             }
             (StopReason::Outdated, ..) => {
                 "its code was updated, or its secrets or namespace changed".to_owned()
@@ -72,7 +89,10 @@ impl Cause {
 
     fn recorded(&self) -> RecordedError {
         let is_timeout = matches!(self.error, Some(GuestError::Timeout { .. }))
-            || self.reason == StopReason::AlarmTimeout;
+            || matches!(
+                self.reason,
+                StopReason::AlarmTimeout | StopReason::SocketTimeout
+            );
         let status = if is_timeout {
             InvocationStatus::Timeout
         } else {
@@ -92,23 +112,26 @@ impl Cause {
                 was_reset: true,
                 message: message.clone(),
                 has_body: false,
+                socket: None,
             };
         }
         let text = if is_confirmed {
             self.text()
         } else {
-            self.broken.unwrap_or(Broken::Lost).to_string()
+            self.broken.as_ref().unwrap_or(&Broken::Lost).to_string()
         };
         let outcome = match progress {
             Progress::Queued => "The call did not start",
-            _ if is_confirmed => {
+            _ if is_confirmed || self.has_failed_attachment() => {
                 "The outcome of the call is unknown, and its unconfirmed writes were discarded"
             }
             _ => "The outcome of the call is unknown",
         };
         ReplyPart::Failed(CallFailure {
             message: format!("{text}. {outcome}"),
-            retryable: !self.is_fault_of_object() && !self.lacks_resources(),
+            retryable: !self.is_fault_of_object()
+                && !self.has_failed_attachment()
+                && !self.lacks_resources(),
             overloaded: self.lacks_resources(),
             reset: progress != Progress::Queued,
         })
@@ -175,10 +198,11 @@ impl Instance {
                 .record
                 .add_log(outcome.logs, outcome.dropped_log_lines);
         } else {
-            let has_failed = matches!(
-                cause.reason,
-                StopReason::Aborted | StopReason::Failed | StopReason::Storage
-            );
+            let has_failed = cause.has_failed_attachment()
+                || matches!(
+                    cause.reason,
+                    StopReason::Aborted | StopReason::Failed | StopReason::Storage
+                );
             if has_failed || !outcome.logs.is_empty() {
                 let mut record = OpenRecord::background(RequestId::random());
                 record.memory_peak = outcome.memory_peak;
@@ -199,12 +223,11 @@ impl Instance {
             };
             event::send_last(call.reply, part);
         }
-        if let Some(job) = left
-            .alarm
-            .filter(|_| is_confirmed && cause.is_fault_of_object())
-        {
+        if let Some(job) = left.alarm.filter(|_| cause.has_counted_alarm(is_confirmed)) {
             job.finish();
         }
+        self.leave_sockets(cause.reason, cause.lacks_resources())
+            .await;
     }
 
     /// Takes the running events, and the queued ones that the next instance will not get. Counts a failed alarm.
@@ -226,7 +249,7 @@ impl Instance {
         if cause.is_fault_of_object() {
             let running_alarm = running.iter().find_map(|event| match event.origin {
                 Origin::Alarm { run, .. } => Some(run),
-                Origin::Call { .. } => None,
+                Origin::Call { .. } | Origin::Socket(_) => None,
             });
             let due = || self.state.begin_alarm(event::now_ms());
             let failed_run = match (running_alarm, events.ended_alarm) {
@@ -256,16 +279,16 @@ impl Instance {
         } else {
             Progress::Running
         };
-        let is_alarm = matches!(event.origin, Origin::Alarm { .. });
+        let kind = event.kind();
         match event.origin {
             Origin::Call { reply, .. } => {
                 event::send_last(reply, cause.last_part(self.id, progress, is_confirmed));
             }
-            Origin::Alarm { job, .. } if is_confirmed && cause.is_fault_of_object() => job.finish(),
-            // It stays due.
-            Origin::Alarm { .. } => {}
+            Origin::Alarm { job, .. } if cause.has_counted_alarm(is_confirmed) => job.finish(),
+            // The alarm stays due, and the socket closes.
+            Origin::Alarm { .. } | Origin::Socket(_) => {}
         }
-        self.node.metrics.event_ended(is_alarm, EventResult::Reset);
+        self.node.metrics.event_ended(kind, EventResult::Reset);
         self.recorder.end(event.record, Some(cause.recorded()));
     }
 }

@@ -1,23 +1,32 @@
-//! An event that has started: a call or a run of the alarm.
+//! An event that has started: a call, a run of the alarm, or a message of a socket.
+
+use std::time::Instant;
 
 use bytes::Bytes;
 use orama_proto::Timestamp;
 use tokio::sync::mpsc;
 use tokio::sync::mpsc::error::TrySendError;
 
+use super::chain::EventChain;
+use super::lifetime::BACKGROUND_MAX;
 use super::mailbox::AlarmJob;
+use super::metrics::EventKind;
 use super::records::OpenRecord;
+use super::sockets::SocketRun;
 use super::{BodyPart, Depth, ReplyPart};
 use crate::durable_objects::state::AlarmRun;
+use crate::runtime::SocketEnd;
 
 /// The kinds of events in the result of `durable_next_event`.
 pub(super) const CALL: u8 = 1;
 pub(super) const ALARM: u8 = 2;
+pub(super) const SOCKET: u8 = 3;
 
 pub(super) struct Event {
     pub(super) record: OpenRecord,
     pub(super) origin: Origin,
     pub(super) depth: Depth,
+    pub(super) chain: Option<EventChain>,
 }
 
 pub(super) enum Origin {
@@ -32,9 +41,25 @@ pub(super) enum Origin {
         job: AlarmJob,
         run: AlarmRun,
     },
+    Socket(SocketRun),
 }
 
 impl Event {
+    pub(super) fn kind(&self) -> EventKind {
+        match self.origin {
+            Origin::Call { .. } => EventKind::Call,
+            Origin::Alarm { .. } => EventKind::Alarm,
+            Origin::Socket(_) => EventKind::Socket,
+        }
+    }
+
+    pub(super) fn socket_deadline(&self) -> Option<Instant> {
+        match &self.origin {
+            Origin::Socket(run) => run.deadline,
+            Origin::Call { .. } | Origin::Alarm { .. } => None,
+        }
+    }
+
     pub(super) fn is_streaming(&self) -> bool {
         matches!(
             self.origin,
@@ -50,6 +75,8 @@ impl Event {
         match &self.origin {
             Origin::Call { reply, .. } => !reply.is_closed(),
             Origin::Alarm { .. } => true,
+            // A peer cannot say that it has given up on a message.
+            Origin::Socket(_) => self.record.started.elapsed() < BACKGROUND_MAX,
         }
     }
 }
@@ -64,13 +91,28 @@ pub(super) fn encode(number: u32, kind: u8, has_body: bool, message: &[u8]) -> V
     .concat()
 }
 
+/// Tells a script to name the event in the calls that descend from it.
+pub(super) fn mark_chained(encoded: &mut [u8]) {
+    const FLAGS_OFFSET: usize = 5;
+    const HAS_CHAIN: u8 = 2;
+    if let Some(flags) = encoded.get_mut(FLAGS_OFFSET) {
+        *flags |= HAS_CHAIN;
+    }
+}
+
 /// The first part of a reply.
-pub(super) fn head(instance: u64, message: Bytes, has_body: bool) -> ReplyPart {
+pub(super) fn head(
+    instance: u64,
+    message: Bytes,
+    has_body: bool,
+    socket: Option<SocketEnd>,
+) -> ReplyPart {
     ReplyPart::Head {
         instance,
         was_reset: false,
         message,
         has_body,
+        socket,
     }
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use orama_proto::invocation::ChainId;
 use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, KIB};
 use orama_proto::topology::Release;
 use serde_json::json;
@@ -17,6 +18,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
 use crate::runtime::{Stop, slices};
+use crate::socket_pairs;
 
 /// A larger reply is charged to the node's memory budget until it is sent.
 const UNCOUNTED_MESSAGE_BYTES: usize = KIB;
@@ -28,14 +30,18 @@ pub(crate) const FAMILY: &[Import] = &[
     import!(bytes durable_self() = describe).since(Release::DURABLE_OBJECTS),
     // An operation that never ends, and sends an empty frame of kind 1 when the object's mailbox may have events.
     import!(durable_mailbox_start() -> u32 = start_mailbox).since(Release::DURABLE_OBJECTS),
-    // Starts the object's next event, if there is one: its number as a `u32`, a byte for its kind (1 call, 2 alarm), a
-    // byte that is 1 if it has a streamed body, and its message.
+    // Starts the object's next event, if there is one: its number as a `u32`, a byte for its kind (1 call, 2 alarm,
+    // 3 socket), a byte of flags (1 a streamed body, 2 a script's event has a call chain), and its message. That of a
+    // socket is its id as a `u32`, a byte for the kind as in `websocket_accept_start`, and the payload.
     import!(bytes durable_next_event() = next_event).since(Release::DURABLE_OBJECTS),
     // An operation that sends the streamed body of an event's request, in frames of kind 2.
     import!(durable_body_start(event: u32) -> u32 = start_body).since(Release::DURABLE_OBJECTS),
     // Ends an event. The caller gets the message once the object's writes are committed. The outcome is 0, or 1 if the
     // handler threw.
     import!(durable_reply(event: u32, outcome: u32, message: Slice) = reply)
+        .since(Release::DURABLE_OBJECTS),
+    // Like `durable_reply`, and gives the caller an end of a WebSocket that the object holds and has not accepted.
+    import!(durable_reply_socket(event: u32, message: Slice, handle: u32) = reply_with_socket)
         .since(Release::DURABLE_OBJECTS),
     // Like `durable_reply`, as an operation whose input is the body of the reply. The event ends with the operation.
     import!(durable_reply_start(event: u32, message: Slice) -> u32 = start_reply)
@@ -47,13 +53,17 @@ pub(crate) const FAMILY: &[Import] = &[
 ];
 
 #[derive(Debug, thiserror::Error)]
-enum HostError {
+pub(super) enum HostError {
     #[error("only a Durable Object has events")]
     NotAnObject,
-    #[error("the Durable Object has no memory for its next event")]
+    #[error("the Durable Object has no memory for an event or the data of a WebSocket")]
     NoMemory,
     #[error("the reply of the Durable Object is not valid: {0}")]
     InvalidReply(String),
+    #[error(
+        "the WebSocket in the reply of the Durable Object has already been accepted or passed on"
+    )]
+    SocketNotHeld,
 }
 
 /// The host state of a guest that is an object.
@@ -72,17 +82,25 @@ pub(super) fn attach(guest: &mut Guest, instance: &Arc<Instance>, quotas: Quotas
     });
 }
 
+/// The chain that a guest's call continues. A script that is an object names the `event` from which the call descends.
+pub(crate) fn chain_of(guest: &mut Guest, event: Option<u32>) -> Option<ChainId> {
+    guest.lineage.chain.or_else(|| {
+        let event = event?;
+        attached(guest).ok()?.instance.chain_of(event)
+    })
+}
+
 fn attached(guest: &mut Guest) -> Result<&mut Attached, HostError> {
     let attached: &mut Option<Attached> = guest.host_state.get_or_default();
     attached.as_mut().ok_or(HostError::NotAnObject)
 }
 
-fn instance(caller: &mut Caller<'_, Guest>) -> Result<Arc<Instance>, HostError> {
+pub(super) fn instance(caller: &mut Caller<'_, Guest>) -> Result<Arc<Instance>, HostError> {
     Ok(Arc::clone(&attached(caller.data_mut())?.instance))
 }
 
-/// Stops a guest that cannot take the bytes, because it would mistake 0 for an empty mailbox.
-async fn hand_over(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -> HostResult {
+/// Stops a guest that cannot take the bytes, because it would mistake 0 for an empty mailbox or list.
+pub(super) async fn hand_over(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -> HostResult {
     match return_bytes(caller, bytes).await? {
         0 => Err(HostError::NoMemory.into()),
         packed => Ok(packed),
@@ -140,7 +158,20 @@ fn reply(
 ) -> HostResult<()> {
     let instance = instance(caller)?;
     let message = read_message(caller, message)?;
-    Ok(instance.reply(caller.data_mut(), event, outcome != 0, message)?)
+    Ok(instance.reply(caller.data_mut(), event, outcome != 0, message, None)?)
+}
+
+fn reply_with_socket(
+    caller: &mut Caller<'_, Guest>,
+    event: u32,
+    message: Slice,
+    handle: u32,
+) -> HostResult<()> {
+    let instance = instance(caller)?;
+    let message = read_message(caller, message)?;
+    let guest = caller.data_mut();
+    let end = socket_pairs::take(guest, handle).ok_or(HostError::SocketNotHeld)?;
+    Ok(instance.reply(guest, event, false, message, Some(end))?)
 }
 
 fn start_reply(caller: &mut Caller<'_, Guest>, event: u32, message: Slice) -> HostResult<u32> {

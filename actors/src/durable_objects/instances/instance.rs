@@ -36,6 +36,8 @@ pub(super) struct Instance {
     pub(super) node: Arc<Inner>,
     pub(super) object: Arc<Object>,
     pub(super) program: Program,
+    /// Any other guest takes one event at a time.
+    pub(super) is_script: bool,
     pub(super) environment: Environment,
     pub(super) lease: ShardLease,
     pub(super) state: Arc<ObjectState>,
@@ -64,7 +66,7 @@ pub(super) struct Events {
     /// Signals changes of the metadata since the program was last checked.
     changes: watch::Receiver<u64>,
     /// Whether the guest had nothing left to do at its last seal.
-    is_guest_idle: bool,
+    pub(super) is_guest_idle: bool,
     /// The memory that the instance needs back, while it is parked.
     parked_bytes: Option<usize>,
     next_background_record: Instant,
@@ -135,6 +137,10 @@ impl Instance {
             }
             let job = self.object.mailbox.lock().pop()?;
             events.has_progressed = true;
+            if job.is_abandoned() {
+                self.park_if_idle(&mut events);
+                continue;
+            }
             if let Some(encoded) = self.start(&mut events, job, guest) {
                 return Some(encoded);
             }
@@ -143,9 +149,10 @@ impl Instance {
     }
 
     /// Returns `None` for an alarm that is no longer due.
-    fn start(&self, events: &mut Events, job: Job, guest: &mut Guest) -> Option<Vec<u8>> {
+    fn start(&self, events: &mut Events, mut job: Job, guest: &mut Guest) -> Option<Vec<u8>> {
         let number = events.next_number();
-        let (encoded, record, origin, depth) = match job {
+        let waiting = job.take_chain();
+        let (mut encoded, record, origin, depth) = match job {
             Job::Call(call) => {
                 let size = call.message.len();
                 let record = self.recorder.begin(call.request_id, &call.label, size);
@@ -174,9 +181,17 @@ impl Instance {
                 let origin = Origin::Alarm { job, run };
                 (encoded, record, origin, Depth::default())
             }
+            Job::Socket(message) => {
+                let begun = self.begin_socket_event(events, message);
+                let mut encoded = event::encode(number, event::SOCKET, false, &begun.header);
+                encoded.extend_from_slice(&begun.payload);
+                let origin = Origin::Socket(begun.run);
+                (encoded, begun.record, origin, Depth::default())
+            }
         };
         guest.begin_event(record.guest_request_id());
         depth.apply_to(&mut guest.lineage);
+        let chain = self.begin_chain(waiting, &mut encoded, guest);
         pubsub::reset_count(guest);
         guest
             .host_state
@@ -189,6 +204,7 @@ impl Instance {
             record,
             origin,
             depth,
+            chain,
         };
         events.running.insert(number, event);
         Some(encoded)
@@ -233,6 +249,7 @@ impl Instance {
             || !events.running.is_empty()
             || events.parked_bytes.is_some()
             || self.object.mailbox.lock().queued() > 0
+            || self.object.sockets.lock().pins_instance()
         {
             return;
         }
@@ -286,6 +303,12 @@ impl Instance {
         }
     }
 
+    /// Whether peers may be waiting for its timers and operations. A guest that takes no events serves nobody.
+    fn serves_sockets(&self) -> bool {
+        let has_sockets = !self.object.sockets.lock().is_empty();
+        has_sockets && self.object.mailbox.lock().queued() == 0
+    }
+
     /// Breaks if the instance must stop now. Otherwise returns when to ask again.
     pub(super) fn review(&self) -> ControlFlow<StopReason, Instant> {
         let mut events = self.events.lock();
@@ -300,8 +323,13 @@ impl Instance {
             self.stop(&mut events, StopReason::WornOut);
         }
         let now = Instant::now();
-        if events.running.values().any(Event::is_awaited) {
+        if events.running.values().any(Event::is_awaited) || self.serves_sockets() {
             events.lifetime.needed_at = now;
+        }
+        if events.lifetime.socket_deadline.is_some() {
+            let running = events.running.values();
+            let earliest = running.filter_map(Event::socket_deadline).min();
+            events.lifetime.socket_deadline = earliest;
         }
         events.lifetime.check(events.unanswered > 0, now)
     }

@@ -13,7 +13,7 @@ use orama_proto::limits::{
 use super::instance::Instance;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(DURABLE_IDLE_SECONDS);
-const BACKGROUND_MAX: Duration = Duration::from_secs(DURABLE_BACKGROUND_MAX_SECONDS);
+pub(super) const BACKGROUND_MAX: Duration = Duration::from_secs(DURABLE_BACKGROUND_MAX_SECONDS);
 const ALARM_MAX: Duration = Duration::from_secs(DURABLE_ALARM_MAX_SECONDS);
 const RETIRE_GRACE: Duration = Duration::from_secs(DURABLE_RETIRE_SECONDS);
 
@@ -35,12 +35,14 @@ pub(super) enum StopReason {
     /// The guest trapped, exited or exceeded a limit.
     Failed,
     AlarmTimeout,
+    /// An event of a socket has exceeded the timeout that the object has set.
+    SocketTimeout,
     /// The shard's token is lost, or a commit was rejected.
     Storage,
 }
 
 impl StopReason {
-    pub(super) const ALL: [Self; 11] = [
+    pub(super) const ALL: [Self; 12] = [
         Self::Idle,
         Self::Evicted,
         Self::Expired,
@@ -51,6 +53,7 @@ impl StopReason {
         Self::Aborted,
         Self::Failed,
         Self::AlarmTimeout,
+        Self::SocketTimeout,
         Self::Storage,
     ];
 
@@ -66,6 +69,7 @@ impl StopReason {
             Self::Aborted => "aborted",
             Self::Failed => "failed",
             Self::AlarmTimeout => "alarm_timeout",
+            Self::SocketTimeout => "socket_timeout",
             Self::Storage => "storage",
         }
     }
@@ -84,6 +88,8 @@ pub(super) struct Lifetime {
     pub(super) needed_at: Instant,
     pub(super) idle_since: Option<Instant>,
     pub(super) alarm_started: Option<Instant>,
+    /// The earliest deadline of an event of a socket. The event may have ended since the last review.
+    pub(super) socket_deadline: Option<Instant>,
 }
 
 impl Lifetime {
@@ -93,6 +99,7 @@ impl Lifetime {
             needed_at: now,
             idle_since: None,
             alarm_started: None,
+            socket_deadline: None,
         }
     }
 
@@ -121,9 +128,11 @@ impl Lifetime {
                 .map(|since| (StopReason::Idle, since + IDLE_TIMEOUT)),
             self.alarm_started
                 .map(|started| (StopReason::AlarmTimeout, started + ALARM_MAX)),
+            self.socket_deadline
+                .map(|deadline| (StopReason::SocketTimeout, deadline)),
             Some((StopReason::Expired, self.needed_at + BACKGROUND_MAX)),
         ];
-        // No limit that begins later can end before this, so events need not move the timer.
+        // Only the deadline of a socket's event can begin later and end before this, so other events need not move the timer.
         let mut next_check = now + IDLE_TIMEOUT;
         for (reason, deadline) in limits.into_iter().flatten() {
             if deadline <= now {
@@ -204,6 +213,18 @@ mod tests {
         assert_eq!(
             run(&lifetime, true, start),
             (StopReason::Deleted, Duration::ZERO)
+        );
+    }
+
+    #[test]
+    fn event_of_a_socket_stops_the_instance_at_its_deadline() {
+        let start = Instant::now();
+        let timeout = Duration::from_millis(50);
+        let mut lifetime = Lifetime::new(start);
+        lifetime.socket_deadline = Some(start + timeout);
+        assert_eq!(
+            run(&lifetime, true, start),
+            (StopReason::SocketTimeout, timeout)
         );
     }
 

@@ -6,9 +6,11 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use orama_proto::RequestId;
 use orama_proto::limits::{DURABLE_MAILBOX_CALLS_MAX, DURABLE_MAILBOX_MAX_BYTES};
+use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{BodyPart, Depth, Rejected, ReplyPart};
+use super::sockets::QueuedMessage;
+use super::{BodyPart, Chain, Depth, Rejected, ReplyPart};
 use crate::budget::Reservation;
 
 /// The most requests to delete an object that wait at once.
@@ -21,12 +23,32 @@ pub(super) type DeleteSender = oneshot::Sender<Result<bool, Rejected>>;
 pub(super) enum Job {
     Call(QueuedCall),
     Alarm(AlarmJob),
+    Socket(QueuedMessage),
 }
+
+impl Job {
+    pub(super) fn take_chain(&mut self) -> Chain {
+        match self {
+            Self::Call(call) => std::mem::take(&mut call.chain),
+            _ => Chain::default(),
+        }
+    }
+
+    /// Whether it is a call in a chain whose caller has given up. Starting it could renew their deadlock.
+    pub(super) fn is_abandoned(&self) -> bool {
+        matches!(self, Self::Call(call) if !call.chain.is_empty() && call.reply.is_closed())
+    }
+}
+
+/// A random name of a mailbox, which it has until it returns its calls. The calls of one generation start in order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Generation(pub(crate) u64);
 
 pub(super) struct QueuedCall {
     pub(super) label: String,
     pub(super) request_id: RequestId,
     pub(super) depth: Depth,
+    pub(super) chain: Chain,
     pub(super) message: Bytes,
     pub(super) body: Option<mpsc::Receiver<BodyPart>>,
     pub(super) reply: mpsc::Sender<ReplyPart>,
@@ -51,8 +73,12 @@ impl AlarmJob {
 #[derive(Default)]
 pub(super) struct Mailbox {
     jobs: VecDeque<Job>,
-    /// The size of the queued messages.
+    /// The size of the queued calls.
     bytes: usize,
+    /// How many jobs are messages of sockets. Each socket has its own limit, so they take no room from calls.
+    messages: usize,
+    /// `None` before the first call.
+    generation: Option<Generation>,
     alarm: Weak<()>,
     deletes: Vec<DeleteSender>,
     /// The object's name, if any call has brought it.
@@ -69,15 +95,45 @@ impl Mailbox {
         !self.deletes.is_empty()
     }
 
+    pub(super) fn has_work(&self) -> bool {
+        !self.jobs.is_empty() || self.has_deletes()
+    }
+
+    pub(super) fn has_messages(&self) -> bool {
+        self.messages > 0
+    }
+
     pub(super) fn has_room(&self, message_bytes: usize) -> bool {
-        self.jobs.len() < DURABLE_MAILBOX_CALLS_MAX
+        self.jobs.len() - self.messages < DURABLE_MAILBOX_CALLS_MAX
             && self.bytes + message_bytes <= DURABLE_MAILBOX_MAX_BYTES
     }
 
-    pub(super) fn push_call(&mut self, call: QueuedCall, name: Option<String>) {
+    pub(super) fn is_in(&self, generation: Generation) -> bool {
+        self.generation == Some(generation)
+    }
+
+    pub(super) fn push_call(&mut self, call: QueuedCall, name: Option<String>) -> Generation {
         self.name = self.name.take().or(name);
         self.bytes += call.message.len();
         self.jobs.push_back(Job::Call(call));
+        *self
+            .generation
+            .get_or_insert_with(|| Generation(rand::random()))
+    }
+
+    pub(super) fn push_message(&mut self, message: QueuedMessage) {
+        self.messages += 1;
+        self.jobs.push_back(Job::Socket(message));
+    }
+
+    pub(super) fn drop_messages(&mut self) {
+        self.messages = 0;
+        self.jobs.retain(|job| !matches!(job, Job::Socket(_)));
+    }
+
+    /// Frees the room that a burst has left behind.
+    pub(super) fn shrink(&mut self) {
+        self.jobs.shrink_to_fit();
     }
 
     /// Returns `None` if the alarm is already queued or running.
@@ -104,19 +160,22 @@ impl Mailbox {
 
     pub(super) fn pop(&mut self) -> Option<Job> {
         let job = self.jobs.pop_front()?;
-        if let Job::Call(call) = &job {
-            self.bytes -= call.message.len();
+        match &job {
+            Job::Call(call) => self.bytes -= call.message.len(),
+            Job::Socket(_) => self.messages -= 1,
+            Job::Alarm(_) => {}
         }
         Some(job)
     }
 
-    /// Takes all calls. The alarm stays.
+    /// Takes all calls. The alarm and the messages of sockets stay.
     pub(super) fn take_calls(&mut self) -> Vec<QueuedCall> {
+        self.generation = None;
         let mut calls = Vec::new();
         for job in std::mem::take(&mut self.jobs) {
             match job {
                 Job::Call(call) => calls.push(call),
-                alarm @ Job::Alarm(_) => self.jobs.push_back(alarm),
+                other => self.jobs.push_back(other),
             }
         }
         self.bytes = 0;
@@ -128,7 +187,7 @@ impl Mailbox {
         let position = self.jobs.iter().position(is_alarm)?;
         match self.jobs.remove(position)? {
             Job::Alarm(alarm) => Some(alarm),
-            Job::Call(_) => None,
+            Job::Call(_) | Job::Socket(_) => None,
         }
     }
 
@@ -146,6 +205,7 @@ mod tests {
             label: "fetch".to_owned(),
             request_id: RequestId::random(),
             depth: Depth::default(),
+            chain: Chain::default(),
             message: vec![0; bytes].into(),
             body: None,
             reply: mpsc::channel(1).0,
@@ -166,6 +226,19 @@ mod tests {
         assert!(!mailbox.has_room(DURABLE_MAILBOX_MAX_BYTES));
         assert!(mailbox.pop().is_some());
         assert!(mailbox.has_room(DURABLE_MAILBOX_MAX_BYTES));
+    }
+
+    #[test]
+    fn generation_ends_when_the_calls_are_returned() {
+        let mut mailbox = Mailbox::default();
+        push(&mut mailbox, 1);
+        let generation = mailbox.generation.unwrap();
+        drop(mailbox.pop());
+        push(&mut mailbox, 1);
+        assert!(mailbox.is_in(generation));
+        let mut returned = mailbox.take_calls();
+        assert!(!mailbox.is_in(generation));
+        assert_ne!(mailbox.push_call(returned.remove(0), None), generation);
     }
 
     #[test]

@@ -4,10 +4,19 @@ use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, IntGauge};
 
 use super::lifetime::StopReason;
+use super::sockets::CloseCause;
 use super::{CallFailure, Rejected};
 
-const KINDS: [&str; 2] = ["call", "alarm"];
+const KINDS: [&str; 3] = ["call", "alarm", "socket"];
 const RESULTS: [&str; 3] = ["success", "exception", "reset"];
+
+/// In the order of [`KINDS`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum EventKind {
+    Call,
+    Alarm,
+    Socket,
+}
 
 /// How an event ended, in the order of [`RESULTS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -55,13 +64,19 @@ orama_proto::metrics! {
         pub(super) starts: IntCounter("orama_durable_object_starts_total"),
         /// Instances of Durable Objects that were stopped, by reason.
         stops: Counters("orama_durable_object_stops_total", &[("reason", &StopReason::ALL.map(StopReason::label))]),
-        /// Calls and alarms of Durable Objects that ended.
+        /// Calls, alarms and WebSocket events of Durable Objects that ended.
         _events: Counters("orama_durable_object_events_total", &[("kind", &KINDS), ("result", &RESULTS)]),
         events: Vec<[IntCounter; 3]> = KINDS
             .map(|kind| RESULTS.map(|result| _events.with_label_values(&[kind, result])))
             .to_vec(),
         /// Times that calls to a Durable Object were rejected as overloaded, by the limit that was reached.
         rejected: Counters("orama_durable_object_overloads_total", &[("limit", &Overload::ALL.map(Overload::label))]),
+        /// WebSockets that the Durable Objects of this node have accepted, and that are open.
+        pub(super) sockets: IntGauge("orama_durable_object_sockets"),
+        /// Open WebSockets whose Durable Object hibernates, and has no instance.
+        pub(super) hibernating_sockets: IntGauge("orama_durable_object_hibernating_sockets"),
+        /// WebSockets of Durable Objects that were closed, by reason.
+        socket_closes: Counters("orama_durable_object_socket_closes_total", &[("reason", &CloseCause::ALL.map(CloseCause::label))]),
     }
 }
 
@@ -70,8 +85,13 @@ impl Metrics {
         self.stops.with_label_values(&[reason.label()]).inc();
     }
 
-    pub(super) fn event_ended(&self, is_alarm: bool, result: EventResult) {
-        self.events[usize::from(is_alarm)][result as usize].inc();
+    pub(super) fn event_ended(&self, kind: EventKind, result: EventResult) {
+        self.events[kind as usize][result as usize].inc();
+    }
+
+    pub(super) fn socket_closed(&self, cause: CloseCause) {
+        self.sockets.dec();
+        self.socket_closes.with_label_values(&[cause.label()]).inc();
     }
 
     /// Counts a rejection, and returns its error.

@@ -1,10 +1,11 @@
 //! The live objects of this node: their mailboxes, instances and replies.
 //!
-//! An object with work has one entry here, and one task on a background thread. The task runs one instance after
-//! another, and ends when the last has stopped and the mailbox is empty.
+//! An object with work or sockets has one entry here, and one task on a background thread. The task runs one instance
+//! after another, and ends when the last has stopped, the mailbox is empty and no socket is open.
 
 mod call;
 mod capacity;
+mod chain;
 mod depth;
 mod ending;
 mod event;
@@ -17,6 +18,7 @@ mod object;
 mod program;
 mod records;
 mod replies;
+pub(crate) mod sockets;
 mod streams;
 
 use std::collections::HashMap;
@@ -29,6 +31,7 @@ use std::time::Duration;
 use hashlink::LinkedHashSet;
 use orama_proto::api::{ActorInfo, NamespaceState};
 use orama_proto::durable_objects::ObjectKey;
+use orama_proto::invocation::ChainId;
 use orama_proto::limits::KIB;
 use orama_proto::sql::DatabaseId;
 use parking_lot::Mutex;
@@ -44,7 +47,10 @@ use crate::metadata::Metadata;
 pub(crate) use call::{BodyPart, CallFailure, ObjectCall, Rejected, ReplyPart};
 use capacity::Capacity;
 pub(crate) use capacity::live_objects_max;
+pub(crate) use chain::Chain;
+use chain::Chains;
 pub(crate) use depth::Depth;
+pub(crate) use mailbox::Generation;
 use mailbox::{Mailbox, QueuedCall};
 use metrics::{Metrics, Overload};
 use object::{Object, ObjectTask};
@@ -83,6 +89,7 @@ struct Inner {
     emptied: Notify,
     is_stopping: AtomicBool,
     capacity: Arc<Capacity>,
+    chains: Chains,
     /// The instances whose stubs are broken, the oldest first.
     reset_instances: Mutex<LinkedHashSet<u64>>,
     metrics: Metrics,
@@ -107,6 +114,7 @@ impl Instances {
             emptied: Notify::new(),
             is_stopping: AtomicBool::new(false),
             capacity: Arc::default(),
+            chains: Chains::default(),
             reset_instances: Mutex::default(),
             metrics: Metrics::register(registry)?,
             state_metrics: Arc::new(StateMetrics::register(registry)?),
@@ -122,8 +130,13 @@ impl Instances {
         }
     }
 
+    /// The objects in the chain of a lineage.
+    pub(crate) fn chain(&self, id: ChainId) -> Chain {
+        self.0.chains.get(id)
+    }
+
     /// Returns once the call is in the object's mailbox.
-    pub(crate) async fn deliver(&self, call: ObjectCall) -> Result<(), Rejected> {
+    pub(crate) async fn deliver(&self, call: ObjectCall) -> Result<Generation, Rejected> {
         let inner = &self.0;
         let invoker = self.admit(&call.database, call.key).await?;
         let programs = &inner.programs;
@@ -138,6 +151,7 @@ impl Instances {
             label: call.label,
             request_id: call.request_id,
             depth: call.depth,
+            chain: call.chain,
             message: call.message,
             body: call.body,
             reply: call.reply,
@@ -145,17 +159,21 @@ impl Instances {
         };
         let instance = call.instance;
         let name = call.name;
+        let follows = call.follows;
         self.post(invoker, &call.database, call.key, memory, |mailbox| {
             // An abort marks its instance before it empties the mailbox, so checking under its lock misses no call.
             if instance.is_some_and(|id| inner.reset_instances.lock().contains(&id)) {
                 let message = "Durable Object was reset. Create a new stub to call it again";
                 return Err(CallFailure::retryable(message).with_reset().into());
             }
+            // The earlier call may be on its way back to the caller, which then sends both again in order.
+            if follows.is_some_and(|generation| !mailbox.is_in(generation)) {
+                return Err(Rejected::NotOwner);
+            }
             if !mailbox.has_room(queued.message.len()) {
                 return Err(inner.metrics.reject(Overload::Mailbox));
             }
-            mailbox.push_call(queued, name);
-            Ok(())
+            Ok(mailbox.push_call(queued, name))
         })
     }
 

@@ -1,4 +1,4 @@
-//! An object that has work on this node, and the task that runs its instances one after another.
+//! An object that has work or sockets on this node, and the task that runs its instances one after another.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -22,6 +22,7 @@ use super::metrics::Overload;
 use super::program::Environment;
 use super::records::Recorder;
 use super::replies::Outgoing;
+use super::sockets::{CloseCause, Table};
 use super::{CallFailure, Inner, Rejected, ReplyPart, host};
 use crate::admission::cpu::bill_polls;
 use crate::budget::Reservation;
@@ -40,7 +41,8 @@ pub(super) struct Object {
     pub(super) key: ObjectKey,
     pub(super) memory: NamespaceMemory,
     pub(super) mailbox: Mutex<Mailbox>,
-    /// Tells the guest to take events.
+    pub(super) sockets: Mutex<Table>,
+    /// Tells the guest to take events, or ends the hibernation.
     pub(super) doorbell: Notify,
     /// Tells the task that its instance may have to stop.
     pub(super) attention: Arc<Notify>,
@@ -53,6 +55,7 @@ impl Object {
             key,
             memory,
             mailbox: Mutex::default(),
+            sockets: Mutex::default(),
             doorbell: Notify::new(),
             attention: Arc::default(),
         }
@@ -73,8 +76,8 @@ impl Object {
     }
 }
 
-/// Serves an object until it has neither an instance nor work. Dropping it earlier returns the queued calls to their
-/// callers.
+/// Serves an object until it has no instance, work or sockets. Dropping it earlier returns the queued calls to their
+/// callers, and closes the sockets.
 pub(super) struct ObjectTask {
     pub(super) node: Arc<Inner>,
     pub(super) invoker: Arc<Invoker>,
@@ -83,14 +86,23 @@ pub(super) struct ObjectTask {
 
 impl WorkerMessage for ObjectTask {
     async fn run(self, _assignment: Assignment) {
-        while !self.leave(|mailbox| mailbox.queued() == 0 && !mailbox.has_deletes()) {
+        loop {
+            // Only this task takes work and adds sockets, so an object never leaves with a socket.
+            self.hibernate().await;
+            if self.leave(|mailbox| !mailbox.has_work()) {
+                return;
+            }
             let deletes = self.object.mailbox.lock().take_deletes();
             if deletes.is_empty() {
-                if let Err(rejected) = self.run_instance().await {
+                // Boxed, so that a hibernating object does not keep the memory of this future.
+                if let Err(rejected) = Box::pin(self.run_instance()).await {
+                    self.reject_messages(&rejected);
                     self.reject_queued(&rejected);
                 }
                 continue;
             }
+            self.object
+                .close_sockets(CloseCause::Deleted, &self.node.metrics);
             let result = Box::pin(self.delete()).await;
             for sender in deletes {
                 let _ = sender.send(result.clone());
@@ -103,6 +115,8 @@ impl WorkerMessage for ObjectTask {
 
 impl Drop for ObjectTask {
     fn drop(&mut self) {
+        self.object
+            .close_sockets(CloseCause::Reset, &self.node.metrics);
         self.leave(|_| true);
         self.reject_queued(&Rejected::NotOwner);
     }
@@ -161,7 +175,12 @@ impl ObjectTask {
             mut resident,
             outbox,
             slot,
-        } = Box::pin(self.prepare()).await?;
+        } = Box::pin(self.watching_sockets(self.prepare())).await?;
+        instance.inherit_sockets();
+        // Its only work may have been the messages of sockets that have closed since.
+        if self.object.mailbox.lock().queued() == 0 {
+            return Ok(());
+        }
         self.node.metrics.starts.inc();
         let live = Live::new(&self.node.metrics.live);
         let mut outputs = pin!(instance.send_outputs(outbox));
@@ -229,6 +248,7 @@ impl ObjectTask {
             object: Arc::clone(object),
             recorder: Recorder::new(&self.invoker, &program, object.key.id),
             program,
+            is_script: module.script.is_some(),
             environment,
             lease,
             state,

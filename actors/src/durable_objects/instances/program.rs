@@ -38,7 +38,7 @@ impl Program {
 }
 
 /// The parts of a namespace whose change retires its objects.
-#[derive(PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq)]
 pub(super) struct Environment {
     secrets_version: u64,
     state: NamespaceState,

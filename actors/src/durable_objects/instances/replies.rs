@@ -13,8 +13,9 @@ use super::event::{self, Event, Origin};
 use super::instance::Instance;
 use super::lifetime::StopReason;
 use super::mailbox::AlarmJob;
-use super::metrics::EventResult;
+use super::metrics::{EventKind, EventResult};
 use super::{CallFailure, ReplyPart};
+use crate::runtime::SocketEnd;
 use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;
 
@@ -36,6 +37,8 @@ pub(super) enum Output {
         event: Event,
         message: Bytes,
         has_thrown: bool,
+        /// If the reply is withheld or its caller has left, dropping this closes the socket.
+        socket: Option<SocketEnd>,
     },
     /// The start of a streamed reply. Its event keeps running.
     Head {
@@ -58,6 +61,7 @@ impl Instance {
         number: u32,
         has_thrown: bool,
         message: Bytes,
+        socket: Option<SocketEnd>,
     ) -> Result<(), NotRunning> {
         let mut events = self.events.lock();
         if events.running.get(&number).is_some_and(Event::is_streaming) {
@@ -73,11 +77,13 @@ impl Instance {
                 events.ended_alarm = Some(*run);
                 events.lifetime.alarm_started = None;
             }
+            Origin::Socket(run) => self.end_socket_event(guest, run),
         }
         events.send(self.gated(Output::Reply {
             event,
             message,
             has_thrown,
+            socket,
         }));
         Ok(())
     }
@@ -107,9 +113,11 @@ impl Instance {
                 event,
                 message,
                 has_thrown,
+                socket,
             } => {
                 let error = has_thrown.then(|| HANDLER_THREW.to_owned());
-                self.answer(event, Some(event::head(self.id, message, false)), error);
+                let head = event::head(self.id, message, false, socket);
+                self.answer(event, Some(head), error);
             }
             Output::Head {
                 reply,
@@ -117,7 +125,7 @@ impl Instance {
                 sent,
             } => {
                 // The first part always has room. If the caller has left, the stream notices.
-                let _ = reply.try_send(event::head(self.id, message, true));
+                let _ = reply.try_send(event::head(self.id, message, true, None));
                 let _ = sent.send(());
             }
             Output::EndOfStream { event, failure } => {
@@ -138,17 +146,17 @@ impl Instance {
     }
 
     fn answer(&self, event: Event, last_part: Option<ReplyPart>, error: Option<String>) {
-        let is_alarm = matches!(event.origin, Origin::Alarm { .. });
+        let kind = event.kind();
         match (event.origin, last_part) {
             (Origin::Call { reply, .. }, Some(part)) => event::send_last(reply, part),
-            (Origin::Call { .. }, None) => {}
+            (Origin::Call { .. }, None) | (Origin::Socket(_), _) => {}
             (Origin::Alarm { job, .. }, _) => job.finish(),
         }
         let result = match error {
             Some(_) => EventResult::Exception,
             None => EventResult::Success,
         };
-        self.node.metrics.event_ended(is_alarm, result);
+        self.node.metrics.event_ended(kind, result);
         let error = error.map(|message| (InvocationStatus::Error, message));
         self.recorder.end(event.record, error);
 
@@ -158,7 +166,7 @@ impl Instance {
         }
         events.unanswered -= 1;
         events.lifetime.needed_at = Instant::now();
-        if is_alarm {
+        if kind == EventKind::Alarm {
             events.ended_alarm = None;
         }
         if events.unanswered == 0 && events.lifetime.is_stopping() {

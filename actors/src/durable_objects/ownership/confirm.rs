@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use orama_proto::sql::{DatabaseId, ReadLevel, ReadOptions, SqlError};
 use tokio::sync::oneshot;
 
+use super::holdings::Phase;
 use super::namespace::NamespaceShards;
 use super::policy::GONE_AFTER;
 use crate::durable_objects::store::{ShardTable, Store};
@@ -16,6 +17,16 @@ const REFRESH_AFTER: Duration = Duration::from_secs(1);
 pub(super) const TABLE_MAX_AGE: Duration = GONE_AFTER;
 /// Longer than an election, and short enough that a read that hangs on a dead leader does not delay a failover.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
+/// Watched shards are lost when no read has succeeded for this long.
+const UNCONFIRMED_MAX: Duration = Duration::from_secs(5);
+
+/// What the watched shards of a namespace need.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Watch {
+    Wait,
+    Read,
+    GiveUp,
+}
 
 #[derive(Default)]
 pub(super) struct Reads {
@@ -24,12 +35,30 @@ pub(super) struct Reads {
     is_reading: bool,
     /// When the last successful read began.
     read_at: Option<Instant>,
+    /// How long shards have been watched since a read succeeded, not counting time for which the process was suspended.
+    unconfirmed_for: Duration,
 }
 
 impl Reads {
     /// Makes the next user of the table read it again.
     pub(super) fn expire(&mut self) {
         self.read_at = None;
+    }
+
+    fn watch(&mut self, has_watched_shards: bool, elapsed: Duration) -> Watch {
+        let unconfirmed_for = std::mem::take(&mut self.unconfirmed_for) + elapsed;
+        if !has_watched_shards {
+            return Watch::Wait;
+        }
+        if unconfirmed_for >= UNCONFIRMED_MAX {
+            return Watch::GiveUp;
+        }
+        self.unconfirmed_for = unconfirmed_for;
+        if unconfirmed_for >= REFRESH_AFTER && !self.is_reading {
+            Watch::Read
+        } else {
+            Watch::Wait
+        }
     }
 }
 
@@ -62,6 +91,22 @@ impl NamespaceShards {
             drop(self.request_read());
         }
         true
+    }
+
+    /// Keeps the tokens of watched shards confirmed. It reads only if nothing else has done so for a second.
+    pub(super) fn confirm_watched(self: &Arc<Self>, elapsed: Duration) {
+        let has_watched_shards = self.holdings.lock().watched().next().is_some();
+        let watch = self.reads.lock().watch(has_watched_shards, elapsed);
+        match watch {
+            Watch::Wait => {}
+            Watch::Read => drop(self.request_read()),
+            Watch::GiveUp => {
+                let holdings = self.holdings.lock();
+                for held in holdings.watched() {
+                    held.advance(Phase::Lost);
+                }
+            }
+        }
     }
 
     /// Causes a read, even if the receiver is dropped.
@@ -112,7 +157,29 @@ impl NamespaceShards {
         }
         *self.rows.lock() = table.claims.to_vec();
         *self.usage.lock() = table.usage;
-        self.reads.lock().read_at = Some(began);
+        let mut reads = self.reads.lock();
+        reads.read_at = Some(began);
+        reads.unconfirmed_for = Duration::ZERO;
         true
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_watched_shards_cause_reads_and_are_given_up() {
+        let step = REFRESH_AFTER / 2;
+        let mut reads = Reads::default();
+        for _ in 0..100 {
+            assert_eq!(reads.watch(false, step), Watch::Wait);
+        }
+        assert_eq!(reads.watch(true, step), Watch::Wait);
+        assert_eq!(reads.watch(true, step), Watch::Read);
+        reads.is_reading = true;
+        assert_eq!(reads.watch(true, step), Watch::Wait);
+        assert_eq!(reads.watch(true, UNCONFIRMED_MAX), Watch::GiveUp);
+        assert_eq!(reads.watch(true, step), Watch::Wait);
     }
 }

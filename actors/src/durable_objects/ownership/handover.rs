@@ -103,6 +103,7 @@ impl Ownership {
             self.observe_members(&router);
             for namespace in self.cached_namespaces() {
                 self.check_replica(&namespace, was_suspended);
+                namespace.confirm_watched(REVIEW_INTERVAL);
             }
             self.review_all();
         }

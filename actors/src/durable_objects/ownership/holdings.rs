@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use orama_proto::durable_objects::Shard;
@@ -23,6 +24,8 @@ pub(super) enum Phase {
 /// One claim of this process. Every reference outside [`Holdings`] is a lease.
 pub(super) struct HeldShard {
     pub(super) token: i64,
+    /// The number of its [watched leases](super::WatchedLease).
+    pub(super) watchers: AtomicUsize,
     phase: watch::Sender<Phase>,
 }
 
@@ -116,6 +119,7 @@ impl Holdings {
         }
         let held = Arc::new(HeldShard {
             token,
+            watchers: AtomicUsize::new(0),
             phase: watch::Sender::new(Phase::Owned),
         });
         let holding = Holding {
@@ -142,6 +146,12 @@ impl Holdings {
         for holding in self.held.values() {
             holding.held.advance(Phase::Lost);
         }
+    }
+
+    /// The shards that have a watched lease.
+    pub(super) fn watched(&self) -> impl Iterator<Item = &HeldShard> {
+        let all = self.held.values().map(|holding| &*holding.held);
+        all.filter(|held| held.watchers.load(Ordering::Relaxed) > 0)
     }
 
     /// Loses all shards, and accepts no more claims.

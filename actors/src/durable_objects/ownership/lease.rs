@@ -1,5 +1,6 @@
 //! The right of a live object to use its shard's token.
 
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -84,6 +85,12 @@ impl ShardLease {
         self.held.reached(Phase::Lost).await;
     }
 
+    /// A lease for an object that has sockets.
+    pub(crate) fn watched(&self) -> WatchedLease {
+        self.held.watchers.fetch_add(1, Ordering::Relaxed);
+        WatchedLease(self.clone())
+    }
+
     /// Succeeds when a linearizable read that started after this call has seen the token.
     pub(crate) async fn confirm(&self) -> Result<(), Lost> {
         let deadline = Instant::now() + CONFIRM_TIMEOUT;
@@ -104,5 +111,23 @@ impl ShardLease {
             }
         }
         Err(Lost)
+    }
+}
+
+/// While this exists, the token is confirmed in the background, and lost if that fails for a few seconds. A quiet socket
+/// takes no tickets, so it would otherwise stay open after another node has taken over.
+pub(crate) struct WatchedLease(ShardLease);
+
+impl Deref for WatchedLease {
+    type Target = ShardLease;
+
+    fn deref(&self) -> &ShardLease {
+        &self.0
+    }
+}
+
+impl Drop for WatchedLease {
+    fn drop(&mut self) {
+        self.0.held.watchers.fetch_sub(1, Ordering::Relaxed);
     }
 }

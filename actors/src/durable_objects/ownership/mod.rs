@@ -34,7 +34,7 @@ use tokio::task::AbortHandle;
 
 use super::store::Store;
 use crate::invoke::router::Router;
-pub(crate) use lease::ShardLease;
+pub(crate) use lease::{ShardLease, WatchedLease};
 use liveness::Liveness;
 use metrics::Metrics;
 use namespace::NamespaceShards;

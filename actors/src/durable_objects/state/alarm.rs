@@ -3,6 +3,7 @@
 use orama_proto::Timestamp;
 
 use super::ObjectState;
+use super::layer::{AlarmVersion, Layer};
 use super::overlay::Overlay;
 use crate::durable_objects::store::Alarm;
 
@@ -32,7 +33,10 @@ pub(super) enum Ending {
 
 impl AlarmRun {
     pub(super) fn begin(overlay: &Overlay, now: i64) -> Option<Self> {
-        let current = overlay.alarm();
+        Self::of(overlay.alarm(), now)
+    }
+
+    fn of(current: AlarmVersion, now: i64) -> Option<Self> {
         let alarm = current.alarm.filter(|alarm| alarm.due <= now)?;
         Some(Self {
             scheduled_time: alarm.time,
@@ -45,21 +49,27 @@ impl AlarmRun {
         if overlay.alarm().generation != self.generation {
             return Ending::Replaced;
         }
-        if succeeded || self.retry_count >= RETRIES_MAX {
+        if succeeded {
             overlay.write_alarm(None);
-            return if succeeded {
-                Ending::Done
-            } else {
-                Ending::Abandoned
-            };
+            return Ending::Done;
         }
-        overlay.write_alarm(Some(Alarm {
+        let retry = self.retry(now);
+        overlay.write_alarm(retry);
+        retry.map_or(Ending::Abandoned, |_| Ending::Retried)
+    }
+
+    /// The alarm after this run has failed. `None` after the last retry.
+    fn retry(self, now: i64) -> Option<Alarm> {
+        (self.retry_count < RETRIES_MAX).then(|| Alarm {
             time: self.scheduled_time,
             due: now.saturating_add(FIRST_RETRY_MS << self.retry_count),
             attempts: self.retry_count + 1,
-        }));
-        Ending::Retried
+        })
     }
+}
+
+fn now_ms() -> i64 {
+    i64::try_from(Timestamp::now().0 / 1000).unwrap_or(i64::MAX)
 }
 
 impl ObjectState {
@@ -71,12 +81,13 @@ impl ObjectState {
         }
         let run = AlarmRun::begin(&inner.turns.overlay, now)?;
         inner.running_alarm = Some(run.generation);
+        inner.started_alarm = Some(run.generation);
         Some(run)
     }
 
     /// Deletes the alarm or schedules its retry, as a part of the open turn. After a trap, discard the turn first.
     pub(crate) fn end_alarm(&self, run: AlarmRun, succeeded: bool) {
-        let now = i64::try_from(Timestamp::now().0 / 1000).unwrap_or(i64::MAX);
+        let now = now_ms();
         let mut inner = self.inner.lock();
         inner.running_alarm = None;
         let ending = run.end(&mut inner.turns.overlay, succeeded, now);
@@ -88,6 +99,23 @@ impl ObjectState {
             (Ending::Replaced, Some(next)) => self.lease.note_alarm(next.due),
             _ => {}
         }
+    }
+
+    /// The write that counts a failed run of the stored alarm, if a run has started whose end is not committed.
+    pub(super) fn lost_alarm_run(&self) -> Option<Layer> {
+        let inner = self.inner.lock();
+        let stored = inner.turns.overlay.committed_alarm();
+        if inner.started_alarm? < stored.generation {
+            return None;
+        }
+        let now = now_ms();
+        let alarm = AlarmRun::of(stored, now)?.retry(now);
+        if alarm.is_none() {
+            self.metrics.abandoned_alarms.inc();
+        }
+        let mut layer = Layer::default();
+        layer.set_alarm(Some(AlarmVersion { alarm, ..stored }));
+        Some(layer)
     }
 
     /// The time of the alarm. An alarm whose handler is running is no longer set.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::layer::Layer;
 use super::turns::Round;
 use super::{Broken, ObjectState};
-use crate::durable_objects::store::{Commit, CommitError};
+use crate::durable_objects::store::{Commit, CommitError, ObjectRow};
 
 /// Breaks the object if the task is dropped before its end, as by a panic. Its tickets would wait for ever otherwise.
 struct Unfinished(Option<Arc<ObjectState>>);
@@ -45,7 +45,7 @@ impl ObjectState {
                 Some(writes) => tokio::select! {
                     biased;
                     () = self.lease.lost() => return Err(Broken::Lost),
-                    committed = Box::pin(self.commit(&writes)) => committed?,
+                    committed = Box::pin(self.commit_turns(&writes)) => committed?,
                 },
                 None => {
                     self.metrics.confirmations.inc();
@@ -67,7 +67,27 @@ impl ObjectState {
         round
     }
 
-    async fn commit(&self, writes: &Layer) -> Result<(), Broken> {
+    async fn commit_turns(&self, writes: &Layer) -> Result<(), Broken> {
+        let result = self.commit(writes).await;
+        // The alarm is still due, and would fail again at once. This comes before the object breaks, because its next
+        // instance starts then.
+        if let Err(Broken::Attachment(_)) = &result
+            && let Some(retry) = self.lost_alarm_run()
+        {
+            self.commit(&retry).await?;
+        }
+        let row = result?;
+
+        // The row, with its storage id, changes in the same step in which the overlay stops hiding the replica.
+        let mut inner = self.inner.lock();
+        inner.row = row;
+        inner.turns.overlay.committed();
+        inner.release_memory();
+        Ok(())
+    }
+
+    /// Returns the object's new row.
+    async fn commit(&self, writes: &Layer) -> Result<Option<ObjectRow>, Broken> {
         let previous = self.inner.lock().row.clone();
         let commit = Commit {
             key: self.key,
@@ -86,34 +106,28 @@ impl ObjectState {
             }
             CommitError::Conflict | CommitError::Gone => Broken::Rejected,
             CommitError::Full => Broken::Full,
+            CommitError::Attachment(error) => Broken::Attachment(error),
         })?;
         self.metrics.committed_bytes.inc_by(writes.bytes() as u64);
         self.lease.raise(committed.index);
         self.lease.note_usage(committed.usage);
-
-        // The row, with its storage id, changes in the same step in which the overlay stops hiding the replica.
-        let mut inner = self.inner.lock();
-        inner.row = committed.row;
-        inner.turns.overlay.committed();
-        inner.release_memory();
-        drop(inner);
-
         if let Some(Some(alarm)) = writes.changes().alarm {
             self.lease.note_alarm(alarm.due);
         }
-        Ok(())
+        Ok(committed.row)
     }
 
     /// Fails all tickets, reads and writes from now on.
     fn fail(&self, broken: Broken) {
-        if self.broken.set(broken).is_err() {
-            return;
-        }
         let reason = match broken {
             Broken::Lost => "lost",
             Broken::Rejected => "rejected",
             Broken::Full => "full",
+            Broken::Attachment(_) => "commit_with",
         };
+        if self.broken.set(broken).is_err() {
+            return;
+        }
         self.metrics.broken.with_label_values(&[reason]).inc();
         self.verdicts.send_modify(|all| all.is_broken = true);
         self.progress.notify_waiters();

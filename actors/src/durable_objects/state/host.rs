@@ -39,7 +39,7 @@ pub(crate) const FAMILY: &[Import] = &[
     // Deletes the object's keys, its SQL database and its alarm. Not allowed in a transaction.
     import!(async durable_delete_all() = delete_all).since(Release::DURABLE_OBJECTS),
     // 0 begins a synchronous transaction, 1 begins an asynchronous one, 2 commits and 3 rolls back. Transactions nest,
-    // and cover keys and the alarm.
+    // and cover keys, the alarm and `durable_commit_with`.
     import!(async durable_transaction(op: u32) = transaction).since(Release::DURABLE_OBJECTS),
     // The time of the object's alarm in milliseconds since 1970, or -1 if none is set.
     import!(durable_get_alarm() -> i64 = get_alarm).since(Release::DURABLE_OBJECTS),
@@ -58,7 +58,7 @@ pub(crate) const FAMILY: &[Import] = &[
 
 /// Stops the guest.
 #[derive(Debug, thiserror::Error)]
-enum InvalidCall {
+pub(super) enum InvalidCall {
     #[error("only a Durable Object can use the storage of one")]
     NotAnObject,
     #[error("an argument of a storage function is not within the guest's memory")]
@@ -73,7 +73,7 @@ enum InvalidCall {
     NoMemory(usize),
 }
 
-fn state(caller: &mut Caller<'_, Guest>) -> Result<Arc<ObjectState>, InvalidCall> {
+pub(super) fn state(caller: &mut Caller<'_, Guest>) -> Result<Arc<ObjectState>, InvalidCall> {
     let state: &mut Option<Arc<ObjectState>> = caller.data_mut().host_state.get_or_default();
     state.clone().ok_or(InvalidCall::NotAnObject)
 }
@@ -99,7 +99,7 @@ fn bound(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<Bytes, InvalidC
 }
 
 /// Returns bytes or stops the guest, which would take an empty result for a missing key.
-async fn return_all(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -> HostResult {
+pub(super) async fn return_all(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -> HostResult {
     match return_bytes(caller, bytes).await? {
         0 => Err(InvalidCall::NoMemory(bytes.len()).into()),
         packed => Ok(packed),

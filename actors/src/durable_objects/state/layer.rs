@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::durable_objects::store::{Alarm, Changes};
+use crate::durable_objects::store::{Alarm, AttachedSize, Attachment, Changes};
 
 /// The memory of an entry besides its key and value.
 const ENTRY_OVERHEAD: usize = 64;
@@ -29,15 +29,21 @@ pub(super) struct AlarmVersion {
 pub(super) struct Layer {
     changes: Changes,
     alarm_generation: u64,
+    /// The memory of the keys and pages.
     bytes: usize,
+    attached: AttachedSize,
 }
 
 impl Layer {
-    /// A layer that hides all keys and pages below it.
-    pub(super) fn cleared() -> Self {
-        let mut layer = Self::default();
-        layer.changes.clear = true;
-        layer
+    /// Drops the layer's writes, and hides all keys and pages below it. Attachments are not the object's, and stay.
+    pub(super) fn clear(&mut self) {
+        self.changes = Changes {
+            clear: true,
+            attachments: std::mem::take(&mut self.changes.attachments),
+            ..Changes::default()
+        };
+        self.alarm_generation = 0;
+        self.bytes = 0;
     }
 
     pub(super) fn changes(&self) -> &Changes {
@@ -45,11 +51,15 @@ impl Layer {
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.attached.bytes
+    }
+
+    pub(super) fn attached(&self) -> AttachedSize {
+        self.attached
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.bytes == 0 && !self.changes.clear && self.changes.alarm.is_none()
+        self.bytes() == 0 && !self.changes.clear && self.changes.alarm.is_none()
     }
 
     pub(super) fn alarm(&self) -> Option<AlarmVersion> {
@@ -87,11 +97,27 @@ impl Layer {
         }
     }
 
+    pub(super) fn attach(&mut self, attachments: Vec<Attachment>) {
+        self.attached = self.attached.plus(AttachedSize::of(&attachments));
+        self.changes.attachments.extend(attachments);
+    }
+
+    /// Keeps only the first `count` attachments.
+    pub(super) fn truncate_attachments(&mut self, count: usize) {
+        let attachments = &mut self.changes.attachments;
+        let dropped = attachments.get(count..).unwrap_or_default();
+        self.attached = self.attached.minus(AttachedSize::of(dropped));
+        attachments.truncate(count);
+    }
+
     /// Applies a later layer. A layer that clears also writes the alarm.
     pub(super) fn merge(&mut self, later: Self) {
-        if later.changes.clear || self.is_empty() {
+        if self.is_empty() {
             *self = later;
             return;
+        }
+        if later.changes.clear {
+            self.clear();
         }
         self.set_alarm(later.alarm().or(self.alarm()));
         for (key, value) in later.changes.keys {
@@ -100,5 +126,6 @@ impl Layer {
         for (number, page) in later.changes.pages {
             self.set_page(number, page);
         }
+        self.attach(later.changes.attachments);
     }
 }

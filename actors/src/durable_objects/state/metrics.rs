@@ -16,9 +16,9 @@ orama_proto::metrics! {
         /// Turns of Durable Objects that waited because earlier turns were not committed yet.
         pub(super) backpressure: IntCounter("orama_durable_object_backpressure_total"),
         /// Durable Objects that were reset because a commit or a confirmation failed.
-        pub(super) broken: Counters("orama_durable_object_commit_failures_total", &[("reason", &["lost", "rejected", "full"])]),
+        pub(super) broken: Counters("orama_durable_object_commit_failures_total", &[("reason", &["lost", "rejected", "full", "commit_with"])]),
         /// Writes of Durable Objects that were rejected at a limit.
-        pub(super) rejected_writes: Counters("orama_durable_object_writes_rejected_total", &[("limit", &["namespace", "turn", "value"])]),
+        pub(super) rejected_writes: Counters("orama_durable_object_writes_rejected_total", &[("limit", &["namespace", "turn", "value", "commit_with"])]),
         /// Alarms of Durable Objects that were dropped because their last retry failed.
         pub(super) abandoned_alarms: IntCounter("orama_durable_object_alarms_abandoned_total"),
     }

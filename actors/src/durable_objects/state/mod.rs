@@ -3,6 +3,7 @@
 //! The guest writes to an overlay in memory, and reads through it. A task commits sealed turns behind the guest.
 
 mod alarm;
+pub(crate) mod commit_with;
 mod committer;
 pub(crate) mod host;
 mod layer;
@@ -26,7 +27,7 @@ use tokio::sync::{Notify, SetOnce, watch};
 use tokio::time::Instant;
 
 use super::ownership::ShardLease;
-use super::store::{ObjectRow, Store};
+use super::store::{AttachmentError, ObjectRow, Store};
 use crate::budget::Reservation;
 use crate::runtime::gate::{GateBroken, InTransaction, OutputGate, Ticket};
 use crate::runtime::guest::Guest;
@@ -36,7 +37,7 @@ use overlay::{Overlay, TransactionKind};
 use turns::{Turns, Verdicts};
 
 /// Why an object can commit nothing more. The text is for its callers.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Broken {
     #[error("the Durable Object was reset because it moved to another node")]
     Lost,
@@ -44,6 +45,9 @@ pub(crate) enum Broken {
     Rejected,
     #[error("the Durable Object was reset because the namespace's database is full")]
     Full,
+    /// Unlike the others, it proves that the commit was not applied.
+    #[error("the Durable Object was reset because {0}")]
+    Attachment(AttachmentError),
 }
 
 /// The replica could not be read, even after retries.
@@ -74,6 +78,8 @@ struct Inner {
     has_committer: bool,
     /// The generation of the alarm whose handler is running.
     running_alarm: Option<u64>,
+    /// The generation of the alarm whose handler has started last.
+    started_alarm: Option<u64>,
     usage_read_at: Option<Instant>,
     /// Covers the overlay.
     memory: Reservation,
@@ -109,6 +115,7 @@ impl ObjectState {
                 row,
                 has_committer: false,
                 running_alarm: None,
+                started_alarm: None,
                 usage_read_at: None,
                 memory: memory.split(0),
             }),
@@ -153,7 +160,7 @@ impl ObjectState {
     pub(crate) async fn broken(&self) -> Broken {
         tokio::select! {
             biased;
-            broken = self.broken.wait() => *broken,
+            broken = self.broken.wait() => broken.clone(),
             () = self.lease.lost() => Broken::Lost,
         }
     }
@@ -224,7 +231,9 @@ impl ObjectState {
     /// The state for a read or write of the guest.
     fn lock_intact(&self) -> Result<MutexGuard<'_, Inner>, Broken> {
         let inner = self.inner.lock();
-        self.broken.get().map_or(Ok(inner), |broken| Err(*broken))
+        self.broken
+            .get()
+            .map_or(Ok(inner), |broken| Err(broken.clone()))
     }
 }
 

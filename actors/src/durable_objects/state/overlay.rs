@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::layer::{AlarmVersion, Layer, Written, key_cost};
 use super::list::{Listing, Run};
-use crate::durable_objects::store::Alarm;
+use crate::durable_objects::store::{Alarm, Attachment};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TransactionKind {
@@ -17,12 +17,13 @@ pub(super) enum TransactionKind {
     Async,
 }
 
-/// Restores the keys and the alarm of the open turn. SQLite restores its pages itself.
+/// Restores the keys, the alarm and the attachments of the open turn. SQLite restores its pages itself.
 struct Savepoint {
     kind: TransactionKind,
     /// The open turn's entry for each key that was written since, if it had one.
     keys: BTreeMap<Bytes, Option<Written>>,
     alarm: Option<AlarmVersion>,
+    attachment_count: usize,
 }
 
 fn undo_cost(key: &[u8], entry: Option<&Written>) -> usize {
@@ -84,6 +85,10 @@ impl Overlay {
         written.unwrap_or(self.committed_alarm)
     }
 
+    pub(super) fn committed_alarm(&self) -> AlarmVersion {
+        self.committed_alarm
+    }
+
     /// Whether a `deleteAll` is not committed yet. Its commit changes the storage id, so the replica must not be read.
     pub(super) fn hides_replica(&self) -> bool {
         self.layers().any(|layer| layer.changes().clear)
@@ -128,10 +133,15 @@ impl Overlay {
         }));
     }
 
+    pub(super) fn attach(&mut self, attachments: Vec<Attachment>) {
+        self.open.attach(attachments);
+    }
+
     /// Deletes all keys, all pages and the alarm. It ends open transactions.
     pub(super) fn clear(&mut self) {
-        self.discard_open();
-        self.open = Layer::cleared();
+        self.savepoints.clear();
+        self.undo_bytes = 0;
+        self.open.clear();
         self.write_alarm(None);
     }
 
@@ -149,6 +159,7 @@ impl Overlay {
             kind,
             keys: BTreeMap::new(),
             alarm: self.open.alarm(),
+            attachment_count: self.open.changes().attachments.len(),
         });
     }
 
@@ -163,12 +174,13 @@ impl Overlay {
         }
     }
 
-    /// Ends the innermost transaction, if there is one, and undoes its writes of keys and of the alarm.
+    /// Ends the innermost transaction, if there is one, and undoes all its writes except those of pages.
     pub(super) fn roll_back(&mut self) {
         let Some(savepoint) = self.savepoints.pop() else {
             return;
         };
         self.open.set_alarm(savepoint.alarm);
+        self.open.truncate_attachments(savepoint.attachment_count);
         for (key, previous) in savepoint.keys {
             self.undo_bytes -= undo_cost(&key, previous.as_ref());
             match previous {

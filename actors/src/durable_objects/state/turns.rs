@@ -10,6 +10,7 @@ use orama_proto::limits::KIB;
 
 use super::layer::Layer;
 use super::overlay::{Overlay, TransactionKind};
+use crate::durable_objects::store::AttachedSize;
 use crate::runtime::gate::GateBroken;
 
 /// Turns are merged up to this size, which fits into one entry of the log. A further turn waits for the committer.
@@ -80,6 +81,13 @@ impl Turns {
         let sealed = self.overlay.sealed();
         let would_merge = !self.overlay.in_transaction() && !open.is_empty() && !sealed.is_empty();
         would_merge && open.bytes() + sealed.bytes() > MERGED_MAX_BYTES
+    }
+
+    /// Whether the open turn can take more attachments, and still be merged with the sealed turns.
+    pub(super) fn has_room_for(&self, added: AttachedSize) -> bool {
+        let open = self.overlay.open().attached();
+        let sealed = self.overlay.sealed().attached();
+        open.plus(sealed).plus(added).fits_one_commit()
     }
 
     /// Ends the turn, unless a transaction is open.

@@ -130,7 +130,7 @@ impl ObjectState {
     }
 
     /// Changes the open turn, and reserves its memory.
-    fn write(&self, change: impl FnOnce(&mut Overlay)) -> HostResult<()> {
+    pub(super) fn write(&self, change: impl FnOnce(&mut Overlay)) -> HostResult<()> {
         let mut inner = self.lock_intact()?;
         change(&mut inner.turns.overlay);
         if inner.turns.overlay.turn_bytes() > TURN_STOP_BYTES {

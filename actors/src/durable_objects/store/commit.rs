@@ -5,6 +5,8 @@
 //!
 //! Every entry begins with a guard on the token, the class and the previous commit id. An entry with an unknown outcome
 //! is sent again. If the guard then fails, the stored commit id says whether an earlier attempt was applied.
+//!
+//! The attachments of `commitWith` follow the guards in the single or publishing entry.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,13 +18,14 @@ use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{DatabaseId, SqlCode, SqlError, SqlOutcome};
 use serde::Deserialize;
 
-use super::entries::{Entries, Entry, GUARD_POSITION};
+use super::attachments::{Attachment, AttachmentError};
+use super::entries::{Entries, Entry, GUARD_POSITION, SINGLE_GUARDS, STAGED_GUARDS};
 use super::merge::is_too_expensive;
 use super::objects::{LOAD, StoredRow};
 use super::usage::OBJECT_BYTES;
-use super::{Alarm, ObjectRow, Store, Usage, local, number};
+use super::{APPLIED, Alarm, ObjectRow, Store, Usage, local, number};
 use crate::database::tables::{
-    committed, params, platform_query, read_rows, returned_row, violating_statement,
+    Headroom, committed, params, platform_query, read_rows, returned_row, violating_statement,
 };
 
 const OWNER: &str = "SELECT (SELECT token FROM _orama_actor_shards WHERE shard = ?1) AS token, \
@@ -30,9 +33,11 @@ const OWNER: &str = "SELECT (SELECT token FROM _orama_actor_shards WHERE shard =
 
 const FIRST_BACKOFF: Duration = Duration::from_millis(20);
 const BACKOFF_MAX: Duration = Duration::from_millis(500);
+/// A tenant's statement that is slower than the timeout would otherwise be sent for ever, and run each time.
+const UNKNOWN_ATTACHED_OUTCOMES_MAX: u32 = 4;
 
 /// The writes of one or more turns.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq)]
 pub(crate) struct Changes {
     /// Deletes all keys, all pages and the alarm, before the other changes are applied.
     pub(crate) clear: bool,
@@ -42,6 +47,8 @@ pub(crate) struct Changes {
     pub(crate) pages: BTreeMap<u32, Option<Bytes>>,
     /// `None` keeps the alarm, and `Some(None)` deletes it.
     pub(crate) alarm: Option<Option<Alarm>>,
+    /// They must fit into one commit. `clear` does not affect them.
+    pub(crate) attachments: Vec<Attachment>,
 }
 
 #[derive(Clone, Copy)]
@@ -65,7 +72,7 @@ pub(crate) struct Committed {
     pub(crate) usage: Usage,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum CommitError {
     /// The token is lost, or must be given up. The commit may have been applied.
     #[error("the Durable Object has moved to another node")]
@@ -78,6 +85,9 @@ pub(crate) enum CommitError {
     Full,
     #[error("the namespace was deleted")]
     Gone,
+    /// Nothing was changed, and no attempt can be applied later.
+    #[error(transparent)]
+    Attachment(AttachmentError),
 }
 
 /// The row of `entries::SIZES`.
@@ -115,7 +125,9 @@ impl Store {
         }
         match result {
             // The entry could still be applied after the object has restarted. Only a new token prevents that.
-            Err(CommitError::Full | CommitError::Conflict) if attempt.may_have_duplicate => {
+            Err(CommitError::Full | CommitError::Conflict | CommitError::Attachment(_))
+                if attempt.may_have_duplicate =>
+            {
                 Err(CommitError::Fenced)
             }
             result => result,
@@ -136,14 +148,36 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     async fn run(&mut self) -> Result<Committed, CommitError> {
-        let result = match self.commit_in_one_entry().await? {
+        let mut result = match self.commit_in_one_entry().await? {
             Some(result) => result,
             None => self.commit_in_stages().await?,
         };
         // A late duplicate of an object's first commit would pass its guard again once the object is deleted.
         if self.may_have_duplicate && self.commit.previous.is_none() {
             let written = self.send(Entry::RecordRetry).await?;
+            // The shard has too many such records. A new token rejects the duplicates too, and its claim deletes them.
+            if violating_statement(&written.outcome).is_some() {
+                return Err(CommitError::Fenced);
+            }
             committed(written.outcome).map_err(|error| rejected(&error))?;
+        }
+        if self.entries.keeps_empty_row() {
+            let written = self.send(Entry::DeleteEmptyRow).await?;
+            // The guard fails if an earlier attempt has deleted the row, or if no further commit can succeed.
+            if violating_statement(&written.outcome).is_none() {
+                committed(written.outcome).map_err(|error| rejected(&error))?;
+            }
+            result.row = None;
+            result.index = written.index;
+        }
+        if !self.entries.attached.is_empty() {
+            // The object's later queries may read this node's replica without naming an index. If it cannot be read,
+            // neither can they.
+            let query = platform_query(APPLIED, Vec::new());
+            let _ = self
+                .store
+                .snapshot(self.database, [query], local(result.index))
+                .await;
         }
         Ok(result)
     }
@@ -159,11 +193,16 @@ impl Attempt<'_> {
             self.confirm_applied(index).await?;
             return self.read_back(index).await.map(Some);
         }
-        let results = match committed(written.outcome) {
-            Ok(results) => results,
-            Err(error) if is_too_expensive(&error) => return Ok(None),
-            Err(error) => return Err(rejected(&error)),
-        };
+        if let SqlOutcome::RolledBack { failed, error, .. } = &written.outcome
+            && is_too_expensive(error)
+            && self.entries.staging_relieves(*failed as usize)
+        {
+            return Ok(None);
+        }
+        if let Some(error) = self.entries.attached.blame(SINGLE_GUARDS, &written.outcome) {
+            return Err(CommitError::Attachment(error));
+        }
+        let results = committed(written.outcome).map_err(|error| rejected(&error))?;
         let sizes = returned_row::<Sizes>(&results, results.len().saturating_sub(1));
         let sizes = sizes.map_err(|error| rejected(&error))?;
         Ok(Some(Committed {
@@ -191,11 +230,18 @@ impl Attempt<'_> {
     async fn stage_and_publish(&mut self) -> Result<u64, CommitError> {
         let mut index = 0;
         for entry in self.entries.in_stages() {
+            let has_attachments = self.entries.has_attachments(&entry);
             let written = self.send(entry).await?;
             index = written.index;
-            if violating_statement(&written.outcome).is_some() {
+            let violation = violating_statement(&written.outcome);
+            if violation.is_some_and(|failed| failed < STAGED_GUARDS) {
                 self.confirm_applied(index).await?;
                 break;
+            }
+            if has_attachments
+                && let Some(error) = self.entries.attached.blame(STAGED_GUARDS, &written.outcome)
+            {
+                return Err(CommitError::Attachment(error));
             }
             if let SqlOutcome::RolledBack { error, .. } = &written.outcome {
                 return Err(rejected(error));
@@ -206,9 +252,17 @@ impl Attempt<'_> {
 
     /// Proposes an entry until it has an outcome.
     async fn send(&mut self, entry: Entry) -> Result<Written, CommitError> {
+        let has_attachments = self.entries.has_attachments(&entry);
+        // A tenant's statements must not use the space that the platform keeps beyond the size limit.
+        let headroom = if has_attachments {
+            Headroom::None
+        } else {
+            Headroom::Platform
+        };
+        let mut unknown_outcomes = 0;
         loop {
             let ops = self.entries.statements(&entry);
-            let error = match self.store.write(self.database, ops).await {
+            let error = match self.store.write_with(self.database, ops, headroom).await {
                 Ok(written) => return Ok(written),
                 Err(error) => error,
             };
@@ -217,7 +271,13 @@ impl Attempt<'_> {
                     return Err(rejected(&error));
                 }
                 SqlCode::Unavailable => {}
-                _ => self.may_have_duplicate = true,
+                _ => {
+                    self.may_have_duplicate = true;
+                    unknown_outcomes += 1;
+                }
+            }
+            if has_attachments && unknown_outcomes >= UNKNOWN_ATTACHED_OUTCOMES_MAX {
+                return Err(CommitError::Fenced);
             }
             self.pause().await?;
         }

@@ -6,6 +6,7 @@ use orama_cluster::ACTOR_PART_BYTES;
 use orama_proto::limits::{SQL_REQUEST_MAX_BYTES, SQL_TRANSACTION_OPS_MAX};
 use orama_proto::sql::{SqlOp, SqlValue};
 
+use super::attachments::AttachedOps;
 use super::merge::DELETE_IF_EMPTY;
 use super::{Alarm, Commit, ObjectRow, StorageId, random_id};
 use crate::database::tables::{IntoSqlValue, params, platform_op};
@@ -17,13 +18,20 @@ pub(super) const GUARD: &str = "UPDATE _orama_actor_usage SET bytes = NULL \
     OR (SELECT commit_id FROM _orama_actors WHERE class = ?3 AND id = ?4) IS NOT ?5";
 /// The position of [`GUARD`] in every entry that has it.
 pub(super) const GUARD_POSITION: usize = 0;
+/// How many guards begin [`Entry::Single`]. The attachments follow them.
+pub(super) const SINGLE_GUARDS: usize = 1;
+/// The same for the entries of a staged commit.
+pub(super) const STAGED_GUARDS: usize = 2;
+/// The most rows of `_orama_actor_retries` for one shard. The next claim deletes them.
+pub(super) const SHARD_RETRIES_MAX: usize = 1000;
 
 /// A commit that was recorded as retried violates the constraint on `commit_id`.
 pub(super) const INSERT_OBJECT: &str = "INSERT INTO _orama_actors VALUES (?1, ?2, ?3, ?4, \
     (SELECT ?5 WHERE NOT EXISTS (SELECT 1 FROM _orama_actor_retries WHERE shard = ?4 AND commit_id = ?5)), \
     0, NULL, ?6, ?7, ?8, ?9)";
-const RECORD_RETRY: &str =
-    "INSERT INTO _orama_actor_retries VALUES (?1, ?2) ON CONFLICT DO NOTHING";
+/// Violates a constraint if the shard has `?3` rows.
+const RECORD_RETRY: &str = "INSERT INTO _orama_actor_retries VALUES (?1, \
+    (SELECT ?2 WHERE (SELECT count(*) FROM _orama_actor_retries WHERE shard = ?1) < ?3)) ON CONFLICT DO NOTHING";
 const SET_COMMIT: &str = "UPDATE _orama_actors SET commit_id = ?2 WHERE storage = ?1";
 const UPDATE_OBJECT: &str = "UPDATE _orama_actors SET commit_id = ?2, alarm = ?3, due = ?4, attempts = ?5, name = ?6 \
     WHERE storage = ?1";
@@ -98,6 +106,8 @@ pub(super) enum Entry {
     Abandon,
     /// Prevents the commit from creating the object a second time.
     RecordRetry,
+    /// Deletes the row of [`Entries::keeps_empty_row`].
+    DeleteEmptyRow,
 }
 
 pub(super) struct Entries<'a> {
@@ -108,6 +118,7 @@ pub(super) struct Entries<'a> {
     storage: StorageId,
     staging: StorageId,
     rows: Vec<Row<'a>>,
+    pub(super) attached: AttachedOps<'a>,
 }
 
 impl<'a> Entries<'a> {
@@ -132,6 +143,7 @@ impl<'a> Entries<'a> {
             storage: kept.map_or_else(|| StorageId(random_id()), |row| row.storage),
             staging: StorageId(random_id()),
             rows,
+            attached: AttachedOps::new(&commit.changes.attachments),
         }
     }
 
@@ -150,8 +162,27 @@ impl<'a> Entries<'a> {
         self.kept.is_none() && self.commit.previous.is_some_and(is_large)
     }
 
+    /// Whether the commit writes a row although the object has nothing to store. Without a row before or after it, a
+    /// second attempt would pass the guard, and apply the attachments again.
+    pub(super) fn keeps_empty_row(&self) -> bool {
+        self.commit.previous.is_none() && !self.attached.is_empty() && self.may_leave_nothing()
+    }
+
+    pub(super) fn has_attachments(&self, entry: &Entry) -> bool {
+        matches!(entry, Entry::Single | Entry::Publish { .. }) && !self.attached.is_empty()
+    }
+
+    /// Whether staging could help a single entry whose statement at `position` has exceeded its budget.
+    pub(super) fn staging_relieves(&self, position: usize) -> bool {
+        self.attached.is_empty()
+            || (!self.rows.is_empty() && position >= SINGLE_GUARDS + self.attached.len())
+    }
+
     pub(super) fn fits_one_entry(&self) -> bool {
-        self.batch_end(0) == self.rows.len()
+        let attached = self.attached.size;
+        let row_bytes: usize = self.rows.iter().map(Row::size).sum();
+        self.rows.len() + attached.ops <= BATCH_ROWS_MAX
+            && row_bytes + attached.bytes <= BATCH_BYTES_MAX
     }
 
     /// The object's row after the commit.
@@ -174,20 +205,26 @@ impl<'a> Entries<'a> {
             Entry::Abandon => vec![platform_op(ABANDON, params![self.staging.0])],
             Entry::RecordRetry => {
                 let shard = self.commit.key.id.shard();
-                vec![platform_op(RECORD_RETRY, params![shard.0, self.commit_id])]
+                let args = params![shard.0, self.commit_id, SHARD_RETRIES_MAX];
+                vec![platform_op(RECORD_RETRY, args)]
             }
+            Entry::DeleteEmptyRow => vec![
+                self.guard_on(Some(self.commit_id)),
+                platform_op(DELETE_IF_EMPTY, params![self.storage.0]),
+            ],
         }
     }
 
     fn single(&self) -> Vec<SqlOp> {
         let storage = self.storage.0;
         let mut ops = vec![self.guard()];
+        self.attached.push_to(&mut ops);
         self.push_object(&mut ops);
         ops.extend(self.rows.iter().map(|row| match row.value {
             Some(value) => platform_op(PUT, params![storage, row.key, row.part, value]),
             None => platform_op(DELETE, params![storage, row.key]),
         }));
-        if self.may_leave_nothing() {
+        if self.may_leave_nothing() && !self.keeps_empty_row() {
             ops.push(platform_op(DELETE_IF_EMPTY, params![storage]));
         }
         ops.push(platform_op(SIZES, params![storage]));
@@ -238,16 +275,20 @@ impl<'a> Entries<'a> {
         let mut ops = vec![
             self.guard(),
             platform_op(CHECK_STAGED, params![staging, batches]),
-            platform_op(ADOPT, params![staging]),
         ];
+        self.attached.push_to(&mut ops);
+        ops.push(platform_op(ADOPT, params![staging]));
         self.push_object(&mut ops);
         ops.push(platform_op(SET_UNMERGED, params![self.storage.0, staging]));
         ops
     }
 
     fn guard(&self) -> SqlOp {
+        self.guard_on(self.commit.previous.map(|row| row.commit))
+    }
+
+    fn guard_on(&self, previous: Option<i64>) -> SqlOp {
         let key = self.commit.key;
-        let previous = self.commit.previous.map(|row| row.commit);
         let shard = key.id.shard().0;
         let token = self.commit.token;
         platform_op(

@@ -7,10 +7,11 @@
 //! | `usage.rs` | `is_full` |
 //! | `objects.rs` | `load`, `due_alarms` |
 //! | `values.rs` | `get`, `list`, `pages` |
-//! | `commit.rs`, with `entries.rs` and `merge.rs` | `commit` |
+//! | `commit.rs`, with `entries.rs`, `attachments.rs` and `merge.rs` | `commit` |
 //! | `inspect.rs` | `class_summaries`, `objects`, `inspect`, `start_export`, `export_pages` |
 //! | `sweeper.rs` | `start`, `sweep` |
 
+mod attachments;
 mod classes;
 mod commit;
 mod entries;
@@ -41,6 +42,7 @@ use tokio::sync::Notify;
 use crate::database::Sql;
 use crate::database::tables::{Headroom, blob, read_rows};
 
+pub(crate) use attachments::{AttachedSize, Attachment, AttachmentError};
 pub(crate) use classes::{Class, ClassChange, ClassError};
 pub(crate) use commit::{Changes, Commit, CommitError};
 pub(crate) use inspect::{ClassSummary, EXPORT_BATCH_PAGES};
@@ -117,10 +119,19 @@ impl Store {
 
     /// Proposes one entry. It may exceed the size limit, because quotas are checked before a guest's write is accepted.
     async fn write(&self, database: &DatabaseId, ops: Vec<SqlOp>) -> Result<Written, SqlError> {
+        self.write_with(database, ops, Headroom::Platform).await
+    }
+
+    async fn write_with(
+        &self,
+        database: &DatabaseId,
+        ops: Vec<SqlOp>,
+        headroom: Headroom,
+    ) -> Result<Written, SqlError> {
         let deadline = Instant::now() + TIMEOUT;
         let request_id = RequestId::random();
         let sql = &self.0.sql;
-        sql.execute_in(database, &request_id, ops, Headroom::Platform, deadline)
+        sql.execute_in(database, &request_id, ops, headroom, deadline)
             .await
     }
 }

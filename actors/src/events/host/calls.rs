@@ -51,6 +51,11 @@ impl Default for CallersSlot {
     }
 }
 
+/// Has one permit, which a nested call holds while it runs in the guest's slot.
+pub(crate) fn callers_slot(guest: &mut Guest) -> Arc<Semaphore> {
+    Arc::clone(&guest.host_state.get_or_default::<CallersSlot>().0)
+}
+
 async fn invoke(
     mut caller: Caller<'_, Guest>,
     callees: Callees,
@@ -59,8 +64,7 @@ async fn invoke(
 ) -> HostResult {
     let output = match parse_call(&mut caller, callee, input) {
         Ok((context, callee, input)) => {
-            let guest = caller.data_mut();
-            let slot = Arc::clone(&guest.host_state.get_or_default::<CallersSlot>().0);
+            let slot = callers_slot(caller.data_mut());
             let call = async {
                 let _borrowed = slot.acquire().await;
                 Box::pin(callees.invoke_for_guest(&context, callee, input)).await
@@ -98,7 +102,7 @@ async fn start(
         Ok(input_memory) => input_memory,
         Err(failure) => return Ok(operations::fail(guest, failure)),
     };
-    let slot = Arc::clone(&guest.host_state.get_or_default::<CallersSlot>().0);
+    let slot = callers_slot(guest);
     Ok(operations::start(guest, |frames| async move {
         let output = match call {
             Ok((context, callee, input)) => {

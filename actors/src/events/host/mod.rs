@@ -16,7 +16,7 @@ use orama_proto::sql::{SqlCode, SqlError, SqlOp};
 use orama_proto::{ApiError, FunctionName, Topic};
 use tokio::sync::Semaphore;
 
-use super::{AsyncCall, Events, Published, Publisher};
+use super::{AsyncCall, Events, Published, Publisher, SendOps};
 use crate::hostfn::CallerContext;
 use crate::invoke::Invoke;
 use crate::invoke::worker::check_invocable_by;
@@ -32,7 +32,7 @@ fn publisher(context: &CallerContext) -> Publisher<'_> {
 }
 
 /// The lineage of a function that the caller starts.
-fn callee_lineage(context: &CallerContext) -> Lineage {
+pub(crate) fn callee_lineage(context: &CallerContext) -> Lineage {
     Lineage {
         call_depth: context.lineage.call_depth + 1,
         attempt: 0,
@@ -100,6 +100,18 @@ impl Events {
         quotas
             .await_messages(namespace, count, context.deadline)
             .await
+    }
+
+    /// Admits messages for a queue, and returns the statements that send them as a part of another transaction.
+    pub(crate) async fn prepare_send(
+        &self,
+        context: &CallerContext,
+        queue: &str,
+        messages: &[(String, u32)],
+    ) -> Result<SendOps, ApiError> {
+        let (ops, _) = self.queue().prepare_send(context, queue, messages).await?;
+        self.await_messages(context, messages.len()).await?;
+        Ok(ops)
     }
 
     /// Publishes messages in order. An `Err` text goes to the guest's log.

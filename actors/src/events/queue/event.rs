@@ -124,6 +124,7 @@ impl Event {
                 call_depth: self.calls,
                 attempt: self.attempts.saturating_add(1),
                 client: None,
+                chain: None,
                 fence: self.epoch.map(|epoch| Fence {
                     row: self.id,
                     due: self.due,

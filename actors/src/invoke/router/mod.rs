@@ -172,6 +172,11 @@ impl Router {
         }
     }
 
+    /// `None` while the node starts or shuts down.
+    pub(crate) fn invoker(&self) -> Option<Arc<Invoker>> {
+        self.0.shared.invoker()
+    }
+
     /// Sends a job to the background thread that has the fewest. A rejection may happen within this call.
     pub(crate) fn send_to_worker(&self, job: impl WorkerMessage) {
         self.0.shared.send(job);

@@ -88,7 +88,8 @@ impl Router {
     /// Offers an invocation to peers that appear to have a free slot.
     pub(crate) async fn offer(&self, offer: &Offer<'_>, on_lost: OnLost<'_>) -> OfferResult {
         let shared = &self.0.shared;
-        if offer.input.len() > FORWARD_INPUT_MAX {
+        // Only this node knows a chain, and a call back into it must be recognised.
+        if offer.input.len() > FORWARD_INPUT_MAX || offer.request.lineage.chain.is_some() {
             return OfferResult::Here;
         }
         // An older member that has joined since the deploy would end the request at its timeout.

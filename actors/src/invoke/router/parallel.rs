@@ -3,9 +3,6 @@
 //! One call at a time borrows the guest's own slot, so its calls always make progress, even in a full namespace. Every
 //! further call needs a free slot, so the namespace's limits bound a recursive fan-out.
 
-use std::time::Duration;
-
-use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, FunctionName};
 use tokio::sync::{Semaphore, oneshot};
 
@@ -13,23 +10,14 @@ use super::Router;
 use super::messages::RunNested;
 use crate::admission::quotas::Running;
 use crate::errors;
-use crate::invoke::worker::{Invoker, Slot};
+use crate::invoke::worker::{FREE_SLOT_INTERVAL, Invoker, Slot};
 use crate::invoke::{Invoke, InvokeOutput};
 
-/// How often a waiting call looks for a free slot. It stays out of the admission queue, which is for clients.
-const RETRY_INTERVAL: Duration = Duration::from_millis(20);
-
-/// Acquires a local slot without waiting, plus a cluster-wide slot if the namespace has a concurrency quota.
 fn free_slot(invoker: &Invoker, invoke: &Invoke) -> Option<(Slot, Option<Running>)> {
     let namespace = &invoke.namespace;
     let function = invoker.catalog.resolve(namespace, &invoke.name, None)?;
     let memory = invoker.runtime.memory_needed(&function.wasm_cid);
-    let slot = invoker.admission.try_acquire_slot(namespace, memory)?;
-    let running = match *invoke.principal {
-        Principal::Admin => None,
-        _ => invoker.quotas.try_start_invocation(namespace.as_str())?,
-    };
-    Some((slot, running))
+    invoker.free_slot(namespace, &invoke.principal, memory)
 }
 
 impl Router {
@@ -49,7 +37,7 @@ impl Router {
             loop {
                 match free_slot(&invoker, &invoke) {
                     Some(free) => return free,
-                    None => tokio::time::sleep(RETRY_INTERVAL).await,
+                    None => tokio::time::sleep(FREE_SLOT_INTERVAL).await,
                 }
             }
         };

@@ -379,6 +379,16 @@ pub(crate) struct NamespaceMemory {
     _ticket: Option<Ticket>,
 }
 
+#[cfg(test)]
+impl NamespaceMemory {
+    pub(crate) fn of(holder: Arc<Holder>) -> Self {
+        Self {
+            holder,
+            _ticket: None,
+        }
+    }
+}
+
 /// Keeps a namespace's entry alive until dropped.
 pub(super) struct Ticket {
     admission: Arc<Admission>,

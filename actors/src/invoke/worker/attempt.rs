@@ -51,10 +51,16 @@ impl Request {
         self.http_request.as_ref().filter(|http| http.streams())
     }
 
-    /// Whether it has `stream: true` or a streamed body, and so runs on the node that the client reached.
+    /// Whether it has `stream: true`, a streamed body or an upgrade, and so runs on the node that the client reached.
     pub(crate) fn streams(&self) -> bool {
-        self.function.spec.options.stream && self.streaming_client().is_some()
-            || self.streamed_bytes().is_some()
+        let stream = self.function.spec.options.stream;
+        let client = self.streaming_client();
+        client.is_some_and(|http| stream || http.is_upgrade()) || self.streamed_bytes().is_some()
+    }
+
+    /// Whether it comes through a service binding. Its caller is then like an HTTP client.
+    pub(super) fn is_service_call(&self) -> bool {
+        self.trigger == Trigger::Function && self.http_request.is_some()
     }
 
     /// How much of a streamed body the guest has read.

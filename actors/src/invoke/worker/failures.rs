@@ -15,11 +15,12 @@ use crate::runtime::{GuestError, Outcome};
 /// The exit code with which a scheduled invocation fails without being retried.
 const EXIT_NO_RETRY: i32 = 1000;
 
-/// The status and error that a waiting client gets for an expected failure. Returns `None` for events and nested calls,
-/// which treat it as an ordinary failure.
+/// The status and error that a waiting client gets for an expected failure. Returns `None` for events and for
+/// `function_invoke`, which treat it as an ordinary failure.
 pub(super) fn expected(error: &GuestError, request: &Request) -> Option<(u16, ApiError)> {
     let (status, message) = error.expected()?;
-    let is_client = matches!(request.trigger, Trigger::Http | Trigger::Websocket);
+    let is_client =
+        matches!(request.trigger, Trigger::Http | Trigger::Websocket) || request.is_service_call();
     if !is_client || request.lineage.attempt > 0 || request.response_started() {
         return None;
     }
@@ -48,7 +49,7 @@ pub(super) fn unexpected(error: &GuestError, request: &Request) -> ApiError {
 /// nodes as other responses do, and does not count as an error of the function.
 pub(super) fn respond_to_expected(outcome: &mut Outcome, request: &Request) {
     let failure = outcome.result.as_ref().err();
-    let failure = failure.filter(|_| request.trigger == Trigger::Http);
+    let failure = failure.filter(|_| request.trigger == Trigger::Http || request.is_service_call());
     let Some((status, mut error)) = failure.and_then(|error| expected(error, request)) else {
         return;
     };

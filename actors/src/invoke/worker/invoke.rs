@@ -103,7 +103,8 @@ impl Invoker {
         Ok(function)
     }
 
-    async fn find_version(
+    /// Like [`Self::target`], without checking the caller.
+    pub(crate) async fn find_version(
         &self,
         namespace: &Namespace,
         name: &FunctionName,

@@ -8,24 +8,33 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Trigger;
 use prometheus::Registry;
 
+use super::admission::Limits;
 use super::attempt::Request;
 use super::invoke::Invoker;
 use crate::admission::quotas::Quotas;
-use crate::runtime::{HttpExchange, LongRequests};
+use crate::runtime::{HttpExchange, LongRequests, SocketLimits};
 
-/// The node's rules for long requests. A deploy does not end those of the replaced version.
+/// The node's rules for long requests. A deploy does not end those of the replaced version, but closes their sockets.
 pub(crate) fn long_request_rules(
     max_duration: Duration,
+    limits: &Limits,
     meta: MetaStore,
     quotas: Quotas,
     registry: &Registry,
 ) -> Result<Arc<LongRequests>, prometheus::Error> {
-    let is_served = move |function: &FunctionVersion| {
+    let current_version = move |function: &FunctionVersion| {
         let namespace = &function.namespace;
-        quotas.check_suspended(namespace.as_str()).is_ok()
-            && meta.resolve(namespace, &function.name, None).is_some()
+        quotas.check_suspended(namespace.as_str()).ok()?;
+        let (stable, canary) = meta.resolve_with_canary(namespace, &function.name, None);
+        let own_canary = canary.filter(|canary| canary.version == function.version);
+        Some(own_canary.or(stable)?.version)
     };
-    LongRequests::new(max_duration, is_served, registry)
+    // Sockets last for a long time, so half of the slots are kept for other invocations.
+    let sockets = SocketLimits {
+        node: limits.running.div_ceil(2),
+        namespace: limits.per_namespace.min(limits.running).div_ceil(2),
+    };
+    LongRequests::new(max_duration, sockets, current_version, registry)
 }
 
 impl Invoker {
@@ -36,8 +45,12 @@ impl Invoker {
         let has_streamed_body = || http.and_then(HttpExchange::body_progress).is_some();
         let is_long = options.long_requests || (options.stream_request && has_streamed_body());
         // An asynchronous invocation has the same trigger, but no client.
-        let has_client = || request.trigger == Trigger::Http && request.lineage.attempt == 0;
-        (is_long && has_client()).then_some(&self.long_requests)
+        let has_client = || {
+            request.trigger == Trigger::Http && request.lineage.attempt == 0
+                || request.is_service_call()
+        };
+        let is_upgrade = http.is_some_and(HttpExchange::is_upgrade);
+        (is_upgrade || is_long && has_client()).then_some(&self.long_requests)
     }
 
     /// The longest wall time of one attempt of the request.

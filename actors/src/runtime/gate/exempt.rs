@@ -50,12 +50,18 @@ const WITHOUT_EFFECT: &[&str] = &[
     "sched_yield",
     "web_call",
     "web_result",
+    "websocket_accept_start",
+    "websocket_pair",
+    "websocket_take",
     // Others see the same when the node fails.
     "fd_close",
     "proc_exit",
+    "websocket_release",
     // An object has no HTTP client.
     "finish_response",
+    "service_reply",
     "set_http_response",
+    "websocket_respond",
 ];
 
 /// Functions that start an operation or give it data, and take a ticket for that.
@@ -66,7 +72,9 @@ const WITH_TICKET: &[&str] = &[
     "durable_body_start",
     "durable_call_start",
     "durable_reply",
+    "durable_reply_socket",
     "durable_reply_start",
+    "durable_socket_send",
     "durable_sync_start",
     "fd_write",
     "fetch_start",
@@ -75,15 +83,18 @@ const WITH_TICKET: &[&str] = &[
     "http_writable_start",
     "object_start",
     "response_cache_start",
+    "service_call_start",
     "sock_shutdown",
     "tcp_send",
     "tcp_start",
+    "websocket_pair_send",
     "websocket_send",
     "websocket_start",
 ];
 
-/// An object's own storage and mailbox. `durable_request` is not among them: it schedules invocations.
+/// An object's own storage, mailbox and sockets. `durable_request` is not among them: it schedules invocations.
 const INSIDE_OBJECT: &[&str] = &[
+    "durable_commit_with",
     "durable_delete",
     "durable_delete_all",
     "durable_get",
@@ -96,6 +107,12 @@ const INSIDE_OBJECT: &[&str] = &[
     "durable_seal",
     "durable_self",
     "durable_set_alarm",
+    "durable_socket_accept",
+    "durable_socket_attach",
+    "durable_socket_configuration",
+    "durable_socket_configure",
+    "durable_socket_describe",
+    "durable_socket_list",
     "durable_transaction",
     "durable_write_page",
 ];

@@ -21,6 +21,9 @@ pub(crate) struct Description {
     pub(crate) reads_request: bool,
     /// Whether the script has a handler for WebSocket frames.
     pub(crate) serves_sockets: bool,
+    /// Whether the script's engine serves RPC and named entrypoints.
+    #[serde(default)]
+    pub(crate) serves_entrypoints: bool,
     /// Whether the script is known to lack a message handler. Engines before release 0.2.13 do not report this.
     #[serde(default)]
     pub(crate) lacks_message_handler: bool,

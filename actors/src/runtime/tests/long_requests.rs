@@ -7,7 +7,9 @@ use orama_proto::manifest::Manifest;
 use rustix::time::{ClockId, clock_gettime};
 
 use super::*;
-use crate::runtime::{GuestError, HttpExchange, LongRequestLimit, LongRequests};
+use crate::runtime::{
+    GuestError, HttpExchange, LongRequestLimit, LongRequests, SocketLimits, socket_pair,
+};
 
 const TIMEOUT: Duration = Duration::from_secs(1);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -15,7 +17,16 @@ const HOUR: Duration = Duration::from_secs(3600);
 fn long_call(node: &Node, max_duration: Duration, is_served: bool) -> Call {
     let manifest = Manifest::parse("name: f\ntimeout: 1\nlong_requests: true").unwrap();
     let registry = prometheus::Registry::new();
-    let rules = LongRequests::new(max_duration, move |_| is_served, &registry);
+    let limits = SocketLimits {
+        node: 8,
+        namespace: 8,
+    };
+    let rules = LongRequests::new(
+        max_duration,
+        limits,
+        move |_| is_served.then_some(1),
+        &registry,
+    );
     Call {
         function: Arc::new(version(manifest.spec)),
         long_requests: Some(rules.unwrap()),
@@ -72,6 +83,26 @@ async fn guests_that_share_a_thread_each_get_their_timeout_in_cpu_time() {
     }
     let used = thread_cpu_time() - before;
     assert!((2 * TIMEOUT..3 * TIMEOUT).contains(&used), "{used:?}");
+}
+
+#[tokio::test]
+async fn an_upgrade_passes_its_timeout_only_while_its_guest_serves_a_socket() {
+    let node = Node::new();
+    let sleeping = node.prepare(&sleeper(1_500)).await;
+    let run = async |accepts: bool| {
+        let http = HttpExchange::upgrade(None);
+        let (client, server) = socket_pair();
+        let _accepted = accepts.then(|| http.accept_socket(&server.sender));
+        http.switch_protocols(Vec::new(), client);
+        let call = Call {
+            http_request: Some(http),
+            ..long_call(&node, HOUR, true)
+        };
+        node.runtime.run(&sleeping, call).await.result
+    };
+    let (accepted, passed_on) = tokio::join!(run(true), run(false));
+    assert_eq!(accepted, Ok(Bytes::new()));
+    assert_eq!(passed_on, Err(GuestError::Timeout { after: TIMEOUT }));
 }
 
 #[tokio::test]

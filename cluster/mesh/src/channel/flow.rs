@@ -12,6 +12,8 @@ use super::wire::Chunk;
 
 /// Credit is returned in amounts of at least this size, so that a short exchange needs none.
 const CREDIT_MIN_BYTES: usize = WINDOW_BYTES / 2;
+/// An empty queue keeps no more capacity, so that an idle stream stays small.
+const IDLE_CAPACITY: usize = 4;
 
 /// The peer broke the protocol, or the session takes no more batches.
 #[derive(Debug, PartialEq, Eq)]
@@ -70,6 +72,7 @@ impl Outbox {
         self.queued -= bytes.len();
         if remaining == 0 {
             self.messages.pop_front();
+            shrink_if_empty(&mut self.messages);
             self.queued -= CHUNK_OVERHEAD;
         }
         Some(Chunk { remaining, bytes })
@@ -88,6 +91,9 @@ pub(super) struct Inbox {
     /// The room that the sender has not been told of.
     freed: usize,
     large_window: Option<OwnedSemaphorePermit>,
+    is_long_lived: bool,
+    /// The credit that was added for the current message only. The message's last bytes repay it.
+    loan: usize,
 }
 
 impl Inbox {
@@ -99,7 +105,13 @@ impl Inbox {
             granted: WINDOW_BYTES,
             freed: 0,
             large_window: None,
+            is_long_lived: false,
+            loan: 0,
         }
+    }
+
+    pub(super) fn mark_long_lived(&mut self) {
+        self.is_long_lived = true;
     }
 
     pub(super) fn push(&mut self, chunk: Chunk) -> Result<(), Invalid> {
@@ -121,14 +133,14 @@ impl Inbox {
 
     /// Reads what has arrived of the next message, and returns the message if it is complete.
     pub(super) fn read(&mut self, limits: &Limits) -> Option<Bytes> {
-        if self.next_size()? > CREDIT_MIN_BYTES && self.large_window.is_none() {
-            self.large_window = limits.large_window();
-            if self.large_window.is_some() {
-                self.freed += LARGE_WINDOW_BYTES - WINDOW_BYTES;
-            }
+        let size = self.next_size()?;
+        if self.large_window.is_none() {
+            self.widen_for(size, limits);
         }
         while let Some(chunk) = self.chunks.pop_front() {
-            self.freed += cost(&chunk);
+            shrink_if_empty(&mut self.chunks);
+            let repaid = self.repay(chunk.remaining);
+            self.freed += cost(&chunk) - repaid;
             if self.partial.is_empty() {
                 self.partial = chunk.bytes;
                 self.partial.reserve_exact(chunk.remaining);
@@ -140,6 +152,39 @@ impl Inbox {
             }
         }
         None
+    }
+
+    /// Takes a large window, if the current message needs one and one is free.
+    fn widen_for(&mut self, size: usize, limits: &Limits) {
+        let unread = size - self.partial.len();
+        let is_large = if self.is_long_lived {
+            unread > WINDOW_BYTES
+        } else {
+            size > CREDIT_MIN_BYTES
+        };
+        if !is_large {
+            return;
+        }
+        let Some(window) = limits.large_window() else {
+            return;
+        };
+        self.large_window = Some(window);
+        let mut credit = LARGE_WINDOW_BYTES - WINDOW_BYTES;
+        if self.is_long_lived {
+            credit = credit.min(unread);
+            self.loan = credit;
+        }
+        self.freed += credit;
+    }
+
+    /// Reduces the loan to the `remaining` bytes of its message. Returns the difference, which the chunk just read covers.
+    fn repay(&mut self, remaining: usize) -> usize {
+        let repaid = self.loan.saturating_sub(remaining);
+        self.loan -= repaid;
+        if repaid > 0 && self.loan == 0 {
+            self.large_window = None;
+        }
+        repaid
     }
 
     /// Frees what nobody will read. Otherwise two dropped ends could wait for each other's credit for ever.
@@ -160,6 +205,12 @@ impl Inbox {
         }
         self.granted += self.freed;
         Some(std::mem::take(&mut self.freed))
+    }
+}
+
+fn shrink_if_empty<T>(queue: &mut VecDeque<T>) {
+    if queue.is_empty() {
+        queue.shrink_to(IDLE_CAPACITY);
     }
 }
 

@@ -20,7 +20,8 @@ pub(super) const CHUNK_MAX_BYTES: usize = 32 * KIB;
 /// A batch is full from this size.
 pub(super) const BATCH_BYTES: usize = MIB;
 
-const STREAMS_MAX: usize = 16_384;
+/// The streams of a node, opened and accepted.
+pub const STREAMS_MAX: usize = 65_536;
 const LARGE_WINDOWS_MAX: usize = 256;
 
 /// The streams and large windows of a node.

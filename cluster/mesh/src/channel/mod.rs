@@ -11,6 +11,7 @@ pub(crate) mod wire;
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::NodeId;
@@ -23,8 +24,10 @@ use limits::Limits;
 use session::{Metrics, Session};
 use wire::{CHANNEL, Request, Response};
 
-pub use limits::MESSAGE_MAX_BYTES;
+pub use limits::{MESSAGE_MAX_BYTES, STREAMS_MAX};
 pub use stream::{Stream, StreamError, StreamReceiver, StreamSender};
+
+const FLUSH_CHECK_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Opens streams to other nodes, and accepts theirs. A mesh has one. Dropping it breaks its streams.
 pub struct Channel(Arc<Endpoint>);
@@ -81,9 +84,24 @@ impl Channel {
         let id = session.change(|table| table.open(messages))?;
         Ok(Stream::new(session, id))
     }
+
+    /// Waits until the peers have all messages and closes of the established sessions, or those have broken. A stream
+    /// that is not read delays this for ever.
+    pub async fn flush(&self) {
+        while !self.0.is_flushed() {
+            tokio::time::sleep(FLUSH_CHECK_INTERVAL).await;
+        }
+    }
 }
 
 impl Endpoint {
+    fn is_flushed(&self) -> bool {
+        let sessions = Vec::from_iter(self.sessions.lock().values().cloned());
+        sessions
+            .iter()
+            .all(|session| session.change(|table| table.is_flushed()))
+    }
+
     fn handle(self: &Arc<Self>, call: Incoming<Request>) -> Result<Response, Declined> {
         let batch = match call.body {
             Request::Connect => {

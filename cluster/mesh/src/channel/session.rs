@@ -190,6 +190,7 @@ impl Task {
             if let Err(reason) = self.deliver(&Request::Batch(batch)).await {
                 return reason;
             }
+            self.session.table.lock().mark_accepted();
             sequence += 1;
         }
     }

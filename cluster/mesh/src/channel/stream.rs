@@ -81,11 +81,23 @@ impl StreamSender {
     /// Makes a drop of this end discard its queued messages, so that the other end sees it even if it does not read.
     pub fn cancel_on_drop(&self) {
         let End { session, id } = &*self.0;
-        session.change(|table| table.cancel_on_drop(*id));
+        session.change(|table| table.set_cancel_on_drop(*id, true));
+    }
+
+    /// Reverts [`Self::cancel_on_drop`].
+    pub fn send_on_drop(&self) {
+        let End { session, id } = &*self.0;
+        session.change(|table| table.set_cancel_on_drop(*id, false));
     }
 }
 
 impl StreamReceiver {
+    /// Makes this end keep one of the node's few large windows only while it reads a large message.
+    pub fn mark_long_lived(&self) {
+        let End { session, id } = &*self.0;
+        session.change(|table| table.mark_long_lived(*id));
+    }
+
     /// Waits for the next message to begin, and returns its size, so that memory can be reserved before it is read.
     pub async fn next_size(&mut self) -> Result<usize, StreamError> {
         let End { session, id } = &*self.0;

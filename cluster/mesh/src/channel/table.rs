@@ -93,6 +93,8 @@ pub(super) struct Table {
     completed: Vec<u64>,
     next_stream: u64,
     next_received: u64,
+    /// Whether a batch with items has yet to be accepted.
+    is_sending: bool,
     is_ending: bool,
     limits: Arc<Limits>,
 }
@@ -106,6 +108,7 @@ impl Table {
             completed: Vec::new(),
             next_stream: 0,
             next_received: 0,
+            is_sending: false,
             is_ending: false,
             limits,
         }
@@ -121,6 +124,13 @@ impl Table {
 
     pub(super) fn has_items(&self) -> bool {
         !self.scheduled.is_empty() || !self.rejected.is_empty()
+    }
+
+    /// Whether the peer has everything that was sent.
+    pub(super) fn is_flushed(&self) -> bool {
+        !self.is_sending
+            && !self.has_items()
+            && self.streams.values().all(|entry| entry.outbox.is_empty())
     }
 
     fn schedule(&mut self, id: u64) {
@@ -204,9 +214,15 @@ impl Table {
         }
     }
 
-    pub(super) fn cancel_on_drop(&mut self, id: u64) {
+    pub(super) fn set_cancel_on_drop(&mut self, id: u64, cancels: bool) {
         if let Some(entry) = self.streams.get_mut(&id) {
-            entry.cancels_on_drop = true;
+            entry.cancels_on_drop = cancels;
+        }
+    }
+
+    pub(super) fn mark_long_lived(&mut self, id: u64) {
+        if let Some(entry) = self.streams.get_mut(&id) {
+            entry.inbox.mark_long_lived();
         }
     }
 
@@ -238,7 +254,12 @@ impl Table {
             size += self.take_turn(id, &mut items);
             self.schedule(id);
         }
+        self.is_sending = !items.is_empty();
         items
+    }
+
+    pub(super) fn mark_accepted(&mut self) {
+        self.is_sending = false;
     }
 
     /// Adds about one chunk's worth of a stream's items, and returns their size.

@@ -22,6 +22,7 @@ impl Side {
         self.0.mark_maybe_delivered();
         let opened = to.0.receive(self.1, items.clone()).unwrap();
         assert_eq!(to.0.receive(self.1, items), Ok(Vec::new()));
+        self.0.mark_accepted();
         self.1 += 1;
         opened
     }
@@ -48,6 +49,7 @@ proptest! {
         sizes in prop::collection::vec(prop::collection::vec(prop_oneof![0usize..3, 0usize..70_000], 0..6), 1..4),
         steps in prop::collection::vec(0usize..6, 0..60),
         large_windows in 0usize..3,
+        long_lived in 0u64..4,
     ) {
         let mut a = Side::new(4, 0);
         let mut b = Side::new(4, large_windows);
@@ -57,6 +59,7 @@ proptest! {
             a.0.close(id);
         }
         a.flush(&mut b);
+        b.0.mark_long_lived(long_lived);
         let mut received = vec![Vec::new(); sent.len()];
         for step in steps.into_iter().chain((0..6).cycle().take(1_200)) {
             match step {
@@ -90,6 +93,50 @@ fn stream_that_is_not_read_blocks_only_its_own_sender() {
     let other = a.0.open(vec![message(5)]).unwrap();
     a.flush(&mut b);
     assert_eq!(b.read(other), Poll::Ready(Ok(message(5))));
+}
+
+#[test]
+fn long_lived_stream_returns_its_large_window_after_each_message() {
+    let mut a = Side::new(1, 0);
+    let mut b = Side::new(1, 1);
+    let id = a.0.open(Vec::new()).unwrap();
+    a.flush(&mut b);
+    b.0.mark_long_lived(id);
+    for (size, expected_round_trips) in [(20_000, 2), (200_000, 2), (400_000, 3)] {
+        assert!(a.send(id, message(size)).is_ready());
+        let mut round_trips = 0;
+        let mut read = Poll::Pending;
+        while read.is_pending() && round_trips < 100 {
+            round_trips += 1;
+            a.flush(&mut b);
+            read = b.read(id);
+            b.flush(&mut a);
+        }
+        assert!(read == Poll::Ready(Ok(message(size))));
+        assert_eq!(round_trips, expected_round_trips);
+        assert!(b.0.limits.large_window().is_some());
+    }
+    let mut accepted = 0;
+    while a.send(id, message(1000)).is_ready() {
+        accepted += 1000;
+        a.flush(&mut b);
+    }
+    assert!(accepted <= 2 * WINDOW_BYTES, "{accepted}");
+}
+
+#[test]
+fn table_is_flushed_once_the_peer_has_accepted_every_message() {
+    let mut a = Side::new(1, 0);
+    let mut b = Side::new(1, 0);
+    let id = a.0.open(vec![message(WINDOW_BYTES)]).unwrap();
+    a.flush(&mut b);
+    assert!(!a.0.is_flushed(), "the rest waits for credit");
+    assert!(b.read(id).is_pending());
+    b.flush(&mut a);
+    a.0.take_batch();
+    assert!(!a.0.is_flushed(), "the batch is in flight");
+    a.0.mark_accepted();
+    assert!(a.0.is_flushed());
 }
 
 #[test]
@@ -132,7 +179,7 @@ fn cancellation_passes_messages_that_are_not_read() {
     let mut b = Side::new(1, 0);
     let cx = Context::from_waker(Waker::noop());
     let id = a.0.open(vec![message(100_000)]).unwrap();
-    a.0.cancel_on_drop(id);
+    a.0.set_cancel_on_drop(id, true);
     a.flush(&mut b);
     assert!(b.0.poll_closed(id, &cx).is_pending());
     a.0.close(id);

@@ -146,6 +146,24 @@ async fn restarted_peer_gets_nothing_of_the_old_session() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn last_message_of_a_node_that_stops_arrives_after_a_flush() {
+    let (a, b) = pair().await;
+    let near = Endpoint::start(&a, b.id);
+    let mut far = Endpoint::start(&b, a.id);
+    let mut stream = near.open(&a, &b, "first").await;
+    let mut far_stream = far.accept().await;
+    stream.sender.cancel_on_drop();
+    stream.sender.send_on_drop();
+    stream.sender.send("last".into()).await.unwrap();
+    drop(stream);
+    timeout(TEST_TIMEOUT, near.channel.flush()).await.unwrap();
+    a.mesh.shutdown().await;
+    assert_eq!(receive(&mut far_stream).await.unwrap(), "first");
+    assert_eq!(receive(&mut far_stream).await.unwrap(), "last");
+    assert_eq!(receive(&mut far_stream).await, Err(StreamError::Closed));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn only_members_may_open_streams() {
     let (a, b) = pair().await;
     let near = Endpoint::start(&a, b.id);
@@ -156,7 +174,7 @@ async fn only_members_may_open_streams() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn streams_go_through_a_third_node() {
+async fn streams_continue_through_a_third_node_when_their_link_is_cut() {
     let (a, b, proxy) = proxied_pair().await;
     let relay = start().await;
     // Bypass the proxy, whose address `b` advertises.
@@ -166,13 +184,24 @@ async fn streams_go_through_a_third_node() {
         node.keep(other);
     }
     relay.mesh.keep_connected(b.id, &[]);
+    // `b` needs a route to `a` too, but no address with which it could dial past the proxy.
+    b.mesh.keep_connected(a.id, &[]);
+    b.mesh.shared.rediallers.lock()[&a.id].learn(&[]);
+    let near = Endpoint::start(&a, b.id);
+    let mut far = Endpoint::start(&b, a.id);
+    let mut idle = near.open(&a, &b, "before").await;
+    let mut far_idle = far.accept().await;
+    assert_eq!(receive(&mut far_idle).await.unwrap(), "before");
+
     proxy.drop_traffic(true, true);
     let is_relayed =
         |mesh: &Mesh| mesh.peers().iter().all(|peer| peer.id != b.id) && mesh.is_healthy(b.id);
     a.until("relayed", is_relayed).await;
 
-    let near = Endpoint::start(&a, b.id);
-    let mut far = Endpoint::start(&b, a.id);
+    idle.sender.send("after".into()).await.unwrap();
+    assert_eq!(receive(&mut far_idle).await.unwrap(), "after");
+    far_idle.sender.send("back".into()).await.unwrap();
+    assert_eq!(receive(&mut idle).await.unwrap(), "back");
     let _stream = near.open(&a, &b, "x").await;
     assert_eq!(receive(&mut far.accept().await).await.unwrap(), "x");
 }

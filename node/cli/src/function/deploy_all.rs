@@ -107,7 +107,10 @@ pub(super) async fn publish(
         Some((source, options)) => {
             // Only the node knows whether the deploy conflicts with a canary, or a Worker with another site, and
             // whether it would delete Durable Objects.
-            if involves_canary || projects.iter().any(|it| it.manifest.spec.options.wrangler) {
+            let needs_check = |it: &Project| {
+                it.manifest.spec.options.wrangler || !it.manifest.class_migrations.is_empty()
+            };
+            if involves_canary || projects.iter().any(needs_check) {
                 request.dry_run = true;
                 send_confirmed(app, &client, &mut request, involves_canary, interrupt).await?;
                 request.dry_run = false;

@@ -122,9 +122,11 @@ const GO: Template = Template {
         "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
         "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go"
-        "internal/input/stream_wasip1.go" "invoke.go" "json.go" "memory.go" "memory_go.go" "memory_tinygo.go"
-        "messages.go" "payload.go" "people.go" "prepare.go" "push.go" "request.go" "rows.go" "sockets.go"
-        "sockets_wasm.go" "storage.go" "storage_wasm.go" "values.go" "web/web.go" "workflow.go"),
+        "internal/input/stream_wasip1.go" "internal/turn/turn.go" "invoke.go" "json.go" "memory.go" "memory_go.go"
+        "memory_tinygo.go" "messages.go" "objects_class.go" "objects_http.go" "objects_loop.go" "objects_messages.go"
+        "objects_sockets.go" "objects_storage.go" "objects_stub.go" "payload.go" "people.go" "prepare.go" "push.go"
+        "request.go" "rows.go" "sockets.go" "sockets_wasm.go" "storage.go" "storage_wasm.go" "values.go" "web/web.go"
+        "workflow.go"),
     descriptions: &[
         ("function.go", "the handler"),
         (YAML.0, "its settings"),
@@ -143,8 +145,10 @@ const RUST: Template = Template {
     sdk: sdk_files!("rust/orama-fn":
         "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/descriptor.rs"
         "src/durable.rs" "src/error.rs" "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/lib.rs"
-        "src/messages.rs" "src/node.rs" "src/request.rs" "src/sockets.rs" "src/storage.rs" "src/streaming.rs"
-        "src/typed.rs" "src/workflow.rs"),
+        "src/messages.rs" "src/node.rs" "src/objects/class.rs" "src/objects/event_loop.rs" "src/objects/http.rs"
+        "src/objects/messages.rs" "src/objects/mod.rs" "src/objects/sockets.rs" "src/objects/storage.rs"
+        "src/objects/stub.rs" "src/objects/tests.rs" "src/objects/values.rs" "src/request.rs" "src/sockets.rs"
+        "src/storage.rs" "src/streaming.rs" "src/typed.rs" "src/workflow.rs"),
     descriptions: &[
         ("src/main.rs", "the handler"),
         (YAML.0, "its settings"),

@@ -20,7 +20,7 @@ function classes(view) {
       return classes;
     },
     search: (row) => `${row.class} ${row.function} ${row.former_names.join(" ")}`,
-    empty: empty("No classes yet", "Deploy a Wrangler project that has durable_objects."),
+    empty: empty("No classes yet", "Deploy a function that has durable_objects."),
     columns: [
       {
         title: "Class",

@@ -26,7 +26,7 @@ use serde::de::IgnoredAny;
 use super::outcome::Tracker;
 use super::{Api, HttpResult, canary, static_assets};
 use crate::gateway::batching::yield_to_ready_tasks;
-use crate::gateway::credential::forbidden;
+use crate::gateway::credential::{forbidden, strip_from_query};
 use crate::gateway::headers::{
     IDEMPOTENCY_KEY, ORAMA_AT, ORAMA_DELAY, ORAMA_INVOCATION_ID, ORAMA_KEY, X_DURATION_MS,
     X_ORAMA_NODE,
@@ -50,8 +50,8 @@ fn is_repeatable(headers: &HeaderMap) -> bool {
 
 /// The options of an asynchronous invocation; `None` for a synchronous one.
 fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
-    // Site requests are never asynchronous, because their query and headers belong to the function.
-    if call.route.kind == RouteKind::Site {
+    // Site requests and upgrades are never asynchronous, because their query and headers belong to the function.
+    if call.route.kind == RouteKind::Site || call.upgrade.is_some() {
         return Ok(None);
     }
     let headers = call.request.headers();
@@ -166,6 +166,10 @@ impl Api {
         resolved: Option<&FunctionVersion>,
         tracker: &mut Option<Box<Tracker>>,
     ) -> HttpResult {
+        if let Some(upgrade) = call.upgrade.take() {
+            let run = self.run_upgrade(call, *upgrade, namespace, function, resolved, tracker);
+            return Box::pin(run).await;
+        }
         let mut admitted = None;
         // A canary is admitted by the rules of the stable version.
         let canary = resolved.filter(|resolved| resolved.is_canary());
@@ -229,7 +233,7 @@ impl Api {
         let request = if is_streaming
             || resolved.is_none_or(|resolved| self.platform.invoker().reads_request(resolved))
         {
-            self.request_head(call, resolved)
+            self.request_head(call, resolved, false)
         } else {
             None
         };
@@ -341,14 +345,22 @@ impl Api {
         charged.map(|()| function)
     }
 
-    fn request_head(&self, call: &Call, function: Option<&FunctionVersion>) -> Option<Arc<str>> {
+    /// The head for the function, without the platform's credentials. Only an upgrade has them in its query.
+    pub(super) fn request_head(
+        &self,
+        call: &Call,
+        function: Option<&FunctionVersion>,
+        is_upgrade: bool,
+    ) -> Option<Arc<str>> {
         let own_auth = function
             .is_some_and(|function| function.spec.options.own_auth && function.spec.is_public);
         let is_shown = |value: &str| own_auth && !self.platform.auth().is_in_header(value);
         let sets_ip = function.is_some_and(|function| function.spec.options.client_ip_header);
         let request = &call.request;
         let kind = call.route.kind;
-        request_head::to_json(request, kind, call.client, sets_ip, &is_shown)
+        let stripped = is_upgrade.then(|| strip_from_query(request.query_string(), is_shown));
+        let query = stripped.as_deref().unwrap_or(request.query_string());
+        request_head::to_json(request, kind, query, call.client, sets_ip, &is_shown)
     }
 
     fn resolve_target(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {

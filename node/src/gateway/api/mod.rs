@@ -37,6 +37,7 @@ mod storage;
 mod streams;
 mod subscribe;
 mod table;
+mod upgrade;
 mod usage;
 mod workflows;
 

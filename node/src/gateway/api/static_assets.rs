@@ -42,8 +42,11 @@ pub(super) struct Site {
     function: Arc<FunctionVersion>,
 }
 
-/// Whether the static assets of a version get a request before its function does.
+/// Whether the static assets of a version get a request before its function does. An upgrade is always for the function.
 pub(super) fn come_first(call: &Call, function: Option<&FunctionVersion>) -> bool {
+    if call.upgrade.is_some() {
+        return false;
+    }
     let is_get_or_head = matches!(*call.request.method(), Method::GET | Method::HEAD);
     let Some(options) = function.map(|function| &function.spec.options) else {
         return is_get_or_head;

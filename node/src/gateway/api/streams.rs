@@ -8,6 +8,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use actix_web::body::{BodyStream, BoxBody, SizedStream};
+use actix_web::http::StatusCode;
 use actix_web::http::header::HeaderName;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
@@ -164,7 +165,7 @@ fn stream_error() -> ApiError {
 impl Api {
     /// Invokes a function with `stream: true` or `compatibility: workers`. If it ends before it starts a response, its
     /// result or error is returned as for a non-streaming function. With `keeps_length`, a stream keeps its
-    /// `Content-Length`.
+    /// `Content-Length`. An upgrade brings its own exchange in `invoke`.
     pub(super) async fn invoke_streaming(
         &self,
         mut invoke: Invoke,
@@ -179,8 +180,8 @@ impl Api {
             Held::Upload(upload) => (None, Some(upload)),
         };
         let body = upload.as_ref().map(|upload| Arc::clone(&upload.body));
-        let http = HttpExchange::with(request, body, true);
-        invoke.http_request = Some(Arc::clone(&http));
+        let exchange = || HttpExchange::with(request, body, true);
+        let http = Arc::clone(invoke.http_request.get_or_insert_with(exchange));
         let platform = self.platform.clone();
         let request_id = invoke.request_id.clone();
         let is_tenant = *invoke.principal != Principal::Admin;
@@ -236,7 +237,7 @@ impl Api {
                 let mut response = custom_response(head, Bytes::new(), is_head);
                 set(&mut response, X_ACCEL_BUFFERING, "no");
                 set_node_header(&mut response, &node);
-                if is_head {
+                if is_head || response.status() == StatusCode::SWITCHING_PROTOCOLS {
                     return Ok(response);
                 }
                 Ok(response.set_body(match length {

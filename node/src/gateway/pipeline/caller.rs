@@ -1,5 +1,6 @@
 //! Finds out who sent a request, and checks the caller against the route's policy.
 
+use std::borrow::Cow;
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
@@ -17,6 +18,8 @@ pub(super) struct Admitted {
     pub(super) principal: Arc<Principal>,
     pub(super) operator: Option<String>,
     pub(super) host_namespace: Option<Namespace>,
+    /// The credential that has identified the caller of an upgrade.
+    pub(super) upgrade_credential: Option<String>,
 }
 
 impl<B: Backend> Pipeline<B> {
@@ -25,6 +28,7 @@ impl<B: Backend> Pipeline<B> {
         &self,
         request: &HttpRequest,
         route: &Route,
+        is_upgrade: bool,
     ) -> Result<Admitted, ApiError> {
         let policy = route.policy;
         if policy == Policy::Public {
@@ -32,32 +36,42 @@ impl<B: Backend> Pipeline<B> {
                 principal: self.anonymous.clone(),
                 operator: None,
                 host_namespace: self.host_namespace(request).unwrap_or_default(),
+                upgrade_credential: None,
             });
         }
-        let in_query = if route.kind.is_socket() {
-            credential::in_query(request.query_string())?
+        let mut upgrade_credential = None;
+        let caller = if is_upgrade {
+            let identified = Box::pin(self.identify_upgrade(request, route)).await?;
+            let (principal, credential) = identified.unzip();
+            upgrade_credential = credential;
+            principal
         } else {
-            None
-        };
-        let credentials = match in_query.as_deref() {
-            Some(text) => Ok(Credentials::only(text)),
-            None => Credentials::find(request.headers()),
-        };
-        let authenticate = |text: &str| self.backend.authenticate(text);
-        let caller = match credentials
-            .clone()
-            .and_then(|given| credential::identify(given, authenticate))
-        {
-            Err(error) if error.code == ErrorCode::Unauthorized => {
-                Box::pin(self.identify_again(request, route, credentials)).await?
+            let in_query = if route.kind.is_socket() {
+                credential::in_query(request.query_string())?
+            } else {
+                None
+            };
+            let credentials = match in_query.as_deref() {
+                Some(text) => Ok(Credentials::only(text)),
+                None => Credentials::find(request.headers()),
+            };
+            let authenticate = |text: &str| self.backend.authenticate(text);
+            match credentials
+                .clone()
+                .and_then(|given| credential::identify(given, authenticate))
+            {
+                Err(error) if error.code == ErrorCode::Unauthorized => {
+                    Box::pin(self.identify_again(request, route, credentials)).await?
+                }
+                result => result?,
             }
-            result => result?,
         };
         if let Some(Principal::Operator { name, scopes }) = caller {
             return Ok(Admitted {
                 principal: Arc::new(policy.admit_operator(&scopes)?),
                 operator: Some(name),
                 host_namespace: self.host_namespace(request)?,
+                upgrade_credential,
             });
         }
         let principal = caller.map_or_else(|| self.anonymous.clone(), Arc::new);
@@ -74,7 +88,45 @@ impl<B: Backend> Pipeline<B> {
             principal,
             operator: None,
             host_namespace,
+            upgrade_credential,
         })
+    }
+
+    /// The caller of an upgrade, and the credential that proves it. Browsers can only put that into the query.
+    async fn identify_upgrade(
+        &self,
+        request: &HttpRequest,
+        route: &Route,
+    ) -> Result<Option<(Principal, String)>, ApiError> {
+        let namespace = self.named_namespace(request, route);
+        let namespace = namespace.as_ref();
+        let query = request.query_string();
+        let function = self.public_function(request);
+        if !function.is_some_and(|function| function.spec.options.own_auth) {
+            let in_query = credential::in_query(query)?;
+            let credentials = match in_query.as_deref() {
+                Some(text) => Credentials::only(text),
+                None => Credentials::find(request.headers())?,
+            };
+            let principal = self.identify_confirmed(credentials, namespace).await?;
+            return Ok(principal.zip(credentials.first.map(str::to_owned)));
+        }
+        // Any of these may be the application's own credential, so invalid ones are skipped.
+        let in_headers = Credentials::each(request.headers()).map(Cow::Borrowed);
+        for text in credential::each_in_query(query).chain(in_headers) {
+            let principal = match self.backend.authenticate(&text) {
+                Err(error) if error.code == ErrorCode::Unauthorized => self
+                    .backend
+                    .authenticate_confirmed(&text, namespace)
+                    .await
+                    .ok(),
+                result => Some(result?),
+            };
+            if let Some(principal) = principal {
+                return Ok(Some((principal, text.into_owned())));
+            }
+        }
+        Ok(None)
     }
 
     /// The slow path of authentication, for credentials that the check against local metadata rejected.

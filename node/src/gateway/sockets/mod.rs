@@ -2,6 +2,8 @@
 //! messages. The stream is polled only when earlier frames have been sent, so a slow client causes backpressure.
 
 mod messages;
+mod pump;
+mod restart_pacer;
 mod socket_credential;
 mod socket_limit;
 #[cfg(test)]
@@ -25,10 +27,12 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 use super::connection::ActiveRequest;
 use messages::Messages;
+use pump::Pumps;
 use socket_credential::expired;
 use socket_limit::{LimitNames, SocketLimit};
 
 pub(crate) use messages::Received;
+pub(crate) use pump::SocketRules;
 pub(crate) use socket_credential::SocketCredential;
 pub(crate) use socket_limit::SocketPermit;
 
@@ -71,6 +75,7 @@ pub struct Sockets {
     drain_timeout: Duration,
     slots: SocketLimit,
     instances: SocketLimit,
+    pumps: Pumps,
 }
 
 /// An open socket.
@@ -155,6 +160,7 @@ impl Sockets {
             drain_timeout,
             slots: SocketLimit::register(&SOCKETS, sockets, registry)?,
             instances: SocketLimit::register(&INSTANCES, instances, registry)?,
+            pumps: Pumps::register(registry)?,
         })
     }
 
@@ -260,10 +266,7 @@ impl Socket {
             // `on_messages` has been dropped, so the handler knows that no more messages will come.
             None => match timeout(flush_timeout, writing).await {
                 Ok(reason) => reason,
-                Err(_) => Some(close_reason(
-                    CloseCode::Restart,
-                    "the node is shutting down",
-                )),
+                Err(_) => Some(shutting_down()),
             },
         };
         EndedSocket {
@@ -305,6 +308,10 @@ pub(crate) async fn reject_expired(
 pub(crate) fn close_reason(code: CloseCode, text: &str) -> CloseReason {
     let description = (!text.is_empty()).then(|| text.to_owned());
     CloseReason { code, description }
+}
+
+fn shutting_down() -> CloseReason {
+    close_reason(CloseCode::Restart, "the node is shutting down")
 }
 
 /// Sends frames until the stream ends. Returns the close reason.

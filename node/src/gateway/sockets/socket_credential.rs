@@ -49,6 +49,8 @@ pub(crate) struct SocketCredential {
     /// Whether the caller is a named operator, whose token can be revoked.
     is_named_operator: bool,
     operator_expires_at: Option<Timestamp>,
+    /// How long the client may take to renew a token that has expired.
+    renewal_timeout: Duration,
     current: RwLock<Current>,
     renewed: Notify,
 }
@@ -81,10 +83,10 @@ impl Current {
     }
 
     /// Waits until the API key expires, or until the token has expired and was not renewed in time.
-    async fn expires(&self) {
+    async fn expires(&self, renewal_timeout: Duration) {
         let key_expiry = self.principal.key_limits().and_then(KeyLimits::expires_at);
         let token_expiry = self.expires_at.map(|at| {
-            let seconds = at.saturating_add(RENEWAL_TIMEOUT.as_secs());
+            let seconds = at.saturating_add(renewal_timeout.as_secs());
             Timestamp(seconds.saturating_mul(1_000_000))
         });
         sleep_until(key_expiry.into_iter().chain(token_expiry).min()).await;
@@ -122,6 +124,27 @@ impl SocketCredential {
                 found.first.map(str::to_owned)
             }
         };
+        Self::with(platform, namespace, call, credential, RENEWAL_TIMEOUT)
+    }
+
+    /// For a socket whose frames all belong to an application, so that it closes as soon as its token expires.
+    /// `credential` is the one that has identified the caller.
+    pub(crate) fn without_renewal(
+        platform: &Platform,
+        namespace: &Namespace,
+        call: &Call,
+        credential: Option<String>,
+    ) -> Arc<Self> {
+        Self::with(platform, namespace, call, credential, Duration::ZERO)
+    }
+
+    fn with(
+        platform: &Platform,
+        namespace: &Namespace,
+        call: &Call,
+        credential: Option<String>,
+        renewal_timeout: Duration,
+    ) -> Arc<Self> {
         let principal = Arc::clone(&call.principal);
         let operator_name = call.operator.as_deref();
         let operator = operator_name.and_then(|name| platform.meta().operator(name));
@@ -131,6 +154,7 @@ impl SocketCredential {
             namespace_created_at: namespace_created_at(platform, namespace),
             is_named_operator: operator_name.is_some(),
             operator_expires_at: operator.and_then(|operator| operator.expires_at),
+            renewal_timeout,
             current: RwLock::new(Current::new(platform, principal, credential)),
             renewed: Notify::new(),
         })
@@ -211,7 +235,7 @@ impl SocketCredential {
                 // Checks for a renewal first, so that a replaced token cannot close the socket.
                 biased;
                 () = self.renewed.notified() => {}
-                () = current.expires() => return expired(),
+                () = current.expires(self.renewal_timeout) => return expired(),
                 () = sleep_until(self.operator_expires_at) => return expired(),
                 reason = self.until_revoked(&current, &check_access) => return reason,
                 reason = self.until_provider_rejects(&current) => return reason,

@@ -4,8 +4,10 @@ mod forms;
 mod operators;
 mod policy;
 mod responses;
+mod upgrades;
 
 use std::rc::Rc;
+use std::sync::Arc;
 
 use actix_web::body::to_bytes;
 use actix_web::test::{TestRequest, call_service, init_service};
@@ -15,14 +17,17 @@ use orama_actors::budget::MemoryBudget;
 use orama_actors::invoke::BodyMemory;
 use orama_proto::credentials::OperatorScope;
 use orama_proto::error::ErrorEnvelope;
+use orama_proto::function::{FunctionStatus, FunctionVersion};
 use orama_proto::invocation::{KEY_CLAIM, Principal};
 use orama_proto::limits::MIB;
-use orama_proto::{ApiError, ErrorCode, Namespace};
+use orama_proto::manifest::Manifest;
+use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, Timestamp};
 use prometheus::Registry;
 
 use super::credential::unauthorized;
 use super::health::Health;
 use super::metrics::Metrics;
+use super::path::FunctionRef;
 use super::pipeline::{Backend, Call, Pipeline, PipelineOptions};
 use super::{deploy, respond};
 
@@ -102,7 +107,33 @@ impl Backend for Fake {
         }
     }
 
+    fn public_function(
+        &self,
+        namespace: &Namespace,
+        function: Option<FunctionRef>,
+    ) -> Option<Arc<FunctionVersion>> {
+        let name = function.filter(|it| it.name.as_str() == "own")?.name;
+        let manifest = Manifest::parse("name: own\npublic: true\nown_auth: true").unwrap();
+        Some(Arc::new(FunctionVersion {
+            function_id: String::new(),
+            namespace: namespace.clone(),
+            name,
+            version: 1,
+            wasm_cid: ContentId::of(b""),
+            wasm_bytes: 0,
+            spec: manifest.spec,
+            status: FunctionStatus::Active,
+            created_at: Timestamp(0),
+            updated_at: Timestamp(0),
+            created_by: String::new(),
+            rolled_back_from: None,
+        }))
+    }
+
     async fn call(&self, mut call: Call) -> Result<HttpResponse, ApiError> {
+        if let Some(upgrade) = &call.upgrade {
+            return respond::ok(&upgrade.credential);
+        }
         match call.route.operation {
             "Deploy" => {
                 let namespace = call.namespace()?;

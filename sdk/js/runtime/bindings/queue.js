@@ -9,21 +9,30 @@ import { serialize } from "./queue-body.js";
 /** @param {{ queue: string, delay?: number, contentType?: string }} options */
 export default function producer({ queue, delay, contentType }) {
   /** @param {Iterable<Options & { body: unknown }>} batch @param {Options} [options] */
-  async function sendBatch(batch, options) {
+  function requestOf(batch, options) {
     const messages = [...batch].map((message) => {
       const seconds = Math.trunc(message.delaySeconds ?? options?.delaySeconds ?? delay ?? 0) || 0;
       if (seconds < 0) throw new Error("Queue send failed: delaySeconds cannot be negative");
       return [serialize(message.body, message.contentType ?? contentType ?? "json"), seconds];
     });
     if (messages.length === 0) throw new TypeError("sendBatch needs at least one message");
-    const request = JSON.stringify({ op: "send", queue, messages });
+    return JSON.stringify({ op: "send", queue, messages });
+  }
+  /** @param {Iterable<Options & { body: unknown }>} batch @param {Options} [options] */
+  async function sendBatch(batch, options) {
+    const request = requestOf(batch, options);
     const result = afterWrites().durable_request(request, "");
     const { error } = parsed("send", inObject ? await result : result);
     if (error) throw new Error(`Queue send failed: ${error}`);
   }
-  return {
+  const binding = {
     /** @param {unknown} body @param {Options} [options] */
     send: (body, options) => sendBatch([{ ...options, body }]),
     sendBatch,
   };
+  // For `commitWith`.
+  return Object.defineProperty(binding, Symbol.for("orama.sendRequest"), {
+    /** @param {unknown} body @param {Options} [options] */
+    value: (body, options) => requestOf([{ ...options, body }]),
+  });
 }

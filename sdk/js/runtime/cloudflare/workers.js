@@ -2,7 +2,7 @@
 import { absent } from "../platform.js";
 
 export { importedEnvironment as env } from "../environment.js";
-export { WorkerEntrypoint } from "../handlers.js";
+export { WorkerEntrypoint, ownExports as exports } from "../handlers.js";
 export { waitUntil } from "../loop.js";
 
 /** The base class of a Durable Object whose methods can be called by RPC. */
@@ -19,7 +19,7 @@ export const WorkflowEntrypoint = absent(
   "WorkflowEntrypoint of cloudflare:workers",
   "export a `workflow` handler, and start runs with workflows.start",
 );
-export const RpcStub = absent("RpcStub of cloudflare:workers", "call other functions with invoke");
+export const RpcStub = absent("RpcStub of cloudflare:workers", "call a WorkerEntrypoint through a service binding");
 
 /** An empty class rather than a throwing stub, because libraries extend it for objects that also work locally. */
 export class RpcTarget {}

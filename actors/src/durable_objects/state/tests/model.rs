@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use orama_proto::limits::DURABLE_ATTACHED_OPS_MAX;
+use orama_proto::sql::{OpKind, SqlOp};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::test_runner::TestRunner;
@@ -10,7 +12,7 @@ use proptest::test_runner::TestRunner;
 use super::super::list::{Listing, Run};
 use super::super::overlay::{Overlay, TransactionKind};
 use super::super::turns::{Round, Turns, Verdicts};
-use crate::durable_objects::store::{Alarm, Changes};
+use crate::durable_objects::store::{Alarm, AttachedSize, Attachment, Changes};
 
 const KEYS: [&[u8]; 7] = [b"", b"\0", b"a", b"a\0", b"ab", b"b", b"\xff"];
 const PAGES: u32 = 3;
@@ -20,6 +22,7 @@ enum Step {
     Key(usize, Option<u8>),
     Page(u32, Option<u8>),
     Alarm(Option<i64>),
+    Attach(u8),
     Clear,
     Begin(TransactionKind),
     Release,
@@ -63,6 +66,7 @@ fn step() -> impl Strategy<Value = Step> {
         10 => (0..KEYS.len(), value()).prop_map(|(key, value)| Step::Key(key, value)),
         2 => (0..PAGES, value()).prop_map(|(number, page)| Step::Page(number, page)),
         1 => proptest::option::of(0..9i64).prop_map(Step::Alarm),
+        3 => any::<u8>().prop_map(Step::Attach),
         4 => transaction,
         12 => proptest::sample::select(commit),
         1 => proptest::sample::select(loss),
@@ -75,11 +79,21 @@ fn key(index: usize) -> Bytes {
     Bytes::from_static(KEYS[index])
 }
 
+fn statement(number: u8) -> Attachment {
+    Attachment::Statement(SqlOp {
+        kind: OpKind::Exec,
+        sql: format!("SELECT {number}"),
+        args: Vec::new(),
+    })
+}
+
 #[derive(Debug, Clone, Default, PartialEq)]
 struct Storage {
     keys: BTreeMap<Bytes, Bytes>,
     pages: BTreeMap<u32, Bytes>,
     alarm: Option<Alarm>,
+    /// All that the namespace's database has got, in order.
+    attachments: Vec<Attachment>,
 }
 
 fn set<K: Ord>(map: &mut BTreeMap<K, Bytes>, key: K, value: Option<Bytes>) {
@@ -90,10 +104,17 @@ fn set<K: Ord>(map: &mut BTreeMap<K, Bytes>, key: K, value: Option<Bytes>) {
 }
 
 impl Storage {
+    fn clear(&mut self) {
+        self.keys.clear();
+        self.pages.clear();
+        self.alarm = None;
+    }
+
     fn apply(&mut self, changes: &Changes) {
         if changes.clear {
-            *self = Self::default();
+            self.clear();
         }
+        self.attachments.extend_from_slice(&changes.attachments);
         for (key, value) in &changes.keys {
             set(&mut self.keys, key.clone(), value.clone());
         }
@@ -173,7 +194,7 @@ impl World {
     }
 
     fn apply(&mut self) {
-        if let Some(writes) = self.round.as_ref().and_then(|round| round.writes.as_ref()) {
+        if let Some(writes) = self.round.as_mut().and_then(|round| round.writes.take()) {
             self.replica.apply(writes.changes());
         }
         assert_eq!(self.replica, self.proposed);
@@ -209,10 +230,15 @@ impl World {
                 });
                 self.turns.overlay.write_alarm(self.current.alarm);
             }
+            Step::Attach(number) => {
+                let attachment = statement(number);
+                self.turns.overlay.attach(vec![attachment.clone()]);
+                self.current.attachments.push(attachment);
+            }
             Step::Clear => {
                 self.turns.overlay.clear();
                 self.savepoints.clear();
-                self.current = Storage::default();
+                self.current.clear();
             }
             Step::Begin(kind) => {
                 self.turns.begin(kind);
@@ -230,6 +256,7 @@ impl World {
                 if let Some((_, saved)) = self.savepoints.pop() {
                     self.current.keys = saved.keys;
                     self.current.alarm = saved.alarm;
+                    self.current.attachments = saved.attachments;
                 }
             }
             Step::Seal => {
@@ -310,6 +337,9 @@ impl World {
             assert_eq!(page.as_ref(), self.current.pages.get(&number));
         }
         assert_eq!(overlay.alarm().alarm, self.current.alarm);
+        let unproposed = &self.current.attachments[self.proposed.attachments.len()..];
+        let attached = overlay.open().attached().plus(overlay.sealed().attached());
+        assert_eq!(attached, AttachedSize::of(unproposed));
         for (number, stage) in (1..).zip(&self.tickets) {
             let expected = match stage {
                 Stage::Released => Some(true),
@@ -343,4 +373,19 @@ fn reads_commits_and_tickets_agree_with_the_model() {
         Ok(())
     });
     outcome.unwrap();
+}
+
+#[test]
+fn attachments_wait_for_the_committer_rather_than_overfill_a_commit() {
+    let mut turns = Turns::new(Overlay::new(None));
+    let one = AttachedSize::of(&[statement(0)]);
+    turns
+        .overlay
+        .attach(vec![statement(0); DURABLE_ATTACHED_OPS_MAX - 1]);
+    turns.seal();
+    assert!(turns.has_room_for(one));
+    turns.overlay.attach(vec![statement(1)]);
+    assert!(!turns.has_room_for(one));
+    turns.start_round().unwrap();
+    assert!(turns.has_room_for(one));
 }

@@ -1,5 +1,6 @@
 //! The store's statements, on the real SQL engine.
 
+mod attachments;
 mod classes;
 mod commits;
 mod faults;

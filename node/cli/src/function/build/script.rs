@@ -193,9 +193,9 @@ fn write(
     source_map: Option<&str>,
     module: &Path,
 ) -> Result<()> {
+    script.declare_classes(&project.manifest.spec.options.durable_objects);
     if let Some(config) = &project.wrangler {
-        let classes = &project.manifest.spec.options.durable_objects;
-        bindings::declare(config, classes, &mut script)?;
+        bindings::declare(config, &mut script)?;
     }
     let bytes = script.module(source_map).map_err(|missing| CliError::Toolchain {
         message: missing.to_string(),

@@ -7,11 +7,11 @@ use std::collections::BTreeMap;
 
 use orama_js::Script;
 use orama_proto::Timestamp;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::config::Config;
-use super::settings::Producer;
-use super::{cron, durable_objects};
+use super::settings::{Producer, Settings};
+use super::{cron, durable_objects, services};
 use crate::error::Result;
 use crate::output::Output;
 
@@ -116,6 +116,10 @@ fn expressions(config: &Config) -> Vec<Expression> {
         let source = durable_objects::expression(config, binding);
         add(durable_objects::BINDINGS_KEY, &binding.name, source);
     }
+    for binding in &settings.services {
+        let source = services::expression(config, binding);
+        add(services::KEY, &binding.binding, source);
+    }
     if let Some(metadata) = &settings.version_metadata {
         let id = uuid::Uuid::new_v4();
         let value = json!({"id": id, "tag": "", "timestamp": Timestamp::now().to_string()});
@@ -134,6 +138,26 @@ fn queue_expression(config: &Config, producer: &Producer) -> String {
         options["contentType"] = json!("v8");
     }
     format!("queue({options})")
+}
+
+/// The defaults for the ends of a `WebSocketPair`, which Cloudflare changed on two compatibility dates.
+fn socket_flags(settings: &Settings) -> Value {
+    let is_enabled = |since: &str, enable: &str, disable: &str| {
+        let date = settings.compatibility_date.as_deref();
+        let is_default = date.is_some_and(|date| date >= since);
+        settings.has_flag(enable) || (is_default && !settings.has_flag(disable))
+    };
+    let delivers_blobs = is_enabled(
+        "2026-03-17",
+        "websocket_standard_binary_type",
+        "no_websocket_standard_binary_type",
+    );
+    let replies_to_close = is_enabled(
+        "2026-04-07",
+        "web_socket_auto_reply_to_close",
+        "web_socket_manual_reply_to_close",
+    );
+    json!({"deliversBlobs": delivers_blobs, "isHalfOpen": !replies_to_close})
 }
 
 /// The expression of each binding, by name.
@@ -159,16 +183,17 @@ fn bindings(config: &Config) -> Result<BTreeMap<String, String>> {
     Ok(bindings)
 }
 
-/// Gives a script its `declared.js`, and the engine that it needs. `classes` are its own Durable Object classes.
-pub fn declare(config: &Config, classes: &[String], script: &mut Script) -> Result<()> {
-    let binds_classes = !config.settings.durable_objects.bindings.is_empty();
-    script.durable_objects = binds_classes || !classes.is_empty();
-    script.declared = Some(declared(config, classes, script)?);
+/// Gives a script its bindings, and the engine that they need.
+pub fn declare(config: &Config, script: &mut Script) -> Result<()> {
+    script.is_extended |= !config.settings.durable_objects.bindings.is_empty();
+    script.is_extended |= !config.settings.services.is_empty();
+    script.declared = Some(declared(config, script)?);
     Ok(())
 }
 
-/// The source of `declared.js`.
-fn declared(config: &Config, classes: &[String], script: &Script) -> Result<String> {
+/// The configuration's part of `declared.js`. [`Script::module`] adds the part that depends on the engine, which
+/// imports `durableObjects` and `service`.
+fn declared(config: &Config, script: &Script) -> Result<String> {
     let bindings = bindings(config)?;
     let mut source = format!(
         "import {{ d1 }} from \"./d1.js\";\n\
@@ -176,18 +201,15 @@ fn declared(config: &Config, classes: &[String], script: &Script) -> Result<Stri
         json!(config.settings.vars),
         json!(cron::schedules(config)?),
     );
+    source += &format!(
+        "export const socketFlags = {};\n",
+        socket_flags(&config.settings)
+    );
     for kind in FACTORIES {
         if bindings.values().any(|value| value.starts_with(kind)) {
             source += &format!("import {kind} from \"./bindings/{kind}.js\";\n");
         }
     }
-    source += if script.durable_objects {
-        "import { durableObjects, runObject } from \"./bindings/durable-objects/index.js\";\n\
-         export { runObject };\n"
-    } else {
-        "export const runObject = undefined;\n"
-    };
-    source += &format!("export const objectClasses = {};\n", json!(classes));
     for (name, value) in bindings {
         source += &format!("bindings[{}] = {value};\n", json!(name));
     }

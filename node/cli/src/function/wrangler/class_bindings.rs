@@ -1,4 +1,4 @@
-//! Checks the bindings to Durable Object classes of other Workers, before the build puts them into the module.
+//! Checks the bindings to other Workers and to their Durable Object classes, before the build puts them into the module.
 
 use std::collections::BTreeMap;
 
@@ -9,6 +9,7 @@ use orama_proto::function::KnownOptions;
 
 use super::super::project::Project;
 use super::durable_objects::{BINDINGS_KEY, other_worker};
+use super::services;
 use crate::client::Client;
 use crate::durable_objects::CLASSES_PATH;
 use crate::error::Result;
@@ -46,7 +47,9 @@ pub async fn resolve(client: &Client, projects: &mut [Project]) -> Result<()> {
     let mut configs = projects.iter().filter_map(|it| it.wrangler.as_ref());
     let binds_other_worker = configs.any(|config| {
         let mut bindings = config.settings.durable_objects.bindings.iter();
+        let mut services = config.settings.services.iter();
         bindings.any(|binding| other_worker(config, binding).is_some())
+            || services.any(|binding| services::other_worker(config, binding).is_some())
     });
     if !binds_other_worker {
         return Ok(());
@@ -79,6 +82,7 @@ async fn resolve_in(client: &Client, project: &mut Project, functions: &BTreeMap
         return;
     };
     let caller = project.manifest.name.to_string();
+    services::warn_of_failing_calls(config, &caller, |name| Some(&functions.get(name)?.options));
     for binding in std::mem::take(&mut config.settings.durable_objects.bindings) {
         if let Some(worker) = other_worker(config, &binding) {
             let name = &binding.name;

@@ -187,7 +187,7 @@ fn remove_blanks(keys: &mut Table) {
     });
     for (key, value) in keys {
         match value {
-            _ if matches!(key.as_str(), "vars" | "define" | "alias") => {}
+            _ if matches!(key.as_str(), "vars" | "define" | "alias" | "props") => {}
             Value::Object(table) => remove_blanks(table),
             Value::Array(items) => {
                 let tables = items.iter_mut().filter_map(Value::as_object_mut);

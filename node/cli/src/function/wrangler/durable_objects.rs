@@ -125,8 +125,17 @@ fn is_removed(migrations: &ClassMigrations, class: &str) -> bool {
 /// The function that has the class of a binding, unless that is this Worker.
 pub(super) fn other_worker(config: &Config, binding: &ClassBinding) -> Option<String> {
     let script = binding.script_name.as_ref()?;
-    let worker = match binding.environment.as_deref() {
-        None | Some(DEFAULT_ENVIRONMENT) => script.clone(),
+    worker_unless_own(config, script, binding.environment.as_deref())
+}
+
+/// The function that an environment of a Worker is deployed as, unless that is this Worker.
+pub(super) fn worker_unless_own(
+    config: &Config,
+    script: &str,
+    environment: Option<&str>,
+) -> Option<String> {
+    let worker = match environment {
+        None | Some(DEFAULT_ENVIRONMENT) => script.to_owned(),
         Some(environment) => format!("{script}-{environment}"),
     };
     (config.settings.name.as_ref() != Some(&worker)).then_some(worker)

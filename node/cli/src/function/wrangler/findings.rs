@@ -8,16 +8,21 @@ use crate::error::{CliError, Result};
 use crate::output::Output;
 
 /// The compatibility flags that the CLI reads, or whose behaviour the runtime always has.
-const FLAGS: [&str; 9] = [
+const FLAGS: [&str; 14] = [
     "assets_navigation_has_no_effect",
     "assets_navigation_prefers_asset_serving",
     "global_fetch_strictly_public",
     "no_nodejs_compat_v2",
+    "no_websocket_standard_binary_type",
     "nodejs_als",
     "nodejs_compat",
     "nodejs_compat_populate_process_env",
     "nodejs_compat_v2",
     "queues_json_messages",
+    "web_socket_auto_reply_to_close",
+    "web_socket_manual_reply_to_close",
+    "websocket_close_reason_byte_limit",
+    "websocket_standard_binary_type",
 ];
 /// The tables whose keys the author chooses, and which may therefore swallow a setting that follows them in TOML.
 const FREE_TABLES: [&str; 4] = ["vars", "define", "alias", "previews"];

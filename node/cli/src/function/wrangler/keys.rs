@@ -17,7 +17,7 @@ pub struct Keys {
     pub top_level_only: BTreeSet<String>,
     /// A section `env.NAME` does not get these keys from the top level.
     pub not_inherited: BTreeSet<String>,
-    /// The keys that a framework's build adds.
+    /// The keys that are known although the schema lacks them, such as those that a framework's build adds.
     pub generated: BTreeSet<String>,
     pub groups: Vec<Group>,
 }

@@ -15,6 +15,7 @@ mod keys;
 mod keys_tests;
 pub mod queues;
 pub mod secrets;
+mod services;
 pub mod settings;
 #[cfg(test)]
 mod tests;
@@ -129,6 +130,12 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
         let schedules = cron::schedules(config)?.into_keys();
         let triggers = manifest.triggers.get_or_insert_default();
         triggers.extend(schedules.map(TriggerSource::Schedule));
+    }
+    if !manifest.class_migrations.is_empty() {
+        return Err(CliError::Failed(format!(
+            "{FILE_NAME}: 'class_migrations' is not for a Wrangler project: use 'migrations' in {}",
+            config.file.display()
+        )));
     }
     manifest.class_migrations = classes.migrations;
     manifest.stage = config.environment.clone().or(manifest.stage);

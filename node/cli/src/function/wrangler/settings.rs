@@ -33,6 +33,7 @@ pub struct Settings {
     pub queues: Queues,
     pub hyperdrive: Vec<Binding>,
     pub version_metadata: Option<Binding>,
+    pub services: Vec<ServiceBinding>,
     pub durable_objects: DurableObjects,
     pub migrations: Vec<Migration>,
     pub exports: BTreeMap<String, Export>,
@@ -145,6 +146,16 @@ pub struct Consumer {
 pub enum ConsumerKind {
     Worker,
     HttpPull,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct ServiceBinding {
+    pub binding: String,
+    pub service: String,
+    /// The environment of that Worker. Wrangler's schema no longer has the key, but Wrangler reads it.
+    pub environment: Option<String>,
+    pub entrypoint: Option<String>,
+    pub props: Option<Map<String, Value>>,
 }
 
 #[derive(Debug, Default, Deserialize)]

@@ -177,7 +177,7 @@ impl Api {
 
 /// Waits until the client may no longer invoke the function. Checking each frame is not enough, because a client that
 /// only listens to bridged topics sends none.
-async fn until_access_revoked(
+pub(super) async fn until_access_revoked(
     platform: &Platform,
     namespace: &Namespace,
     FunctionRef { name, version }: &FunctionRef,

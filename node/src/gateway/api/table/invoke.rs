@@ -46,7 +46,7 @@ pub(super) const ROUTES: &[Route] = &[
             &[(200, output), (202, json::<InvocationAccepted>)],
         ),
     invoke_in(GET, "/v1/invoke/{namespace}/{function}")
-        .returns("Invokes a function of a namespace with empty input, for example from a browser.", &[(200, output)]),
+        .returns("Invokes a function of a namespace with empty input, for example from a browser. The function may accept a WebSocket upgrade.", &[(200, output), (101, socket)]),
     invoke_in(PUT, "/v1/invoke/{namespace}/{function}")
         .takes(input)
         .returns("Invokes a function of a namespace with the request body as input. The function can read the HTTP method.", &[(200, output)]),
@@ -57,7 +57,7 @@ pub(super) const ROUTES: &[Route] = &[
         .takes(input)
         .returns("Invokes a function of a namespace with the request body as input. The function can read the HTTP method.", &[(200, output)]),
     invoke_in(GET, "/v1/invoke/{namespace}/{function}/{path}")
-        .returns("Invokes a function, which can route on the HTTP method and on the path after its name.", &[(200, output)]),
+        .returns("Invokes a function, which can route on the HTTP method and on the path after its name, and may accept a WebSocket upgrade.", &[(200, output), (101, socket)]),
     invoke_in(POST, "/v1/invoke/{namespace}/{function}/{path}")
         .takes(input)
         .returns("Invokes a function, which can route on the HTTP method and on the path after its name.", &[(200, output)]),
@@ -71,7 +71,7 @@ pub(super) const ROUTES: &[Route] = &[
         .takes(input)
         .returns("Invokes a function, which can route on the HTTP method and on the path after its name.", &[(200, output)]),
     site(GET, "/{path}")
-        .returns("Serves the namespace's site on `ns-NAMESPACE.DOMAIN` and on its custom domains. For any path that is not an API endpoint, returns a static asset of the function with `site: true`, or else invokes that function.", &[(200, output)]),
+        .returns("Serves the namespace's site on `ns-NAMESPACE.DOMAIN` and on its custom domains. For any path that is not an API endpoint, returns a static asset of the function with `site: true`, or else invokes that function. A WebSocket upgrade always goes to the function.", &[(200, output), (101, socket)]),
     site(POST, "/{path}")
         .takes(input)
         .returns("Invokes the function with `site: true`, on the same hosts and paths as `GET /{path}`.", &[(200, output)]),

@@ -3,8 +3,8 @@ import { host } from "orama:native";
 import { decode } from "../../bytes.js";
 import { Operation } from "../../operations.js";
 import { afterWrites } from "../../sql-queue.js";
-import { readMessage } from "./messages.js";
-import { deserialize } from "./values.js";
+import { chainField } from "./call-chain.js";
+import { errorOf, readMessage } from "./messages.js";
 
 /** The kind of frame that says why the platform could not complete a call. */
 const FAILURE = 3;
@@ -19,7 +19,7 @@ export class Connection {
   /** @type {{ error: unknown } | undefined} */
   #broken;
 
-  /** @param {string} target The fields of `durable_call_start` that name the object, as JSON without braces. */
+  /** @param {string} target The fields of the request that name the object or service, as JSON without braces. */
   constructor(target) {
     this.#target = target;
   }
@@ -29,15 +29,24 @@ export class Connection {
    * @param {string} label
    * @param {string | Uint8Array} message
    * @param {boolean} hasBody
+   * @param {boolean} [isUpgrade] Whether the reply may have a WebSocket.
    */
-  start(label, message, hasBody) {
+  start(label, message, hasBody, isUpgrade = false) {
     if (this.#broken) throw this.#broken.error;
     const instance = this.#instance ? `,"instance":"${this.#instance.toHex()}"` : "";
     const name = JSON.stringify(label.slice(0, LABEL_MAX).toWellFormed());
     afterWrites();
     return new Operation(
-      host.durable_call_start(`{${this.#target},"label":${name},"body":${hasBody}${instance}}`, message),
+      this.startCall(
+        `{${this.#target},"label":${name},"body":${hasBody},"upgrade":${isUpgrade}${instance}${chainField()}}`,
+        message,
+      ),
     );
+  }
+
+  /** Returns the call's descriptor. @param {string} request @param {string | Uint8Array} message */
+  startCall(request, message) {
+    return host.durable_call_start(request, message);
   }
 
   /**
@@ -61,7 +70,7 @@ export class Connection {
     this.#instance = data.slice(0, RESET_OFFSET);
     const message = readMessage(data, MESSAGE_OFFSET);
     if (message.head.type !== "error") return message;
-    const error = deserialize(message.payload);
+    const error = errorOf(message);
     throw data[RESET_OFFSET] ? this.#break(error) : Object.assign(error, { remote: true });
   }
 

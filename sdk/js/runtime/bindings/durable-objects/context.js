@@ -1,9 +1,9 @@
 // `ctx`, the first argument of an object's constructor.
-import { objectClasses } from "../../declared.js";
+import { ownExports } from "../../handlers.js";
 import { waitUntil } from "../../loop.js";
+import { HibernationApi } from "../websockets/hibernation.js";
 import { abort, blockConcurrencyWhile } from "./event-loop.js";
 import { DurableObjectId } from "./id.js";
-import { durableObjects } from "./namespace.js";
 import { createStorage } from "./storage.js";
 
 /** @type {(feature: string) => never} */
@@ -11,25 +11,20 @@ function unsupported(feature) {
   throw new Error(`${feature} of Durable Objects are not supported on Orama`);
 }
 
-export class DurableObjectState {
-  /** @type {Record<string, unknown> | undefined} */
-  #exports;
-
+export class DurableObjectState extends HibernationApi {
   /**
    * @param {{ id: string, name: string | null }} self
    * @param {() => boolean} lacksAlarmHandler
    */
   constructor({ id, name }, lacksAlarmHandler) {
+    super();
     this.id = new DurableObjectId(id, name ?? undefined);
     this.storage = createStorage({ blockConcurrencyWhile, abort, lacksAlarmHandler });
     this.props = {};
   }
 
-  /** The namespace of each class that the script exports. */
   get exports() {
-    return (this.#exports ??= Object.fromEntries(
-      objectClasses.map((name) => [name, durableObjects({ function: null, class: name })]),
-    ));
+    return ownExports;
   }
 
   // Libraries read these two to detect the features, so only using them throws.
@@ -57,24 +52,7 @@ export class DurableObjectState {
     abort(new Error(`${reason}`));
   }
 
-  getWebSockets() {
-    return [];
-  }
-
   get [Symbol.toStringTag]() {
     return "DurableObjectState";
   }
-}
-
-for (const name of [
-  "acceptWebSocket",
-  "getTags",
-  "getWebSocketAutoResponse",
-  "setWebSocketAutoResponse",
-  "getWebSocketAutoResponseTimestamp",
-  "getHibernatableWebSocketEventTimeout",
-  "setHibernatableWebSocketEventTimeout",
-]) {
-  const value = () => unsupported("WebSockets");
-  Object.defineProperty(DurableObjectState.prototype, name, { value, writable: true, configurable: true });
 }

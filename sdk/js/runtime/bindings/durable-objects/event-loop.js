@@ -10,6 +10,7 @@ import { report } from "../../report.js";
 import { advance as advanceStatements } from "../../sql-queue.js";
 import { stateOf } from "../../streams/readable.js";
 import { deferBlockingCalls } from "./blocking-calls.js";
+import { commitWith } from "./commit-with.js";
 import { errorMessage } from "./messages.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
@@ -258,7 +259,7 @@ function runTimers() {
 export function runLoop(takeEvent) {
   shared = enterObject();
   readAhead = trackReadAhead();
-  setObjectLoop({ later, inOwnTurn, neverHold });
+  setObjectLoop({ commitWith, later, inOwnTurn, neverHold });
   deferBlockingCalls(later);
   const mailbox = host.durable_mailbox_start();
   let hasMail = true;

@@ -1,3 +1,3 @@
-// Durable Objects: what the generated declared.js imports.
+// Durable Objects: what ../extensions.js exports.
 export { runObject } from "./instance.js";
 export { durableObjects } from "./namespace.js";

@@ -1,4 +1,4 @@
-// The live instance of an object: constructs it, and passes it the calls and alarms of its mailbox.
+// The live instance of an object: constructs it, and passes it the calls, alarms and socket messages of its mailbox.
 import { host } from "orama:native";
 import { isStream, setContent, takeContent } from "../../body.js";
 import { decode } from "../../bytes.js";
@@ -9,16 +9,20 @@ import { incomingRequest } from "../../request.js";
 import { Response } from "../../response.js";
 import { ignore } from "../../streams/promises.js";
 import { stateOf } from "../../streams/readable.js";
+import { runSocketEvent, socketEventLabel } from "../websockets/hibernation.js";
+import { endToPassOn } from "../websockets/socket.js";
 import { incomingStream, setLength, withBody } from "./bodies.js";
+import { runInChain } from "./call-chain.js";
 import { DurableObjectState } from "./context.js";
 import { abort, eventEnded, eventStarted, logError, runLoop } from "./event-loop.js";
 import { errorMessage, readMessage, valueMessage } from "./messages.js";
 import { callMember } from "./rpc.js";
 import { deserialize } from "./values.js";
 
-/** An event is a u32 id, its kind, whether it has a streamed body, and then its message. */
-const [KIND_OFFSET, MESSAGE_OFFSET] = [4, 6];
-const [CALL, ALARM] = [1, 2];
+/** An event is a u32 id, its kind, its flags, and then its message. */
+const [KIND_OFFSET, FLAGS_OFFSET, MESSAGE_OFFSET] = [4, 5, 6];
+const HAS_CHAIN = 2;
+const [CALL, ALARM, SOCKET] = [1, 2, 3];
 /** The outcomes of `durable_reply`. */
 const [SUCCEEDED, THREW] = [0, 1];
 
@@ -40,7 +44,7 @@ export function runObject(scriptExports) {
     if (!event) return;
     if (!first) eventStarted();
     first = instance ? undefined : event;
-    return first ? () => construct(scriptExports) : () => void handle(event);
+    return first ? () => construct(scriptExports) : () => start(event);
   });
 }
 
@@ -57,13 +61,26 @@ function construct(scriptExports) {
 }
 
 /** @param {Uint8Array} event */
-async function handle(event) {
+function start(event) {
   const id = (event[0] | (event[1] << 8) | (event[2] << 16) | (event[3] << 24)) >>> 0;
+  if (event[FLAGS_OFFSET] & HAS_CHAIN) runInChain(id, () => void handle(id, event));
+  else void handle(id, event);
+}
+
+/** @param {number} id @param {Uint8Array} event */
+async function handle(id, event) {
   let label = "an event";
   try {
     if (event[KIND_OFFSET] === ALARM) {
       label = "alarm";
       await runAlarm(JSON.parse(decode(event.subarray(MESSAGE_OFFSET))));
+      host.durable_reply(id, SUCCEEDED, "");
+      return;
+    }
+    if (event[KIND_OFFSET] === SOCKET) {
+      const frame = event.subarray(MESSAGE_OFFSET);
+      label = socketEventLabel(frame);
+      await runSocketEvent(instance, frame);
       host.durable_reply(id, SUCCEEDED, "");
       return;
     }
@@ -75,7 +92,8 @@ async function handle(event) {
     } else if (message && (type === "call" || type === "get")) {
       label = message.head.path[0];
       const args = type === "call" ? deserialize(message.payload) : undefined;
-      host.durable_reply(id, SUCCEEDED, valueMessage(await callMember(instance, message.head.path, args)));
+      const result = await callMember(instance, message.head.path, args);
+      host.durable_reply(id, SUCCEEDED, valueMessage(result, message.head.json));
     } else {
       throw new TypeError("the Durable Object was built by an older version of Orama: deploy it again");
     }
@@ -120,7 +138,11 @@ async function serveRequest(id, { head, payload }) {
     }
     const { status, statusText, headers } = response;
     const { message, upload } = withBody({ type: "response", status, statusText, headers: listsOf(headers) }, content);
-    if (upload) await streamReply(host.durable_reply_start(id, message), upload);
+    if (response.webSocket) {
+      const end = endToPassOn(response.webSocket, request);
+      host.durable_reply_socket(id, message, end.handle);
+      end.passedOn();
+    } else if (upload) await streamReply(host.durable_reply_start(id, message), upload);
     else host.durable_reply(id, SUCCEEDED, message);
   } finally {
     body?.end();

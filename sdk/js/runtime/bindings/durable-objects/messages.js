@@ -3,18 +3,21 @@
 // Functions that were built by different releases exchange them, so only add types and fields.
 //
 // | `type`     | Other fields                                | Payload                         |
-// | "call"     | path                                        | The array of arguments          |
-// | "get"      | path                                        |                                 |
+// | "call"     | path, json?                                 | The array of arguments          |
+// | "get"      | path, json?                                 |                                 |
 // | "request"  | method, url, headers, body?, length?        | The body, if `body` is "inline" |
 // | "value"    |                                             | The result                      |
-// | "error"    |                                             | The thrown value                |
+// | "error"    | name, message                               | The thrown value, or nothing    |
 // | "response" | status, statusText, headers, body?, length? | The body, if `body` is "inline" |
+//
+// Go and Rust read only values that are JSON (see values.js). So they set `json`, which asks for such a result.
 import { concat, decode, encode } from "../../bytes.js";
-import { pack } from "./values.js";
+import { namedError } from "./value-graph.js";
+import { deserialize, pack, packJson } from "./values.js";
 
 const MESSAGE_MAX_BYTES = 32 * 1024 * 1024;
 const NEWLINE = 10;
-const FALLBACK_TEXT_MAX = 8192;
+const ERROR_TEXT_MAX = 8192;
 
 /** @typedef {{ head: any, payload: Uint8Array }} Message */
 
@@ -44,20 +47,33 @@ export function readMessage(bytes, start) {
   return { head: JSON.parse(decode(bytes.subarray(start, end))), payload: bytes.subarray(end + 1) };
 }
 
-/** @param {unknown} value */
-export const valueMessage = (value) => writeMessage('{"type":"value"}', pack(value, true));
+/** @type {(value: unknown, asJson?: boolean) => string | Uint8Array} */
+export const valueMessage = (value, asJson) =>
+  writeMessage('{"type":"value"}', asJson ? packJson(value) : pack(value, true));
+
+/** @param {any} error */
+function errorHead(error) {
+  const text = (/** @type {unknown} */ value) => `${value}`.slice(0, ERROR_TEXT_MAX).toWellFormed();
+  const { name, message } = error;
+  return JSON.stringify({
+    type: "error",
+    name: typeof name === "string" ? text(name) : "Error",
+    message: typeof message === "string" ? text(message) : "a value without a message was thrown",
+  });
+}
 
 /** Never throws: an error whose fields cannot be sent keeps only its name and message. @param {any} thrown */
 export function errorMessage(thrown) {
-  const write = (/** @type {unknown} */ error) => writeMessage('{"type":"error"}', pack(error, false));
+  let head = '{"type":"error","name":"Error","message":"a value was thrown that cannot be serialized"}';
   try {
-    return write(typeof thrown === "object" && thrown !== null ? thrown : new Error(String(thrown)));
+    const error = typeof thrown === "object" && thrown !== null ? thrown : new Error(String(thrown));
+    head = errorHead(error);
+    return writeMessage(head, pack(error, false));
   } catch {
-    try {
-      const error = new Error(`${thrown.message}`.slice(0, FALLBACK_TEXT_MAX));
-      return write(Object.assign(error, { name: `${thrown.name ?? "Error"}`.slice(0, FALLBACK_TEXT_MAX) }));
-    } catch {
-      return write(new Error("the Durable Object has thrown a value that cannot be serialized"));
-    }
+    return writeMessage(head, "");
   }
 }
+
+/** The value that an "error" message reports. @param {Message} message */
+export const errorOf = ({ head, payload }) =>
+  payload.length > 0 ? deserialize(payload) : namedError(head.name, head.message);

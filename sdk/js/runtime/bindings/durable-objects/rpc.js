@@ -42,8 +42,19 @@ export function callMember(instance, path, args) {
         'which can be imported from the module "cloudflare:workers".',
     );
   }
-  let holder = instance;
-  let value = member(holder, path[0], true);
+  return callPath(instance, true, path, args);
+}
+
+/**
+ * Calls the method at a path below `root`, or without `args` reads the property.
+ * @param {object} root
+ * @param {boolean} isRootInstance Otherwise it is a plain object.
+ * @param {string[]} path
+ * @param {unknown[]} [args]
+ */
+export function callPath(root, isRootInstance, path, args) {
+  let holder = root;
+  let value = member(holder, path[0], isRootInstance);
   for (let at = 1; at < path.length; at++) {
     holder = value;
     const isInstance = holder instanceof RpcTarget;

@@ -5,6 +5,7 @@ import { Request, signalOf } from "../../request.js";
 import { fetchedResponse } from "../../response.js";
 import { stateOf } from "../../streams/readable.js";
 import { URL } from "../../url.js";
+import { isUpgrade, takeSocket } from "../websockets/socket.js";
 import { incomingStream, setLength, withBody } from "./bodies.js";
 
 /** @typedef {import("./connection.js").Connection} Connection */
@@ -15,6 +16,7 @@ const REDIRECTS_MAX = 20;
 const READ_AHEAD_BYTES = 65536;
 /** Cloudflare gives a response without a status text the standard one. These are the common ones. */
 const STATUS_TEXTS = {
+  101: "Switching Protocols",
   200: "OK",
   201: "Created",
   202: "Accepted",
@@ -47,18 +49,19 @@ const withoutFragment = (/** @type {string} */ url) => (url.includes("#") ? url.
  */
 export async function fetchThrough(connection, input, init) {
   const request = new Request(input, init);
-  const signal = signalOf(request);
   const headers = listsOf(request.headers);
+  const options = { signal: signalOf(request), isUpgrade: isUpgrade(request) };
   let { method, url } = request;
   let content = takeContent(request);
   for (let count = 0; ; count++) {
     url = withoutFragment(url);
-    const { head, body } = await exchange(connection, { type: "request", method, url, headers }, content, signal);
+    const requestHead = { type: "request", method, url, headers };
+    const { head, body, webSocket } = await exchange(connection, requestHead, content, options);
     const { status } = head;
     const location = REDIRECTS.includes(status) && request.redirect !== "manual" && head.headers.location?.[0];
     if (!location) {
       const statusText = head.statusText || (STATUS_TEXTS[status] ?? "");
-      return fetchedResponse(url, status, head.headers, body, { statusText, redirected: count > 0 });
+      return fetchedResponse(url, status, head.headers, body, { statusText, redirected: count > 0, webSocket });
     }
 
     if (isStream(body)) await body.cancel();
@@ -81,13 +84,13 @@ export async function fetchThrough(connection, input, init) {
  * @param {Connection} connection
  * @param {Record<string, unknown>} requestHead
  * @param {unknown} content
- * @param {AbortSignal} [signal]
- * @returns {Promise<{ head: any, body: any }>}
+ * @param {{ signal?: AbortSignal, isUpgrade: boolean }} options
+ * @returns {Promise<{ head: any, body: any, webSocket?: unknown }>}
  */
-async function exchange(connection, requestHead, content, signal) {
+async function exchange(connection, requestHead, content, { signal, isUpgrade }) {
   signal?.throwIfAborted();
   const { message, upload } = withBody(requestHead, content);
-  const operation = connection.start("fetch", message, upload !== undefined);
+  const operation = connection.start("fetch", message, upload !== undefined, isUpgrade);
   /** @type {{ reason: unknown } | undefined} Set if the signal aborts, or the request's body fails. */
   let stopped;
   /** @type {ReadableStream | undefined} */
@@ -125,8 +128,9 @@ async function exchange(connection, requestHead, content, signal) {
     if (stopped) throw stopped.reason;
     const { head, payload } = connection.replyOf(frame);
     if (head.body !== "stream") {
+      const webSocket = head.status === 101 ? takeSocket(operation.descriptor) : null;
       close();
-      return { head, body: head.body ? payload.slice() : null };
+      return { head, body: head.body ? payload.slice() : null, webSocket };
     }
     setLength(head.headers, head.length);
     const ahead = { descriptor: operation.descriptor, bytes: READ_AHEAD_BYTES, stop };

@@ -1,4 +1,4 @@
-// A stub: `fetch`, and every other name as an RPC method or property of the object.
+// A stub: `fetch`, and every other name as an RPC method or property of the object or service.
 import { writeMessage } from "./messages.js";
 import { fetchThrough } from "./stub-fetch.js";
 import { deserialize, pack } from "./values.js";
@@ -45,7 +45,8 @@ function remoteMember(connection, path) {
   });
 }
 
-export class Stub {
+/** What the stubs of objects and of services share. */
+export class RemoteStub {
   #connection;
 
   static {
@@ -59,8 +60,23 @@ export class Stub {
             : Reflect.get(target, key, stub),
       },
     );
-    Object.setPrototypeOf(Stub.prototype, members);
-    Object.defineProperty(Stub.prototype, DISPOSE, DISPOSER);
+    Object.setPrototypeOf(RemoteStub.prototype, members);
+    Object.defineProperty(RemoteStub.prototype, DISPOSE, DISPOSER);
+  }
+
+  /** @param {Connection} connection */
+  constructor(connection) {
+    this.#connection = connection;
+  }
+
+  /** @param {unknown} input @param {unknown} [init] */
+  fetch(input, init) {
+    return fetchThrough(this.#connection, input, init);
+  }
+}
+
+export class Stub extends RemoteStub {
+  static {
     Object.defineProperty(Stub, "name", { value: "DurableObject" });
   }
 
@@ -69,14 +85,9 @@ export class Stub {
 
   /** @param {import("./id.js").DurableObjectId} id @param {Connection} connection */
   constructor(id, connection) {
+    super(connection);
     this.name = id.name;
     this.id = id;
-    this.#connection = connection;
-  }
-
-  /** @param {unknown} input @param {unknown} [init] */
-  fetch(input, init) {
-    return fetchThrough(this.#connection, input, init);
   }
 
   connect() {

@@ -229,7 +229,7 @@ export class GraphReader {
       case "DOMException":
         return new DOMException(node[2], node[1]);
       case "Error":
-        return errorOf(node[1], node[2]);
+        return namedError(node[1], node[2]);
       case "Blob":
         return new Blob([this.#bytes(node[1])], { type: node[2] });
       case "File":
@@ -281,7 +281,7 @@ export class GraphReader {
 }
 
 /** @param {string} name @param {string} message */
-function errorOf(name, message) {
+export function namedError(name, message) {
   const type = ERRORS.get(name) ?? Error;
   const error = type === AggregateError ? new AggregateError([], message) : new type(message);
   if (error.name !== name) define(error, "name", name, false);

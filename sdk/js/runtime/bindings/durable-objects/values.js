@@ -34,7 +34,8 @@ function isPlain(value, seen, depth) {
     for (let at = 0; at < count; at++) if (!isPlain(value[at], seen, depth + 1)) return false;
     return true;
   }
-  if (getPrototypeOf(value) !== objectPrototype || "toJSON" in value) return false;
+  // A graph does not preserve a null prototype either.
+  if ((getPrototypeOf(value) ?? objectPrototype) !== objectPrototype || "toJSON" in value) return false;
   const names = keys(value);
   for (let at = 0; at < names.length; at++) if (!isPlain(value[names[at]], seen, depth + 1)) return false;
   return true;
@@ -61,6 +62,9 @@ export function pack(value, isRpc) {
   }
   return bytes;
 }
+
+/** Converts any value by the rules of `JSON.stringify`, for a reader in another language. @param {unknown} value */
+export const packJson = (value) => `\0${stringify(value) ?? "null"}`;
 
 /**
  * Throws a `DataCloneError` if the value cannot be stored.

@@ -1,0 +1,143 @@
+//! The host functions with which an object accepts and uses WebSockets.
+
+use orama_proto::limits::KIB;
+use orama_proto::topology::Release;
+use wasmtime::Caller;
+
+use super::super::host::{hand_over, instance};
+use super::CloseCause;
+use super::configuration::Configuration;
+use super::table::{Socket, SocketError, parse_tags};
+use crate::hostfn::bytes::{bytes, or_warn};
+use crate::runtime::guest::Guest;
+use crate::runtime::import::{HostResult, Import, import};
+use crate::runtime::memory::Slice;
+use crate::socket_pairs;
+
+/// No valid argument is longer, even with JSON's escapes. A message has its own limit.
+const ARGUMENT_MAX_BYTES: usize = 64 * KIB;
+/// The kind of a Close message.
+const CLOSE: u32 = 4;
+/// The status of a message that is queued, or dropped because its socket is closed.
+const QUEUED: u32 = 0;
+
+pub(crate) const FAMILY: &[Import] = &[
+    // Moves an end of a WebSocket into the object, whose events its messages become. Returns its id, or 0 with a logged
+    // reason. With `hibernates` 0 it keeps the instance alive. `tags` is a JSON array of strings.
+    import!(durable_socket_accept(handle: u32, hibernates: u32, tags: Slice) -> u32 = accept)
+        .since(Release::DURABLE_OBJECTS),
+    // Like `websocket_pair_send`, for a socket of the object.
+    import!(durable_socket_send(id: u32, kind: u32, data: Slice) -> u32 = send)
+        .since(Release::DURABLE_OBJECTS),
+    // The ids of the object's hibernatable sockets, each a `u32`, the oldest first. With `has_tag` 1, only those with
+    // the tag.
+    import!(bytes durable_socket_list(tag: Slice, has_tag: u32) = list)
+        .since(Release::DURABLE_OBJECTS),
+    // A line of JSON with a socket's `tags`, `closing`, `autoResponseAt` and `info`, and then its attachment. Nothing
+    // after its Close event has ended.
+    import!(bytes durable_socket_describe(id: u32) = describe).since(Release::DURABLE_OBJECTS),
+    // Keeps data with a socket: its attachment in slot 0 (16 KiB), or the text `info` in slot 1 (8 KiB). Returns 1, or 0
+    // with a logged reason.
+    import!(durable_socket_attach(id: u32, slot: u32, data: Slice) -> u32 = attach)
+        .since(Release::DURABLE_OBJECTS),
+    // Sets `{"autoResponse":{"request":"…","response":"…"},"eventTimeout":1000}` for the hibernatable sockets. Both may
+    // be null. Returns 1, or 0 with a logged reason.
+    import!(durable_socket_configure(configuration: Slice) -> u32 = configure)
+        .since(Release::DURABLE_OBJECTS),
+    // The JSON that `durable_socket_configure` has set.
+    import!(bytes durable_socket_configuration() = configuration).since(Release::DURABLE_OBJECTS),
+];
+
+/// Runs `action` with a copy of the argument. An error goes to the guest's log, and returns 0.
+fn with_argument(
+    caller: &mut Caller<'_, Guest>,
+    function: &str,
+    argument: Slice,
+    action: impl FnOnce(&mut Guest, &[u8]) -> Result<u32, SocketError>,
+) -> u32 {
+    let result = bytes(caller, argument, ARGUMENT_MAX_BYTES).and_then(|argument| {
+        action(caller.data_mut(), &argument).map_err(|error| error.to_string())
+    });
+    or_warn(caller, function, result).unwrap_or(0)
+}
+
+fn accept(
+    caller: &mut Caller<'_, Guest>,
+    handle: u32,
+    hibernates: u32,
+    tags: Slice,
+) -> HostResult<u32> {
+    let instance = instance(caller)?;
+    let id = with_argument(caller, "durable_socket_accept", tags, |guest, tags| {
+        instance.accept_socket(guest, handle, hibernates != 0, parse_tags(tags)?)
+    });
+    Ok(id)
+}
+
+fn send(caller: &mut Caller<'_, Guest>, id: u32, kind: u32, data: Slice) -> HostResult<u32> {
+    let instance = instance(caller)?;
+    let Some(sender) = instance.socket_sender(caller.data_mut(), id) else {
+        return Ok(QUEUED);
+    };
+    let status = socket_pairs::send(caller, sender, kind, data);
+    if kind == CLOSE && status == QUEUED {
+        let mut table = instance.object.sockets.lock();
+        if let Some(socket) = table.sockets.get_mut(&id) {
+            socket.is_closing = true;
+            socket.cause.get_or_insert(CloseCause::Object);
+        }
+    }
+    Ok(status)
+}
+
+async fn list(mut caller: Caller<'_, Guest>, tag: Slice, has_tag: u32) -> HostResult {
+    let instance = instance(&mut caller)?;
+    let tag = (has_tag != 0).then(|| bytes(&mut caller, tag, ARGUMENT_MAX_BYTES));
+    let Some(tag) = or_warn(&mut caller, "durable_socket_list", tag.transpose()) else {
+        return Ok(0);
+    };
+    let ids = instance.object.sockets.lock().list(tag.as_deref());
+    if ids.is_empty() {
+        return Ok(0);
+    }
+    let encoded = Vec::from_iter(ids.into_iter().flat_map(u32::to_le_bytes));
+    hand_over(&mut caller, &encoded).await
+}
+
+async fn describe(mut caller: Caller<'_, Guest>, id: u32) -> HostResult {
+    let instance = instance(&mut caller)?;
+    let description = {
+        let table = instance.object.sockets.lock();
+        table.sockets.get(&id).map(Socket::describe)
+    };
+    match description {
+        Some(description) => hand_over(&mut caller, &description).await,
+        None => Ok(0),
+    }
+}
+
+fn attach(caller: &mut Caller<'_, Guest>, id: u32, slot: u32, data: Slice) -> HostResult<u32> {
+    let instance = instance(caller)?;
+    let done = with_argument(caller, "durable_socket_attach", data, |_, data| {
+        let mut table = instance.object.sockets.lock();
+        let socket = table.sockets.get_mut(&id).ok_or(SocketError::Unknown)?;
+        socket.attach(slot, data).map(|()| 1)
+    });
+    Ok(done)
+}
+
+fn configure(caller: &mut Caller<'_, Guest>, json: Slice) -> HostResult<u32> {
+    let instance = instance(caller)?;
+    let done = with_argument(caller, "durable_socket_configure", json, |_, json| {
+        let configuration = Configuration::parse(json)?;
+        instance.object.sockets.lock().configuration = configuration;
+        Ok(1)
+    });
+    Ok(done)
+}
+
+async fn configuration(mut caller: Caller<'_, Guest>) -> HostResult {
+    let instance = instance(&mut caller)?;
+    let json = serde_json::to_vec(&instance.object.sockets.lock().configuration)?;
+    hand_over(&mut caller, &json).await
+}

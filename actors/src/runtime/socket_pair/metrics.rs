@@ -1,0 +1,56 @@
+//! Counts the memory of all socket pairs. The counts are global, so that a pair needs no handle to them.
+
+use std::sync::OnceLock;
+
+use prometheus::{IntCounter, IntGauge, Registry};
+
+static METRICS: OnceLock<Metrics> = OnceLock::new();
+
+orama_proto::metrics! {
+    struct Metrics {
+        /// Memory of the messages that Workers and Durable Objects have sent to WebSockets, until they are written.
+        buffered: IntGauge("orama_websocket_buffered_bytes"),
+        /// WebSockets of Workers and Durable Objects that were closed because their peer read too slowly.
+        slow_readers: IntCounter("orama_websocket_slow_readers_total"),
+    }
+}
+
+pub(crate) fn register(registry: &Registry) -> Result<(), prometheus::Error> {
+    let metrics = Metrics::register(registry)?;
+    // Keep the first runtime's metrics. Only tests create a second runtime.
+    METRICS.get_or_init(|| metrics);
+    Ok(())
+}
+
+pub(super) fn count_slow_reader() {
+    if let Some(metrics) = METRICS.get() {
+        metrics.slow_readers.inc();
+    }
+}
+
+pub(super) fn buffered_bytes() -> usize {
+    let bytes = METRICS.get().map_or(0, |metrics| metrics.buffered.get());
+    usize::try_from(bytes).unwrap_or(0)
+}
+
+/// Counts bytes toward the node's limit for slow readers, until it is dropped.
+pub(crate) struct Buffered(i64);
+
+impl Buffered {
+    pub(crate) fn new(bytes: usize) -> Self {
+        let Some(metrics) = METRICS.get() else {
+            return Self(0);
+        };
+        let bytes = i64::try_from(bytes).unwrap_or(0);
+        metrics.buffered.add(bytes);
+        Self(bytes)
+    }
+}
+
+impl Drop for Buffered {
+    fn drop(&mut self) {
+        if let Some(metrics) = METRICS.get() {
+            metrics.buffered.sub(self.0);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! The messages of one direction, and the rule for slow readers.
+
+use std::collections::VecDeque;
+use std::task::{Context, Poll, Waker};
+use std::time::{Duration, Instant};
+
+use orama_cluster::pubsub::{SUBSCRIBER_BYTES, SUBSCRIBER_MESSAGES};
+use orama_proto::limits::{KIB, MIB};
+
+use super::metrics::{self, Buffered};
+use super::{CloseFrame, SendError, SocketMessage};
+
+/// A sender that can wait does so from this size.
+pub(super) const WINDOW_BYTES: usize = 64 * KIB;
+/// How long a reader may take no message while it is further behind than a pub/sub subscriber may be.
+pub(super) const STALL_MAX: Duration = Duration::from_secs(10);
+/// The limit for a reader that keeps reading. One turn may send this much, for example the history of a room.
+pub(super) const BURST_BYTES: usize = 32 * MIB;
+/// While all sockets of the node have more, no reader may be behind by more than the window.
+const NODE_BYTES: usize = 256 * MIB;
+/// The memory of a queued message besides its data.
+const MESSAGE_OVERHEAD: usize = 128;
+/// An empty queue keeps no more capacity, so that an idle socket stays small.
+const IDLE_CAPACITY: usize = 4;
+
+#[derive(Default)]
+pub(super) struct Queue {
+    /// The data is counted by whoever allocated it, because a broadcast shares it.
+    messages: VecDeque<(SocketMessage, Buffered)>,
+    bytes: usize,
+    /// Follows the messages.
+    close: Option<CloseFrame>,
+    /// Since when the reader has had a backlog without taking a message.
+    pub(super) stalled_since: Option<Instant>,
+    reader: Option<Waker>,
+}
+
+impl Queue {
+    pub(super) fn is_closed(&self) -> bool {
+        self.close.is_some()
+    }
+
+    /// Whether a sender need not wait.
+    pub(super) fn has_room(&self) -> bool {
+        self.bytes < WINDOW_BYTES || self.is_closed()
+    }
+
+    pub(super) fn is_too_slow_for(&mut self, message: &SocketMessage) -> bool {
+        if self.has_room() || matches!(message, SocketMessage::Close(_)) {
+            return false;
+        }
+        if self.bytes >= BURST_BYTES || metrics::buffered_bytes() > NODE_BYTES {
+            return true;
+        }
+        let has_backlog =
+            self.messages.len() >= SUBSCRIBER_MESSAGES || self.bytes >= SUBSCRIBER_BYTES;
+        has_backlog
+            && self
+                .stalled_since
+                .get_or_insert_with(Instant::now)
+                .elapsed()
+                >= STALL_MAX
+    }
+
+    pub(super) fn add(&mut self, message: SocketMessage) -> Result<(), SendError> {
+        if self.is_closed() {
+            return Err(SendError::Closed);
+        }
+        if let SocketMessage::Close(frame) = message {
+            self.close = Some(frame);
+        } else {
+            self.bytes += message.size() + MESSAGE_OVERHEAD;
+            let buffered = Buffered::new(MESSAGE_OVERHEAD);
+            self.messages.push_back((message, buffered));
+        }
+        Ok(())
+    }
+
+    pub(super) fn close(&mut self, frame: CloseFrame) {
+        self.close.get_or_insert(frame);
+    }
+
+    /// Closes the queue in place of its messages.
+    pub(super) fn discard(&mut self, frame: CloseFrame) {
+        self.messages = VecDeque::new();
+        self.bytes = 0;
+        self.close(frame);
+    }
+
+    pub(super) fn poll_take(&mut self, cx: &mut Context<'_>) -> Poll<SocketMessage> {
+        if let Some((message, _)) = self.messages.pop_front() {
+            self.bytes -= message.size() + MESSAGE_OVERHEAD;
+            self.stalled_since = None;
+            if self.messages.is_empty() {
+                self.messages.shrink_to(IDLE_CAPACITY);
+            }
+            return Poll::Ready(message);
+        }
+        if let Some(frame) = &self.close {
+            return Poll::Ready(SocketMessage::Close(frame.clone()));
+        }
+        self.reader = Some(cx.waker().clone());
+        Poll::Pending
+    }
+
+    /// The waiting reader, if it now has something to read.
+    pub(super) fn take_ready_reader(&mut self) -> Option<Waker> {
+        let is_ready = !self.messages.is_empty() || self.is_closed();
+        self.reader.take_if(|_| is_ready)
+    }
+}

@@ -1,0 +1,37 @@
+// `commitWith` of the module "orama": statements and queue messages that commit with the object's turn.
+import { host } from "orama:native";
+import { decode } from "../../bytes.js";
+import { preparedOperation } from "../../d1.js";
+import { operations, sql } from "../../database.js";
+import { OramaError } from "../../platform.js";
+
+/** The kinds of `durable_commit_with`. */
+const [STATEMENTS, MESSAGES] = [0, 1];
+/** The method of a queue's binding that makes the request for one message. See ../queue.js. */
+const SEND_REQUEST = Symbol.for("orama.sendRequest");
+
+/** @param {number} kind @param {string} json */
+function attach(kind, json) {
+  const error = host.durable_commit_with(kind, json);
+  if (error) throw new OramaError(`commitWith failed: ${decode(error)}`);
+}
+
+/** @param {any} statement */
+function operationOf(statement) {
+  if (typeof statement === "string" || typeof statement?.sql === "string") return operations([statement], "exec");
+  const operation = preparedOperation(statement);
+  if (operation) return operation;
+  throw new TypeError(
+    "commitWith needs SQL, a prepared statement that has not been run, an array of those, or a queue and a message",
+  );
+}
+
+/** @type {import("../../operations.js").ObjectLoop["commitWith"]} */
+export function commitWith(first, args) {
+  if (first?.[SEND_REQUEST]) return attach(MESSAGES, first[SEND_REQUEST](args[0], args[1]));
+  const isText = typeof first === "string" || Array.isArray(first?.raw);
+  if (!isText && args.length > 0)
+    throw new TypeError("commitWith takes several statements as an array, and a message after the binding of a queue");
+  const statements = isText ? [sql(first, ...args)] : [first].flat();
+  if (statements.length > 0) attach(STATEMENTS, `[${statements.map(operationOf)}]`);
+}

@@ -1,0 +1,3 @@
+// Service bindings: what the generated declared.js imports.
+export * as entrypoints from "./entrypoints.js";
+export { service } from "./stub.js";
