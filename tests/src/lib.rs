@@ -6,7 +6,7 @@
 //! - [`Orama`]: the CLI in an isolated home directory.
 //! - [`documented`]: runs the commands in the documentation.
 //! - [`sql`]: a database client, SQL workloads, and replica comparison.
-//! - [`durable_objects`]: a client and a checked workload for counters and ledgers.
+//! - [`durable_objects`]: clients and checked workloads for counters, ledgers and chat rooms.
 //! - [`Acknowledged`]: stores data of every kind in a namespace, and verifies it later.
 //! - [`disk_faults`]: I/O errors in chosen directories of a node.
 //! - [`Subscriber`]: a WebSocket that subscribes to a topic.

@@ -1,15 +1,35 @@
 //! A WebSocket client for functions and other endpoints.
 
 use futures::{SinkExt, StreamExt};
+use reqwest::header::HeaderMap;
 use serde_json::Value;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
+use tokio_tungstenite::tungstenite::protocol::CloseFrame;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{WebSocketStream, client_async};
 
 use crate::PATIENCE;
 use crate::Tenant;
+
+/// Connects, and returns the headers of the response. It has no timeout, and any error is the caller's to judge.
+pub(crate) async fn handshake(
+    url: &str,
+    path: &str,
+    headers: &[(&'static str, &str)],
+) -> Result<(WebSocketStream<TcpStream>, HeaderMap), Error> {
+    let address = url.strip_prefix("http://").expect("a plain URL");
+    let stream = TcpStream::connect(address).await?;
+    stream.set_nodelay(true)?;
+    let mut request = format!("ws://{address}{path}").into_client_request()?;
+    for (name, value) in headers {
+        let value = value.parse().expect("a header");
+        request.headers_mut().insert(*name, value);
+    }
+    let (socket, response) = client_async(request, stream).await?;
+    Ok((socket, response.into_parts().0.headers))
+}
 
 /// An open socket.
 pub struct Socket(WebSocketStream<TcpStream>);
@@ -34,26 +54,22 @@ impl Socket {
         path: &str,
         protocols: Option<&str>,
     ) -> Result<(Self, Option<String>), u16> {
-        let address = url.strip_prefix("http://").expect("a plain URL");
-        let stream = TcpStream::connect(address)
-            .await
-            .expect("the gateway listens");
-        stream.set_nodelay(true).expect("an option of the socket");
-        let request = format!("ws://{address}{path}").into_client_request();
-        let mut request = request.expect("an address");
-        if let Some(protocols) = protocols {
-            let protocols = protocols.parse().expect("a header");
-            request
-                .headers_mut()
-                .insert("sec-websocket-protocol", protocols);
-        }
-        let opened = timeout(PATIENCE, client_async(request, stream)).await;
+        let offer = protocols.map(|protocols| ("sec-websocket-protocol", protocols));
+        let (socket, headers) = Self::with_headers(url, path, offer.as_slice()).await?;
+        let protocol = headers.get("sec-websocket-protocol");
+        let protocol = protocol.and_then(|name| name.to_str().ok().map(str::to_owned));
+        Ok((socket, protocol))
+    }
+
+    /// Sets headers of the handshake, and returns the socket with the headers of the response.
+    pub async fn with_headers(
+        url: &str,
+        path: &str,
+        headers: &[(&'static str, &str)],
+    ) -> Result<(Self, HeaderMap), u16> {
+        let opened = timeout(PATIENCE, handshake(url, path, headers)).await;
         match opened.expect("a response in time") {
-            Ok((socket, response)) => {
-                let protocol = response.headers().get("sec-websocket-protocol");
-                let protocol = protocol.and_then(|name| name.to_str().ok().map(str::to_owned));
-                Ok((Self(socket), protocol))
-            }
+            Ok((socket, headers)) => Ok((Self(socket), headers)),
             Err(Error::Http(response)) => Err(response.status().as_u16()),
             Err(error) => panic!("the socket cannot be opened: {error}"),
         }
@@ -110,6 +126,27 @@ impl Socket {
     pub async fn exchange(&mut self, text: impl Into<String>) -> String {
         self.send(text).await;
         self.next().await.expect("an open socket")
+    }
+
+    /// Skips messages until the node closes the socket, replies with a Close, and returns the code.
+    pub async fn until_closed(&mut self) -> Option<u16> {
+        loop {
+            if let Err(code) = self.next().await {
+                // This sends the reply, unless the node has disconnected.
+                let _ = self.0.flush().await;
+                return code;
+            }
+        }
+    }
+
+    /// Closes the socket with a code, and returns the code of the node's reply.
+    pub async fn close_with(mut self, code: u16, reason: &str) -> Option<u16> {
+        let frame = CloseFrame {
+            code: code.into(),
+            reason: reason.into(),
+        };
+        self.0.close(Some(frame)).await.expect("the socket closes");
+        self.until_closed().await
     }
 
     /// Closes the socket and waits until the node has done so, too.

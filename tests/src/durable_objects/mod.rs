@@ -1,5 +1,6 @@
 //! A client of the Durable Objects in `guests/workers/durable-objects`, and a [`Workload`] that checks their history.
 
+pub mod rooms;
 mod workload;
 
 pub use workload::{Call, Workload, WorkloadOptions};
@@ -22,9 +23,15 @@ const NOT_RUN: [&str; 2] = ["The call has not run", "The call did not start"];
 
 /// Deploys the project. Its objects return `version` from their method `version`.
 pub async fn try_deploy(tenant: &Tenant, version: u64) -> CliOutput {
+    try_deploy_project(tenant, "durable-objects", version).await
+}
+
+/// Deploys the project in this folder of `guests/workers`, with `version` as its variable `VERSION`.
+async fn try_deploy_project(tenant: &Tenant, folder: &str, version: u64) -> CliOutput {
     let orama = Orama::for_tenant(tenant);
-    let source = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/workers/durable-objects");
-    let project = orama.home().join(FUNCTION);
+    let workers = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/workers");
+    let source = workers.join(folder);
+    let project = orama.home().join(folder);
     fs::create_dir(&project).expect("the project's directory");
     for file in ["function.yaml", "index.js"] {
         fs::copy(source.join(file), project.join(file)).expect("a copy of the project");

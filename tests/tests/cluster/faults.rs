@@ -5,6 +5,7 @@
 //! seeds. `ORAMA_CHAOS_SECS` sets the length of one run, and `ORAMA_TEST_SEED` replays it.
 
 mod durable_objects;
+mod rooms;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -120,11 +120,13 @@ const ACTORS: &str = "
     secrets: errors hostfn last_uses metadata runtime
     storage: database errors hostfn keyed_semaphore last_uses media_type metadata runtime
     invoke: admission budget errors hostfn instrumentation keyed_semaphore outbound runtime secrets
+    socket_pairs: budget hostfn invoke runtime
     push: database errors hostfn metadata outbound runtime secrets
     sockets: budget admission cache database errors hostfn instrumentation runtime
     auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets storage
     events: admission database errors hostfn instrumentation invoke metadata runtime
-    durable_objects: admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime
+    durable_objects: admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime socket_pairs
+    services: admission assets durable_objects errors events hostfn invoke runtime socket_pairs
     reports: database instrumentation invoke metadata storage
     admin: admission auth database durable_objects errors instrumentation invoke metadata reports runtime secrets storage
     deploy: auth database durable_objects errors events invoke keyed_semaphore metadata runtime secrets

@@ -71,6 +71,26 @@ async fn the_orders_example_ships_one_order_and_refunds_another() {
     }
 }
 
+#[tokio::test]
+async fn the_seats_example_sells_a_seat_once() {
+    const AWAIT_DEPLOY: &str = "until grep -q 'Watching' terminal.log; do sleep 0.1; done\n";
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../examples/seats");
+    let parts = commands("examples/seats/README.md");
+    let [start, requests] = &parts[..] else {
+        panic!("{parts:?}");
+    };
+    let script = format!(
+        "cp -r '{example}/.' .\n{}{AWAIT_DEPLOY}{}",
+        start.script, requests.script
+    );
+    if let Some(output) = run("the seats example", &orama_binary(), &script).await {
+        let booking = r#"{"show":"hamlet","id":"first","seat":"C4","name":"Ada"}"#;
+        assert_eq!(output.matches(booking).count(), 2, "{output}");
+        assert!(output.contains("Someone else has booked"), "{output}");
+        assert!(output.contains(r#""sold":{"C4":"Ada"}"#), "{output}");
+    }
+}
+
 /// Resets the working directory, and the namespace and function of "Three nodes", before each page.
 const RESET: &str = r#"
 cd "$(mktemp -d)"

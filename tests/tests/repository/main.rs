@@ -15,6 +15,7 @@ mod openapi;
 mod prometheus;
 mod quickstart;
 mod sdk_parity;
+mod seats;
 mod shopping_list;
 mod style;
 mod three_nodes;

@@ -5,6 +5,8 @@ use std::path::Path;
 
 const GO: &str = "sdk/go/fn";
 const RUST: &str = "sdk/rust/orama-fn/src";
+/// The API of Durable Objects follows each language. `workers/durable_objects/languages.rs` checks that they agree.
+const OBJECTS: &str = "objects";
 
 /// Functions that only one SDK has under this name, with their equivalent in the other.
 const EQUIVALENTS: &[(&str, &str)] = &[
@@ -38,7 +40,8 @@ fn sources(dir: &str, ending: &str) -> Vec<(String, String)> {
     let mut files = Vec::new();
     for entry in std::fs::read_dir(root.join(dir)).unwrap() {
         let name = entry.unwrap().file_name().into_string().unwrap();
-        if name.ends_with(ending) && !name.ends_with("_test.go") {
+        let is_compared = !name.ends_with("_test.go") && !name.starts_with(OBJECTS);
+        if name.ends_with(ending) && is_compared {
             let text = std::fs::read_to_string(root.join(dir).join(&name)).unwrap();
             files.push((name, text));
         }

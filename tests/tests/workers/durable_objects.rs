@@ -1,7 +1,10 @@
-//! Durable Objects of Wrangler projects.
+//! Durable Objects.
 
 mod admin;
 mod failover;
+mod languages;
 mod migrations;
 mod operations;
 mod platform;
+mod sockets;
+mod without_wrangler;

@@ -13,6 +13,7 @@ mod object_durability;
 mod projects;
 mod queues;
 mod runtime;
+mod services;
 mod sockets;
 mod streamed_bodies;
 mod turbo;

@@ -15,6 +15,16 @@ async fn durable_objects_give_the_same_results_as_on_miniflare() {
     compare("durable_calls,durable_events,durable_sql,durable_storage").await;
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn websockets_give_the_same_results_as_on_miniflare() {
+    compare("durable_sockets").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn service_bindings_give_the_same_results_as_on_miniflare() {
+    compare("services").await;
+}
+
 async fn compare(default_areas: &str) {
     let node = Node::builder().start().await;
     let tenant = node.tenant("cases").await;

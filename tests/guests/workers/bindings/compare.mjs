@@ -22,7 +22,7 @@ const here = fileURLToPath(new URL(".", import.meta.url));
 const packages = join(here, "../../../../.build/npm/node_modules");
 const require = createRequire(packages);
 /** These areas run only if they are named, because a project with Durable Objects gets another engine. */
-const isDurable = (area) => area.startsWith("durable_");
+const isDurable = (area) => area.startsWith("durable_") || area === "services";
 const allAreas = readdirSync(join(here, "cases")).map((file) => parse(file).name);
 const defaultAreas = allAreas.filter((area) => !isDurable(area));
 const chosen = (filters.length > 0 ? filters : defaultAreas).map((filter) => filter.split(":"));
@@ -31,11 +31,12 @@ const chosen = (filters.length > 0 ? filters : defaultAreas).map((filter) => fil
 function writeProject(dir) {
   const areas = [...new Set(chosen.map(([area]) => area))];
   const config = JSON.parse(readFileSync(join(here, "wrangler.json"), "utf8"));
-  for (const section of ["assets", "queues"]) if (!areas.includes(section)) delete config[section];
+  for (const section of ["assets", "queues", "services"]) if (!areas.includes(section)) delete config[section];
   const imports = areas.map((area) => `import * as ${area} from "./cases/${area}.js";\n`).join("");
   let entry = `${imports}import { workerOf } from "./worker.js";\nexport default workerOf({ ${areas} });`;
   if (areas.some(isDurable)) entry += `\nexport { Plain, Probe } from "./durable-objects.js";`;
   else for (const section of ["durable_objects", "migrations"]) delete config[section];
+  if (config.services) entry += `\nexport { Named, WithoutFetch, plain } from "./entrypoints.js";`;
   cpSync(here, dir, { recursive: true });
   symlinkSync(packages, join(dir, "node_modules"));
   writeFileSync(join(dir, config.main), entry);
@@ -68,6 +69,9 @@ function startMiniflare(dir, config) {
     durableObjects: Object.fromEntries(
       config.durable_objects?.bindings.map((item) => [item.name, { className: item.class_name, useSQLite: true }]) ??
         [],
+    ),
+    serviceBindings: Object.fromEntries(
+      config.services?.map(({ binding, service, ...options }) => [binding, { name: service, ...options }]) ?? [],
     ),
     queueProducers: byBinding(config.queues?.producers ?? [], "queue"),
     queueConsumers: Object.fromEntries(config.queues?.consumers.map((item) => [item.queue, consumer(item)]) ?? []),

@@ -112,6 +112,14 @@ export class Probe extends DurableObject {
   alarm(info) {
     return this.onAlarm?.(info);
   }
+
+  webSocketMessage(socket, data) {
+    return this.onMessage?.(socket, data);
+  }
+
+  webSocketClose(socket, code, reason, wasClean) {
+    return this.onClose?.(socket, code, reason, wasClean);
+  }
 }
 
 /** A class that extends nothing has only `fetch` and `alarm`. */

@@ -1,6 +1,6 @@
 /**
  * The Worker that runs the cases. Without a `case` parameter it lists their names.
- * @param {Record<string, { default: Record<string, Function>, queue?: Function }>} areas The modules in cases/.
+ * @param {Record<string, { default: Record<string, Function>, queue?: Function, route?: Function }>} areas The modules in cases/.
  */
 export function workerOf(areas) {
   const cases = new Map();
@@ -9,7 +9,8 @@ export function workerOf(areas) {
   return {
     ...(areas.queues && { queue: areas.queues.queue }),
     async fetch(request, env, ctx) {
-      const query = new URL(request.url).searchParams;
+      const { pathname, searchParams: query } = new URL(request.url);
+      if (pathname !== "/run" && areas.services) return areas.services.route(request, env, ctx);
       if (!query.has("case")) return Response.json([...cases.keys()]);
       try {
         return Response.json(await cases.get(query.get("case"))(env, ctx, Number(query.get("seed"))));

@@ -1,6 +1,6 @@
 import { connect } from "cloudflare:sockets";
 import { DurableObject } from "cloudflare:workers";
-import { cache, invoke, invokeAsync, publish, publishBatch, storage as files } from "orama";
+import { cache, commitWith, invoke, invokeAsync, publish, publishBatch, sql, storage as files } from "orama";
 
 const MB = 1_000_000;
 /** More rows than SQLite's cache holds, so that a transaction which changes them all writes pages before its end. */
@@ -20,6 +20,7 @@ const faults = {
     throw new Error("planned failure");
   },
   abort: (ctx) => ctx.abort("planned abort"),
+  commitWith: () => commitWith("DELETE FROM missing"),
   /** Running out of memory cannot be caught. */
   trap() {
     try {
@@ -186,6 +187,38 @@ export class Probe extends DurableObject {
     });
     await outside;
     return log;
+  }
+
+  keys() {
+    return Array.from(this.#storage.kv.list(), ([key]) => key);
+  }
+
+  commitWith(statements) {
+    commitWith(statements);
+  }
+
+  /** Commits a key, a row, a message and any extra statement. Returns the number of such rows afterwards. */
+  async book(seat, { padding = 0, extra = [], scope, fault }) {
+    const { DATA, QUEUE } = this.env;
+    const run = () => {
+      this.#storage.kv.put(seat, "x".repeat(padding));
+      commitWith(DATA.prepare("INSERT INTO marks VALUES (?)").bind(`row ${seat}`));
+      commitWith(QUEUE, `message ${seat}`, { contentType: "text" });
+      commitWith(extra);
+      if (fault) this.fail(fault);
+    };
+    if (scope) await this.#within(scope, run);
+    else run();
+    return DATA.prepare("SELECT count(*) AS found FROM marks WHERE text = ?").bind(`row ${seat}`).first("found");
+  }
+
+  commitInEveryForm() {
+    const insert = "INSERT INTO marks VALUES (?)";
+    commitWith(insert, "text");
+    commitWith`INSERT INTO marks VALUES (${"template"})`;
+    commitWith([sql(insert, "sql"), this.env.DATA.prepare(insert).bind("prepared")]);
+    commitWith(`INSERT INTO marks VALUES ('split'); ${insert}`, "split");
+    return this.#storage.deleteAll();
   }
 
   /** Has an effect right after a `write`, and never replies. */

@@ -1,6 +1,6 @@
 // Runs what a test posts: `{name or id, method, args}` calls an object, and `{method, args}` one of the tasks below.
 // Responds with `{value}`, or with `{error, retryable, overloaded}`.
-import { cache } from "orama";
+import { cache, commitWith } from "orama";
 import { mark } from "./probe.js";
 
 export { Probe } from "./probe.js";
@@ -8,6 +8,7 @@ export { Probe } from "./probe.js";
 const tasks = {
   uniqueId: (env) => `${env.PROBE.newUniqueId()}`,
   enqueue: (env, text) => env.QUEUE.send(text),
+  commitWith: (_env, text) => commitWith(text),
   cached: (_env, key) => cache.get(key),
 
   /** Calls the objects 0 to `count - 1` in turn, from `first`. Returns their results by number. */

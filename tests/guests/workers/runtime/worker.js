@@ -37,7 +37,7 @@ const cases = (request) => [
     "undefined,undefined,undefined",
   ],
   [() => new HTMLRewriter(), "HTMLRewriter is not defined: on Orama, use an HTML parser"],
-  [() => new WebSocketPair(), "open, frame and close"],
+  [() => Reflect.construct(WebSocketPair, []), "it exists only if the source has"],
   [() => WebAssembly.instantiate(font), "Rust or Go function"],
   [() => import("./absent.wasm"), "Rust or Go function"],
   [() => new EmailMessage(), "HTTP API"],

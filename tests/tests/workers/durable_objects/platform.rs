@@ -2,6 +2,7 @@
 
 mod alarms;
 mod backups;
+mod commit_with;
 mod crashes;
 mod engine;
 mod faults;

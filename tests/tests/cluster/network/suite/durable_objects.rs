@@ -1,8 +1,9 @@
-//! How long a Durable Object is unavailable after its owner is lost.
+//! How long a Durable Object is unavailable after its owner is lost, and how long its sockets stay open.
 
 use std::time::{Duration, Instant};
 
-use orama_tests::cluster::{Convergence, Options, in_private_network};
+use orama_tests::cluster::{Convergence, Options, Outage, in_private_network};
+use orama_tests::durable_objects::rooms::{self, Room, expect_restart};
 use orama_tests::durable_objects::{Object, deploy};
 
 use crate::network::start_three_nodes;
@@ -40,6 +41,42 @@ fn object_fails_over_within_ten_seconds() {
             let took = began.elapsed();
             println!("{outage:?}: the object was unavailable for {took:.1?}");
             assert!(count.as_u64() >= Some(2), "{count}");
+            assert!(took <= FAILOVER_MAX, "{outage:?}: {took:?}");
+
+            cluster.end_outage(owner, outage).await;
+            let expected = Convergence {
+                members: 3,
+                voters: 3,
+            };
+            cluster.converged(expected).await;
+        }
+    });
+}
+
+#[test]
+#[ignore = "measures time, so it must run alone; `./check --full` runs it"]
+fn silent_sockets_close_within_ten_seconds() {
+    in_private_network(async |net| {
+        let options = Options {
+            net,
+            ..Options::default()
+        };
+        let mut cluster = start_three_nodes(options).await;
+        let shop = cluster.node(0).tenant("shop").await;
+        rooms::deploy(&shop, 1).await;
+
+        for outage in cluster.outages() {
+            let room = Room::new(&shop, &format!("{outage:?}"));
+            let mut participants = room.join_on_all_nodes(&cluster).await;
+            let owner = rooms::owner(&cluster).await;
+            // Only an owner that is cut off can still close the socket of its own client.
+            let _stranded = (outage != Outage::Partition).then(|| participants.remove(owner));
+
+            let began = Instant::now();
+            cluster.begin_outage(owner, outage);
+            expect_restart(participants).await;
+            let took = began.elapsed();
+            println!("{outage:?}: the sockets closed after {took:.1?}");
             assert!(took <= FAILOVER_MAX, "{outage:?}: {took:?}");
 
             cluster.end_outage(owner, outage).await;
