@@ -1,18 +1,21 @@
-//! Durable Objects: calls compared with workerd, the CPU time of a commit, and memory. The Worker is in
-//! `benches/durable-objects`.
+//! Durable Objects: calls compared with workerd, the CPU time of a commit, memory, and WebSockets compared with
+//! pub/sub. The Workers are in `benches/durable-objects`.
 //!
 //! `DURABLE_OBJECTS_ROUNDS` (5) is the number of rounds. `ORAMA_BIN` selects the binary.
 
+pub(crate) mod broadcast;
 pub(crate) mod calls;
 pub(crate) mod commit;
 pub(crate) mod memory;
+mod rooms;
+pub(crate) mod sockets;
 
 use std::net::SocketAddr;
 
 use orama_benches::load::{Connection, Request};
 use orama_benches::{compiled, nodes};
 use orama_tests::cluster::Cluster;
-use orama_tests::{Orama, setting};
+use orama_tests::{Orama, Tenant, setting};
 
 const WORKER: &str = include_str!("../../../durable-objects/worker.js");
 const CONFIGURATION: &str = include_str!("../../../durable-objects/wrangler.json");
@@ -69,13 +72,23 @@ async fn send(to: SocketAddr, request: &Request) -> anyhow::Result<()> {
     Connection::open(to).await?.exchange(request).await
 }
 
-/// Starts a cluster, deploys the Worker, and waits until every node has compiled it.
+/// Starts a cluster with [`WORKER`].
 async fn start(size: usize) -> anyhow::Result<Cluster> {
+    let (cluster, _) = start_with(size, WORKER, CONFIGURATION).await?;
+    Ok(cluster)
+}
+
+/// Starts a cluster, deploys a Worker named `objects`, and waits until every node has compiled it.
+async fn start_with(
+    size: usize,
+    worker: &str,
+    configuration: &str,
+) -> anyhow::Result<(Cluster, Tenant)> {
     let cluster = nodes::start_cluster(size, &[]).await;
     let tenant = cluster.node(0).tenant("bench").await;
     let project = tempfile::tempdir()?;
-    std::fs::write(project.path().join("worker.js"), WORKER)?;
-    std::fs::write(project.path().join("wrangler.json"), CONFIGURATION)?;
+    std::fs::write(project.path().join("worker.js"), worker)?;
+    std::fs::write(project.path().join("wrangler.json"), configuration)?;
     let cli = Orama::for_tenant(&tenant);
     cli.ok_in(project.path(), &["function", "deploy"]).await;
     let ping = format!("{PATH}?call=ping");
@@ -83,5 +96,5 @@ async fn start(size: usize) -> anyhow::Result<Cluster> {
         let tenant = cluster.node(i).client_for(&tenant);
         compiled::wait_for_snapshot(&tenant, "objects", async || tenant.get(&ping).await).await?;
     }
-    Ok(cluster)
+    Ok((cluster, tenant))
 }

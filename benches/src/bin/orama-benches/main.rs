@@ -68,6 +68,12 @@ const PAGE: &[Benchmark] = &[
     ("durable_objects/memory", || {
         Box::pin(durable_objects::memory::section())
     }),
+    ("durable_objects/broadcast", || {
+        Box::pin(durable_objects::broadcast::section())
+    }),
+    ("durable_objects/sockets", || {
+        Box::pin(durable_objects::sockets::section())
+    }),
     ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
     ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
 ];

@@ -19,7 +19,7 @@ use super::{CONNECTIONS, Objects, start};
 use crate::cluster::idle::cpu_seconds;
 
 const LIVE_METRIC: &str = "orama_durable_objects_live";
-const STARTS_METRIC: &str = "orama_durable_object_starts_total";
+pub(super) const STARTS_METRIC: &str = "orama_durable_object_starts_total";
 /// The number of objects of each kind that are woken.
 const WAKES: u64 = 200;
 const COMPARISON: Comparison = Comparison {
@@ -155,14 +155,14 @@ async fn call_each(
 }
 
 /// The proportional set size. `VmRSS` would count the pages of the shared snapshot once for each instance.
-fn resident_mib(node: &Node) -> anyhow::Result<f64> {
+pub(super) fn resident_mib(node: &Node) -> anyhow::Result<f64> {
     let rollup = std::fs::read_to_string(format!("/proc/{}/smaps_rollup", node.pid()))?;
     let line = rollup.lines().find_map(|line| line.strip_prefix("Pss:"));
     let kib = line.and_then(|line| line.split_whitespace().next());
     Ok(kib.context("the kernel reports no Pss")?.parse::<f64>()? / 1_024.0)
 }
 
-async fn await_eviction(node: &Node) -> anyhow::Result<()> {
+pub(super) async fn await_eviction(node: &Node) -> anyhow::Result<()> {
     let deadline = Instant::now() + Duration::from_secs(6 * DURABLE_IDLE_SECONDS);
     loop {
         let live = node.metric(LIVE_METRIC).await;
