@@ -142,6 +142,11 @@ impl SocketSender {
         self.direction().queue.lock().is_closed()
     }
 
+    /// Whether the other end has begun to read, and is not merely held.
+    pub fn has_reader(&self) -> bool {
+        self.direction().queue.lock().has_reader
+    }
+
     /// Sets what the other end reads if the last clone is dropped without a Close. The default is 1006.
     pub fn close_on_drop(&self, frame: CloseFrame) {
         *self.0.on_drop.lock() = frame;

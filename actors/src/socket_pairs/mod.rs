@@ -13,4 +13,4 @@ mod outbox;
 pub(crate) mod respond;
 
 pub(crate) use held::{SocketOffer, take};
-pub(crate) use outbox::{Unsent, close_after_sent, send, unsent};
+pub(crate) use outbox::{Unsent, backlog, close_after_sent, send, unsent};

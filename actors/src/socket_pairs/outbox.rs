@@ -1,8 +1,12 @@
 //! Sends a guest's messages. Those of an object pass its output gate in one queue, which outlives the guest.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, MIB};
 use tokio::sync::{mpsc, oneshot};
+use tokio::task::coop::unconstrained;
+use tokio::task::yield_now;
 use wasmtime::Caller;
 
 use crate::budget::with_guard;
@@ -16,6 +20,10 @@ use crate::runtime::{Buffered, CloseFrame, SocketMessage, SocketSender};
 const GATED_BYTES: usize = 512;
 /// A larger message is copied for each socket, because the last message stays in memory.
 const SHARED_MAX_BYTES: usize = MIB;
+/// With more messages at the gate, an object waits for them after its turn.
+const BACKLOG_MESSAGES: usize = 8_192;
+/// The messages that pass the gate between two yields. It is more than a guest can send in one slice.
+const MESSAGES_PER_SLICE: usize = 2_048;
 
 /// The result of a send, as the guest gets it.
 #[derive(Clone, Copy)]
@@ -34,6 +42,7 @@ enum Entry {
         message: SocketMessage,
         /// Bounds the queue.
         _memory: Option<BufferReservation>,
+        _counted: Arc<()>,
     },
     /// Gets whether all messages before it have passed the gate.
     Flush(oneshot::Sender<bool>),
@@ -42,6 +51,8 @@ enum Entry {
 #[derive(Default)]
 struct Outbox {
     gated: Option<mpsc::UnboundedSender<Entry>>,
+    /// Each message at the gate has a clone.
+    counter: Arc<()>,
     /// The last message of up to [`SHARED_MAX_BYTES`], whose memory the rest of a broadcast shares.
     last: Option<SocketMessage>,
 }
@@ -128,17 +139,27 @@ fn queue(
         let _ = sender.push(message);
         return;
     };
+    let counted = Arc::clone(&guest.host_state.get_or_default::<Outbox>().counter);
     // The task lives as long as this sender.
     let _ = gated_queue(guest).send(Entry::Message {
         ticket,
         sender,
         message,
         _memory: memory,
+        _counted: counted,
     });
+}
+
+fn start_gate() -> mpsc::UnboundedSender<Entry> {
+    let (gated, entries) = mpsc::unbounded_channel();
+    // With tokio's budget, only 64 messages would pass for each slice of a busy guest.
+    tokio::spawn(unconstrained(pass_gate(entries)));
+    gated
 }
 
 async fn pass_gate(mut entries: mpsc::UnboundedReceiver<Entry>) {
     let mut all_passed = true;
+    let mut since_yield = 0;
     while let Some(entry) = entries.recv().await {
         match entry {
             Entry::Message {
@@ -146,6 +167,7 @@ async fn pass_gate(mut entries: mpsc::UnboundedReceiver<Entry>) {
                 sender,
                 message,
                 _memory,
+                _counted,
             } => {
                 if ticket.await.is_ok() {
                     let _ = sender.push(message);
@@ -156,6 +178,11 @@ async fn pass_gate(mut entries: mpsc::UnboundedReceiver<Entry>) {
                 }
             }
             Entry::Flush(done) => drop(done.send(all_passed)),
+        }
+        since_yield += 1;
+        if since_yield == MESSAGES_PER_SLICE {
+            since_yield = 0;
+            yield_now().await;
         }
     }
 }
@@ -168,13 +195,16 @@ pub(crate) fn unsent(guest: &mut Guest) -> Unsent {
     Unsent(gated_queue(guest).clone())
 }
 
+/// The guest's queue, if it is so long that the guest should wait for it.
+pub(crate) fn backlog(guest: &mut Guest) -> Option<Unsent> {
+    let outbox: &mut Outbox = guest.host_state.get_or_default();
+    let is_long = Arc::strong_count(&outbox.counter) > BACKLOG_MESSAGES;
+    is_long.then(|| unsent(guest))
+}
+
 fn gated_queue(guest: &mut Guest) -> &mpsc::UnboundedSender<Entry> {
     let outbox: &mut Outbox = guest.host_state.get_or_default();
-    outbox.gated.get_or_insert_with(|| {
-        let (gated, entries) = mpsc::unbounded_channel();
-        tokio::spawn(pass_gate(entries));
-        gated
-    })
+    outbox.gated.get_or_insert_with(start_gate)
 }
 
 impl Unsent {
@@ -183,5 +213,32 @@ impl Unsent {
         let (done, flushed) = oneshot::channel();
         let _ = self.0.send(Entry::Flush(done));
         flushed.await.unwrap_or(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use super::*;
+    use crate::runtime::socket_pair;
+
+    #[tokio::test]
+    async fn broadcast_passes_the_gate_between_two_slices() {
+        let gated = start_gate();
+        let counter = Arc::new(());
+        let (end, _peer) = socket_pair();
+        for _ in 0..MESSAGES_PER_SLICE {
+            let entry = Entry::Message {
+                ticket: Box::pin(ready(Ok(()))),
+                sender: end.sender.clone(),
+                message: SocketMessage::Binary(Bytes::new()),
+                _memory: None,
+                _counted: Arc::clone(&counter),
+            };
+            assert!(gated.send(entry).is_ok());
+        }
+        yield_now().await;
+        assert_eq!(Arc::strong_count(&counter), 1);
     }
 }

@@ -183,6 +183,13 @@ fn start_reply(caller: &mut Caller<'_, Guest>, event: u32, message: Slice) -> Ho
 async fn seal(mut caller: Caller<'_, Guest>, idle: u32) -> HostResult<()> {
     let instance = instance(&mut caller)?;
     slices::wait_in_session(&mut caller, instance.state.seal()).await;
+    // While commits stall, further broadcasts would use up the memory, which closes their sockets.
+    let backlog = socket_pairs::backlog(caller.data_mut());
+    if let Some(backlog) = backlog {
+        caller.data_mut().suspend_deadline();
+        slices::wait_in_session(&mut caller, backlog.flushed()).await;
+        caller.data_mut().renew_deadline();
+    }
     let now = Instant::now();
     instance.turn_ended(caller.data_mut(), idle != 0, now);
     let attached = attached(caller.data_mut())?;

@@ -305,8 +305,8 @@ impl Instance {
 
     /// Whether peers may be waiting for its timers and operations. A guest that takes no events serves nobody.
     fn serves_sockets(&self) -> bool {
-        let has_sockets = !self.object.sockets.lock().is_empty();
-        has_sockets && self.object.mailbox.lock().queued() == 0
+        let has_peers = self.object.sockets.lock().has_peers();
+        has_peers && self.object.mailbox.lock().queued() == 0
     }
 
     /// Breaks if the instance must stop now. Otherwise returns when to ask again.

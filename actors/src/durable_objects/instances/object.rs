@@ -12,7 +12,7 @@ use orama_proto::sql::DatabaseId;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 use tokio::sync::{Notify, mpsc};
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::capacity::{InstanceSlot, live_objects_max};
 use super::instance::{Events, Instance};
@@ -35,6 +35,9 @@ use crate::runtime::{Call, GUEST_BYTES, PreparedModule, Resident};
 
 /// How long an object waits for an instance and its memory, before its calls fail as overloaded.
 const START_TIMEOUT: Duration = Duration::from_secs(5);
+/// Together these outlast an election, and the time after which an unconfirmed token closes the sockets.
+const START_ATTEMPTS_MAX: usize = 100;
+const START_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 pub(super) struct Object {
     pub(super) database: DatabaseId,
@@ -175,7 +178,7 @@ impl ObjectTask {
             mut resident,
             outbox,
             slot,
-        } = Box::pin(self.watching_sockets(self.prepare())).await?;
+        } = Box::pin(self.watching_sockets(self.prepare_with_retries())).await?;
         instance.inherit_sockets();
         // Its only work may have been the messages of sockets that have closed since.
         if self.object.mailbox.lock().queued() == 0 {
@@ -199,6 +202,22 @@ impl ObjectTask {
         drop((live, slot));
         instance.end(reason, outcome, outputs).await;
         Ok(())
+    }
+
+    /// A caller repeats a call that a stall of the database has rejected, but nobody can repeat a socket's message.
+    async fn prepare_with_retries(&self) -> Result<Prepared, Rejected> {
+        let has_messages = || self.object.mailbox.lock().has_messages();
+        for _ in 0..START_ATTEMPTS_MAX {
+            match self.prepare().await {
+                Err(Rejected::NotOwner) if has_messages() => {}
+                result => return result,
+            }
+            sleep(START_RETRY_DELAY).await;
+            if !has_messages() {
+                break;
+            }
+        }
+        Err(Rejected::NotOwner)
     }
 
     async fn prepare(&self) -> Result<Prepared, Rejected> {

@@ -33,6 +33,8 @@ pub(super) struct Queue {
     /// Since when the reader has had a backlog without taking a message.
     pub(super) stalled_since: Option<Instant>,
     reader: Option<Waker>,
+    /// Whether anybody has tried to take a message.
+    pub(super) has_reader: bool,
 }
 
 impl Queue {
@@ -88,6 +90,7 @@ impl Queue {
     }
 
     pub(super) fn poll_take(&mut self, cx: &mut Context<'_>) -> Poll<SocketMessage> {
+        self.has_reader = true;
         if let Some((message, _)) = self.messages.pop_front() {
             self.bytes -= message.size() + MESSAGE_OVERHEAD;
             self.stalled_since = None;

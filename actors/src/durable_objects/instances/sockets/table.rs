@@ -157,6 +157,12 @@ impl Table {
         self.sockets.is_empty()
     }
 
+    /// Whether anybody is connected. An end that never left the guest does not count, nor does a peer that has closed.
+    pub(in super::super) fn has_peers(&self) -> bool {
+        let mut sockets = self.sockets.values();
+        sockets.any(|socket| !socket.has_ended && socket.sender.has_reader())
+    }
+
     /// Whether a socket needs the instance, which then cannot be evicted.
     pub(in super::super) fn pins_instance(&self) -> bool {
         self.pinning > 0

@@ -223,6 +223,18 @@ async fn list_has_the_open_hibernatable_sockets_in_order() {
 }
 
 #[tokio::test]
+async fn only_an_end_that_is_read_and_open_is_a_peer() {
+    let room = Room::new(MIB);
+    let (id, mut client) = room.try_join(false, &[]).unwrap();
+    let mut table = room.object.sockets.lock();
+    assert!(!table.has_peers());
+    assert_eq!(received(&mut client), None);
+    assert!(table.has_peers());
+    table.sockets.get_mut(&id).unwrap().has_ended = true;
+    assert!(!table.has_peers());
+}
+
+#[tokio::test]
 async fn sockets_are_bounded_by_count_and_by_memory() {
     let fill = |room: &Room| loop {
         if let Err(error) = room.try_join(true, &[]) {
