@@ -44,6 +44,8 @@ pub(super) struct ServiceCall {
     pub(super) fetch: Option<Fetch>,
     /// Set if the request asks for a WebSocket.
     pub(super) socket: Option<SocketOffer>,
+    /// Counts the head and the props against the caller's memory.
+    pub(super) _head_memory: BufferReservation,
 }
 
 /// The caller's side of an exchange. Dropping it is a disconnect, unless the response has ended.

@@ -1,8 +1,11 @@
 //! The failures of a service call. An exception that the callee sends as its reply is not among them.
 
-use orama_proto::limits::{CALL_DEPTH_MAX, DURABLE_MESSAGE_MAX_BYTES, INVOKE_BODY_MAX_BYTES, MIB};
+use orama_proto::limits::{
+    CALL_DEPTH_MAX, DURABLE_MESSAGE_MAX_BYTES, INVOKE_BODY_MAX_BYTES, KIB, MIB,
+};
 use orama_proto::{ApiError, ErrorCode, FunctionName};
 
+use super::message::HEAD_MAX_BYTES;
 use crate::durable_objects::instances::CallFailure;
 use crate::runtime::operations::Failed;
 
@@ -17,6 +20,8 @@ pub(super) enum ServiceError {
     InvalidUrl,
     #[error("the message has {0} bytes, the limit is {limit} MiB", limit = DURABLE_MESSAGE_MAX_BYTES / MIB)]
     MessageTooLarge(usize),
+    #[error("the URL and headers have {0} bytes, the limit is {limit} KiB", limit = HEAD_MAX_BYTES / KIB)]
+    HeadTooLarge(usize),
     #[error("functions may call each other {CALL_DEPTH_MAX} deep")]
     TooDeep,
     #[error(

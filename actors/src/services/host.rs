@@ -28,6 +28,8 @@ use crate::socket_pairs::SocketOffer;
 
 /// The longest JSON argument, which holds the props.
 const JSON_MAX_BYTES: usize = 256 * KIB;
+/// A call keeps its parsed head and props, and the callee's head has the headers in two forms.
+const HEAD_COPIES: usize = 3;
 /// The outcome of `service_reply` for a result. Any other is an exception.
 const SUCCEEDED: u32 = 0;
 
@@ -122,10 +124,12 @@ fn read_call(
     if context.lineage.call_depth >= CALL_DEPTH_MAX {
         return Err(ServiceError::TooDeep);
     }
-    let memory = operations::hold(caller.data_mut(), size + json.len())?;
+    let memory = operations::hold(caller.data_mut(), size)?;
     let message = memory.attach(bytes(caller, message, size).map_err(Failed)?);
-    let (fetch, input) = message::read(message)?;
     let guest = caller.data_mut();
+    let head_size = json.len() + message::head_size(&message)?;
+    let head_memory = operations::hold(guest, HEAD_COPIES * head_size)?;
+    let (fetch, input) = message::read(message)?;
     let is_object = guest.trigger == Trigger::Object;
     let is_fetch = fetch.is_some();
     let call = ServiceCall {
@@ -148,6 +152,7 @@ fn read_call(
         caller: context.function,
         fetch,
         socket: (request.upgrade && is_fetch).then(SocketOffer::new),
+        _head_memory: head_memory,
     };
     Ok(Prepared {
         call,

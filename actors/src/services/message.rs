@@ -8,12 +8,15 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_proto::http::RequestHead;
+use orama_proto::limits::KIB;
 use serde::Deserialize;
 use serde_json::json;
 
 use super::error::ServiceError;
 
 const CONTENT_LENGTH: &str = "content-length";
+/// Twice what the gateway accepts, so that any client's request can be passed on.
+pub(super) const HEAD_MAX_BYTES: usize = 256 * KIB;
 
 /// Lists of values by names in lower case.
 pub(super) type Headers = BTreeMap<String, Vec<String>>;
@@ -54,11 +57,20 @@ pub(super) struct Url<'a> {
     pub(super) query: &'a str,
 }
 
+/// The size of a message's first line. It is limited, because parsing takes many times as much memory.
+pub(super) fn head_size(message: &[u8]) -> Result<usize, ServiceError> {
+    let newline = message.iter().position(|byte| *byte == b'\n');
+    let size = newline.map_or(message.len(), |at| at + 1);
+    if size > HEAD_MAX_BYTES {
+        return Err(ServiceError::HeadTooLarge(size));
+    }
+    Ok(size)
+}
+
 /// Returns the request unless the message is an RPC, and the callee's input: the request's inline body, or the whole
 /// message.
 pub(super) fn read(message: Bytes) -> Result<(Option<Fetch>, Bytes), ServiceError> {
-    let newline = message.iter().position(|byte| *byte == b'\n');
-    let payload_start = newline.map_or(message.len(), |at| at + 1);
+    let payload_start = head_size(&message)?;
     let head: Head = serde_json::from_slice(&message[..payload_start])?;
     Ok(match head {
         Head::Request(fetch) => (Some(fetch), message.slice(payload_start..)),
@@ -197,6 +209,15 @@ mod tests {
         assert!(fetch.is_none());
         assert_eq!(input, message);
         assert!(read(Bytes::from_static(b"no head")).is_err());
+    }
+
+    #[test]
+    fn head_is_limited_apart_from_the_payload() {
+        let long = " ".repeat(HEAD_MAX_BYTES);
+        let head = r#"{"type":"call"}"#;
+        assert!(read(format!("{head}\n{long}").into()).is_ok());
+        let rejected = read(format!("{head}{long}\n").into());
+        assert!(matches!(rejected, Err(ServiceError::HeadTooLarge(_))));
     }
 
     proptest! {

@@ -4,6 +4,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 use orama_proto::Namespace;
+use orama_proto::invocation::Principal;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -74,7 +75,12 @@ impl CalleeSlot {
                 _quota: quota,
             });
         }
-        let spare = spare_slots?.try_acquire(namespace)?;
+        let spare_slots = spare_slots?;
+        let quota = match *request.principal {
+            Principal::Admin => usize::MAX,
+            _ => invoker.quotas.concurrency(namespace.as_str()),
+        };
+        let spare = spare_slots.try_acquire(namespace, quota)?;
         Some(Self::Spare { _spare: spare })
     }
 
@@ -123,10 +129,12 @@ impl SpareSlots {
         }
     }
 
-    fn try_acquire(self: &Arc<Self>, namespace: &Namespace) -> Option<Spare> {
+    /// `quota` is the operator's limit on the namespace's concurrency.
+    fn try_acquire(self: &Arc<Self>, namespace: &Namespace, quota: usize) -> Option<Spare> {
+        let namespace_max = self.namespace_max.min((quota / 2).max(SPARE_MIN));
         let mut used = self.used.lock();
         let of_namespace = used.namespaces.get(namespace).copied().unwrap_or(0);
-        if used.total >= self.node_max || of_namespace >= self.namespace_max {
+        if used.total >= self.node_max || of_namespace >= namespace_max {
             return None;
         }
         used.total += 1;
@@ -163,7 +171,9 @@ mod tests {
         let slots = Arc::new(SpareSlots::new(100, 40, gauge.clone()));
         let take_all = |name: &str| {
             let namespace = Namespace::parse(name).unwrap();
-            Vec::from_iter(std::iter::from_fn(|| slots.try_acquire(&namespace)))
+            Vec::from_iter(std::iter::from_fn(|| {
+                slots.try_acquire(&namespace, usize::MAX)
+            }))
         };
         let taken = ["one", "two", "three"].map(take_all);
         assert_eq!(taken.each_ref().map(Vec::len), [20, 20, 10]);
@@ -172,5 +182,16 @@ mod tests {
         assert_eq!(gauge.get(), 0);
         assert!(slots.used.lock().namespaces.is_empty());
         assert_eq!(take_all("three").len(), 20);
+    }
+
+    #[test]
+    fn a_concurrency_quota_bounds_the_spare_slots() {
+        let gauge = IntGauge::new("used", "help").unwrap();
+        let slots = Arc::new(SpareSlots::new(2048, 1024, gauge));
+        let namespace = Namespace::parse("shop").unwrap();
+        for (quota, expected) in [(2, SPARE_MIN), (100, 50), (5000, 512)] {
+            let taken = Vec::from_iter(std::iter::from_fn(|| slots.try_acquire(&namespace, quota)));
+            assert_eq!(taken.len(), expected);
+        }
     }
 }

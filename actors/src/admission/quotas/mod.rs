@@ -295,6 +295,13 @@ impl Quotas {
         Ok(None)
     }
 
+    /// The namespace's limit on concurrent invocations in the cluster, or `usize::MAX`.
+    pub(crate) fn concurrency(&self, namespace: &str) -> usize {
+        self.tenant(namespace)
+            .and_then(|tenant| tenant.slots().try_into().ok())
+            .unwrap_or(usize::MAX)
+    }
+
     /// How many more events may start their functions, when `started` of them run already.
     pub(crate) fn room_for_events(&self, namespace: &str, started: usize) -> usize {
         let free = self

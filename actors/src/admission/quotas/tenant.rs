@@ -188,6 +188,10 @@ impl Tenant {
         self.state.lock().check_invocation(Instant::now())
     }
 
+    pub(super) fn slots(&self) -> u64 {
+        self.state.lock().slots()
+    }
+
     pub(super) async fn start(self: &Arc<Self>) -> Result<Running, Exceeded> {
         let deadline = Instant::now() + PEER_SLOT_WAIT;
         loop {
