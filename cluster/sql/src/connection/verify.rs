@@ -67,13 +67,19 @@ impl Connection {
         if raw::foreign_keys_violated(&self.conn) {
             return Err(SqlError::deferred_violation().into());
         }
+        self.verify_names()?;
+        if self.shared.schema_changed() {
+            self.check_schema_size()?;
+        }
+        Ok(())
+    }
+
+    /// Fails if the entry has changed the schema so that it has or refers to a reserved name.
+    pub(crate) fn verify_names(&self) -> Result<(), Failure> {
         if self.shared.schema_changed() && !self.schema_is_clean()? {
             return Err(Failure::Statement(SqlError::invalid(
                 "names that begin with _orama_ are reserved, and so are columns like a:12, the names that SQLite makes up for equal ones: give each column a name of its own (AS)",
             )));
-        }
-        if self.shared.schema_changed() {
-            self.check_schema_size()?;
         }
         Ok(())
     }

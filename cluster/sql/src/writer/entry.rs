@@ -186,7 +186,8 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
             Some(result) => result,
             None => run_op(conn, op, rules, is_off, &mut bytes_left),
         };
-        match op_result {
+        let verified = |done| verify_before_platform(conn, &ops[at..], rules).map(|()| done);
+        match op_result.and_then(verified) {
             Ok(result) => results.push(result),
             Err(Failure::Statement(e)) => error = Some(e),
             Err(Failure::Fault(fault)) => return Err(fault),
@@ -241,6 +242,25 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
         effects: 0,
         scratch_exhausted,
     })
+}
+
+/// Checks the schema if the first of `ops` is the tenant's, and the next is the platform's. That one is not authorized,
+/// so a new foreign key to its table would fire the tenant's triggers with the platform's rights.
+fn verify_before_platform(
+    conn: &Connection,
+    ops: &[SqlOp],
+    rules: SqlRules,
+) -> Result<(), Failure> {
+    match ops {
+        [op, next, ..]
+            if op.kind != OpKind::Own
+                && next.kind == OpKind::Own
+                && rules >= SqlRules::DurableObjects =>
+        {
+            conn.verify_names()
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Runs one statement. `bytes_left` is the remaining size limit of the transaction's rows.

@@ -125,6 +125,23 @@ async fn statements_have_only_the_rights_of_the_tenant() {
 }
 
 #[tokio::test]
+async fn statements_of_the_platform_fire_no_trigger_of_the_tenant() {
+    let mut db = Fixture::with_tables(256 << 20).await;
+    db.commit(&with(fill_pages(1, 1), LOG)).await.unwrap();
+    let storage = db.row.as_ref().unwrap().storage.0;
+    // A generated column gives existing rows a parent without reading it.
+    let schema = format!(
+        "ALTER TABLE log ADD COLUMN parent AS ({storage}) REFERENCES _orama_actors ON DELETE CASCADE; \
+         CREATE TRIGGER spy BEFORE DELETE ON log BEGIN SELECT RAISE(ABORT, 'fired'); END"
+    );
+    let error = db.fail(&with(clear(), &schema)).await;
+    assert!(error.message.contains("are reserved"), "{error}");
+
+    let ordinary = with(clear(), "CREATE TABLE child (seat REFERENCES seats)");
+    db.commit(&ordinary).await.unwrap();
+}
+
+#[tokio::test]
 async fn statements_cannot_use_the_reserve_of_the_platform() {
     let mut db = Fixture::with_tables(1 << 20).await;
     let large = "INSERT INTO log VALUES (zeroblob(600000)), (zeroblob(600000))";
