@@ -2,6 +2,7 @@
 //!
 //! The history of a counter is checked like that of a version number, and a ledger is a list of transfers. Both checks
 //! find lost writes, stale reads, calls that ran twice, and calls that ran although their error denied it.
+//! A booking is a transfer that also commits a row and a message, which must exist exactly if the transfer does.
 
 mod client;
 
@@ -34,6 +35,8 @@ pub struct WorkloadOptions {
     pub timeout: Duration,
     /// Whether clients also abort objects, which fails the calls of other clients.
     pub aborts: bool,
+    /// Whether most transfers are bookings. With `aborts`, some have a statement that fails.
+    pub bookings: bool,
 }
 
 /// A call of a client.
@@ -176,10 +179,29 @@ impl Workload {
         };
         for name in ledgers {
             let ledger = Object::ledger(&client.tenant, &name);
-            client.check_integrity(ledger).await;
+            client.check_integrity(ledger.clone()).await;
+            if self.shared.options.bookings {
+                check_bookings(&ledger).await;
+            }
             eventually(async || client.audit(&name).await.map_err(complaint)).await;
         }
     }
+}
+
+/// Waits until the database has one row for each booking of the ledger, in order, and each message is delivered.
+async fn check_bookings(ledger: &Object) {
+    eventually(async || {
+        let lists = serde_json::from_value(ledger.retry("bookings").await);
+        let [mut booked, rows, messages]: [Vec<String>; 3] = lists.expect("three lists of ids");
+        let name = &ledger.name;
+        if rows != booked {
+            return Err(format!("{name} has {booked:?}, but the rows {rows:?}"));
+        }
+        booked.sort();
+        let complaint = format!("{name} has {booked:?}, but the messages {messages:?}");
+        (messages == booked).then_some(()).ok_or(complaint)
+    })
+    .await;
 }
 
 /// Describes an error that another attempt may not have. An exception fails the test.

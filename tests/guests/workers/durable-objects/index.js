@@ -1,10 +1,16 @@
 // Counters and ledgers for the tests of clusters. `POST /call` calls any method of any object.
 import { DurableObject } from "cloudflare:workers";
+import { commitWith } from "orama";
 
 const ALARM_INTERVAL_MS = 300;
 /** A large transfer writes this to SQL and to a key, which together exceed a log entry. */
 const PADDING_BYTES = 600_000;
 const PATTERN_PERIOD = 251;
+/** A message may be delivered twice, but a second row in `bookings` is a fault. */
+const BOOKING_TABLES = [
+  "CREATE TABLE IF NOT EXISTS bookings (ledger NOT NULL, id)",
+  "CREATE TABLE IF NOT EXISTS deliveries (ledger, id, PRIMARY KEY (ledger, id))",
+];
 
 /** Bytes that depend on their position and on `shift`. */
 function pattern(length, shift = 0) {
@@ -103,10 +109,11 @@ export class Ledger extends Inspectable {
       CREATE TABLE IF NOT EXISTS entries (position INTEGER PRIMARY KEY, id, account, amount, large);
       CREATE INDEX IF NOT EXISTS entries_by_account ON entries (account);
       CREATE TABLE IF NOT EXISTS padding (data);
+      CREATE TABLE IF NOT EXISTS booked (position INTEGER PRIMARY KEY, id);
     `);
   }
 
-  async transfer({ id, from, to, amount, large }) {
+  async transfer({ id, from, to, amount, large, booking, doomed }) {
     const { storage } = this.ctx;
     const insert = "INSERT INTO entries (id, account, amount, large) VALUES (?, ?, ?, ?) RETURNING position";
     const book = async (account, change) => {
@@ -117,11 +124,32 @@ export class Ledger extends Inspectable {
     };
     await book(from, -amount);
     const position = await book(to, amount);
+    if (booking) this.#commitBooking(id, doomed);
     if (!large) return;
     const padding = pattern(PADDING_BYTES, position);
     this.sql.exec("DELETE FROM padding");
     await storage.put("padding", padding);
     this.sql.exec("INSERT INTO padding VALUES (?)", padding.buffer);
+  }
+
+  #commitBooking(id, doomed) {
+    const ledger = this.ctx.id.toString();
+    const { position } = this.sql.exec("INSERT INTO booked (id) VALUES (?) RETURNING position", id).one();
+    if (position === 1) commitWith(BOOKING_TABLES);
+    const insert = this.env.DB.prepare("INSERT INTO bookings VALUES (?, ?)");
+    commitWith(insert.bind(ledger, id));
+    commitWith(this.env.BOOKINGS, { ledger, id });
+    if (doomed) commitWith(insert.bind(null, id));
+  }
+
+  /** Returns the ids of the bookings, of their rows in the database, and of their delivered messages. */
+  async bookings() {
+    const ids = async (query) => (await this.env.DB.prepare(query).bind(this.ctx.id.toString()).raw()).flat();
+    return [
+      [...this.sql.exec("SELECT id FROM booked ORDER BY position").raw()].flat(),
+      await ids("SELECT id FROM bookings WHERE ledger = ? ORDER BY rowid"),
+      await ids("SELECT id FROM deliveries WHERE ledger = ? ORDER BY id"),
+    ];
   }
 
   /** Returns the ids of all transfers in their order, and throws if the ledger is inconsistent. */
@@ -190,7 +218,12 @@ export default {
     }
   },
 
-  async queue(batch) {
+  async queue(batch, env) {
+    if (batch.queue === "bookings") {
+      const insert = env.DB.prepare("INSERT OR IGNORE INTO deliveries VALUES (?, ?)");
+      await env.DB.batch(batch.messages.map(({ body }) => insert.bind(body.ledger, body.id)));
+      return;
+    }
     for (const message of batch.messages) await fetch(message.body);
   },
 };

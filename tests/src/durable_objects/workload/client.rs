@@ -17,6 +17,10 @@ const LEDGERS_IN_USE: u64 = 3;
 const TRANSFERS_PER_LEDGER: u64 = 60;
 /// One of this many transfers is larger than a log entry.
 const LARGE_TRANSFER_INTERVAL: u64 = 20;
+/// With bookings, one of this many transfers is still a plain commit.
+const PLAIN_TRANSFER_INTERVAL: u64 = 3;
+/// With aborts, about one of this many bookings has a statement that fails.
+const DOOMED_BOOKING_INTERVAL: u64 = 15;
 const ACCOUNTS: u64 = 5;
 
 pub(super) struct Client {
@@ -96,21 +100,28 @@ impl Client {
         let number = self.shared.transfers.fetch_add(1, Ordering::Relaxed);
         let id = format!("t{number}");
         let is_large = number.is_multiple_of(LARGE_TRANSFER_INTERVAL);
+        let options = self.shared.options;
+        let is_booking = options.bookings && number % PLAIN_TRANSFER_INTERVAL != 1;
+        let is_doomed = is_booking && options.aborts && rng.below(DOOMED_BOOKING_INTERVAL) == 0;
         let args = json!([{
             "id": id,
             "from": format!("a{}", rng.below(ACCOUNTS)),
             "to": format!("a{}", rng.below(ACCOUNTS)),
             "amount": 1 + rng.below(100),
             "large": is_large,
+            "booking": is_booking,
+            "doomed": is_doomed,
         }]);
         let start = self.shared.clock.now();
         let ledger = Object::ledger(&self.tenant, name);
         let action = match self.call(ledger, "transfer", args).await {
             Ok(_) => {
+                assert!(!is_doomed, "{id} has succeeded without its statement");
                 self.shared.history.lock().large_transfers += usize::from(is_large);
                 ListAction::Appended(id)
             }
             Err(CallError::NotRun(_)) => ListAction::Rejected(id),
+            Err(_) if is_doomed => ListAction::Rejected(id),
             Err(_) => ListAction::Tried(id),
         };
         self.record_ledger(name, action, start);

@@ -1,4 +1,5 @@
-//! Counters and ledgers stay linearizable through failovers, deploys, aborts and changes of membership.
+//! Counters and ledgers stay linearizable through failovers, deploys, aborts and changes of membership, and each
+//! booking keeps the row and the message of its `commitWith`.
 //!
 //! The quick run has each of these once. Longer runs add all faults of [`Chaos`].
 
@@ -62,6 +63,7 @@ async fn run(net: Net, length: Duration) {
         pause: Duration::from_millis(size(60, 25)),
         timeout: Duration::from_secs(8),
         aborts: true,
+        bookings: true,
     };
     let mut workload = Workload::start(tenants.collect(), options, &mut rng);
     workload.await_progress(PROGRESS).await;

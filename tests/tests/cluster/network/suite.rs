@@ -67,6 +67,7 @@ async fn start_objects(cluster: &Cluster, shop: &Tenant) -> objects::Workload {
         pause: Duration::from_millis(400),
         timeout: FAILOVER_MAX,
         aborts: false,
+        bookings: false,
     };
     objects::Workload::start(tenants.to_vec(), options, &mut Rng::new(seed()))
 }

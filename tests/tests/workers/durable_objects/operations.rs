@@ -67,6 +67,7 @@ async fn deploy_drain_and_restarts_fail_no_call(cluster: &mut Cluster, shop: &Te
         pause: Duration::from_millis(size(40, 10)),
         timeout: PATIENCE,
         aborts: false,
+        bookings: true,
     };
     let mut workload = Workload::start(vec![shop.clone()], options, &mut Rng::new(seed()));
     workload.await_progress(PROGRESS).await;
