@@ -378,12 +378,12 @@ pub const DURABLE_RETIRE_SECONDS: u64 = 5;
 pub const DURABLE_SOCKETS_MAX: usize = 32_768;
 /// Most tags of a Durable Object's WebSocket.
 pub const DURABLE_SOCKET_TAGS_MAX: usize = 10;
-/// Longest tag of a Durable Object's WebSocket, in characters.
-pub const DURABLE_SOCKET_TAG_MAX_CHARS: usize = 256;
+/// Longest tag of a Durable Object's WebSocket.
+pub const DURABLE_SOCKET_TAG_MAX_BYTES: usize = 256;
 /// Largest serialized attachment of a Durable Object's WebSocket.
 pub const DURABLE_ATTACHMENT_MAX_BYTES: usize = 16 * KIB;
-/// Longest automatic response of a Durable Object's WebSockets, and longest request for it, in characters.
-pub const DURABLE_AUTO_RESPONSE_MAX_CHARS: usize = 2_048;
+/// Longest automatic response of a Durable Object's WebSockets, and longest request for it.
+pub const DURABLE_AUTO_RESPONSE_MAX_BYTES: usize = 2 * KIB;
 /// Longest timeout that a Durable Object can set for the events of its WebSockets: seven days.
 pub const DURABLE_SOCKET_TIMEOUT_MAX_MS: u32 = 7 * 24 * 60 * 60 * 1_000;
 /// Longest name that a Durable Object sees as `ctx.id.name`.

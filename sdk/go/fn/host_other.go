@@ -130,7 +130,7 @@ func durableSocketAccept(handle uint32, hibernates uint32, tags unsafe.Pointer, 
 	return 0
 }
 
-func durableSocketAttach(id uint32, slot uint32, data unsafe.Pointer, dataLen uint32) uint32 {
+func durableSocketAttach(id uint32, data unsafe.Pointer, dataLen uint32) uint32 {
 	return 0
 }
 

@@ -98,7 +98,7 @@ func durableSetAlarm(time int64)
 func durableSocketAccept(handle uint32, hibernates uint32, tags unsafe.Pointer, tagsLen uint32) uint32
 
 //go:wasmimport env durable_socket_attach
-func durableSocketAttach(id uint32, slot uint32, data unsafe.Pointer, dataLen uint32) uint32
+func durableSocketAttach(id uint32, data unsafe.Pointer, dataLen uint32) uint32
 
 //go:wasmimport env durable_socket_configure
 func durableSocketConfigure(configuration unsafe.Pointer, configurationLen uint32) uint32

@@ -22,7 +22,7 @@ type ObjectRequest struct {
 // IsUpgrade reports whether the request asks for a WebSocket.
 func (r *ObjectRequest) IsUpgrade() bool { return strings.EqualFold(r.Header("Upgrade"), "websocket") }
 
-// Accept accepts the request's WebSocket, with up to 10 tags of 256 characters. The handler must then return a
+// Accept accepts the request's WebSocket, with up to 10 tags of 256 bytes. The handler must then return a
 // response with status 101; otherwise the socket closes.
 //
 //	socket, err := request.Accept("lobby")

@@ -28,7 +28,7 @@ func (o *Object) Sockets(tag string) []ObjectSocket {
 }
 
 // SetAutoResponse makes the platform reply to the text request with response on all of the object's sockets, without
-// waking the object. Each has up to 2,048 characters. An empty request turns it off.
+// waking the object. Each has up to 2,048 bytes. An empty request turns it off.
 func (o *Object) SetAutoResponse(request, response string) error {
 	if err := needsNode(); err != nil {
 		return err
@@ -39,7 +39,7 @@ func (o *Object) SetAutoResponse(request, response string) error {
 		pair = append(appendQuoted(append(pair, `,"response":`...), response), '}')
 	}
 	if durableSocketConfigure(text(`{"eventTimeout":null,"autoResponse":`+string(pair)+"}")) != 1 {
-		return &Error{Call: "set auto response", Message: "a text exceeds the limit of 2,048 characters"}
+		return &Error{Call: "set auto response", Message: "a text exceeds the limit of 2,048 bytes"}
 	}
 	return nil
 }
@@ -110,7 +110,7 @@ func (s ObjectSocket) SetAttachment(value any) error {
 		return err
 	}
 	data, dataLen := raw(packed)
-	if durableSocketAttach(s.id, 0, data, dataLen) != 1 {
+	if durableSocketAttach(s.id, data, dataLen) != 1 {
 		return &Error{Call: "set attachment", Message: "it exceeds 16 KiB or the node's memory, or the socket is closed"}
 	}
 	return nil

@@ -32,7 +32,7 @@ host_functions! {
     fn durable_self() -> u64;
     fn durable_set_alarm(time: i64);
     fn durable_socket_accept(handle: u32, hibernates: u32, tags: *const u8, tags_len: usize) -> u32;
-    fn durable_socket_attach(id: u32, slot: u32, data: *const u8, data_len: usize) -> u32;
+    fn durable_socket_attach(id: u32, data: *const u8, data_len: usize) -> u32;
     fn durable_socket_configure(configuration: *const u8, configuration_len: usize) -> u32;
     fn durable_socket_describe(id: u32) -> u64;
     fn durable_socket_list(tag: *const u8, tag_len: usize, has_tag: u32) -> u64;

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use orama_proto::limits::{DURABLE_AUTO_RESPONSE_MAX_CHARS, DURABLE_SOCKET_TIMEOUT_MAX_MS};
+use orama_proto::limits::{DURABLE_AUTO_RESPONSE_MAX_BYTES, DURABLE_SOCKET_TIMEOUT_MAX_MS};
 use serde::{Deserialize, Serialize};
 
 use super::table::SocketError;
@@ -25,7 +25,7 @@ struct AutoResponse {
 impl Configuration {
     pub(super) fn parse(json: &[u8]) -> Result<Self, SocketError> {
         let parsed: Self = serde_json::from_slice(json).map_err(|_| SocketError::InvalidJson)?;
-        let is_too_long = |text: &str| text.chars().count() > DURABLE_AUTO_RESPONSE_MAX_CHARS;
+        let is_too_long = |text: &str| text.len() > DURABLE_AUTO_RESPONSE_MAX_BYTES;
         if let Some(pair) = &parsed.auto_response
             && (is_too_long(&pair.request) || is_too_long(&pair.response))
         {

@@ -33,12 +33,11 @@ pub(crate) const FAMILY: &[Import] = &[
     // the tag.
     import!(bytes durable_socket_list(tag: Slice, has_tag: u32) = list)
         .since(Release::DURABLE_OBJECTS),
-    // A line of JSON with a socket's `tags`, `closing`, `autoResponseAt` and `info`, and then its attachment. Nothing
-    // after its Close event has ended.
+    // A line of JSON with a socket's `tags`, `closing` and `autoResponseAt`, and then its attachment. Nothing after
+    // its Close event has ended.
     import!(bytes durable_socket_describe(id: u32) = describe).since(Release::DURABLE_OBJECTS),
-    // Keeps data with a socket: its attachment in slot 0 (16 KiB), or the text `info` in slot 1 (8 KiB). Returns 1, or 0
-    // with a logged reason.
-    import!(durable_socket_attach(id: u32, slot: u32, data: Slice) -> u32 = attach)
+    // Keeps an attachment of up to 16 KiB with a socket. Returns 1, or 0 with a logged reason.
+    import!(durable_socket_attach(id: u32, data: Slice) -> u32 = attach)
         .since(Release::DURABLE_OBJECTS),
     // Sets `{"autoResponse":{"request":"…","response":"…"},"eventTimeout":1000}` for the hibernatable sockets. Both may
     // be null. Returns 1, or 0 with a logged reason.
@@ -116,12 +115,12 @@ async fn describe(mut caller: Caller<'_, Guest>, id: u32) -> HostResult {
     }
 }
 
-fn attach(caller: &mut Caller<'_, Guest>, id: u32, slot: u32, data: Slice) -> HostResult<u32> {
+fn attach(caller: &mut Caller<'_, Guest>, id: u32, data: Slice) -> HostResult<u32> {
     let instance = instance(caller)?;
     let done = with_argument(caller, "durable_socket_attach", data, |_, data| {
         let mut table = instance.object.sockets.lock();
         let socket = table.sockets.get_mut(&id).ok_or(SocketError::Unknown)?;
-        socket.attach(slot, data).map(|()| 1)
+        socket.attach(data).map(|()| 1)
     });
     Ok(done)
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hashlink::LinkedHashMap;
 use orama_proto::limits::{
-    DURABLE_ATTACHMENT_MAX_BYTES, DURABLE_AUTO_RESPONSE_MAX_CHARS, DURABLE_SOCKET_TAG_MAX_CHARS,
+    DURABLE_ATTACHMENT_MAX_BYTES, DURABLE_AUTO_RESPONSE_MAX_BYTES, DURABLE_SOCKET_TAG_MAX_BYTES,
     DURABLE_SOCKET_TAGS_MAX, DURABLE_SOCKET_TIMEOUT_MAX_MS, DURABLE_SOCKETS_MAX, KIB,
 };
 use serde_json::json;
@@ -24,10 +24,6 @@ use crate::socket_pairs::Unsent;
 const SOCKET_OVERHEAD_BYTES: usize = 2 * KIB;
 /// The memory of an object that has sockets: its entry, its task and its configuration.
 const TABLE_OVERHEAD_BYTES: usize = 8 * KIB;
-const INFO_MAX_BYTES: usize = 8 * KIB;
-/// The slots of `durable_socket_attach`.
-pub(super) const ATTACHMENT: u32 = 0;
-pub(super) const INFO: u32 = 1;
 
 /// Why a host function did nothing. The text is for the guest's log.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -43,15 +39,13 @@ pub(super) enum SocketError {
     #[error("the JSON argument is not valid")]
     InvalidJson,
     #[error(
-        "a WebSocket may have at most {DURABLE_SOCKET_TAGS_MAX} tags of {DURABLE_SOCKET_TAG_MAX_CHARS} characters"
+        "a WebSocket may have at most {DURABLE_SOCKET_TAGS_MAX} tags of {DURABLE_SOCKET_TAG_MAX_BYTES} bytes"
     )]
     Tags,
-    #[error(
-        "slot 0 takes up to {DURABLE_ATTACHMENT_MAX_BYTES} bytes, and slot 1 up to {INFO_MAX_BYTES} bytes of text"
-    )]
+    #[error("an attachment may have at most {DURABLE_ATTACHMENT_MAX_BYTES} bytes")]
     Attachment,
     #[error(
-        "an automatic response and its request may have at most {DURABLE_AUTO_RESPONSE_MAX_CHARS} characters each"
+        "an automatic response and its request may have at most {DURABLE_AUTO_RESPONSE_MAX_BYTES} bytes each"
     )]
     AutoResponse,
     #[error("the timeout of an event may be at most {DURABLE_SOCKET_TIMEOUT_MAX_MS} ms")]
@@ -63,7 +57,7 @@ pub(super) fn parse_tags(json: &[u8]) -> Result<Box<[String]>, SocketError> {
         return Ok(Box::default());
     }
     let tags: Box<[String]> = serde_json::from_slice(json).map_err(|_| SocketError::InvalidJson)?;
-    let is_too_long = |tag: &String| tag.chars().count() > DURABLE_SOCKET_TAG_MAX_CHARS;
+    let is_too_long = |tag: &String| tag.len() > DURABLE_SOCKET_TAG_MAX_BYTES;
     if tags.len() > DURABLE_SOCKET_TAGS_MAX || tags.iter().any(is_too_long) {
         return Err(SocketError::Tags);
     }
@@ -84,35 +78,24 @@ pub(super) struct Socket {
     pub(super) auto_response_at: Option<i64>,
     tags: Box<[String]>,
     attachment: Bytes,
-    info: Box<str>,
     memory: Reservation,
     reader: AbortHandle,
 }
 
 impl Socket {
-    /// Replaces the contents of a slot. An error leaves them as they were.
-    pub(super) fn attach(&mut self, slot: u32, data: &[u8]) -> Result<(), SocketError> {
-        match slot {
-            ATTACHMENT if data.len() <= DURABLE_ATTACHMENT_MAX_BYTES => {
-                self.resize(self.attachment.len(), data.len())?;
-                self.attachment = Bytes::copy_from_slice(data);
-            }
-            INFO if data.len() <= INFO_MAX_BYTES => {
-                let text = std::str::from_utf8(data).map_err(|_| SocketError::Attachment)?;
-                self.resize(self.info.len(), data.len())?;
-                self.info = text.into();
-            }
-            _ => return Err(SocketError::Attachment),
+    /// Replaces the attachment. An error leaves it as it was.
+    pub(super) fn attach(&mut self, data: &[u8]) -> Result<(), SocketError> {
+        let old = self.attachment.len();
+        let new = data.len();
+        if new > DURABLE_ATTACHMENT_MAX_BYTES {
+            return Err(SocketError::Attachment);
         }
-        Ok(())
-    }
-
-    fn resize(&self, old: usize, new: usize) -> Result<(), SocketError> {
         if new < old {
             drop(self.memory.split(old - new));
         } else if !self.memory.grow_to(self.memory.bytes() + new - old) {
             return Err(SocketError::NoMemory);
         }
+        self.attachment = Bytes::copy_from_slice(data);
         Ok(())
     }
 
@@ -122,7 +105,6 @@ impl Socket {
             "tags": &*self.tags,
             "closing": self.is_closing,
             "autoResponseAt": self.auto_response_at,
-            "info": &*self.info,
         });
         let mut description = line.to_string().into_bytes();
         description.push(b'\n');
@@ -237,7 +219,6 @@ impl Object {
             auto_response_at: None,
             tags,
             attachment: Bytes::new(),
-            info: Box::default(),
             memory,
             reader: reader.abort_handle(),
         };

@@ -17,7 +17,7 @@ use super::super::object::Object;
 use super::CloseCause;
 use super::configuration::Configuration;
 use super::reader::{QUEUED_MAX, SHARE_BYTES};
-use super::table::{ATTACHMENT, INFO, SocketError, parse_tags};
+use super::table::{SocketError, parse_tags};
 use crate::budget::MemoryBudget;
 use crate::invoke::worker::NamespaceMemory;
 use crate::runtime::{CloseFrame, SocketEnd, SocketMessage, socket_pair};
@@ -59,9 +59,9 @@ impl Room {
         self.try_join(true, &[]).unwrap()
     }
 
-    fn attach(&self, id: u32, slot: u32, data: &[u8]) -> Result<(), SocketError> {
+    fn attach(&self, id: u32, data: &[u8]) -> Result<(), SocketError> {
         let mut table = self.object.sockets.lock();
-        table.sockets.get_mut(&id).unwrap().attach(slot, data)
+        table.sockets.get_mut(&id).unwrap().attach(data)
     }
 
     /// The length of the mailbox, once the readers have run.
@@ -261,45 +261,33 @@ async fn attachments_are_bounded_and_return_their_memory() {
     let (first, _client) = room.try_join(true, &["tag"]).unwrap();
     let (second, _other) = room.join();
     let full = vec![b'x'; DURABLE_ATTACHMENT_MAX_BYTES];
-    assert_eq!(room.attach(first, ATTACHMENT, &full), Ok(()));
-    assert_eq!(
-        room.attach(second, ATTACHMENT, &full),
-        Err(SocketError::NoMemory)
-    );
-    assert_eq!(room.attach(first, ATTACHMENT, b"a\nb"), Ok(()));
-    assert_eq!(room.attach(second, ATTACHMENT, &full), Ok(()));
+    assert_eq!(room.attach(first, &full), Ok(()));
+    assert_eq!(room.attach(second, &full), Err(SocketError::NoMemory));
+    assert_eq!(room.attach(first, b"a\nb"), Ok(()));
+    assert_eq!(room.attach(second, &full), Ok(()));
 
-    assert_eq!(room.attach(first, INFO, b"one\ntwo"), Ok(()));
     let too_large = vec![0; DURABLE_ATTACHMENT_MAX_BYTES + 1];
-    let invalid: [(u32, &[u8]); 4] = [
-        (ATTACHMENT, &too_large),
-        (INFO, &full),
-        (INFO, b"\xff"),
-        (2, b""),
-    ];
-    for (slot, data) in invalid {
-        assert_eq!(room.attach(first, slot, data), Err(SocketError::Attachment));
-    }
+    assert_eq!(room.attach(first, &too_large), Err(SocketError::Attachment));
     let table = room.object.sockets.lock();
     let description = String::from_utf8(table.sockets.get(&first).unwrap().describe()).unwrap();
     let (line, attachment) = description.split_once('\n').unwrap();
     assert_eq!(attachment, "a\nb");
     assert_eq!(
         serde_json::from_str::<Value>(line).unwrap(),
-        json!({"tags": ["tag"], "closing": false, "autoResponseAt": null, "info": "one\ntwo"})
+        json!({"tags": ["tag"], "closing": false, "autoResponseAt": null})
     );
 }
 
 #[test]
 fn tags_and_configuration_are_checked() {
     let tags = |tags: Value| parse_tags(tags.to_string().as_bytes()).err();
-    assert_eq!(tags(json!(vec!["é".repeat(256); 10])), None);
+    assert_eq!(tags(json!(vec!["é".repeat(128); 10])), None);
     assert_eq!(tags(json!(vec!["a"; 11])), Some(SocketError::Tags));
-    assert_eq!(tags(json!(["a".repeat(257)])), Some(SocketError::Tags));
+    assert_eq!(tags(json!(["é".repeat(129)])), Some(SocketError::Tags));
     assert_eq!(tags(json!([1])), Some(SocketError::InvalidJson));
 
     let parse = |json: Value| Configuration::parse(json.to_string().as_bytes());
-    let pair = json!({"request": "ping", "response": "a".repeat(2049)});
+    let pair = json!({"request": "ping", "response": "é".repeat(1025)});
     assert_eq!(
         parse(json!({"autoResponse": pair})).err(),
         Some(SocketError::AutoResponse)

@@ -12,7 +12,7 @@ export const attachments = new WeakMap();
 /** Gives the host the attachment of a socket, if it is hibernatable. @param {object} socket @param {Uint8Array} bytes */
 export function storeAttachment(socket, bytes) {
   const end = endOf(socket);
-  if (end?.state === HIBERNATABLE && !host.durable_socket_attach(end.id, 0, bytes))
+  if (end?.state === HIBERNATABLE && !host.durable_socket_attach(end.id, bytes))
     throw new Error("there is no memory for the attachment of the WebSocket");
   attachments.set(socket, bytes);
 }

@@ -76,7 +76,7 @@ impl ObjectRequest {
         is_upgrade(&self.head)
     }
 
-    /// Accepts the request's WebSocket, with up to 10 tags of 256 characters. The handler must then return
+    /// Accepts the request's WebSocket, with up to 10 tags of 256 bytes. The handler must then return
     /// `Response::new(101, "")`; otherwise the socket closes.
     pub fn accept(&mut self, tags: &[&str]) -> crate::Result<ObjectSocket> {
         let rejected = |problem: &str| Err(Error::new("accept", problem));

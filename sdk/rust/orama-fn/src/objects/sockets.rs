@@ -13,7 +13,6 @@ const BINARY: u8 = 3;
 const CLOSE: u8 = 4;
 
 const NO_STATUS: u16 = 1005;
-const ATTACHMENT_SLOT: u32 = 0;
 
 /// A WebSocket of an object. It stays open while the object hibernates, so keep what belongs to it in its tags and its
 /// attachment.
@@ -63,7 +62,7 @@ impl Object {
     }
 
     /// Makes the platform reply to the first text with the second on all of the object's sockets, without waking the
-    /// object. Each has up to 2,048 characters. `None` turns it off.
+    /// object. Each has up to 2,048 bytes. `None` turns it off.
     pub fn set_auto_response(&self, pair: Option<(&str, &str)>) -> Result<()> {
         let pair = pair.map(|(request, response)| {
             object! { "request": request, "response": response }
@@ -73,7 +72,7 @@ impl Object {
         if call!(durable_socket_configure(configuration)) == 1 {
             return Ok(());
         }
-        let problem = "a text exceeds the limit of 2,048 characters";
+        let problem = "a text exceeds the limit of 2,048 bytes";
         Err(Error::new("set auto response", problem))
     }
 }
@@ -127,9 +126,7 @@ impl ObjectSocket {
     pub fn set_attachment(self, value: impl Into<Json>) -> Result<()> {
         let packed = pack(&value.into());
         // SAFETY: the platform reads the data before it returns, and nothing else.
-        let success = unsafe {
-            host::durable_socket_attach(self.0, ATTACHMENT_SLOT, packed.as_ptr(), packed.len())
-        };
+        let success = unsafe { host::durable_socket_attach(self.0, packed.as_ptr(), packed.len()) };
         if success == 1 {
             return Ok(());
         }
