@@ -5,7 +5,7 @@ use std::sync::Arc;
 use hashlink::LruCache;
 use orama_cluster::MetaStore;
 use orama_proto::durable_objects::ClassId;
-use orama_proto::function::FunctionVersion;
+use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::invocation::Principal;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{FunctionName, Namespace, Timestamp};
@@ -49,6 +49,8 @@ pub(super) struct BoundClass {
     pub(super) database: DatabaseId,
     pub(super) id: ClassId,
     pub(super) ids: Ids,
+    /// Whether the class is known not to be a script's, so that arguments must be JSON.
+    pub(super) takes_json: bool,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -141,7 +143,9 @@ impl Classes {
             namespace_created_at: namespace.ok_or_else(no_function)?.created_at,
         };
         let slot = self.cache.slot(binding.key(), version);
-        let read = || Box::pin(self.read(binding, version));
+        // Only the module tells the language, and a caller's node need not have it. But a script's classes need this mode.
+        let takes_json = stable.spec.options.compatibility != Compatibility::Workers;
+        let read = || Box::pin(self.read(binding, version, takes_json));
         let class = slot.get_or_try_init(read).await;
         if let Err(ClassError::NoClass { .. }) = class {
             // Otherwise unknown names would push the classes of other tenants out of the cache.
@@ -159,6 +163,7 @@ impl Classes {
         &self,
         binding: &Binding,
         version: Version,
+        takes_json: bool,
     ) -> Result<Arc<BoundClass>, ClassError> {
         let namespace = &binding.caller.namespace;
         let function = &binding.function;
@@ -182,6 +187,7 @@ impl Classes {
             database,
             id: class.id,
             ids: Ids::new(&class.key),
+            takes_json,
         }))
     }
 }

@@ -76,7 +76,8 @@ func (c ObjectClass) stub(kind uint32, input string) (*Stub, error) {
 	if len(result) == 0 {
 		return nil, &Error{Call: "object id", Message: "the platform returned no response"}
 	}
-	if result[0] != 0 {
+	const failed = 1
+	if result[0] == failed {
 		return nil, &Error{Call: "object id", Message: string(result[1:])}
 	}
 	id := string(result[1:])

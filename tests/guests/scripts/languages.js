@@ -7,7 +7,11 @@ const counter = (owner, name) => durableObjects("Counter", { function: owner }).
 async function call({ via, ...next }) {
   if (via) return invoke(via, next);
   const stub = counter(next.function, next.name);
-  if (next.method === "addDate") return stub.add(new Date(), 1);
+  if (next.method === "addDate") {
+    const shared = { absent: undefined };
+    // The second call must not overtake the first.
+    return Promise.all([stub.add(new Date(0), 1, shared, shared, undefined), stub.add(new Date(0).toJSON(), 2)]);
+  }
   if (next.method !== "fetch") return stub[next.method](...next.args);
   const init = { method: "PUT", headers: { "X-In": "d" }, body: "x".repeat(next.args[0]) };
   const response = await stub.fetch("http://object/a?b=c", init);

@@ -16,7 +16,7 @@ use wasmtime::Caller;
 use super::Calls;
 use super::order::CallOrder;
 use super::outgoing::{OutgoingCall, send_failure};
-use crate::durable_objects::classes::Binding;
+use crate::durable_objects::classes::{Binding, BoundClass};
 use crate::durable_objects::instances::host::chain_of;
 use crate::durable_objects::instances::{CallFailure, Chain, Depth};
 use crate::hostfn::bytes::{bytes, return_bytes, text};
@@ -40,7 +40,7 @@ const FROM_NAME: u32 = 1;
 const FROM_TEXT: u32 = 2;
 
 pub(crate) const FAMILY: &[Import<Arc<Calls>>] = &[
-    // Creates a Durable Object's id (`kind` 0), derives it from a name (1), or checks its text (2). Returns the byte 0 and the id, or 1 and an error.
+    // Creates a Durable Object's id (`kind` 0), derives it from a name (1), or checks its text (2). Returns the byte 0 and the id, 2 and the id if the class takes only JSON, or 1 and an error.
     import!(bytes durable_id(binding: Slice, kind: u32, input: Slice) = durable_id(calls)).since(Release::DURABLE_OBJECTS),
     // Starts a call to a Durable Object, and returns its descriptor.
     import!(async durable_call_start(request: Slice, message: Slice) -> u32 = durable_call_start(calls)).since(Release::DURABLE_OBJECTS),
@@ -116,7 +116,8 @@ async fn durable_id(
     input: Slice,
 ) -> HostResult {
     let result = match find_id(&mut caller, &calls, binding, kind, input).await {
-        Ok(id) => format!("\0{id}"),
+        Ok((id, class)) if class.takes_json => format!("\u{2}{id}"),
+        Ok((id, _)) => format!("\0{id}"),
         Err(error) => format!("\u{1}{error}"),
     };
     return_bytes(&mut caller, result.as_bytes()).await
@@ -128,22 +129,23 @@ async fn find_id(
     json: Slice,
     kind: u32,
     input: Slice,
-) -> Result<ObjectId, Failed> {
+) -> Result<(ObjectId, Arc<BoundClass>), Failed> {
     let BindingJson { function, class } = read_json(caller, json)?;
     let binding = binding(caller.data(), function.as_deref(), class)?;
     let input = bytes(caller, input, NAME_MAX_BYTES)?;
     let class = slices::wait_in_session(caller, calls.classes.resolve(&binding)).await;
-    let ids = &class.map_err(failed)?.ids;
-    match kind {
-        UNIQUE => Ok(ids.unique()),
-        FROM_NAME => Ok(ids.named(&input)),
+    let class = class.map_err(failed)?;
+    let id = match kind {
+        UNIQUE => class.ids.unique(),
+        FROM_NAME => class.ids.named(&input),
         FROM_TEXT => {
             let id: ObjectId = String::from_utf8_lossy(&input).parse().map_err(failed)?;
-            ids.check(id, None).map_err(failed)?;
-            Ok(id)
+            class.ids.check(id, None).map_err(failed)?;
+            id
         }
-        _ => Err(failed("the kind of a Durable Object ID must be 0, 1 or 2")),
-    }
+        _ => return Err(failed("the kind of a Durable Object ID must be 0, 1 or 2")),
+    };
+    Ok((id, class))
 }
 
 async fn durable_call_start(

@@ -124,6 +124,8 @@ async fn every_language_calls_every_other(shop: &Tenant) {
     for caller in COMPILED {
         let epoch = value(shop, caller, call("js", "a", "epoch", json!([]))).await;
         assert_eq!(epoch, "1970-01-01T00:00:00.000Z");
+        let counts = value(shop, "js", call(caller, "a", "addDate", json!([]))).await;
+        assert_eq!(counts, json!([1, 3]));
         let mut socket = join(shop, caller, "js", "ada").await;
         assert_eq!(socket.exchange("hi").await, "hi");
     }
@@ -132,7 +134,6 @@ async fn every_language_calls_every_other(shop: &Tenant) {
 async fn invalid_calls_say_why(shop: &Tenant, language: &str) {
     for (method, args, words) in [
         ("add", json!(["n", "1"]), "argument 2 has the wrong type"),
-        ("addDate", json!([]), "an argument is not JSON"),
         ("missing", json!([]), "the class Counter has no method"),
     ] {
         let outcome = perform(shop, "js", call(language, "a", method, args)).await;

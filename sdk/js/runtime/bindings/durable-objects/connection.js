@@ -19,9 +19,13 @@ export class Connection {
   /** @type {{ error: unknown } | undefined} */
   #broken;
 
-  /** @param {string} target The fields of the request that name the object or service, as JSON without braces. */
-  constructor(target) {
+  /**
+   * @param {string} target The fields of the request that name the object or service, as JSON without braces.
+   * @param {boolean} [takesJson] Whether arguments are converted like `JSON.stringify`, for Go and Rust.
+   */
+  constructor(target, takesJson = false) {
     this.#target = target;
+    this.takesJson = takesJson;
   }
 
   /**

@@ -11,6 +11,7 @@
 // | "response" | status, statusText, headers, body?, length? | The body, if `body` is "inline" |
 //
 // Go and Rust read only values that are JSON (see values.js). So they set `json`, which asks for such a result.
+// `durable_id` tells a stub that it must send them such arguments.
 import { concat, decode, encode } from "../../bytes.js";
 import { namedError } from "./value-graph.js";
 import { deserialize, pack, packJson } from "./values.js";

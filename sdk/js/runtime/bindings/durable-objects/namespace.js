@@ -8,8 +8,13 @@ import { Stub } from "./stub.js";
 
 /** The kinds of `durable_id`. */
 const [UNIQUE, FROM_NAME, FROM_TEXT] = [0, 1, 2];
+/** The first byte of its result, unless that is 0. */
+const [FAILED, TAKES_JSON] = [1, 2];
 /** An object is not told a name of more than 1024 bytes, so a longer one need not be sent. */
 const NAME_MAX = 1024;
+
+/** @type {WeakSet<DurableObjectId>} The ids of objects in Go and Rust. */
+const takingJson = new WeakSet();
 
 /** @type {() => never} */
 function rejectJurisdiction() {
@@ -35,8 +40,10 @@ class DurableObjectNamespace {
   #id(kind, input) {
     const result = done("creating an id", host.durable_id(this.#binding, kind, input));
     const text = decode(result.subarray(1));
-    if (result[0] !== 0) throw kind === FROM_TEXT ? new TypeError(text) : new Error(text);
-    return new DurableObjectId(text, kind === FROM_NAME ? input : undefined);
+    if (result[0] === FAILED) throw kind === FROM_TEXT ? new TypeError(text) : new Error(text);
+    const id = new DurableObjectId(text, kind === FROM_NAME ? input : undefined);
+    if (result[0] === TAKES_JSON) takingJson.add(id);
+    return id;
   }
 
   /** @param {{ jurisdiction?: string | null }} [options] */
@@ -59,7 +66,7 @@ class DurableObjectNamespace {
   get(id) {
     if (!(id instanceof DurableObjectId)) throw wrongArgument("get", "DurableObjectNamespace", "DurableObjectId");
     const name = id.name === undefined || id.name.length > NAME_MAX ? "" : `,"name":${JSON.stringify(id.name)}`;
-    return new Stub(id, new Connection(`${this.#binding.slice(1, -1)},"id":"${id}"${name}`));
+    return new Stub(id, new Connection(`${this.#binding.slice(1, -1)},"id":"${id}"${name}`, takingJson.has(id)));
   }
 
   /** @param {string} name */

@@ -1,7 +1,7 @@
 // A stub: `fetch`, and every other name as an RPC method or property of the object or service.
 import { writeMessage } from "./messages.js";
 import { fetchThrough } from "./stub-fetch.js";
-import { deserialize, pack } from "./values.js";
+import { deserialize, pack, packJson } from "./values.js";
 
 /** @typedef {import("./connection.js").Connection} Connection */
 
@@ -21,7 +21,8 @@ const isRemote = (key) => typeof key === "string" && key !== "toJSON" && !(key i
  */
 async function call(connection, path, args) {
   const head = `{"type":"${args ? "call" : "get"}","path":${JSON.stringify(path)}}`;
-  const operation = connection.start(path.join("."), writeMessage(head, args ? pack(args, true) : ""), false);
+  const payload = args && (connection.takesJson ? packJson(args) : pack(args, true));
+  const operation = connection.start(path.join("."), writeMessage(head, payload ?? ""), false);
   const frame = await operation.next();
   operation.cancel();
   const result = deserialize(connection.replyOf(frame).payload);

@@ -121,7 +121,8 @@ impl<'a> Objects<'a> {
             )
         });
         match result.as_slice() {
-            [0, id @ ..] => Ok(Stub {
+            // 2 says that the class takes only JSON, which is all that Rust sends.
+            [0 | 2, id @ ..] => Ok(Stub {
                 function: self.function.map(str::to_owned),
                 class: self.class.to_owned(),
                 id: String::from_utf8_lossy(id).into_owned(),
