@@ -12,17 +12,26 @@ function passThroughOnException() {}
 let props;
 export const setProps = (/** @type {unknown} */ value) => (props = value);
 
-/** The `ctx` argument of a handler, as in Cloudflare Workers. Frameworks add their own properties. */
-export let context = () => ({ waitUntil, passThroughOnException, props: props ?? {} });
-
-/** `ctx.exports`. It is empty until the top level has run, and always in the plain engine. */
+/** @type {Record<string, unknown>} `ctx.exports`. It is empty until the top level has run. */
 export const ownExports = {};
 
-/** @param {Record<string, unknown>} stubs */
-export function provideExports(stubs) {
-  const withoutExports = context;
-  Object.assign(ownExports, stubs);
-  context = () => ({ ...withoutExports(), exports: ownExports });
+/** The `ctx` argument of a handler, as in Cloudflare Workers. Frameworks add their own properties. */
+export const context = () => ({ waitUntil, passThroughOnException, props: props ?? {}, exports: ownExports });
+
+function lacksEngine() {
+  throw new Error(
+    "ctx.exports needs the extended engine: export a class that extends WorkerEntrypoint, or write `ctx.exports` " +
+      "literally and do not minify",
+  );
+}
+
+/**
+ * For the plain engine. Only the script's own exports throw, so libraries can still probe for theirs.
+ * @param {Record<string, unknown>} script
+ */
+export function withholdExports(script) {
+  for (const name of Object.keys(script))
+    Object.defineProperty(ownExports, name, { get: lacksEngine, configurable: true });
 }
 
 /** The base class of an export that is instantiated for each invocation. */

@@ -6,7 +6,7 @@ import { decode } from "./bytes.js";
 import { openLog } from "./console.js";
 import { consumeQueue, crons, entrypoints, objectClasses, runObject } from "./declared.js";
 import { deferFailure } from "./environment.js";
-import { forgetEntrypoint, handlersOf, setProps, uncalledHandlers } from "./handlers.js";
+import { forgetEntrypoint, handlersOf, setProps, uncalledHandlers, withholdExports } from "./handlers.js";
 import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
 import { Failure, jsonOrBytes } from "./platform.js";
 import { report } from "./report.js";
@@ -71,6 +71,7 @@ export function load() {
     if (system.atTopLevel()) settle(warmUp());
     else openLog();
     script = settle(import("script"));
+    if (!entrypoints) withholdExports(script);
     const hasEntrypoints = entrypoints?.load(script);
     handlers = handlersOf(script.default, hasEntrypoints || objectClasses.length > 0);
     checkObjectClasses((scriptExports = script));
@@ -130,7 +131,7 @@ function serveFunction(input) {
   if (service?.props) setProps((entrypoints?.readProps ?? JSON.parse)(service.props));
   const isForJson = handlers.json && service?.request && service.entrypoint === null;
   if (service && entrypoints && !isForJson) entrypoints.serveCall(service, input, scriptExports, handlers);
-  else if (handlers.fetch) serve(input, handlers.fetch, service?.request);
+  else if (handlers.fetch) serve(input, handlers.fetch, service?.request ?? head);
   else serveJson(input);
 }
 

@@ -15,8 +15,8 @@ WebAssembly.compile(new Uint8Array()).then(WebAssembly.instantiate);
 const sink = new Writable();
 const { getBuiltinModule: load } = process;
 
-/** @param {Request} request */
-const cases = (request) => [
+/** @param {Request} request @param {any} context */
+const cases = (request, context) => [
   [() => page, "export default 1;"],
   [() => [font.byteLength, aliased, basename("a/b"), globalThis.RELEASE], "3,1,b,v1"],
   [() => <p>text</p>, "p,,text"],
@@ -38,6 +38,8 @@ const cases = (request) => [
   ],
   [() => new HTMLRewriter(), "HTMLRewriter is not defined: on Orama, use an HTML parser"],
   [() => Reflect.construct(WebSocketPair, []), "it exists only if the source has"],
+  [() => context.exports.default, "needs the extended engine"],
+  [() => typeof context.exports.Absent, "undefined"],
   [() => WebAssembly.instantiate(font), "Rust or Go function"],
   [() => import("./absent.wasm"), "Rust or Go function"],
   [() => new EmailMessage(), "HTTP API"],
@@ -56,10 +58,10 @@ const cases = (request) => [
 ];
 
 export default {
-  /** @param {Request} request */
-  async fetch(request) {
+  /** @param {Request} request @param {unknown} _env @param {unknown} context */
+  async fetch(request, _env, context) {
     const mismatches = [];
-    for (const [run, expected] of cases(request)) {
+    for (const [run, expected] of cases(request, context)) {
       const actual = await Promise.try(run).then(String, String);
       if (!actual.includes(expected)) mismatches.push({ expected, actual });
     }

@@ -2,7 +2,7 @@
 import { host } from "orama:native";
 import { objectClasses } from "../../declared.js";
 import { environment } from "../../environment.js";
-import { context, handlersOf, isEntrypointClass, provideExports } from "../../handlers.js";
+import { context, handlersOf, isEntrypointClass, ownExports } from "../../handlers.js";
 import { Failure } from "../../platform.js";
 import { finish, isDisconnect, serve } from "../../serve.js";
 import { errorMessage, readMessage, valueMessage } from "../durable-objects/messages.js";
@@ -32,13 +32,10 @@ const isEntrypoint = (/** @type {unknown} */ value) =>
  * @param {Record<string, unknown>} script
  */
 export function load(script) {
-  /** @type {Record<string, unknown>} */
-  const stubs = {};
   for (const [name, value] of Object.entries(script)) {
-    if (objectClasses.includes(name)) stubs[name] = durableObjects({ function: null, class: name });
-    else if (name === "default" || isEntrypoint(value)) stubs[name] = loopback(name);
+    if (objectClasses.includes(name)) ownExports[name] = durableObjects({ function: null, class: name });
+    else if (name === "default" || isEntrypoint(value)) ownExports[name] = loopback(name);
   }
-  provideExports(stubs);
   return Object.values(script).some(isEntrypointClass);
 }
 
