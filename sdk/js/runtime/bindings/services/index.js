@@ -1,3 +1,7 @@
 // Service bindings: what the generated declared.js imports.
-export * as entrypoints from "./entrypoints.js";
+import * as callee from "./entrypoints.js";
+
 export { service } from "./stub.js";
+
+// QuickJS cannot re-export the name of an `export * as`.
+export const entrypoints = callee;
