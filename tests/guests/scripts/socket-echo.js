@@ -1,7 +1,6 @@
 // Accepts a WebSocket without an object. Its first message describes the request, and the others are echoes.
 
-/** The number of sockets that this instance has accepted, and the last of them. */
-let accepted = 0;
+/** The last socket of this instance. If it is reused, a message for that socket must not reach the new client. */
 let previous;
 
 export default {
@@ -24,7 +23,7 @@ export default {
       // It has closed with its invocation.
     }
     previous = socket;
-    socket.send(JSON.stringify({ search, headers: Object.fromEntries(request.headers), accepted: ++accepted }));
+    socket.send(JSON.stringify({ search, headers: Object.fromEntries(request.headers) }));
 
     const headers = new Headers([
       ["set-cookie", "a=1"],

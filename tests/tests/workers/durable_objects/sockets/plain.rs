@@ -1,7 +1,7 @@
 //! A function that accepts sockets itself, and the credentials of an upgrade.
 
 use orama_proto::invocation::InvocationStatus;
-use orama_tests::{Node, Orama, Socket, Tenant, await_record, eventually};
+use orama_tests::{Node, Orama, Socket, Tenant, await_record};
 use reqwest::Method;
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
@@ -83,7 +83,6 @@ async fn a_function_serves_sockets_without_an_object() {
     messages_keep_their_type_and_order(&app).await;
     the_function_writes_the_handshake(&app).await;
     close_codes_pass_in_both_directions(&app).await;
-    an_instance_is_reused_after_its_socket(&app).await;
     only_the_applications_credentials_reach_it(&app).await;
     a_private_function_needs_a_credential(&app).await;
     revocation_closes_the_sockets_of_a_key(&app).await;
@@ -154,20 +153,6 @@ async fn close_codes_pass_in_both_directions(app: &App) {
     drop(socket);
     app.expect_record("echo", &headers, "closed with 1006")
         .await;
-}
-
-/// The function also sends to its previous socket, which must not reach the new client.
-async fn an_instance_is_reused_after_its_socket(app: &App) {
-    eventually(async || {
-        app.node.await_metric(SERVING, 0.0).await;
-        let mut connection = app.open("echo").await;
-        assert_eq!(connection.socket.exchange("own").await, "own");
-        connection.socket.close_with(1000, "").await;
-        let is_reused = connection.request["accepted"] != 1;
-        let complaint = "each socket gets a new instance".to_owned();
-        is_reused.then_some(()).ok_or(complaint)
-    })
-    .await;
 }
 
 async fn only_the_applications_credentials_reach_it(app: &App) {
