@@ -175,7 +175,11 @@ impl ServiceCall {
         };
         let head = Some(fetch.head(&self.entrypoint, length)?);
         if self.socket.is_some() {
-            return Ok(HttpExchange::upgrade(head));
+            let http = HttpExchange::upgrade(head);
+            if self.function != self.caller.name {
+                http.follow_deploys();
+            }
+            return Ok(http);
         }
         let body = is_uploading.then(|| RequestBody::new(Vec::new(), length));
         Ok(HttpExchange::with(head, body, true))

@@ -24,6 +24,8 @@ pub(super) struct Upgrade {
     /// When the client's socket closed, or the platform closed the accepted ends.
     closed_at: Option<Instant>,
     has_new_message: bool,
+    /// Whether the caller has asked for the current version, and not for a certain one.
+    follows_deploys: bool,
 }
 
 impl State {
@@ -74,6 +76,15 @@ impl HttpExchange {
 
     pub fn is_upgrade(&self) -> bool {
         self.is_upgrade
+    }
+
+    /// Notes that the caller wants the current version, so a deploy before the guest starts closes its socket too.
+    pub fn follow_deploys(&self) {
+        self.with_upgrade(|upgrade| upgrade.follows_deploys = true);
+    }
+
+    pub(in crate::runtime) fn follows_deploys(&self) -> bool {
+        self.with_upgrade(|upgrade| upgrade.follows_deploys) == Some(true)
     }
 
     fn with_upgrade<T>(&self, change: impl FnOnce(&mut Upgrade) -> T) -> Option<T> {

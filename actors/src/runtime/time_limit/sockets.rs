@@ -89,11 +89,16 @@ impl SocketWatch {
         http: Option<&Arc<HttpExchange>>,
     ) -> Option<Box<Self>> {
         let http = http.filter(|http| http.is_upgrade())?;
+        let current_at_start = if http.follows_deploys() {
+            Some(function.version)
+        } else {
+            (rules.current_version)(function)
+        };
         Some(Box::new(Self {
             rules: Arc::clone(rules),
             function: Arc::clone(function),
             http: Arc::clone(http),
-            current_at_start: (rules.current_version)(function),
+            current_at_start,
             has_slot: false,
         }))
     }
@@ -176,11 +181,18 @@ mod tests {
         rules: &Arc<LongRequests>,
         namespace: &str,
     ) -> (Box<SocketWatch>, impl FnMut() -> Option<u16> + use<>) {
+        serve_exchange(rules, namespace, &HttpExchange::upgrade(None))
+    }
+
+    fn serve_exchange(
+        rules: &Arc<LongRequests>,
+        namespace: &str,
+        http: &Arc<HttpExchange>,
+    ) -> (Box<SocketWatch>, impl FnMut() -> Option<u16> + use<>) {
         let mut function = version(FunctionSpec::default());
         function.namespace = Namespace::parse(namespace).unwrap();
         function.version = 2;
-        let http = HttpExchange::upgrade(None);
-        let mut watch = SocketWatch::of(rules, &Arc::new(function), Some(&http)).unwrap();
+        let mut watch = SocketWatch::of(rules, &Arc::new(function), Some(http)).unwrap();
         let (client, server) = socket_pair();
         let accepted = http.accept_socket(&server.sender);
         http.switch_protocols(Vec::new(), client);
@@ -194,6 +206,18 @@ mod tests {
             }
         };
         (watch, close_code)
+    }
+
+    #[test]
+    fn a_deploy_before_the_guest_starts_closes_a_socket() {
+        for (current, code) in [(2, None), (3, Some(1012))] {
+            let http = HttpExchange::upgrade(None);
+            http.follow_deploys();
+            let rules = rules(&Arc::new(AtomicU64::new(current)));
+            let (watch, mut close_code) = serve_exchange(&rules, "shop", &http);
+            watch.check(HOUR);
+            assert_eq!(close_code(), code);
+        }
     }
 
     #[test]

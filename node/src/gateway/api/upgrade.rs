@@ -89,6 +89,9 @@ impl Api {
         let (mut handshake, socket) = opened.await?;
         let credential = SocketCredential::without_renewal(platform, &namespace, call, credential);
         let http = HttpExchange::upgrade(self.request_head(call, Some(&function), true));
+        if requested.version.is_none() {
+            http.follow_deploys();
+        }
         let path = request_head::own_path(call.request.uri().path(), call.route.kind);
         let invoke = Invoke {
             request_id: call.request_id.clone(),
