@@ -90,6 +90,7 @@ impl Platform {
     /// invocations were still running at the end.
     pub async fn drain(&self, limit: Duration) -> usize {
         self.0.invoker.admission.close();
+        self.0.invoker.long_requests.begin_drain();
         self.0.deployer.close();
         let left = self.0.invoker.admission.idle(limit).await;
         if left > 0 {

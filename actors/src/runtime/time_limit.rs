@@ -9,6 +9,7 @@ mod sockets;
 use std::future::poll_fn;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::Poll;
 use std::time::{Duration, Instant};
 
@@ -49,6 +50,7 @@ pub struct LongRequests {
     max_duration: Duration,
     current_version: Box<CurrentVersion>,
     socket_slots: SocketSlots,
+    is_draining: AtomicBool,
     past_timeout: IntGauge,
 }
 
@@ -71,8 +73,18 @@ impl LongRequests {
             max_duration,
             current_version: Box::new(current_version),
             socket_slots: SocketSlots::register(socket_limits, registry)?,
+            is_draining: AtomicBool::new(false),
             past_timeout,
         }))
+    }
+
+    /// Closes the sockets that guests serve. The gateway closes its own, but an object may hold one to a service.
+    pub(crate) fn begin_drain(&self) {
+        self.is_draining.store(true, Ordering::Relaxed);
+    }
+
+    fn is_draining(&self) -> bool {
+        self.is_draining.load(Ordering::Relaxed)
     }
 
     /// The longest wall time of one attempt.

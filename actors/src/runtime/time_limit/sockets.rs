@@ -126,6 +126,8 @@ impl SocketWatch {
             (CloseFrame::POLICY, "the function is no longer available")
         } else if current != self.current_at_start && current != Some(self.function.version) {
             (CloseFrame::RESTART, "the function has a new version")
+        } else if self.rules.is_draining() {
+            (CloseFrame::RESTART, "the node is shutting down")
         } else if remaining <= CLOSE_MARGIN {
             (
                 CloseFrame::RESTART,
@@ -218,6 +220,15 @@ mod tests {
             watch.check(HOUR);
             assert_eq!(close_code(), code);
         }
+    }
+
+    #[test]
+    fn a_drain_closes_a_socket() {
+        let rules = rules(&Arc::new(AtomicU64::new(2)));
+        let (watch, mut close_code) = serve(&rules, "shop");
+        rules.begin_drain();
+        watch.check(HOUR);
+        assert_eq!(close_code(), Some(1012));
     }
 
     #[test]
