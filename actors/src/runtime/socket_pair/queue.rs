@@ -16,8 +16,11 @@ pub(super) const WINDOW_BYTES: usize = 64 * KIB;
 pub(super) const STALL_MAX: Duration = Duration::from_secs(10);
 /// The limit for a reader that keeps reading. One turn may send this much, for example the history of a room.
 pub(super) const BURST_BYTES: usize = 32 * MIB;
-/// While all sockets of the node have more, no reader may be behind by more than the window.
-const NODE_BYTES: usize = 256 * MIB;
+/// While all sockets of the node have more, the rules are stricter. They spare a reader that keeps up, because the
+/// memory may be another namespace's.
+pub(super) const NODE_BYTES: usize = 256 * MIB;
+/// How long a reader of such a node may take no message while it is behind by more than the window.
+pub(super) const CROWDED_STALL_MAX: Duration = Duration::from_secs(1);
 /// The memory of a queued message besides its data.
 const MESSAGE_OVERHEAD: usize = 128;
 /// An empty queue keeps no more capacity, so that an idle socket stays small.
@@ -51,17 +54,25 @@ impl Queue {
         if self.has_room() || matches!(message, SocketMessage::Close(_)) {
             return false;
         }
-        if self.bytes >= BURST_BYTES || metrics::buffered_bytes() > NODE_BYTES {
+        self.is_too_far_behind(metrics::buffered_bytes())
+    }
+
+    /// For a queue that is beyond its window. `node_bytes` is the memory of all queues.
+    pub(super) fn is_too_far_behind(&mut self, node_bytes: usize) -> bool {
+        if self.bytes >= BURST_BYTES {
             return true;
         }
-        let has_backlog =
-            self.messages.len() >= SUBSCRIBER_MESSAGES || self.bytes >= SUBSCRIBER_BYTES;
-        has_backlog
-            && self
-                .stalled_since
-                .get_or_insert_with(Instant::now)
-                .elapsed()
-                >= STALL_MAX
+        let has_many = self.messages.len() >= SUBSCRIBER_MESSAGES;
+        if node_bytes > NODE_BYTES {
+            // A namespace's memory covers the data of its messages, but not their overhead.
+            return has_many || self.has_stalled_for(CROWDED_STALL_MAX);
+        }
+        (has_many || self.bytes >= SUBSCRIBER_BYTES) && self.has_stalled_for(STALL_MAX)
+    }
+
+    fn has_stalled_for(&mut self, limit: Duration) -> bool {
+        let since = self.stalled_since.get_or_insert_with(Instant::now);
+        since.elapsed() >= limit
     }
 
     pub(super) fn add(&mut self, message: SocketMessage) -> Result<(), SendError> {

@@ -5,7 +5,7 @@ use futures::{FutureExt, poll};
 use orama_cluster::pubsub::{SUBSCRIBER_BYTES, SUBSCRIBER_MESSAGES};
 use proptest::prelude::*;
 
-use super::queue::{BURST_BYTES, STALL_MAX, WINDOW_BYTES};
+use super::queue::{BURST_BYTES, CROWDED_STALL_MAX, NODE_BYTES, STALL_MAX, WINDOW_BYTES};
 use super::*;
 
 fn binary(size: usize) -> SocketMessage {
@@ -71,6 +71,22 @@ async fn stalled_reader_with_a_backlog_closes_both_directions() {
         assert_eq!(close_code(&mut right), Some(CloseFrame::POLICY));
         assert_eq!(close_code(&mut left), Some(CloseFrame::POLICY));
     }
+}
+
+#[test]
+fn crowded_node_closes_only_stalled_readers_and_long_queues() {
+    let mut queue = Queue::default();
+    queue.add(binary(SUBSCRIBER_BYTES)).unwrap();
+    assert!(!queue.is_too_far_behind(NODE_BYTES + 1));
+    *queue.stalled_since.as_mut().unwrap() -= CROWDED_STALL_MAX;
+    assert!(!queue.is_too_far_behind(NODE_BYTES));
+    assert!(queue.is_too_far_behind(NODE_BYTES + 1));
+
+    let mut queue = Queue::default();
+    for _ in 0..SUBSCRIBER_MESSAGES {
+        queue.add(binary(1)).unwrap();
+    }
+    assert!(queue.is_too_far_behind(NODE_BYTES + 1));
 }
 
 #[test]
