@@ -16,10 +16,11 @@ use std::time::Duration;
 use actix_web::dev::Payload;
 use actix_web::http::header::SEC_WEBSOCKET_PROTOCOL;
 use actix_web::{FromRequest, HttpRequest, HttpResponse, web};
-use actix_ws::{AggregatedMessage, CloseCode, CloseReason, Closed, Message, Session};
+use actix_ws::{AggregatedMessage, CloseCode, CloseReason, Closed, Item, Message, Session};
 use bytes::Bytes;
 use futures::{FutureExt, SinkExt, Stream, StreamExt};
 use orama_actors::invoke::Bodies;
+use orama_proto::limits::KIB;
 use orama_proto::{ApiError, Namespace};
 use prometheus::Registry;
 use tokio::sync::watch;
@@ -45,6 +46,8 @@ const PING_INTERVAL: Duration = Duration::from_secs(30);
 const SILENCE_TIMEOUT: Duration = Duration::from_secs(75);
 /// The maximum number of frames sent without yielding, and of client messages handled in one batch.
 const BATCH_MAX: usize = 32;
+/// The connection copies the frames that it is given into a buffer, which no budget covers. Fragments keep that small.
+const FRAGMENT_BYTES: usize = 64 * KIB;
 /// The timeout of sending the last frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -100,6 +103,11 @@ pub(crate) enum Frame {
     /// A text frame if the bytes are UTF-8, else a binary one.
     Data(Bytes),
     Binary(Bytes),
+    /// A message of more than [`FRAGMENT_BYTES`].
+    Large {
+        data: Bytes,
+        is_text: bool,
+    },
     /// The last frame.
     Close(CloseReason),
 }
@@ -342,6 +350,10 @@ async fn send_all(
             match next {
                 Some(Frame::Data(data)) => send(&mut session, data).await?,
                 Some(Frame::Binary(data)) => session.feed(Message::Binary(data)).await?,
+                Some(Frame::Large { data, is_text }) => {
+                    // Boxed, so that idle sockets do not hold memory for this future.
+                    Box::pin(send_fragments(&mut session, data, is_text)).await?;
+                }
                 Some(Frame::Close(reason)) => return Ok(Some(reason)),
                 None => return Ok(Some(close_reason(CloseCode::Normal, ""))),
             }
@@ -363,6 +375,25 @@ async fn send(session: &mut Session, data: Bytes) -> Result<(), Closed> {
         Err(_) => Message::Binary(data),
     };
     session.feed(message).await
+}
+
+async fn send_fragments(
+    session: &mut Session,
+    mut data: Bytes,
+    is_text: bool,
+) -> Result<(), Closed> {
+    let first = data.split_to(FRAGMENT_BYTES.min(data.len()));
+    let first = if is_text {
+        Item::FirstText(first)
+    } else {
+        Item::FirstBinary(first)
+    };
+    session.feed(Message::Continuation(first)).await?;
+    while data.len() > FRAGMENT_BYTES {
+        let next = Item::Continue(data.split_to(FRAGMENT_BYTES));
+        session.feed(Message::Continuation(next)).await?;
+    }
+    session.feed(Message::Continuation(Item::Last(data))).await
 }
 
 /// Passes the client's messages to `on_messages`, and returns the close reason. Sets `client_closed` if the client

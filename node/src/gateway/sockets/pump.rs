@@ -22,8 +22,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::restart_pacer::RestartPacer;
 use super::{
-    CLOSE_TIMEOUT, Frame, MessageResult, Reason, Received, Socket, Sockets, close_reason, read,
-    shutting_down, write,
+    CLOSE_TIMEOUT, FRAGMENT_BYTES, Frame, MessageResult, Reason, Received, Socket, Sockets,
+    close_reason, read, shutting_down, write,
 };
 
 /// How long a slow application may take to read the messages of a client that has disconnected.
@@ -197,6 +197,14 @@ fn outgoing(mut receiver: SocketReceiver) -> impl Stream<Item = Frame> {
     stream::poll_fn(move |cx| {
         receiver.poll_receive(cx).map(|message| {
             Some(match message {
+                SocketMessage::Text(data) if data.len() > FRAGMENT_BYTES => Frame::Large {
+                    data,
+                    is_text: true,
+                },
+                SocketMessage::Binary(data) if data.len() > FRAGMENT_BYTES => Frame::Large {
+                    data,
+                    is_text: false,
+                },
                 // It is valid UTF-8, and so becomes a text frame.
                 SocketMessage::Text(text) => Frame::Data(text),
                 SocketMessage::Binary(data) => Frame::Binary(data),

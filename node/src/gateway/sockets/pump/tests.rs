@@ -232,3 +232,20 @@ async fn a_socket_that_waits_for_its_restart_passes_nothing_and_can_be_revoked()
     socket.rules.is_denied.send_replace(true);
     assert_eq!(socket.close_codes().await, (Some(4403), 1012));
 }
+
+#[actix_web::test]
+async fn large_message_keeps_its_memory_until_the_client_reads_it() {
+    let mut connected = connect(Rules::default()).await;
+    let sender = connected.application.sender.clone();
+    // The fragments split characters.
+    let text = "€".repeat(FRAGMENT_BYTES);
+    let message = SocketMessage::Text(text.clone().into());
+    sender.push(message).unwrap();
+    assert!(connected.at_client().await == Message::text(text));
+
+    let data = Bytes::from(vec![7; 15 * MIB]);
+    sender.push(SocketMessage::Binary(data.clone())).unwrap();
+    connected.client.get_ref().peek(&mut [0]).await.unwrap();
+    assert!(!data.is_unique());
+    assert!(connected.at_client().await == Message::binary(data));
+}
