@@ -74,7 +74,11 @@ impl Held {
     }
 
     pub(super) fn release(&mut self, handle: u32) {
-        self.ends.remove(&handle);
+        if let Some(entry) = self.ends.remove(&handle) {
+            // The guest lives on, so this is no reset.
+            let vanished = CloseFrame::new(CloseFrame::ABNORMAL, "");
+            entry.sender.close_on_drop(vanished);
+        }
     }
 
     pub(super) fn take_offered(&mut self, descriptor: u32) -> Option<SocketEnd> {
@@ -127,7 +131,19 @@ impl SocketOffer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::socket_pair;
+    use crate::runtime::{SocketMessage, socket_pair};
+
+    #[tokio::test]
+    async fn released_end_is_not_a_reset() {
+        let (end, mut peer) = socket_pair();
+        let reset = CloseFrame::new(CloseFrame::RESTART, "");
+        end.sender.close_on_drop(reset);
+        let mut held = Held::default();
+        let handle = held.insert([end]).unwrap();
+        held.release(handle);
+        let vanished = SocketMessage::Close(CloseFrame::new(CloseFrame::ABNORMAL, ""));
+        assert_eq!(peer.receiver.receive().await, vanished);
+    }
 
     #[test]
     fn handles_are_consecutive_unique_and_bounded() {
