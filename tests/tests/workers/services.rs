@@ -193,6 +193,8 @@ async fn a_callee_has_a_record_in_its_callers_trace(app: &App) {
     .await;
     assert_eq!(failed.trigger_type, Trigger::Function);
     assert_eq!(failed.status, InvocationStatus::Error, "{failed:?}");
+    let error = &failed.error_message;
+    assert!(error.starts_with("RangeError: out of stock"), "{error}");
 }
 
 async fn bodies_are_streamed(app: &App) {

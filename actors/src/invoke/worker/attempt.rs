@@ -12,6 +12,7 @@ use orama_proto::limits::MIB;
 use orama_proto::{ApiError, RequestId, Timestamp};
 
 use super::admission::{Admission, Slot};
+use super::failures::for_record;
 use super::metrics::Metrics;
 use super::rejection::Rejection;
 use super::retry;
@@ -332,7 +333,10 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
             Err(error @ (GuestError::Timeout { .. } | GuestError::LongRequest(_))) => {
                 (InvocationStatus::Timeout, error.to_string())
             }
-            Err(error) => (InvocationStatus::Error, error.to_string()),
+            Err(error) => (
+                InvocationStatus::Error,
+                for_record(error, self.attempts.request),
+            ),
         };
         let (status, error) = outcome.logged_failure.take().unwrap_or((status, error));
         self.record_outcome(status, error, outcome)

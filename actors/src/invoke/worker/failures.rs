@@ -12,6 +12,8 @@ use super::attempt::Request;
 use crate::errors;
 use crate::runtime::{GuestError, Outcome};
 
+/// The exit code of a guest whose handler threw an exception or returned an error.
+const EXIT_EXCEPTION: i32 = 1;
 /// The exit code with which a scheduled invocation fails without being retried.
 const EXIT_NO_RETRY: i32 = 1000;
 
@@ -43,6 +45,20 @@ pub(super) fn unexpected(error: &GuestError, request: &Request) -> ApiError {
         failure.code = ErrorCode::ValidationFailed;
     }
     failure
+}
+
+/// The error in an attempt's record. A service's exception appears without its exit code, like that of an object.
+pub(super) fn for_record(error: &GuestError, request: &Request) -> String {
+    match error {
+        GuestError::Exit { code, detail }
+            if request.is_service_call()
+                && (*code == EXIT_EXCEPTION || error.expected().is_some())
+                && !detail.is_empty() =>
+        {
+            detail.clone()
+        }
+        _ => error.to_string(),
+    }
 }
 
 /// Turns an expected failure into the response that the function chose. So it can have any status, travels between

@@ -85,10 +85,11 @@ pub struct SearchArgs {
     /// timeout), or an HTTP status such as 404 or 5xx
     #[arg(long)]
     status: Option<String>,
-    /// Only HTTP requests with this method
+    /// Only this HTTP method, or this method of an object or a service
     #[arg(long)]
     method: Option<String>,
-    /// Only HTTP requests whose path starts with this prefix
+    /// Only paths that start with this prefix. An object's path is CLASS/ID, and that of a service's method is its
+    /// entrypoint
     #[arg(long, value_name = "PREFIX")]
     path: Option<String>,
     /// Only this version of a function

@@ -50,8 +50,8 @@ pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Re
     Ok(())
 }
 
-/// The response status, method and path of an HTTP invocation, each after a space.
-fn http_fields(record: &InvocationRecord) -> String {
+/// The response status, method and path of a request or a call, each after a space.
+pub(super) fn http_fields(record: &InvocationRecord) -> String {
     let Some(http) = &record.http else {
         return String::new();
     };

@@ -6,7 +6,7 @@ use clap::Args;
 use orama_proto::RequestId;
 use orama_proto::invocation::{InvocationRecord, Trigger};
 
-use super::show::{format_timestamp, lines};
+use super::show::{format_timestamp, http_fields, lines};
 use super::{
     Parameters, Records, SearchArgs, collect, incomplete_search_warning, warn_of_silent_nodes,
 };
@@ -187,18 +187,20 @@ fn title(record: &InvocationRecord) -> String {
         n => format!(", attempt {n}"),
     };
     format!(
-        "{}  {}  {} ms  {}  [{}] version {}{attempt}",
+        "{}  {}  {} ms  {}  [{}] version {}{attempt}{}",
         record.function,
         record.status.as_str(),
         record.duration_ms,
         record.trigger_type.as_str(),
         format_timestamp(record.started_at),
         record.version,
+        http_fields(record),
     )
 }
 
 #[cfg(test)]
 mod tests {
+    use orama_proto::http::HttpSummary;
     use orama_proto::invocation::InvocationStatus;
     use orama_proto::{FunctionName, Namespace, Timestamp};
 
@@ -268,6 +270,14 @@ mod tests {
             "      └─ audit  success  1 ms  pubsub",
         ];
         assert_eq!(shape.collect::<Vec<_>>(), expected, "{output:#?}");
+    }
+
+    #[test]
+    fn title_has_the_method_and_the_path() {
+        let mut record = invocation(&RequestId::random(), "shop", Trigger::Object, (1, 2));
+        assert!(title(&record).ends_with("version 1"));
+        record.http = Some(HttpSummary::new("add", "Cart/7"));
+        assert!(title(&record).ends_with("version 1 method=add path=Cart/7"));
     }
 
     #[test]

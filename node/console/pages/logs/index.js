@@ -14,6 +14,7 @@ const STATUSES = {
   "4xx": "HTTP 4xx",
   "3xx": "HTTP 3xx",
   "2xx": "HTTP 2xx",
+  "1xx": "HTTP 1xx",
 };
 const METHODS = ["", "GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS"].map((it) => [it, it || "Any method"]);
 const PERIODS = {

@@ -48,7 +48,9 @@ export function waterfall(invocations, current) {
     const { record, start, end } = span;
     const style = { "--depth": Math.min(depth, 8), "--start": share(start - first), "--length": share(end - start) };
     const href = link("invocation", { request: record.request_id, id: record.id });
-    const about = h("small.muted", ` ${record.trigger_type}`, record.attempt > 1 && `, attempt ${record.attempt}`);
+    const method = record.http && record.trigger_type !== "http" ? ` ${record.http.method}` : "";
+    const attempt = record.attempt > 1 && `, attempt ${record.attempt}`;
+    const about = h("small.muted", ` ${record.trigger_type}${method}`, attempt);
     const row = h(
       "a.span",
       {

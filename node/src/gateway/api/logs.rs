@@ -180,7 +180,7 @@ fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
 /// Parses a status such as `404`, or a class such as `5xx`.
 fn http_statuses(name: &str) -> Result<RangeInclusive<u16>, ApiError> {
     match ["00", "99"].map(|digits| name.replace("xx", digits).parse::<u16>()) {
-        [Ok(first @ 200..600), Ok(last @ 200..600)] => Ok(first..=last),
+        [Ok(first @ 100..600), Ok(last @ 100..600)] => Ok(first..=last),
         _ => Err(ApiError::validation(
             "status must be success, error, timeout, failed, or an HTTP status such as 404 or 5xx",
         )),
@@ -272,6 +272,13 @@ mod tests {
             rejection.contains("\"sinse\"") && rejection.contains("since"),
             "{rejection}"
         );
+    }
+
+    #[test]
+    fn status_of_an_upgrade_can_be_searched() {
+        let query = parse("status=101,1xx").unwrap();
+        assert_eq!(query.http.statuses, [101..=101, 100..=199]);
+        assert!(parse("status=0xx").is_err());
     }
 
     #[test]

@@ -67,8 +67,14 @@ const STATUS: Parameter = query(
     "status",
     "`success`, `error`, `timeout`, `failed` (errors and timeouts), or an HTTP status such as `404` or `5xx`. Commas separate alternatives.",
 );
-const METHOD: Parameter = query("method", "Only HTTP requests with this method.");
-const PATH: Parameter = query("path", "Only HTTP requests whose path has this prefix.");
+const METHOD: Parameter = query(
+    "method",
+    "Only this HTTP method, or this method of an object or a service.",
+);
+const PATH: Parameter = query(
+    "path",
+    "Only paths with this prefix. An object's path is `CLASS/ID`, and that of a service's method is its entrypoint.",
+);
 const VERSION: Parameter = query("version", "Only this version of a function.");
 const TEXT: Parameter = query(
     "text",
