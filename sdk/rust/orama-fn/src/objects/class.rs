@@ -53,8 +53,13 @@ methods!(()(A 1)(A 1, B 2)(A 1, B 2, C 3)(A 1, B 2, C 3, D 4));
 
 fn argument<A: FromJson>(arguments: &mut [Json], number: usize) -> Outcome<A> {
     let value = arguments.get_mut(number - 1).map(std::mem::take);
+    let fault = if value.is_some() {
+        "has the wrong type"
+    } else {
+        "is missing"
+    };
     A::from_json(value.unwrap_or_default())
-        .map_err(|problem| format!("argument {number} has the wrong type: {problem}"))
+        .map_err(|problem| format!("argument {number} {fault}: {problem}"))
 }
 
 /// `{:#}` includes the cause chain of an anyhow error.

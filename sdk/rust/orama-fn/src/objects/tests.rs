@@ -120,6 +120,8 @@ fn methods_get_typed_arguments() {
         ("repeat", "\0[\"a\",3,9]", "\n\0\"aaa\""),
         ("repeat", "\0[\"a\"]", "\n\0\"a\""),
         ("repeat", "\0[1]", "argument 1 has the wrong type"),
+        ("repeat", "\0[null]", "argument 1 has the wrong type"),
+        ("repeat", "\0[]", "argument 1 is missing: expected String"),
         ("repeat", "\x01[]", "an argument is not JSON"),
         ("other", "\0[]", "the class Text has no method \"other\""),
     ] {
