@@ -1,6 +1,6 @@
 //! `orama deploy`: applies a directory's migrations, then deploys all its functions atomically.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
 use bytes::Bytes;
 use orama_proto::ContentId;
@@ -24,7 +24,8 @@ use super::deploy::{
     DEPLOY_TIMEOUT, interrupted_before_publish, prepare_classes, prepare_module, retry_delay,
     warn_of_late_nodes,
 };
-use super::project::{Project, SKIPPED};
+use super::discovery;
+use super::project::Project;
 use super::static_assets;
 use super::wrangler::{self, d1};
 use crate::App;
@@ -35,16 +36,14 @@ use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 use crate::secrets::import::suggest_import;
 
-const MIGRATIONS: &str = "migrations";
+pub(super) const MIGRATIONS: &str = "migrations";
 /// The upload paths and media types of modules and of static assets.
 const MODULE: (&str, &str) = ("modules", "application/wasm");
 const ASSETS: (&str, &str) = ("pages", "application/x-tar");
-/// How many levels of directories are searched for projects.
-const DEPTH_MAX: usize = 5;
 
 pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
-    let mut projects = projects(&args.dir, target.environment.as_deref())?;
+    let mut projects = projects(app, &args.dir, target.environment.as_deref())?;
     let migrations = MigrateOptions {
         dry_run: false,
         is_dev: args.dev,
@@ -297,13 +296,10 @@ async fn store<T: DeserializeOwned>(
 }
 
 /// The projects in a directory, in the order of their paths.
-fn projects(dir: &Path, environment: Option<&str>) -> Result<Vec<Project>> {
-    let mut found = Vec::new();
-    find(dir, DEPTH_MAX, &mut found)?;
-    found.sort();
-    // Workers in subdirectories must opt in, because they may be meant for Cloudflare.
-    if found.is_empty() && wrangler::is_project(dir) {
-        found.push(dir.to_owned());
+fn projects(app: &mut App, dir: &Path, environment: Option<&str>) -> Result<Vec<Project>> {
+    let found = discovery::project_dirs(dir)?;
+    if let Some(warning) = discovery::left_out_warning(dir, &found) {
+        app.out.warn(warning);
     }
     if found.is_empty() {
         let message = format!(
@@ -328,27 +324,4 @@ fn projects(dir: &Path, environment: Option<&str>) -> Result<Vec<Project>> {
         projects.push(project);
     }
     Ok(projects)
-}
-
-fn find(dir: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<()> {
-    if dir.join(FILE_NAME).is_file() {
-        found.push(dir.to_owned());
-        return Ok(());
-    }
-    if depth == 0 {
-        return Ok(());
-    }
-    let io_error = || CliError::file("cannot read", dir);
-    for entry in std::fs::read_dir(dir).map_err(io_error())? {
-        let entry = entry.map_err(io_error())?;
-        let name = entry.file_name();
-        let skipped = name.to_str().is_none_or(|name| {
-            name.starts_with('.') || SKIPPED.contains(&name) || name == MIGRATIONS
-        });
-        // Symbolic links are not followed, because they may form a cycle.
-        if !skipped && entry.file_type().map_err(io_error())?.is_dir() {
-            find(&entry.path(), depth - 1, found)?;
-        }
-    }
-    Ok(())
 }

@@ -8,6 +8,7 @@ mod connect;
 mod dead_letters;
 mod deploy;
 mod deploy_all;
+mod discovery;
 mod download;
 mod init;
 mod invoke;
