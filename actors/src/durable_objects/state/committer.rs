@@ -69,12 +69,19 @@ impl ObjectState {
 
     async fn commit_turns(&self, writes: &Layer) -> Result<(), Broken> {
         let result = self.commit(writes).await;
+        let mut is_lost = matches!(result, Err(Broken::Lost));
+        // A statement that is slower than the timeout gives the token up.
+        let may_be_slow = is_lost && !writes.changes().attachments.is_empty();
         // The alarm is still due, and would fail again at once. This comes before the object breaks, because its next
-        // instance starts then.
-        if let Err(Broken::Attachment(_)) = &result
+        // instance starts then. The retry and a late attempt have the same guard, so at most one of them is applied.
+        if (may_be_slow || matches!(result, Err(Broken::Attachment(_))))
             && let Some(retry) = self.lost_alarm_run()
         {
-            self.commit(&retry).await?;
+            is_lost |= matches!(self.commit(&retry).await, Err(Broken::Lost));
+        }
+        if is_lost {
+            self.lease.mark_lost();
+            return Err(Broken::Lost);
         }
         let row = result?;
 
@@ -86,7 +93,7 @@ impl ObjectState {
         Ok(())
     }
 
-    /// Returns the object's new row.
+    /// Returns the object's new row. After `Broken::Lost`, the caller must give the token up.
     async fn commit(&self, writes: &Layer) -> Result<Option<ObjectRow>, Broken> {
         let previous = self.inner.lock().row.clone();
         let commit = Commit {
@@ -100,10 +107,7 @@ impl ObjectState {
         let result = self.store.commit(self.lease.database(), commit).await;
         timer.observe_duration();
         let committed = result.map_err(|error| match error {
-            CommitError::Fenced => {
-                self.lease.mark_lost();
-                Broken::Lost
-            }
+            CommitError::Fenced => Broken::Lost,
             CommitError::Conflict | CommitError::Gone => Broken::Rejected,
             CommitError::Full => Broken::Full,
             CommitError::Attachment(error) => Broken::Attachment(error),

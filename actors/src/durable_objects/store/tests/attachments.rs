@@ -188,6 +188,19 @@ async fn token_is_given_up_while_an_earlier_attempt_could_still_succeed() {
     assert_eq!(db.commit(&slow).await, Err(CommitError::Fenced));
 }
 
+/// The committer relies on this when it counts the failed run of an alarm.
+#[tokio::test]
+async fn a_commit_after_slow_statements_rejects_their_late_attempts() {
+    let mut db = Fixture::with_tables(256 << 20).await;
+    db.commit(&fill_pages(1, 1)).await.unwrap();
+    db.engine.plan([Fate::Delayed; 4]);
+    let slow = with(fill_pages(1, 2), LOG);
+    assert_eq!(db.commit(&slow).await, Err(CommitError::Fenced));
+    db.commit(&fill_pages(1, 3)).await.unwrap();
+    db.engine.apply_delayed();
+    assert_eq!(db.logged().await, 0);
+}
+
 #[tokio::test]
 async fn records_of_retries_are_limited_until_the_next_claim() {
     const COUNT: &str = "SELECT count(*) AS number FROM _orama_actor_retries";
