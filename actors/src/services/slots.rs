@@ -32,13 +32,15 @@ pub(super) enum CalleeSlot {
 }
 
 impl CalleeSlot {
-    /// Waits for `callers_slot` or a free slot. Without `callers_slot`, a spare one will do.
+    /// Waits for `callers_slot` or a free slot. Without `callers_slot`, a spare one will do, but not while the
+    /// namespace is over its CPU time or SQL time.
     pub(super) async fn acquire(
         invoker: &Invoker,
         request: &Request,
         callers_slot: Option<Arc<Semaphore>>,
         spare_slots: &Arc<SpareSlots>,
     ) -> Self {
+        let namespace = request.function.namespace.as_str();
         let spare_slots = callers_slot.is_none().then_some(spare_slots);
         let borrow = async {
             match callers_slot {
@@ -48,6 +50,9 @@ impl CalleeSlot {
         };
         let find = async {
             loop {
+                let is_out_of_time = *request.principal != Principal::Admin
+                    && invoker.quotas.is_out_of_time(namespace);
+                let spare_slots = spare_slots.filter(|_| !is_out_of_time);
                 match Self::try_acquire(invoker, request, request.memory, spare_slots) {
                     Some(slot) => return slot,
                     None => tokio::time::sleep(FREE_SLOT_INTERVAL).await,

@@ -244,6 +244,12 @@ impl Quotas {
         Some(wait.clamp(POLL_INTERVAL_RANGE.0, POLL_INTERVAL_RANGE.1))
     }
 
+    /// Whether the namespace is over its CPU time or SQL time. No rejection is counted.
+    pub(crate) fn is_out_of_time(&self, namespace: &str) -> bool {
+        self.tenant(namespace)
+            .is_some_and(|tenant| tenant.check_cpu().is_err() || tenant.check_sql().is_err())
+    }
+
     /// Fails while the namespace is over its SQL time.
     pub fn check_sql(&self, namespace: &str) -> Result<(), ApiError> {
         self.check(namespace, Tenant::check_sql)

@@ -276,6 +276,20 @@ async fn function_waits_for_the_message_limit_until_its_deadline() {
 }
 
 #[test]
+fn a_namespace_is_out_of_time_over_its_cpu_or_sql_limit() {
+    for limit in [Limit::Cpu, Limit::Sql] {
+        let quotas = Quotas::default();
+        let limits = r#"{"cpu":"1s/h","sql":"1s/h","concurrency":"1"}"#;
+        quotas.0.rebuild(None, vec![limited("shop", limits)]);
+        let _running = quotas.try_start_invocation("shop").unwrap();
+        assert!(!quotas.is_out_of_time("shop"));
+        quotas.tenant("shop").unwrap().charge(limit, 10_000_000_000);
+        assert!(quotas.is_out_of_time("shop"));
+        assert!(!quotas.is_out_of_time("blog"));
+    }
+}
+
+#[test]
 fn the_reserve_for_management_is_bounded() {
     let quotas = Quotas::default();
     quotas
