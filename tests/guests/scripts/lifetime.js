@@ -1,5 +1,5 @@
 // Routes for the tests of `compatibility: workers`. The test holds each request to `env.GATE` for as long as it likes.
-import { WorkerEntrypoint, env, waitUntil } from "cloudflare:workers";
+import { env, waitUntil } from "cloudflare:workers";
 import { fail, invoke } from "orama";
 
 const gate = (path) => fetch(env.GATE + path);
@@ -86,10 +86,9 @@ const routes = {
   },
 };
 
-export default class extends WorkerEntrypoint {
+export default {
   fetch(request) {
     const url = new URL(request.url);
-    if (this.env.GATE !== env.GATE || !this.ctx.waitUntil) throw new Error("the constructor got no context");
     return routes[url.pathname.slice(1)](request, url.search.slice(1));
-  }
-}
+  },
+};

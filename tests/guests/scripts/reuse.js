@@ -1,6 +1,5 @@
 // For tests/functions/scripts/reuse.rs. Each route returns how many invocations its instance has served.
 import { AsyncLocalStorage } from "node:async_hooks";
-import { WorkerEntrypoint } from "cloudflare:workers";
 import { caller, db, fail, invoke, requestId } from "orama";
 
 const storage = new AsyncLocalStorage();
@@ -57,10 +56,11 @@ const routes = {
   recall: () => cached,
 };
 
-export default class extends WorkerEntrypoint {
-  async fetch(request) {
-    served++;
-    const value = await routes[new URL(request.url).pathname.slice(1) || "count"].call(this, request);
-    return value instanceof Response ? value : Response.json({ served, value });
-  }
+/** `self` has the invocation's `env` and `ctx`. */
+async function serve(self, request) {
+  served++;
+  const value = await routes[new URL(request.url).pathname.slice(1) || "count"].call(self, request);
+  return value instanceof Response ? value : Response.json({ served, value });
 }
+
+export default { fetch: (request, env, ctx) => serve({ env, ctx }, request) };

@@ -16,6 +16,13 @@ const IDLE: &str = "orama_runtime_idle_instances";
 const REUSED: &str = "orama_runtime_instances_reused_total";
 const MIB: f64 = 1024.0 * 1024.0;
 
+/// Another default export for `SOURCE`. It selects the extended engine, so only one test has it.
+const ENTRYPOINT: &str = r#"
+    import { WorkerEntrypoint } from "cloudflare:workers";
+    export default class extends WorkerEntrypoint {
+      fetch(request) { return serve(this, request); }
+    }"#;
+
 /// Has 8 MiB of memory, and does nothing.
 const LARGE: &str = r#"(module
     (import "env" "next_invocation" (func $next (param i32) (result i32)))
@@ -134,6 +141,12 @@ async fn reused_instances_never_mix_up_their_callers() {
         .deploy(reusing("serial", &guests::script(SOURCE)))
         .await;
     identities_never_carry_over(&node, &tenant, "serial", 400).await;
+    let source = SOURCE.replace("export default", "const replaced =") + ENTRYPOINT;
+    let class = reusing("class", &guests::script(&source));
+    tenant
+        .deploy(class.metadata("compatibility", json!("workers")))
+        .await;
+    identities_never_carry_over(&node, &tenant, "class", 400).await;
 
     tenant
         .deploy(Deploy::new("isolated", &guests::script(SOURCE)))
