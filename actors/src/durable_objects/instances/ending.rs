@@ -122,7 +122,8 @@ impl Cause {
         };
         let outcome = match progress {
             Progress::Queued => "The call did not start",
-            _ if is_confirmed || self.has_failed_attachment() => {
+            _ if self.has_failed_attachment() => "The call's uncommitted turns were discarded",
+            _ if is_confirmed => {
                 "The outcome of the call is unknown, and its unconfirmed writes were discarded"
             }
             _ => "The outcome of the call is unknown",
