@@ -1,4 +1,4 @@
-//! The end of an instance: its last commits, and the errors for the events that it leaves unanswered.
+//! The end of an instance: its last commits, and the errors for the events that it leaves unfinished.
 
 use bytes::Bytes;
 use futures::FutureExt;
@@ -267,7 +267,7 @@ impl Instance {
             }
         }
         Leftovers {
-            has_callers: events.unanswered > 0 || !calls.is_empty() || alarm.is_some(),
+            has_callers: events.unfinished > 0 || !calls.is_empty() || alarm.is_some(),
             events: running,
             calls,
             alarm,

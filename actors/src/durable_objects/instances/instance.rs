@@ -51,7 +51,7 @@ pub(super) struct Events {
     pub(super) running: HashMap<u32, Event>,
     last_number: u32,
     /// The running events, and those whose reply waits at the output gate.
-    pub(super) unanswered: usize,
+    pub(super) unfinished: usize,
     /// The events whose reply did not pass the output gate.
     pub(super) unconfirmed: Vec<Event>,
     /// The run of the alarm that has ended, until its end is committed.
@@ -82,7 +82,7 @@ impl Events {
         Self {
             running: HashMap::new(),
             last_number: 0,
-            unanswered: 0,
+            unfinished: 0,
             unconfirmed: Vec::new(),
             ended_alarm: None,
             has_progressed: false,
@@ -107,7 +107,7 @@ impl Events {
     /// Whether no event can start, and that is largely because of events that may never end.
     fn is_clogged(&self) -> bool {
         let abandoned = self.running.values().filter(|event| !event.is_awaited());
-        self.unanswered >= DURABLE_RUNNING_EVENTS_MAX
+        self.unfinished >= DURABLE_RUNNING_EVENTS_MAX
             && abandoned.count() >= DURABLE_RUNNING_EVENTS_MAX / 2
     }
 
@@ -125,7 +125,7 @@ impl Instance {
     /// Starts the next event, and returns it as the guest reads it.
     pub(super) fn next_event(&self, guest: &mut Guest) -> Option<Vec<u8>> {
         let mut events = self.events.lock();
-        while events.unanswered < DURABLE_RUNNING_EVENTS_MAX
+        while events.unfinished < DURABLE_RUNNING_EVENTS_MAX
             && self.object.mailbox.lock().queued() > 0
         {
             if guest.operations.is_worn_out() {
@@ -199,7 +199,7 @@ impl Instance {
             .logged_errors = 0;
         events.is_guest_idle = false;
         events.lifetime.needed_at = record.started;
-        events.unanswered += 1;
+        events.unfinished += 1;
         let event = Event {
             record,
             origin,
@@ -331,6 +331,6 @@ impl Instance {
             let earliest = running.filter_map(Event::socket_deadline).min();
             events.lifetime.socket_deadline = earliest;
         }
-        events.lifetime.check(events.unanswered > 0, now)
+        events.lifetime.check(events.unfinished > 0, now)
     }
 }

@@ -117,7 +117,7 @@ impl Instance {
             } => {
                 let error = has_thrown.then(|| HANDLER_THREW.to_owned());
                 let head = event::head(self.id, message, false, socket);
-                self.answer(event, Some(head), error);
+                self.end_event(event, Some(head), error);
             }
             Output::Head {
                 reply,
@@ -130,7 +130,7 @@ impl Instance {
             }
             Output::EndOfStream { event, failure } => {
                 let error = failure.as_ref().map(ToString::to_string);
-                self.answer(event, failure.map(ReplyPart::Failed), error);
+                self.end_event(event, failure.map(ReplyPart::Failed), error);
             }
             Output::AlarmNotDue(job) => job.finish(),
         }
@@ -145,7 +145,7 @@ impl Instance {
         self.stop(&mut events, StopReason::Storage);
     }
 
-    fn answer(&self, event: Event, last_part: Option<ReplyPart>, error: Option<String>) {
+    fn end_event(&self, event: Event, last_part: Option<ReplyPart>, error: Option<String>) {
         let kind = event.kind();
         match (event.origin, last_part) {
             (Origin::Call { reply, .. }, Some(part)) => event::send_last(reply, part),
@@ -161,15 +161,15 @@ impl Instance {
         self.recorder.end(event.record, error);
 
         let mut events = self.events.lock();
-        if events.unanswered == DURABLE_RUNNING_EVENTS_MAX {
+        if events.unfinished == DURABLE_RUNNING_EVENTS_MAX {
             self.object.doorbell.notify_one();
         }
-        events.unanswered -= 1;
+        events.unfinished -= 1;
         events.lifetime.needed_at = Instant::now();
         if kind == EventKind::Alarm {
             events.ended_alarm = None;
         }
-        if events.unanswered == 0 && events.lifetime.is_stopping() {
+        if events.unfinished == 0 && events.lifetime.is_stopping() {
             self.object.attention.notify_one();
         }
     }
