@@ -21,6 +21,9 @@ use crate::budget::{IdleMemory, MemoryBudget, Reservation};
 use crate::runtime::call::Call;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+/// A shard keeps this many instances of a function for [`IDLE_TIMEOUT`]. The others are left from a burst.
+const KEPT_PER_SHARD: usize = 2;
+const SURPLUS_TIMEOUT: Duration = Duration::from_secs(10);
 const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 /// Idle instances leave this many of the engine's slots free: for instances that other threads are creating, and for
 /// snapshots, which evict nothing.
@@ -190,7 +193,7 @@ impl IdlePool {
             let mut expired = Vec::new();
             shard.0.lock().retain(|_, list| {
                 // Stop at the first valid instance: a list holds one version, least recently used first.
-                while let Some(reason) = list.front().and_then(|idle| self.expiry(idle, now)) {
+                while let Some(reason) = self.expiry(list, now) {
                     expired.extend(list.pop_front().map(|idle| (idle, reason)));
                 }
                 !list.is_empty()
@@ -204,7 +207,14 @@ impl IdlePool {
         }
     }
 
-    fn expiry(&self, idle: &Idle, now: Instant) -> Option<Discard> {
+    /// Why the first instance of a list must go.
+    fn expiry(&self, list: &VecDeque<Idle>, now: Instant) -> Option<Discard> {
+        let idle = list.front()?;
+        let timeout = if list.len() > KEPT_PER_SHARD {
+            SURPLUS_TIMEOUT
+        } else {
+            IDLE_TIMEOUT
+        };
         let Reusable {
             function, module, ..
         } = &idle.instance;
@@ -219,7 +229,7 @@ impl IdlePool {
         } else if module.strong_count() == 0 {
             Some(Discard::Unloaded)
         } else {
-            (now.saturating_duration_since(idle.since) >= IDLE_TIMEOUT).then_some(Discard::Idle)
+            (now.saturating_duration_since(idle.since) >= timeout).then_some(Discard::Idle)
         }
     }
 }

@@ -4,6 +4,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use orama_proto::function::FunctionVersion;
 use orama_proto::manifest::Manifest;
 
@@ -58,6 +59,28 @@ async fn an_idle_instance_moves_between_threads_and_expires() {
         let later = Instant::now() + Duration::from_secs(seconds);
         node.runtime.inner.idle.sweep(later);
         assert_eq!(count(&node, &module, &reused).await, expected);
+    }
+}
+
+#[tokio::test]
+async fn most_instances_of_a_burst_expire_early() {
+    // Each invocation sleeps for 20 ms, so that they overlap.
+    let import = r#"(import "wasi_snapshot_preview1" "poll_oneoff"
+        (func $poll (param i32 i32 i32 i32) (result i32))) (memory"#;
+    let sleep = "(loop $serve
+        (i32.store (i32.const 80) (i32.const 1))
+        (i64.store (i32.const 88) (i64.const 20000000))
+        (drop (call $poll (i32.const 64) (i32.const 128) (i32.const 1) (i32.const 160)))";
+    let wat = COUNTER.replace("(memory", import);
+    let wat = wat.replace("(loop $serve", sleep);
+    let node = Node::new();
+    let module = node.prepare(&wat).await;
+    let reused = function(true);
+    for (seconds, expected) in [(0, [1, 1, 1, 1]), (1, [2, 2, 2, 2]), (10, [3, 3, 1, 1])] {
+        let later = Instant::now() + Duration::from_secs(seconds);
+        node.runtime.inner.idle.sweep(later);
+        let burst = (0..4).map(|_| count(&node, &module, &reused));
+        assert_eq!(join_all(burst).await, expected);
     }
 }
 
