@@ -89,6 +89,13 @@ if [ "$(cat .build/wrangler/installed 2>/dev/null)" != "$wrangler" ]; then
         npm install --prefix .build/wrangler --silent --no-audit --no-fund --ignore-scripts "$wrangler"
     echo "$wrangler" >.build/wrangler/installed
 fi
+# Vitest, for the tests of new projects. Its prefix has no esbuild, like those projects.
+vitest=vitest@4.1.12
+if [ "$(cat .build/vitest/installed 2>/dev/null)" != "$vitest" ]; then
+    mkdir -p .build/vitest
+    npm install --prefix .build/vitest --silent --no-audit --no-fund --ignore-scripts "$vitest"
+    echo "$vitest" >.build/vitest/installed
+fi
 # Turborepo's client, which uploads a large artifact to a Worker in the full check.
 turbo=turbo@2.11.14
 if [ "$mode" = --full ] && [ "$(cat .build/turbo/installed 2>/dev/null)" != "$turbo" ]; then

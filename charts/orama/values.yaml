@@ -100,7 +100,8 @@ drainTimeoutSeconds: 30
 # Log level (error, warn, info, debug, trace) or a tracing filter.
 log: info
 
-# Makes the host ns-NAME.DOMAIN select namespace NAME.
+# Makes the host ns-NAME.DOMAIN select namespace NAME. Behind an Ingress, also set `settings.public_url`, such as
+# https://api.example.com, so that the console links to sites with the right scheme and port.
 baseDomain: ""
 
 # The addresses or networks of the ingress controller and of proxies in front of it, such as [10.244.0.0/16]. Nodes take

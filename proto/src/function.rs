@@ -2,6 +2,7 @@
 
 mod queue_consumer;
 pub(crate) mod settings;
+mod urls;
 
 use std::collections::BTreeMap;
 
@@ -18,6 +19,7 @@ use crate::{ContentId, FunctionName, Namespace, Timestamp};
 pub use queue_consumer::QueueConsumer;
 pub use settings::{Compatibility, KnownOptions, ReadConsistency};
 use settings::{InvalidSetting, Range};
+pub use urls::FunctionUrls;
 
 /// The immutable settings of one version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -403,6 +405,9 @@ pub struct FunctionInfo {
     /// there was no invocation.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used: Option<Timestamp>,
+    /// With `?urls=1`: where clients reach the function.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub urls: Option<FunctionUrls>,
 }
 
 /// The settings of a version that are returned only with `?settings=1`.
@@ -490,6 +495,7 @@ impl From<&FunctionVersion> for FunctionInfo {
             start: None,
             calls: None,
             last_used: None,
+            urls: None,
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -9,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use crate::credentials::OperatorScope;
 use crate::http::HttpSummary;
 use crate::record::{self, RecordError};
+use crate::timing::Timing;
 use crate::{ClientId, FunctionName, KeyLimits, Namespace, RequestId, Scope, Timestamp};
 
 /// The version of an [`InvocationRecord`] without `http` in the journal.
@@ -17,6 +19,8 @@ const RECORD_VERSION: u8 = 1;
 const RECORD_VERSION_HTTP: u8 = 2;
 /// The version of a record with `key_id`. Since release 0.3.1; older nodes skip it.
 const RECORD_VERSION_KEY: u8 = 3;
+/// The version of a record with `timing`. Since release 0.3.3; older nodes skip it.
+const RECORD_VERSION_TIMING: u8 = 4;
 
 /// The smallest record id for a time in Unix milliseconds (see [`InvocationRecord::id`]).
 pub fn first_id_at(millis: u64) -> String {
@@ -195,40 +199,69 @@ pub struct InvocationRecord {
     /// The id of the caller's API key, if the caller used a key or the token of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_id: Option<String>,
+    /// Where the time went. Missing if it was not measured, and while a member is older than 0.3.3.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub timing: Option<Timing>,
 }
 
 impl InvocationRecord {
     /// Encodes the record in the oldest version that can hold it.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
-        let version = match (&self.http, &self.key_id) {
-            (_, Some(_)) => RECORD_VERSION_KEY,
-            (Some(_), None) => RECORD_VERSION_HTTP,
-            (None, None) => RECORD_VERSION,
+        let version = match (&self.http, &self.key_id, &self.timing) {
+            (_, _, Some(_)) => RECORD_VERSION_TIMING,
+            (_, Some(_), None) => RECORD_VERSION_KEY,
+            (Some(_), None, None) => RECORD_VERSION_HTTP,
+            (None, None, None) => RECORD_VERSION,
         };
         // Most records fit, which saves several reallocations for each invocation.
         let mut bytes = Vec::with_capacity(256);
-        record::encode_into(version, self, &mut bytes)?;
-        if self.http.is_none() && self.key_id.is_some() {
-            // Serde skipped `http`, but bincode needs its zero byte before the field that follows.
-            let key_bytes = record::encode(version, &self.key_id)?.len() - 1;
-            bytes.insert(bytes.len() - key_bytes, 0);
-        }
+        record::encode_into(version, &self.stored_fields(), &mut bytes)?;
+        bytes.truncate(bytes.len() - missing_fields(version).len());
         Ok(bytes)
+    }
+
+    /// All fields in order. The derived `Serialize` skips an empty option, for which bincode needs a zero byte.
+    fn stored_fields(&self) -> impl Serialize {
+        (
+            (&self.id, &self.request_id, &self.namespace, &self.function),
+            (self.version, self.attempt, self.trigger_type),
+            (&self.caller_wallet, self.input_size, self.output_size),
+            (self.started_at, self.completed_at, self.duration_ms),
+            (self.status, &self.error_message, self.memory_used_mb),
+            (&self.wasm_logs, self.dropped_log_lines),
+            (&self.http, &self.key_id, &self.timing),
+        )
+    }
+
+    /// The queue time and the duration together. A record without `timing` has only its duration.
+    pub fn total_time(&self) -> Duration {
+        match &self.timing {
+            Some(timing) => Duration::from_micros(timing.total_us()),
+            None => Duration::from_millis(self.duration_ms),
+        }
     }
 
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         match bytes.first() {
-            // Older versions lack the last fields, and bincode reads a zero byte as `None`.
-            Some(&RECORD_VERSION) => record::decode(RECORD_VERSION, &[bytes, &[0, 0]].concat()),
-            Some(&RECORD_VERSION_HTTP) => {
-                record::decode(RECORD_VERSION_HTTP, &[bytes, &[0]].concat())
+            Some(&version) if (RECORD_VERSION..RECORD_VERSION_TIMING).contains(&version) => {
+                record::decode(version, &[bytes, missing_fields(version)].concat())
             }
-            _ => record::decode(RECORD_VERSION_KEY, bytes),
+            _ => record::decode(RECORD_VERSION_TIMING, bytes),
         }
     }
 
     pub fn response_status(&self) -> Option<u16> {
         self.http.as_ref()?.status
+    }
+}
+
+/// The last fields of a record, which its version lacks. bincode reads a zero byte as `None`.
+fn missing_fields(version: u8) -> &'static [u8] {
+    match version {
+        RECORD_VERSION => &[0, 0, 0],
+        RECORD_VERSION_HTTP => &[0, 0],
+        RECORD_VERSION_KEY => &[0],
+        _ => &[],
     }
 }
 

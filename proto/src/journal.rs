@@ -2,6 +2,7 @@
 //! record of [`JOURNAL_VERSION`] (see [`crate::record`]).
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -36,6 +37,10 @@ pub struct JournalQuery {
     /// Sent beside the query, in [`JournalRequest::SearchHttp`].
     #[serde(skip)]
     pub http: HttpFilter,
+    /// Only records whose `InvocationRecord::total_time` is at least this. Sent beside the query, in
+    /// [`JournalRequest::SearchSlow`].
+    #[serde(skip)]
+    pub slower_than: Option<Duration>,
 }
 
 /// Selects records by their HTTP request and response.
@@ -68,6 +73,7 @@ impl JournalQuery {
             version: None,
             text: None,
             http: HttpFilter::default(),
+            slower_than: None,
         }
     }
 
@@ -116,6 +122,20 @@ pub enum JournalRequest {
     /// Returns a list of [`KeyUse`] for one namespace, or for all. `Uses` omits API keys, because older nodes could not
     /// decode them. Since release 0.3.1.
     KeyUses(Option<Namespace>),
+    /// Like `SearchHttp`, with the query's `slower_than`. Since release 0.3.3.
+    SearchSlow(JournalQuery, HttpFilter, Duration),
+}
+
+impl JournalRequest {
+    /// The oldest kind of search that carries all filters of the query.
+    pub fn search(query: JournalQuery) -> Self {
+        let http = query.http.clone();
+        match query.slower_than {
+            Some(time) => Self::SearchSlow(query, http, time),
+            None if http.is_empty() => Self::Search(query),
+            None => Self::SearchHttp(query, http),
+        }
+    }
 }
 
 /// A resource of a namespace whose last use is tracked.

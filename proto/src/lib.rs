@@ -57,6 +57,7 @@ pub mod sql;
 pub mod sql_history;
 pub mod text;
 pub mod time;
+pub mod timing;
 pub mod topic;
 pub mod topology;
 pub mod traceparent;

@@ -4,15 +4,17 @@
  */
 declare module "orama" {
   /** The default export of a function. It can also be a plain function that takes and returns JSON. */
-  export interface Handlers<Data = any> {
+  export interface Handlers<Data = any, E = Env> {
     /** Handles an HTTP request. An invocation by another function arrives as a POST to `/`. */
-    fetch?(request: IncomingRequest, env: Env, context: Context): Response | Promise<Response>;
+    fetch?(request: IncomingRequest, env: E, context: Context): Response | Promise<Response>;
     /** Handles a pub/sub message, and a cron tick if there is no `scheduled`. A failure is retried by `retry.count`. */
-    message?(event: Event<Data>, env: Env, context: Context): unknown;
+    message?(event: Event<Data>, env: E, context: Context): unknown;
     /** Handles a cron tick. If it throws, the tick is retried up to `retry.count` times. */
-    scheduled?(controller: ScheduledController, env: Env, context: Context): unknown;
+    scheduled?(controller: ScheduledController, env: E, context: Context): unknown;
+    /** Handles a batch of messages from a queue. */
+    queue?(batch: MessageBatch<Data>, env: E, context: Context): unknown;
     /** Runs a workflow. It starts from the top after every pause, and finished steps return their stored results. */
-    workflow?(input: Data, step: Step, env: Env, context: Context): unknown;
+    workflow?(input: Data, step: Step, env: E, context: Context): unknown;
     /** With `ws_persistent: true`: a client connects. Throw or call `socket.close()` to reject it. */
     open?(socket: Socket): unknown;
     /** Handles a WebSocket frame, which is a string if it is valid UTF-8. The return value is sent to the client. */
@@ -37,11 +39,34 @@ declare module "orama" {
     readonly client?: string;
   }
 
-  /** Environment variables from `env` in function.yaml. Other names are looked up in the namespace's secrets. */
-  export type Env = Readonly<Record<string, string | undefined>> & {
+  /**
+   * The variables, secrets and bindings. It has the names that `wrangler types` generates. Add others with
+   * `declare module "orama" { interface Env { API_KEY: string } }`, or pass your own type to `Handlers`.
+   */
+  export interface Env extends Cloudflare.Env, Omit<DefaultBindings, keyof Cloudflare.Env> {}
+
+  export interface DefaultBindings {
     /** The namespace's database, unless a variable or secret has this name. */
     readonly DB: D1Database;
-  };
+  }
+
+  export interface MessageBatch<Body = any> {
+    readonly queue: string;
+    readonly messages: readonly QueueMessage<Body>[];
+    ackAll(): void;
+    retryAll(options?: { delaySeconds?: number }): void;
+  }
+
+  /** The first call of `ack` or `retry` decides. Without one, a message is retried only if the handler throws. */
+  export interface QueueMessage<Body = any> {
+    readonly id: string;
+    readonly timestamp: Date;
+    readonly body: Body;
+    /** 1 for the first delivery. */
+    readonly attempts: number;
+    ack(): void;
+    retry(options?: { delaySeconds?: number }): void;
+  }
 
   export interface Context {
     /** The same as the function `waitUntil`. */
@@ -580,6 +605,30 @@ declare module "orama" {
     topic: string,
   ): Promise<{ key: string; client: string; value: string | Uint8Array; ttl: number }[]>;
 }
+
+/** Helpers for unit tests with Vitest. Settings last until the end of the test file. */
+declare module "orama/test" {
+  /** The `env` argument of a handler. */
+  export const env: import("orama").Env;
+  /** Creates the `context` argument of a handler. */
+  export function context(): import("orama").Context;
+  /** Waits for the promises of `waitUntil`, and throws if one is rejected. It also runs after each test. */
+  export function settled(): Promise<void>;
+  /** Overrides variables of the project. */
+  export function setVars(vars: Record<string, string | undefined>): void;
+  /** Sets secrets. A test never gets those of a node. */
+  export function setSecrets(secrets: Record<string, string | undefined>): void;
+  /** Sets the end user that `caller()` returns. Without an argument, the caller is anonymous, as at the start. */
+  export function setCaller(caller?: { subject: string; claims?: Record<string, string> }): void;
+}
+
+declare namespace Cloudflare {
+  /** `wrangler types` adds the project's names. */
+  // biome-ignore lint/suspicious/noEmptyInterface: it merges with the generated interface.
+  interface Env {}
+}
+
+// The globals of Workers. `wrangler types` declares them too, so a Wrangler project's copy of this file ends here.
 
 /** Two connected WebSockets. Accept one, and return the other in a response with the status 101. */
 declare const WebSocketPair: new () => { 0: WebSocket; 1: WebSocket };

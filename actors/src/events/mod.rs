@@ -38,8 +38,8 @@ pub use publish::{Published, Topics};
 pub use queue::Queue;
 pub use queue::dead_letters::DeadLetterPage;
 pub use schedules::Schedule;
-pub use triggers::Triggers;
 pub(crate) use triggers::check_trigger;
+pub use triggers::{Tick, Triggers};
 pub use workflows::{RunFilter, Workflows};
 
 /// Wires the parts of this module together, and gives access to them. Cheap to clone.
@@ -108,6 +108,7 @@ impl Events {
             triggers: Triggers {
                 meta: meta.clone(),
                 queue: queue.clone(),
+                router: router.clone(),
             },
             queue,
             sources,

@@ -1,16 +1,23 @@
-//! Adds, lists and removes the pub/sub and cron triggers of functions.
+//! Adds, lists, runs and removes the pub/sub and cron triggers of functions.
 
-use orama_proto::api::events::TriggerInfo;
+use orama_proto::api::events::{TriggerInfo, TriggerRun};
 use orama_proto::command::{MetaCommand, MetaResponse};
+use orama_proto::invocation::InvocationStatus;
 use orama_proto::sql::SqlOp;
 use orama_proto::trigger::{TriggerRecord, TriggerSource};
-use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp, TopicPattern};
+use orama_proto::{
+    ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, TopicPattern,
+};
 use serde::Deserialize;
+use tokio::sync::oneshot;
 
 use super::queue::Queue;
+use super::queue::attempt::truncate_error;
+use super::queue::event::Event;
 use super::schedules::Schedule;
 use crate::database::tables::{params, platform_op};
 use crate::errors;
+use crate::invoke::router::Router;
 use crate::metadata::Metadata;
 
 /// The triggers in the metadata, and their run history in each namespace's database.
@@ -18,6 +25,17 @@ use crate::metadata::Metadata;
 pub struct Triggers {
     pub(super) meta: Metadata,
     pub(super) queue: Queue,
+    pub(super) router: Router,
+}
+
+/// A cron tick to run on demand.
+#[derive(Debug)]
+pub struct Tick {
+    pub function: FunctionName,
+    /// The expression that the function gets.
+    pub cron: String,
+    /// The scheduled time that the function gets.
+    pub at: Timestamp,
 }
 
 /// The last results of a trigger.
@@ -121,6 +139,78 @@ impl Triggers {
             }
         };
         Ok(triggers.iter().map(|trigger| info(trigger)).collect())
+    }
+
+    /// The cron expressions of a namespace, each with its function.
+    pub fn schedules(&self, namespace: &Namespace) -> Vec<(FunctionName, String)> {
+        let triggers = self.meta.triggers(namespace, None);
+        let schedules = triggers.iter().filter_map(|it| match &it.record.source {
+            TriggerSource::Schedule(cron) => Some((it.record.function.clone(), cron.clone())),
+            TriggerSource::Topic(_) => None,
+        });
+        schedules.collect()
+    }
+
+    /// The expression of a function's cron trigger.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`, or `VALIDATION_FAILED` for a topic trigger.
+    pub fn schedule(
+        &self,
+        namespace: &Namespace,
+        function: &FunctionName,
+        id: &str,
+    ) -> Result<String, ApiError> {
+        let triggers = self.meta.triggers(namespace, Some(function));
+        let trigger = triggers.iter().find(|trigger| trigger.record.id == id);
+        match trigger.map(|trigger| &trigger.record.source) {
+            Some(TriggerSource::Schedule(cron)) => Ok(cron.clone()),
+            Some(TriggerSource::Topic(_)) => Err(ApiError::validation(
+                "only a cron trigger can be run; to test a topic trigger, publish a message",
+            )),
+            None => Err(ApiError::not_found("the function has no such trigger")),
+        }
+    }
+
+    /// Runs one attempt of a tick, and waits for it. It bypasses the queue, so it changes neither the schedule nor its
+    /// history. The function keeps running if the future is dropped.
+    ///
+    /// # Errors
+    /// The function is disabled, a limit rejected it, or its node is unavailable. A failed run is not an error.
+    pub async fn run(
+        &self,
+        request_id: &RequestId,
+        namespace: &Namespace,
+        tick: Tick,
+    ) -> Result<TriggerRun, ApiError> {
+        let event = Event::tick(request_id, tick.function, tick.cron, tick.at);
+        let mut invoke = event.invoke(namespace);
+        invoke.request_id = request_id.clone();
+        invoke.repeatable = false;
+        let (sender, receiver) = oneshot::channel();
+        self.router.run_in_background(invoke, move |result| {
+            // The caller may have disconnected.
+            let _ = sender.send(result);
+        });
+        let aborted = |_| errors::unexpected("a run of a cron schedule was aborted");
+        let failure = receiver.await.map_err(aborted)?.err();
+        let status = match &failure {
+            None => InvocationStatus::Success,
+            Some(error) => match error.code {
+                ErrorCode::NotFound
+                | ErrorCode::RateLimited
+                | ErrorCode::ServiceUnavailable
+                | ErrorCode::FunctionUnavailable => return Err(error.clone()),
+                ErrorCode::Timeout => InvocationStatus::Timeout,
+                _ => InvocationStatus::Error,
+            },
+        };
+        Ok(TriggerRun {
+            request_id: request_id.to_string(),
+            status,
+            error: failure.map(|error| truncate_error(&error.message)),
+            invocation: None,
+        })
     }
 
     /// Deletes the run history of a removed trigger.

@@ -7,6 +7,7 @@ use wasmtime::Caller;
 
 use crate::runtime::guest::{Guest, Stdout};
 use crate::runtime::import::{Import, import};
+use crate::runtime::waits::WaitKind;
 use crate::runtime::{HttpExchange, ResponsePart, next_invocation, operations};
 
 pub(crate) const FAMILY: &[Import] = &[
@@ -73,7 +74,7 @@ fn disconnect(caller: &mut Caller<'_, Guest>) -> u32 {
     let Some(client) = client(guest).filter(|_| !guest.has_responded) else {
         return 0;
     };
-    operations::start(guest, |_| async move {
+    operations::start_as(guest, WaitKind::Other, |_| async move {
         client.disconnected().await;
         Ok(())
     })
@@ -85,7 +86,7 @@ fn writable(caller: &mut Caller<'_, Guest>) -> u32 {
     let Some(client) = client(guest).filter(|client| !client.is_writable()) else {
         return 0;
     };
-    operations::start(guest, |_| async move {
+    operations::start_as(guest, WaitKind::Other, |_| async move {
         if !client.writable().await {
             // The client disconnected. Stay pending, because the `disconnect` operation reports this.
             std::future::pending::<()>().await;

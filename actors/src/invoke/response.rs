@@ -13,6 +13,7 @@ use crate::outbound::check_headers;
 use crate::runtime::guest::{Guest, GuestResponse};
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
+use crate::runtime::waits::WaitKind;
 use crate::runtime::{HttpExchange, ResponsePart, slices};
 
 /// The longest JSON of headers.
@@ -182,7 +183,7 @@ async fn send(
                 ResponsePart::Body(Bytes::copy_from_slice(chunk.map_err(|_| NOT_IN_MEMORY)?))
             }
         };
-        if !slices::wait(caller, http.writable()).await {
+        if !slices::wait_as(caller, WaitKind::Other, http.writable()).await {
             return Err(CALLER_LEFT.into());
         }
         http.push(part);

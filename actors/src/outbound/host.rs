@@ -23,6 +23,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
+use crate::runtime::waits::WaitKind;
 
 /// The longest method, URL or JSON of headers.
 pub(super) const TEXT_MAX_BYTES: usize = 64 * KIB;
@@ -91,7 +92,8 @@ async fn fetch(
         span.end_fetch(status.map_err(|failure| failure.problem.error_type()));
         result
     };
-    match slices::wait(&mut caller, exchange).await {
+    caller.data_mut().waits.count_call(WaitKind::Fetch);
+    match slices::wait_as(&mut caller, WaitKind::Fetch, exchange).await {
         Ok(response) => {
             let status = response.status;
             let envelope = response_json(&response);

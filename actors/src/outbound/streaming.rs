@@ -23,6 +23,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
 use crate::runtime::operations::{self, BufferReservation, Failed, Frames, Input};
+use crate::runtime::waits::WaitKind;
 
 /// The kinds of frames.
 pub(super) const HEAD: u8 = 1;
@@ -171,14 +172,20 @@ pub(super) async fn fetch_start(
 ) -> HostResult<u32> {
     let pending = Pending::read(&mut caller, head, body);
     let guest = caller.data_mut();
+    let kind = WaitKind::Fetch;
+    if pending.is_ok() {
+        guest.waits.count_call(kind);
+    }
     Ok(match pending {
         Ok(mut pending) if pending.is_streamed => {
             let first = std::mem::take(&mut pending.request.body);
-            operations::start_with_input(guest, first, pending.length, |frames, input| {
+            operations::start_with_input_as(guest, kind, first, pending.length, |frames, input| {
                 fetch(outbound, pending, Some(input), frames)
             })
         }
-        Ok(pending) => operations::start(guest, |frames| fetch(outbound, pending, None, frames)),
+        Ok(pending) => {
+            operations::start_as(guest, kind, |frames| fetch(outbound, pending, None, frames))
+        }
         Err(failed) => operations::fail(guest, failed),
     })
 }

@@ -8,6 +8,7 @@ pub use futures::future::BoxFuture;
 use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{InvocationStatus, Lineage, LogLine, Principal, Trigger};
+use orama_proto::timing::Timing;
 use orama_proto::{RequestId, Timestamp};
 
 use super::HttpExchange;
@@ -133,6 +134,8 @@ pub struct Outcome {
     pub memory_peak: usize,
     /// How long it waited for SQL calls.
     pub sql_wait: Duration,
+    /// The parts of `duration`, without the queue time.
+    pub timing: Timing,
     pub logs: Vec<LogLine>,
     /// Log lines that were dropped because there were too many.
     pub dropped_log_lines: u64,

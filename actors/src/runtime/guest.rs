@@ -27,6 +27,7 @@ use super::request_body::RequestBody;
 use super::reuse::Mailbox;
 use super::script::Stacks;
 use super::slices::{Activity, Lane};
+use super::waits::Waits;
 use super::wasi::Stdio;
 
 /// The first value of a guest's monotonic clock. It is not 0, because some language runtimes take 0 for "not
@@ -96,8 +97,8 @@ pub(crate) struct Stopwatch {
 }
 
 impl Stopwatch {
-    pub(crate) fn start(&mut self) {
-        self.since = Some(Instant::now());
+    pub(crate) fn start_at(&mut self, start: Instant) {
+        self.since = Some(start);
     }
 
     /// Ends the current interval at a time that has passed.
@@ -164,7 +165,9 @@ pub(crate) struct Guest {
     pub(crate) allocator: Allocator,
     /// The SQL that the guest is waiting for. It is logged on a timeout.
     pub(crate) pending_sql: Option<String>,
+    /// The time of SQL calls, also while the guest computes or waits for something else.
     pub(crate) sql_wait: Stopwatch,
+    pub(crate) waits: Waits,
     /// Whether the guest may know of a write that its SQL reads have not seen, for example from a `fetch`.
     pub(crate) restarts_read_session: bool,
 }
@@ -282,6 +285,7 @@ impl Guest {
             allocator,
             pending_sql: None,
             sql_wait: Stopwatch::default(),
+            waits: Waits::default(),
             restarts_read_session: false,
         }
     }

@@ -38,6 +38,7 @@ pub(crate) mod tests;
 mod ticker;
 mod time_limit;
 mod validate;
+pub(crate) mod waits;
 mod warm_memory;
 mod wasi;
 

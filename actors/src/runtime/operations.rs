@@ -26,6 +26,7 @@ use tokio::task::AbortHandle;
 
 use super::gate::{self, GateBroken, Ticket};
 use super::guest::Guest;
+use super::waits::WaitKind;
 pub(crate) use buffers::BufferReservation;
 use buffers::Buffers;
 use cpu_time::CpuTime;
@@ -115,6 +116,7 @@ impl Frames {
 
 /// The guest's side of an operation.
 pub(super) struct Descriptor {
+    pub(super) wait_kind: WaitKind,
     receiver: mpsc::UnboundedReceiver<Option<Frame>>,
     /// The frame that the guest reads next.
     frame: Option<Frame>,
@@ -276,11 +278,26 @@ pub(crate) fn start<F>(guest: &mut Guest, task: impl FnOnce(Frames) -> F) -> u32
 where
     F: Future<Output = Result<(), Failed>> + 'static,
 {
-    let ticket = gate::ticket(guest).map(|ticket| in_order(guest, ticket));
-    start_after(guest, ticket, task)
+    guest.waits.count_call(WaitKind::Other);
+    start_as(guest, WaitKind::Other, task)
 }
 
-/// Like [`start`], for an operation that only brings something into the instance.
+/// Like [`start`], but the invocation's record counts no call, and waits for the operation go to `kind`.
+pub(crate) fn start_as<F>(guest: &mut Guest, kind: WaitKind, task: impl FnOnce(Frames) -> F) -> u32
+where
+    F: Future<Output = Result<(), Failed>> + 'static,
+{
+    let ticket = gate::ticket(guest).map(|ticket| in_order(guest, ticket));
+    let descriptor = start_after(guest, ticket, task);
+    if kind != WaitKind::Other
+        && let Some(operation) = guest.operations.get(descriptor)
+    {
+        operation.wait_kind = kind;
+    }
+    descriptor
+}
+
+/// Like [`start`], for an operation that only brings something into the instance. It counts as no call.
 pub(crate) fn start_ungated<F>(guest: &mut Guest, task: impl FnOnce(Frames) -> F) -> u32
 where
     F: Future<Output = Result<(), Failed>> + 'static,
@@ -329,10 +346,25 @@ pub(crate) fn start_with_input<F>(
 where
     F: Future<Output = Result<(), Failed>> + 'static,
 {
+    guest.waits.count_call(WaitKind::Other);
+    start_with_input_as(guest, WaitKind::Other, first, length, task)
+}
+
+/// Like [`start_as`], for an operation with an input.
+pub(crate) fn start_with_input_as<F>(
+    guest: &mut Guest,
+    kind: WaitKind,
+    first: Bytes,
+    length: Option<u64>,
+    task: impl FnOnce(Frames, Input) -> F,
+) -> u32
+where
+    F: Future<Output = Result<(), Failed>> + 'static,
+{
     let buffers = Arc::clone(&state(guest).buffers);
     let (writer, input) = input::open(buffers, guest.gate.clone(), first, length);
     let watcher = input.watcher();
-    let descriptor = start(guest, |frames| {
+    let descriptor = start_as(guest, kind, |frames| {
         let task = Box::pin(task(frames, input));
         async move {
             let result = task.await;
@@ -379,6 +411,7 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
         buffers: Arc::clone(&open.buffers),
     });
     let descriptor = Descriptor {
+        wait_kind: WaitKind::Other,
         receiver,
         frame: None,
         has_ended: false,

@@ -1,7 +1,7 @@
 //! Runs a guest once, in a fresh instance and in the calling thread.
 
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use orama_proto::invocation::{LogLevel, Trigger};
 use orama_proto::limits::OUTPUT_MAX_BYTES;
@@ -263,7 +263,8 @@ pub(super) fn len32(len: usize) -> u32 {
 }
 
 pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Failure>) -> Outcome {
-    let duration = guest.started.elapsed();
+    let ended = Instant::now();
+    let duration = ended.saturating_duration_since(guest.started);
     guest.operations.close_all();
     guest.stderr.flush(&mut guest.log);
     let (returned, result) = match run_result {
@@ -305,6 +306,7 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         output_size,
         memory_peak: guest.account.peak,
         sql_wait: guest.sql_wait.stop(),
+        timing: guest.waits.split(ended, duration),
         logs: std::mem::take(&mut guest.log.lines),
         dropped_log_lines: guest.log.dropped,
     }

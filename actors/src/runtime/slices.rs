@@ -19,6 +19,7 @@ use super::call::BoxFuture;
 use super::failure::Stop;
 use super::guest::Guest;
 use super::recent_slices::{RecentSlices, SlicesByNamespace};
+use super::waits::WaitKind;
 use crate::keyed_semaphore::KeyedSemaphore;
 
 /// Slices of a guest before it must enter the slow lane.
@@ -159,17 +160,38 @@ pub(crate) fn at_tick(
 /// Waits for a future on behalf of a guest. Meanwhile the guest leaves the slow lane, and is charged no slices. A long
 /// guest must re-enter the lane before it continues. Otherwise, many guests that alternate short sleeps and short
 /// bursts of work would starve the others.
+///
+/// The invocation's record counts this among its other calls.
 pub(crate) fn wait<F: Future>(
     caller: &mut Caller<'_, Guest>,
     future: F,
 ) -> impl Future<Output = F::Output> {
-    caller.data_mut().restarts_read_session = true;
-    wait_in_session(caller, future)
+    caller.data_mut().waits.count_call(WaitKind::Other);
+    wait_as(caller, WaitKind::Other, future)
 }
 
-/// Like [`wait`], but the session of the guest's SQL reads continues.
-pub(crate) async fn wait_in_session<F: Future>(
+/// Like [`wait`], but it counts no call, and the time goes to `kind`.
+pub(crate) fn wait_as<F: Future>(
     caller: &mut Caller<'_, Guest>,
+    kind: WaitKind,
+    future: F,
+) -> impl Future<Output = F::Output> {
+    caller.data_mut().restarts_read_session = true;
+    wait_in_session_as(caller, kind, future)
+}
+
+/// Like [`wait`], but it counts no call, and the session of the guest's SQL reads continues.
+pub(crate) fn wait_in_session<F: Future>(
+    caller: &mut Caller<'_, Guest>,
+    future: F,
+) -> impl Future<Output = F::Output> {
+    wait_in_session_as(caller, WaitKind::Other, future)
+}
+
+/// Like [`wait_in_session`], but the time goes to `kind`.
+pub(crate) async fn wait_in_session_as<F: Future>(
+    caller: &mut Caller<'_, Guest>,
+    kind: WaitKind,
     future: F,
 ) -> F::Output {
     let held_permits = caller.data().lane.held_permits.clone();
@@ -183,6 +205,7 @@ pub(crate) async fn wait_in_session<F: Future>(
         }
         if poll.is_pending() && !waited {
             waited = true;
+            caller.data_mut().waits.begin(kind, Instant::now);
             if let Some(held_permits) = &held_permits {
                 held_permits.lock().take();
             }
@@ -194,6 +217,7 @@ pub(crate) async fn wait_in_session<F: Future>(
     // loop.
     if waited {
         let guest = caller.data_mut();
+        guest.waits.end(Instant::now());
         if guest.lane.is_long() {
             guest.lane.turn(&guest.function.namespace).await;
         }

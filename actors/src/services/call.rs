@@ -1,6 +1,6 @@
 //! The task of a guest's call: finds the callee, starts it, and passes the bodies in both directions.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -208,6 +208,7 @@ impl ServiceCall {
             http_summary: Some(summary),
             input_size: input_size as u64,
             in_callers_slot: true,
+            queued_since: OnceLock::new(),
         })
     }
 

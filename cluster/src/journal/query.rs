@@ -190,13 +190,19 @@ fn matches_request(query: &JournalQuery, entry: &Entry<'_>) -> bool {
         && (query.trace.is_none() || query.trace == trace())
 }
 
-/// Whether a record matches the query's statuses, version, text and HTTP filter.
+/// Whether a record matches the query's statuses, version, text, duration and HTTP filter.
 fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
     let statuses = &query.statuses;
     let http = &query.http;
     let version = query.version;
     let text = &query.text;
-    if statuses.is_empty() && version.is_none() && text.is_none() && http.is_empty() {
+    let slower_than = query.slower_than;
+    if statuses.is_empty()
+        && version.is_none()
+        && text.is_none()
+        && slower_than.is_none()
+        && http.is_empty()
+    {
         return true;
     }
     // An unreadable record does not match. It is counted only when a search tries to return it.
@@ -210,6 +216,7 @@ fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
         (has_status || statuses.is_empty() && http.statuses.is_empty())
             && matches_method_and_path(http, &record)
             && version.is_none_or(|version| record.version == version)
+            && slower_than.is_none_or(|time| record.total_time() >= time)
             && text.as_ref().is_none_or(contains_text)
     })
 }

@@ -125,6 +125,12 @@ pub fn main(node: &NodeStarter) -> ExitCode {
             };
         }
     };
+    if std::env::var_os(function::IN_BUILD_VARIABLE).is_some() {
+        return node_exit_code(Err(anyhow::anyhow!(
+            "a build that `orama dev` started cannot run `orama`; set `build.command` in Wrangler's configuration to \
+             a command that only builds"
+        )));
+    }
     match cli.command {
         Command::Dev(args) => node_exit_code((node.run_dev)(*args)),
         Command::Node(NodeCommand::Run(args)) => node_exit_code((node.run_node)(*args)),

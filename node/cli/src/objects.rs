@@ -78,7 +78,8 @@ pub async fn run(app: &mut App, kind: StoreKind, command: ObjectCommand) -> Resu
             if let Some(store) = store {
                 return list(app, &name(store), &prefix.unwrap_or_default()).await;
             }
-            let StoreList { stores } = client.get(&["objects", "stores"], &[]).await?.parse()?;
+            let StoreList { stores, .. } =
+                client.get(&["objects", "stores"], &[]).await?.parse()?;
             let stores: Vec<String> = stores
                 .iter()
                 .filter_map(|store| store.parse::<Store>().ok())

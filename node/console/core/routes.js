@@ -20,6 +20,7 @@ const table = [
   ["Monitor", "workflows", "Workflows", ["read"], () => import("../pages/workflows/index.js")],
   ["Data", "database", "Database", ["read"], () => import("../pages/database/index.js")],
   ["Data", "durable-objects", "Durable Objects", ["read"], () => import("../pages/durable-objects/index.js")],
+  ["Data", "stores", "KV and R2", ["read"], () => import("../pages/stores/index.js")],
   ["Data", "files", "Files", ["read"], () => import("../pages/files/index.js")],
   ["Data", "topics", "Topics", ["read", "publish"], () => import("../pages/topics/index.js")],
   ["Security", "secrets", "Secrets", ["admin"], () => import("../pages/secrets/index.js")],

@@ -5,6 +5,8 @@ import { button, filters, input } from "./form.js";
 import { empty, region, shown } from "./page.js";
 
 const PAGE_ROWS = 50;
+/** A cell with more characters may wrap, so that it pushes no column off the screen. Shorter ones stay on one line. */
+const SHORT_CELL_CHARS = 16;
 
 /**
  * Just the rows, without states or paging.
@@ -19,6 +21,7 @@ export function grid(label, allColumns, rows, heading) {
   );
   const body = rows.map((row) => {
     const cells = columns.map((column) => h("td", { class: column.class }, shown(column.cell(row))));
+    for (const cell of cells) cell.classList.toggle("long", (cell.textContent ?? "").length > SHORT_CELL_CHARS);
     return h("tr", cells);
   });
   const element = h("table", h("thead", h("tr", head)), h("tbody", body));

@@ -24,7 +24,7 @@ use crate::config::{Config, Secret};
 use crate::gateway::{Gateway, Reload, SignIn};
 
 /// The namespace for development.
-const NAMESPACE: &str = "default";
+pub(super) const NAMESPACE: &str = "default";
 /// The file in the data directory that stores the generated admin token.
 const ADMIN_TOKEN_FILE: &str = "dev-admin-token";
 

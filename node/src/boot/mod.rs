@@ -10,6 +10,7 @@ mod failure;
 mod node;
 mod options;
 mod pod_names;
+mod rebuilds;
 pub mod reexec;
 mod scale_down;
 mod signals;

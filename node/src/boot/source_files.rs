@@ -32,7 +32,8 @@ impl SourceFiles {
     /// Scans the directory again. Only files that were modified since `self` are read.
     pub(super) fn rescan(&self, dir: &Path) -> Self {
         let mut current = Self::default();
-        let mut dirs = orama_cli::development::watched_paths(dir);
+        let watched = orama_cli::development::watched_paths(dir);
+        let mut dirs = watched.roots;
         while let Some(dir) = dirs.pop() {
             current
                 .0
@@ -43,6 +44,7 @@ impl SourceFiles {
                 let name = entry.file_name();
                 let name = name.to_string_lossy();
                 if name.starts_with('.')
+                    || watched.skipped.contains(&path)
                     || SKIPPED_DIRS.contains(&&*name)
                     || SKIPPED_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
                 {

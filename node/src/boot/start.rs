@@ -7,6 +7,7 @@ use anyhow::Context;
 use orama_actors::Platform;
 use orama_actors::secrets::MasterKeys;
 use orama_cluster::{BlobStore, Cluster, ClusterError, DataDir, JournalStore};
+use orama_proto::Namespace;
 use prometheus::Registry;
 use tokio::sync::watch;
 
@@ -123,12 +124,17 @@ pub(super) async fn start(
             rebalance_connections: config.settings.rebalance_connections,
             keep_alive: config.settings.keep_alive_timeout,
             base_domain: config.settings.base_domain.clone(),
+            public_url: config.settings.public_url.clone(),
             isolate_cookies: config.settings.isolate_cookies,
             trusted_proxies: config.trusted_proxies.clone(),
             body_max_bytes: config.settings.buffered_body_max_bytes(),
             streamed_body_max_bytes: config.settings.streamed_body_max_bytes(),
             drain_timeout: config.settings.drain_timeout,
             reload: watched.as_ref().map(|(_, reload)| Arc::clone(reload)),
+            dev_namespace: match config.mode {
+                Mode::Node => None,
+                Mode::Dev => Some(Namespace::parse(dev::NAMESPACE)?),
+            },
             facts: NodeFacts {
                 node_id: node_id.to_string(),
                 node_name: config.node_name.clone(),

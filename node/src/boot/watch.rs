@@ -4,6 +4,7 @@
 //! The deploy runs as a child process, so it behaves exactly like the command, and its output can be shown both in
 //! the terminal and in the browser.
 
+use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::Stdio;
@@ -16,6 +17,7 @@ use tokio::io::{AsyncBufReadExt, AsyncRead, BufReader};
 use tokio::process::{Child, Command};
 use zeroize::Zeroizing;
 
+use super::rebuilds::{Next, Rebuilds};
 use super::source_files::{FILES_MAX, SourceFiles};
 use crate::gateway::Reload;
 
@@ -23,6 +25,8 @@ use crate::gateway::Reload;
 const SCAN_INTERVAL: Duration = Duration::from_millis(200);
 /// The maximum size of a failed deploy's output that the browser shows.
 const SHOWN_MAX_BYTES: usize = 16 * 1024;
+/// How long output is read after a deploy has exited. A daemon that the build started may keep the pipes open.
+const LAST_OUTPUT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The arguments of `orama deploy`.
 pub(super) struct Watched {
@@ -70,6 +74,7 @@ impl Watch {
         if files.is_full() {
             print_line(&format!("Only the first {FILES_MAX} files are watched."));
         }
+        let mut rebuilds = Rebuilds::default();
         loop {
             let failure = match self.deploy().await {
                 Ok(failure) => failure,
@@ -79,18 +84,34 @@ impl Watch {
                     Some(text)
                 }
             };
+            let dir = self.watched.dir.clone();
+            let stale = tokio::task::spawn_blocking(move || development::stale_output(&dir)).await;
+            let stale = stale.ok().flatten();
+            if let Some(text) = &stale {
+                print_line(text);
+            }
             let state = if failure.is_some() {
                 "The deploy failed"
+            } else if stale.is_some() {
+                "The build output is stale"
             } else {
                 "Online"
             };
             self.reload.report(failure);
-            // Files that were saved during the deploy count as changes, except the modules that it built.
             let after_deploy = self.scan(&files).await;
-            let mut changed = after_deploy
-                .changed_since(&files)
-                .find(|path| path.extension().is_none_or(|extension| extension != "wasm"))
-                .cloned();
+            let changes = after_deploy.changed_since(&files).cloned().collect();
+            let mut changed = match rebuilds.after_deploy(changes) {
+                Next::Wait => None,
+                Next::Deploy(path) => Some(path),
+                Next::StopLoop(path) => {
+                    print_line(&format!(
+                        "{} is taken for build output, because files change during every build. \
+                         If you edited it, save it again.",
+                        path.display()
+                    ));
+                    None
+                }
+            };
             files = after_deploy;
             print_line(&format!(
                 "{state}. Watching {} for changes.",
@@ -100,7 +121,11 @@ impl Watch {
             let changed = loop {
                 tokio::time::sleep(SCAN_INTERVAL).await;
                 let current = self.scan(&files).await;
-                let new_change = current.changed_since(&files).next().cloned();
+                let changes = BTreeSet::from_iter(current.changed_since(&files).cloned());
+                let new_change = changes.first().cloned();
+                if new_change.is_some() {
+                    rebuilds.saved(changes);
+                }
                 files = current;
                 if let (None, Some(path)) = (&new_change, changed) {
                     break path;
@@ -137,29 +162,48 @@ impl Watch {
             .stdout(Stdio::piped())
             .stderr(Stdio::piped());
         let mut deploy = Deploy(command.spawn()?);
-        let (out, err) = tokio::join!(
-            forward_output(deploy.0.stdout.take()),
-            forward_output(deploy.0.stderr.take())
-        );
-        Ok((!deploy.0.wait().await?.success()).then(|| err + &out))
+        let stdout = deploy.0.stdout.take();
+        let stderr = deploy.0.stderr.take();
+        let mut out = Vec::new();
+        let mut err = Vec::new();
+        let forwarding = async {
+            tokio::join!(
+                forward_output(stdout, &mut out),
+                forward_output(stderr, &mut err)
+            );
+        };
+        let exited = async {
+            // The next `wait` returns the same status or error.
+            let _ = deploy.0.wait().await;
+            tokio::time::sleep(LAST_OUTPUT_TIMEOUT).await;
+        };
+        tokio::select! {
+            () = forwarding => {}
+            () = exited => {}
+        }
+        Ok((!deploy.0.wait().await?.success()).then(|| err.concat() + &out.concat()))
     }
 }
 
-/// Prints a deploy's output as it arrives, and returns up to [`SHOWN_MAX_BYTES`] of it.
-async fn forward_output(stream: Option<impl AsyncRead + Unpin>) -> String {
-    let mut captured = String::new();
+/// Prints a deploy's output as it arrives, and keeps up to [`SHOWN_MAX_BYTES`] of its lines.
+async fn forward_output(stream: Option<impl AsyncRead + Unpin>, captured: &mut Vec<String>) {
     let Some(stream) = stream else {
-        return captured;
+        return;
     };
+    let mut bytes = 0;
     let mut lines = BufReader::new(stream).split(b'\n');
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
         print_line(&line);
-        if captured.len() + line.len() < SHOWN_MAX_BYTES {
-            captured.extend([&*line, "\n"]);
+        if line.len() < SHOWN_MAX_BYTES / 2 {
+            bytes += line.len() + 1;
+            captured.push(format!("{line}\n"));
+        }
+        // Compilers print the cause first, and bundlers print it last.
+        while bytes > SHOWN_MAX_BYTES {
+            bytes -= captured.remove(captured.len() / 2).len();
         }
     }
-    captured
 }
 
 fn print_line(line: &str) {

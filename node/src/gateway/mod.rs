@@ -43,7 +43,9 @@ use std::time::Duration;
 use actix_web::dev::{Server, ServerHandle};
 use orama_actors::Platform;
 use orama_actors::invoke::BodyMemory;
+use orama_proto::Namespace;
 use orama_proto::limits::MIB;
+use orama_proto::node_settings::Origin;
 use prometheus::Registry;
 
 use health::Health;
@@ -78,6 +80,8 @@ pub struct GatewayOptions {
     pub keep_alive: Duration,
     /// Hosts `ns-NAME.DOMAIN` select a namespace.
     pub base_domain: Option<String>,
+    /// Where clients reach the gateway, if the operator has configured it.
+    pub public_url: Option<Origin>,
     /// Whether responses are kept from setting or clearing the cookies of other namespaces.
     pub isolate_cookies: bool,
     pub trusted_proxies: TrustedProxies,
@@ -89,6 +93,8 @@ pub struct GatewayOptions {
     pub drain_timeout: Duration,
     /// The build state for live reload, under `orama dev --watch`.
     pub reload: Option<Arc<Reload>>,
+    /// The default namespace under `orama dev`. It turns on Wrangler's test URLs.
+    pub dev_namespace: Option<Namespace>,
     /// Facts for `/v1/status`.
     pub facts: NodeFacts,
 }

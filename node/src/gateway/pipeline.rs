@@ -137,6 +137,19 @@ pub(crate) trait Backend: 'static {
     fn trace(&self, _request_id: &mut RequestId, _method: &Method) -> Span {
         Span::default()
     }
+    /// Whether the request is for a URL that only `orama dev` has. Such URLs are not in the route table.
+    fn is_test_url(&self, _request: &HttpRequest) -> bool {
+        false
+    }
+    /// Serves such a URL, with the namespace that the host name selects.
+    async fn serve_test_url(
+        &self,
+        _: &HttpRequest,
+        _: Option<Namespace>,
+        _: &RequestId,
+    ) -> HttpResult {
+        Err(ApiError::not_found("no such endpoint"))
+    }
     async fn call(&self, call: Call) -> HttpResult;
 }
 
@@ -255,6 +268,12 @@ impl<B: Backend> Pipeline<B> {
         let mut frames = Payload::None;
         if is_endless {
             std::mem::swap(&mut frames, &mut body);
+        }
+        if self.backend.is_test_url(&request) {
+            body::drain(&mut body).await;
+            let namespace = self.host_namespace(&request)?;
+            // Boxed, so that the future of every other request stays small.
+            return Box::pin(self.backend.serve_test_url(&request, namespace, request_id)).await;
         }
         let (index, captures) = match self.find(&request) {
             RouteMatch::Route(index, captures) => (index, captures),

@@ -146,7 +146,7 @@ pub(super) fn listen<B: Backend + Send + Sync>(
     let mut server = server.listen("gateway", listener, move || public(reload.clone(), None));
     let mut console_addr = None;
     if let Some(console_options) = &options.console {
-        let (console, listener) = Console::bind(console_options, &options.sign_in)?;
+        let (console, listener) = Console::bind(console_options, &options.sign_in, addr.port())?;
         console_addr = Some(console.addr);
         let console = Arc::new(console);
         let service = move || service(None, Some(console.clone()));

@@ -4,6 +4,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::Timestamp;
+use crate::invocation::{InvocationRecord, InvocationStatus};
 
 /// The body of `POST /v1/pubsub/publish`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
@@ -127,6 +128,21 @@ pub struct TriggerInfo {
     /// available.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub missed: Option<u64>,
+}
+
+/// The response to `POST /v1/functions/{name}/triggers/{trigger}/run`.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct TriggerRun {
+    /// The id of the request in the logs, which the function gets as `event_id`.
+    pub request_id: String,
+    /// How the run ended.
+    pub status: InvocationStatus,
+    /// The error, if the run failed.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub error: Option<String>,
+    /// The run's record with its log lines. Absent if the key lacks the scope `read`, or the record is unavailable.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub invocation: Option<InvocationRecord>,
 }
 
 /// The response to `GET /v1/queues`.

@@ -110,6 +110,25 @@ pub struct ObjectPage {
 pub struct StoreList {
     /// Up to 1,000 stores that have keys, as `kv:ID` or `r2:BUCKET`.
     pub stores: Vec<String>,
+    /// With `usage=1`: the size of each store.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub usage: Option<Vec<StoreUsage>>,
+}
+
+/// The size of a store, without its expired keys.
+#[derive(Debug, Deserialize, Serialize, JsonSchema)]
+pub struct StoreUsage {
+    /// The store, as `kv:ID` or `r2:BUCKET`.
+    pub store: String,
+    /// The number of keys.
+    pub keys: u64,
+    /// The total size of the values in bytes.
+    pub bytes: u64,
+    /// Whether counting stopped early, so that `keys` and `bytes` are lower bounds. The stores share a limit of
+    /// 100,000 keys equally.
+    pub partial: bool,
+    /// The key that sorts first.
+    pub first_key: Option<String>,
 }
 
 /// The response to `DELETE /v1/objects/value`.

@@ -8,6 +8,7 @@ use crate::http::{HttpHead, HttpSummary};
 use crate::invocation::{
     InvocationRecord, InvocationStatus, Lineage, LogLevel, LogLine, Principal, Trigger,
 };
+use crate::timing::Timing;
 use crate::traceparent::TraceParent;
 use crate::{ContentId, RequestId, Timestamp};
 
@@ -202,10 +203,17 @@ fn golden_records_of_the_journal() {
     let levels = [LogLevel::Info, LogLevel::Warn, LogLevel::Error];
     has_every_variant(statuses.iter().map(|(_, it)| it));
     has_every_variant(&levels);
-    for (sample, status) in statuses
-        .into_iter()
-        .chain(["http", "key", "http-key"].map(|sample| (sample, InvocationStatus::Success)))
-    {
+    let with_options = [
+        "http",
+        "key",
+        "http-key",
+        "timing",
+        "http-timing",
+        "key-timing",
+        "http-key-timing",
+    ];
+    let with_options = with_options.map(|sample| (sample, InvocationStatus::Success));
+    for (sample, status) in statuses.into_iter().chain(with_options) {
         let value = InvocationRecord {
             id: "i-1".into(),
             request_id: RequestId::from("r-1"),
@@ -229,7 +237,17 @@ fn golden_records_of_the_journal() {
                 status: Some(503),
                 ..HttpSummary::new("GET", "/cart")
             }),
-            key_id: sample.ends_with("key").then(|| "key_1-read".into()),
+            key_id: sample.contains("key").then(|| "key_1-read".into()),
+            timing: sample.contains("timing").then_some(Timing {
+                queue_us: 17,
+                cpu_us: 2_000,
+                sql_us: 3_000,
+                fetch_us: 4_000,
+                other_us: 5_000,
+                sql_calls: 18,
+                fetch_calls: 19,
+                other_calls: 20,
+            }),
         };
         assert_eq!(
             InvocationRecord::decode(&value.encode().unwrap()).unwrap(),

@@ -183,6 +183,7 @@ fn journal(golden: &mut Golden) {
         version: Some(7),
         text: Some("4711".into()),
         http: HttpFilter::default(),
+        slower_than: None,
     };
     let http = HttpFilter {
         method: Some("GET".into()),
@@ -196,6 +197,14 @@ fn journal(golden: &mut Golden) {
         before: Some("b".into()),
     };
     let requests = [
+        (
+            "journal-search-slow",
+            JournalRequest::SearchSlow(
+                query.clone(),
+                http.clone(),
+                std::time::Duration::from_millis(1_500),
+            ),
+        ),
         (
             "journal-search-http",
             JournalRequest::SearchHttp(query.clone(), http),

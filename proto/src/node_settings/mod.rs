@@ -1,12 +1,14 @@
 //! The settings of a node. Each is declared once, in `table.rs`. The CLI builds its flags from that table, and the node
 //! takes its defaults and validation from it.
 
+mod origin;
 mod parsers;
 mod table;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
+pub use origin::Origin;
 pub use parsers::{domain_name, is_node_name, non_empty};
 pub use table::{BODY_MEMORY_RULE, SETTINGS, Settings};
 

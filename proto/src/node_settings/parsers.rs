@@ -3,7 +3,7 @@
 use std::ops::RangeBounds;
 use std::time::Duration;
 
-use super::LogFormat;
+use super::{LogFormat, Origin};
 use crate::quantities::{parse_duration, parse_size, whole_number};
 
 /// A day in seconds.
@@ -89,6 +89,11 @@ pub(super) fn log_format(text: Option<&str>) -> Result<LogFormat, String> {
 pub(super) fn domain(text: Option<&str>) -> Result<String, String> {
     let rule = "must be a domain name such as example.com";
     require(text.and_then(domain_name), rule)
+}
+
+pub(super) fn origin(text: Option<&str>) -> Result<Origin, String> {
+    let rule = "must be a URL without a path, such as https://api.example.com";
+    require(text.and_then(Origin::parse), rule)
 }
 
 /// The name in lower case, if it is valid.

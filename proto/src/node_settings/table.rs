@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::Arity::{CommaSeparated, Repeated, Switch};
 use super::parsers::*;
-use super::{InvalidSetting, LogFormat, Setting, flag};
+use super::{InvalidSetting, LogFormat, Origin, Setting, flag};
 use crate::limits::{
     DATA_GROUPS_MAX, INVOKE_BODY_LARGEST_BYTES, INVOKE_BODY_MAX_BYTES, STREAMED_BODY_MAX_BYTES,
 };
@@ -85,6 +85,8 @@ settings! {
     tls_key: flag("FILE") => Option<PathBuf>, optional(non_empty);
     /// Route the host `ns-NAME.DOMAIN` to the namespace NAME
     base_domain: flag("DOMAIN") => Option<String>, optional(domain);
+    /// The gateway's URL behind a proxy; the URLs shown for functions and sites take their scheme and port from it
+    public_url: flag("URL").shown_as("that of the request") => Option<Origin>, optional(origin);
     /// Remove the Domain attribute from cookies that a site sets, unless it names one of the site's custom domains
     isolate_cookies: flag("BOOL").default("false") => bool, boolean;
     /// How long to keep accepting requests after SIGTERM while /readyz already fails; Ctrl-C skips the delay

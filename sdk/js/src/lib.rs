@@ -5,9 +5,11 @@ mod engine_choice;
 mod imports;
 mod module;
 mod syntax;
+mod vitest;
 
 pub use imports::{Files, Script, ScriptError};
 pub use module::{NoEngine, builtin_modules};
+pub use vitest::{VITEST_PLUGIN, vitest_files};
 
 /// The declarations of the module `orama`, for editors.
 pub const DECLARATIONS: &str = include_str!("../orama.d.ts");

@@ -10,9 +10,9 @@ const ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/engine.wasm"));
 const EXTENDED_ENGINE: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/extended-engine.wasm"));
 
 /// The files of `runtime/`, by the names under which the engine looks for them.
-const RUNTIME: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runtime.rs"));
+pub(crate) const RUNTIME: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/runtime.rs"));
 
-const DECLARED: &str = "orama:declared.js";
+pub(crate) const DECLARED: &str = "orama:declared.js";
 const BINDINGS: &str = "orama:bindings/";
 /// The folders that only the extended engine can run.
 const EXTENSIONS: [&str; 3] = [
@@ -22,10 +22,10 @@ const EXTENSIONS: [&str; 3] = [
 ];
 
 /// The first part of a generated `declared.js`, unless the CLI provides that.
-const WITHOUT_WRANGLER: &str = "export const isWrangler = false, bindings = {}, vars = {}, crons = {};\n\
+pub(crate) const WITHOUT_WRANGLER: &str = "export const isWrangler = false, bindings = {}, vars = {}, crons = {};\n\
                                 export const consumeQueue = undefined, socketFlags = undefined;\n";
 /// Its second part is one of these.
-const WITH_EXTENSIONS: &str = "import { durableObjects, entrypoints, runObject, service } from \"./bindings/extensions.js\";\n\
+pub(crate) const WITH_EXTENSIONS: &str = "import { durableObjects, entrypoints, runObject, service } from \"./bindings/extensions.js\";\n\
                                export { durableObjects, entrypoints, runObject };\n";
 const WITHOUT_EXTENSIONS: &str =
     "export const durableObjects = undefined, entrypoints = undefined, runObject = undefined;\n";

@@ -8,6 +8,7 @@ mod request;
 mod store;
 
 use std::sync::Arc;
+use std::time::Instant;
 
 use orama_cluster::{QueryResponse, SqlQuery, Written};
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
@@ -25,6 +26,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
+use crate::runtime::waits::WaitKind;
 
 use request::{finish, query_batch, start, statements, transaction};
 pub use store::SqlStore;
@@ -186,9 +188,12 @@ pub(crate) async fn wait<F: Future>(
     response: F,
 ) -> F::Output {
     begin_wait(caller.data_mut(), sql);
-    let response = slices::wait_in_session(caller, response).await;
-    caller.data_mut().sql_wait.stop();
-    caller.data_mut().pending_sql = None;
+    let response = slices::wait_in_session_as(caller, WaitKind::Sql, response).await;
+    let guest = caller.data_mut();
+    let now = Instant::now();
+    guest.sql_wait.stop_at(now);
+    guest.waits.end(now);
+    guest.pending_sql = None;
     response
 }
 
@@ -197,7 +202,11 @@ fn begin_wait(guest: &mut Guest, sql: String) {
         activity.count_sql_call();
     }
     guest.pending_sql = Some(sql);
-    guest.sql_wait.start();
+    let now = Instant::now();
+    guest.sql_wait.start_at(now);
+    guest.waits.count_call(WaitKind::Sql);
+    // The wait begins here, because a cheap read runs on the guest's thread and is never pending.
+    guest.waits.begin(WaitKind::Sql, || now);
 }
 
 /// The first statement, shortened, and how many follow.
@@ -432,6 +441,19 @@ pub(crate) async fn call_natively(sql: &dyn SqlStore, call: NativeCall<'_>) -> N
                     .await
             };
             database::batch_envelope(&read.await)
+        }
+        ("db_statements", [request]) => {
+            let result = match database::BatchRequest::parse(request) {
+                Ok(request) => {
+                    sql.run_statements(caller, request.queries, request.read, deadline)
+                        .await
+                }
+                Err(error) => database::ReadOrWrite::Read(Err(error)),
+            };
+            match result {
+                database::ReadOrWrite::Read(read) => database::array_read_envelope(&read),
+                database::ReadOrWrite::Write(written) => database::array_write_envelope(&written),
+            }
         }
         _ => return Err(native::not_offered()),
     };

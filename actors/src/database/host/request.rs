@@ -24,6 +24,7 @@ use crate::hostfn::CallerContext;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
+use crate::runtime::waits::WaitKind;
 use crate::runtime::{gate, operations, slices};
 
 /// The result of `db_start` for a request that has already ended. No operation has this descriptor.
@@ -204,8 +205,10 @@ pub(super) async fn start(
     let (sender, receiver) = oneshot::channel();
     let mut task = Box::pin(async move {
         let response = request.run(&*store, &context).await;
+        let ended_at = Instant::now();
         // The invocation may have ended.
-        let _ = sender.send((response, Instant::now()));
+        let _ = sender.send((response, ended_at));
+        ended_at
     });
     guest.host_state.get_or_default::<PendingRequest>().0 = Some((kind, receiver));
     begin_wait(guest, sql);
@@ -214,11 +217,16 @@ pub(super) async fn start(
     *start_count = (*start_count + 1) % OPERATION_EVERY;
     // Poll once before spawning: a cheap local read completes immediately, and costs less than an operation.
     let may_poll = *start_count != 0 && !is_gated;
-    if may_poll && poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx).is_ready())).await {
+    if may_poll
+        && let Poll::Ready(ended_at) = poll_fn(|cx| Poll::Ready(task.as_mut().poll(cx))).await
+    {
+        caller.data_mut().waits.end(ended_at);
         return Ok(ALREADY_ENDED);
     }
+    // The guest continues while the operation runs.
+    caller.data_mut().waits.end(Instant::now());
     let mut unspawned = Some(task);
-    let descriptor = operations::start(caller.data_mut(), |_| {
+    let descriptor = operations::start_as(caller.data_mut(), WaitKind::Sql, |_| {
         OptionFuture::from(unspawned.take()).map(|_| Ok(()))
     });
     let Some(task) = unspawned else {
@@ -226,7 +234,7 @@ pub(super) async fn start(
     };
     // No descriptor is free. The request may already have started, so block until it completes.
     gate::pass(&mut caller, "db_start").await?;
-    slices::wait_in_session(&mut caller, task).await;
+    slices::wait_in_session_as(&mut caller, WaitKind::Sql, task).await;
     Ok(ALREADY_ENDED)
 }
 
@@ -240,7 +248,7 @@ pub(super) async fn finish(mut caller: Caller<'_, Guest>) -> HostResult {
     if caller.data().gate.is_some() && receiver.is_empty() {
         gate::pass(&mut caller, "db_finish").await?;
     }
-    let (response, ended_at) = slices::wait_in_session(&mut caller, receiver)
+    let (response, ended_at) = slices::wait_in_session_as(&mut caller, WaitKind::Sql, receiver)
         .await
         .unwrap_or_else(|_| {
             let message = "the operation was cancelled; whether it wrote is not known";

@@ -165,6 +165,7 @@ impl Recorder {
                 status: None,
             }),
             key_id: None,
+            timing: None,
         };
         open.span.end_attempt(&mut record);
         record

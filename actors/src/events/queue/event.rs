@@ -60,6 +60,33 @@ pub(crate) struct Event {
 }
 
 impl Event {
+    /// A cron tick that is not stored. It has the values with which `schedules/ticks.rs` queues a tick.
+    pub(crate) fn tick(
+        id: &RequestId,
+        function: FunctionName,
+        cron: String,
+        at: Timestamp,
+    ) -> Self {
+        Self {
+            id: 0,
+            event: id.to_string(),
+            function,
+            version: CURRENT_VERSION,
+            kind: Trigger::Cron,
+            source: String::new(),
+            topic: String::new(),
+            depth: 1,
+            calls: 0,
+            caller: String::new(),
+            at: at.0,
+            due: at.0,
+            attempts: 0,
+            input: cron.into(),
+            epoch: None,
+            batch: Vec::new(),
+        }
+    }
+
     pub(crate) fn subject(&self) -> Subject<'_> {
         Subject::from_columns(self.kind, &self.topic)
     }

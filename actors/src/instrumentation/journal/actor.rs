@@ -72,6 +72,9 @@ impl PendingBatch {
         if lacks(Release::KEY_ROTATION) {
             batch.iter_mut().for_each(|record| record.key_id = None);
         }
+        if lacks(Release::DURABLE_OBJECTS) {
+            batch.iter_mut().for_each(|record| record.timing = None);
+        }
         self.is_busy = batch.len() > 1;
         self.batch = Arc::new(batch);
         self.waiters = waiters;

@@ -94,7 +94,6 @@ impl Gather {
             self.journal.flush(FLUSH_TIMEOUT).await;
         }
         let limit = query.limit;
-        let http = query.http.clone();
         if cluster.mesh().is_none() || cluster.others().is_empty() {
             return Ok((self.search_local(query, FLUSH_TIMEOUT).await?, Vec::new()));
         }
@@ -106,11 +105,7 @@ impl Gather {
             silent.sort();
             return Ok((self.search_local(query, FLUSH_TIMEOUT).await?, silent));
         };
-        let request = encode(&if http.is_empty() {
-            JournalRequest::Search(query.clone())
-        } else {
-            JournalRequest::SearchHttp(query.clone(), http)
-        })?;
+        let request = encode(&JournalRequest::search(query.clone()))?;
         let remote = call_others(cluster, request, RESPONSE_TIMEOUT, read);
         let (local, (mut responses, silent)) =
             futures::join!(self.search_local(query, FLUSH_TIMEOUT), remote);
@@ -309,6 +304,12 @@ impl Gather {
             }
             JournalRequest::SearchHttp(query, http) => {
                 let page = self.search_local(JournalQuery { http, ..query }, PEER_FLUSH_TIMEOUT);
+                write(&trim(page.await.map_err(log_and_decline)?))
+            }
+            JournalRequest::SearchSlow(mut query, http, time) => {
+                query.http = http;
+                query.slower_than = Some(time);
+                let page = self.search_local(query, PEER_FLUSH_TIMEOUT);
                 write(&trim(page.await.map_err(log_and_decline)?))
             }
             JournalRequest::Delete(range) => {

@@ -62,6 +62,9 @@ impl LogReader {
         if !query.http.is_empty() {
             self.meta.require(Release::RESPONSE_STATUS)?;
         }
+        if query.slower_than.is_some() {
+            self.meta.require(Release::DURABLE_OBJECTS)?;
+        }
         // A new namespace must not show records of an earlier one with the same name, which a node that was
         // offline may still have on disk.
         let created_at = self.meta.namespace(&query.namespace).map(|e| e.created_at);

@@ -24,6 +24,7 @@ pub(super) fn record(id: &str) -> InvocationRecord {
         wasm_logs: Vec::new(),
         dropped_log_lines: 0,
         key_id: None,
+        timing: None,
         http: None,
     }
 }

@@ -70,6 +70,17 @@ impl Span {
         }
         self.end_with(|span| {
             span.number("orama.attempt", record.attempt);
+            if let Some(timing) = &record.timing {
+                for (key, micros) in [
+                    ("orama.timing.queue_us", timing.queue_us),
+                    ("orama.timing.cpu_us", timing.cpu_us),
+                    ("orama.timing.sql_us", timing.sql_us),
+                    ("orama.timing.fetch_us", timing.fetch_us),
+                    ("orama.timing.other_us", timing.other_us),
+                ] {
+                    span.number(key, i64::try_from(micros).unwrap_or(i64::MAX));
+                }
+            }
             if record.status != InvocationStatus::Success {
                 span.fail(record.status.as_str(), summary(&record.error_message));
             }

@@ -4,7 +4,7 @@
 //! CPU. Without a prompt rejection, the sender must assume that the function has started.
 
 use std::collections::HashSet;
-use std::sync::{Arc, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -192,6 +192,7 @@ impl Shared {
             input_size: input.len() as u64,
             in_callers_slot: false,
             memory,
+            queued_since: OnceLock::new(),
         };
         let id = request.id.clone();
         let cost = self.cpu.costs.for_function(&request.function);

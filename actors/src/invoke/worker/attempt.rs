@@ -5,164 +5,26 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_proto::function::FunctionVersion;
-use orama_proto::http::{HttpHead, HttpSummary};
-use orama_proto::invocation::{InvocationRecord, InvocationStatus, Lineage, Principal, Trigger};
+use orama_proto::http::HttpHead;
+use orama_proto::invocation::{InvocationRecord, InvocationStatus};
 use orama_proto::limits::MIB;
+use orama_proto::timing::Timing;
 use orama_proto::{ApiError, RequestId, Timestamp};
 
 use super::admission::{Admission, Slot};
 use super::failures::for_record;
 use super::metrics::Metrics;
 use super::rejection::Rejection;
+use super::request::Request;
 use super::retry;
 use crate::admission::queue::Waiter;
 use crate::budget::Reservation;
-use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
 use crate::instrumentation::telemetry::Span;
-use crate::invoke::stream_length;
-use crate::runtime::{GuestError, HttpExchange, Outcome, PartialOutcome, StreamEnd};
+use crate::runtime::{GuestError, Outcome, PartialOutcome, StreamEnd};
 
-/// The longest error in a record.
-const ERROR_MAX_BYTES: usize = 8 * 1024;
 const DISCONNECTED: &str = "the caller disconnected before the response";
 const ABORTED: &str = "the function aborted its response";
-
-/// The parts of an invocation that are the same for all its attempts.
-pub(crate) struct Request {
-    pub(crate) id: RequestId,
-    pub(crate) function: Arc<FunctionVersion>,
-    /// The caller as the guest sees it.
-    pub(crate) principal: Arc<Principal>,
-    pub(crate) trigger: Trigger,
-    pub(crate) lineage: Lineage,
-    pub(crate) http_request: Option<Arc<HttpExchange>>,
-    pub(crate) http_summary: Option<HttpSummary>,
-    pub(crate) input_size: u64,
-    /// Whether another guest calls the function, which then runs in that guest's slot.
-    pub(crate) in_callers_slot: bool,
-    /// Bytes that are reserved before it starts.
-    pub(crate) memory: usize,
-}
-
-impl Request {
-    /// The HTTP exchange, if the response can be streamed.
-    pub(crate) fn streaming_client(&self) -> Option<&Arc<HttpExchange>> {
-        self.http_request.as_ref().filter(|http| http.streams())
-    }
-
-    /// Whether it has `stream: true`, a streamed body or an upgrade, and so runs on the node that the client reached.
-    pub(crate) fn streams(&self) -> bool {
-        let stream = self.function.spec.options.stream;
-        let client = self.streaming_client();
-        client.is_some_and(|http| stream || http.is_upgrade()) || self.streamed_bytes().is_some()
-    }
-
-    /// Whether it comes through a service binding. Its caller is then like an HTTP client.
-    pub(super) fn is_service_call(&self) -> bool {
-        self.trigger == Trigger::Function && self.http_request.is_some()
-    }
-
-    /// How much of a streamed body the guest has read.
-    fn streamed_bytes(&self) -> Option<u64> {
-        Some(self.http_request.as_ref()?.body()?.bytes_read())
-    }
-
-    /// Whether another attempt would lack its client, a part of its body, or the chance to respond.
-    fn is_too_late_to_retry(&self) -> bool {
-        self.response_started()
-            || self.client_has_left()
-            || self.streamed_bytes().is_some_and(|bytes| bytes > 0)
-    }
-
-    fn client_has_left(&self) -> bool {
-        let client = self.streaming_client();
-        client.is_some_and(|http| http.client_has_left())
-    }
-
-    /// Whether a part of the response was sent. Then there can be neither another attempt nor another response.
-    pub(crate) fn response_started(&self) -> bool {
-        self.sent_status().is_some()
-    }
-
-    pub(super) fn sent_status(&self) -> Option<u16> {
-        self.http_request.as_ref()?.sent_status()
-    }
-
-    fn stream_end(&self) -> Option<StreamEnd> {
-        self.streaming_client()?.stream_end()
-    }
-
-    /// The error of a streamed body that does not match its `Content-Length`, for which the gateway aborts the
-    /// connection.
-    fn length_error(&self, outcome: &Outcome) -> Option<String> {
-        let is_head = |http: &HttpSummary| &*http.method == "HEAD";
-        if !self.function.spec.options.wrangler
-            || !self.streaming_client()?.is_stream()
-            || self.http_summary.as_ref().is_some_and(is_head)
-        {
-            return None;
-        }
-        let declared = stream_length(outcome.http.as_ref()?)?;
-        let sent = outcome.output_size;
-        // A body that a failure or a disconnect cut short is not the cause.
-        let is_short = sent < declared && outcome.result.is_ok() && !self.client_has_left();
-        (is_short || sent > declared)
-            .then(|| format!("the body has {sent} bytes, but its Content-Length is {declared}"))
-    }
-
-    /// The status that an HTTP client gets if this outcome is the last.
-    fn response_status(&self, outcome: &Outcome) -> u16 {
-        match (self.sent_status(), &outcome.result) {
-            (Some(status), _) => status,
-            (None, Err(error)) => {
-                let error = errors::guest(error, &self.id, &self.function.name);
-                error.code.status()
-            }
-            _ => outcome.http.as_ref().map_or(200, |head| head.status),
-        }
-    }
-
-    /// The record of a first attempt that failed without logs or output. All other records start from this one.
-    pub(super) fn record(
-        &self,
-        started_at: Timestamp,
-        took: Duration,
-        error: String,
-        response_status: Option<u16>,
-    ) -> InvocationRecord {
-        let logs_paths = self.function.spec.options.log_paths != Some(false);
-        let micros = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
-        InvocationRecord {
-            // The journal assigns the ID when it writes the record.
-            id: String::new(),
-            request_id: self.id.clone(),
-            namespace: self.function.namespace.clone(),
-            function: self.function.name.clone(),
-            version: self.function.version,
-            attempt: 1,
-            trigger_type: self.trigger,
-            caller_wallet: self.principal.wallet().to_owned(),
-            input_size: self.streamed_bytes().unwrap_or(self.input_size),
-            output_size: 0,
-            started_at,
-            completed_at: Timestamp(started_at.0.saturating_add(micros)),
-            duration_ms: micros / 1_000,
-            status: InvocationStatus::Error,
-            error_message: truncate_error(error),
-            memory_used_mb: 0,
-            wasm_logs: Vec::new(),
-            dropped_log_lines: 0,
-            http: self.http_summary.clone().map(|http| HttpSummary {
-                method: http.method,
-                path: http.path.filter(|_| logs_paths),
-                status: response_status,
-            }),
-            key_id: self.principal.key_id().map(str::to_owned),
-        }
-    }
-}
 
 /// Why an invocation has no output.
 #[derive(Debug)]
@@ -219,17 +81,23 @@ impl Attempts<'_> {
         };
         let last = first.saturating_add(retries);
         let mut last_error = None;
+        let mut queued_since = self.request.queued_since.get().copied();
         for number in first..=last {
             let slot = match slot.take() {
                 Some(slot) => Some(slot),
                 None if self.request.in_callers_slot => None,
-                None => match Box::pin(self.wait_for_slot()).await {
-                    Ok(slot) => Some(slot),
-                    // The guest's earlier error is more useful than the rejection.
-                    Err(rejection) => {
-                        return Err(last_error.map_or(Failure::Rejected(rejection), Failure::Guest));
+                None => {
+                    queued_since.get_or_insert_with(Instant::now);
+                    match Box::pin(self.wait_for_slot()).await {
+                        Ok(slot) => Some(slot),
+                        // The guest's earlier error is more useful than the rejection.
+                        Err(rejection) => {
+                            return Err(
+                                last_error.map_or(Failure::Rejected(rejection), Failure::Guest)
+                            );
+                        }
                     }
-                },
+                }
             };
             let memory = match &slot {
                 Some(slot) => Some(Arc::clone(&slot.memory)),
@@ -239,7 +107,7 @@ impl Attempts<'_> {
                     memory.map_err(Failure::Rejected)?
                 }
             };
-            let mut open = OpenAttempt::new(self, number);
+            let mut open = OpenAttempt::new(self, number, queued_since.take());
             let result = attempt(open.span.id_within(&self.request.id), memory).await;
             drop(slot);
             let mut outcome = match result {
@@ -290,6 +158,8 @@ struct OpenAttempt<'a, 'b> {
     number: u32,
     started_at: Timestamp,
     clock: Instant,
+    /// When it began to wait, if that was before `clock`.
+    queued_since: Option<Instant>,
     span: Span,
     /// Set if this attempt decides the response.
     response_status: Option<u16>,
@@ -297,13 +167,14 @@ struct OpenAttempt<'a, 'b> {
 }
 
 impl<'a, 'b> OpenAttempt<'a, 'b> {
-    fn new(attempts: &'a Attempts<'b>, number: u32) -> Self {
+    fn new(attempts: &'a Attempts<'b>, number: u32, queued_since: Option<Instant>) -> Self {
         let request = attempts.request;
         Self {
             attempts,
             number,
             started_at: Timestamp::now(),
             clock: Instant::now(),
+            queued_since,
             span: Span::attempt(&request.id, &request.function, request.trigger),
             response_status: None,
             done: false,
@@ -362,8 +233,21 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
         entry.wasm_logs = outcome.logs;
         entry.dropped_log_lines = outcome.dropped_log_lines;
         entry.memory_used_mb = u32::try_from(outcome.memory_peak.div_ceil(MIB)).unwrap_or(u32::MAX);
+        entry.timing = Some(Timing {
+            queue_us: self.queue_us(outcome.started_at),
+            ..outcome.timing
+        });
         self.write(entry, took);
         outcome.result
+    }
+
+    /// The waits before the attempt, and those within it for the module and the CPU.
+    fn queue_us(&self, guest_started_at: Timestamp) -> u64 {
+        let before = self.queued_since.map_or(0, |since| {
+            let waited = self.clock.saturating_duration_since(since);
+            u64::try_from(waited.as_micros()).unwrap_or(u64::MAX)
+        });
+        before.saturating_add(guest_started_at.0.saturating_sub(self.started_at.0))
     }
 
     fn record_error(&mut self, error: String, status: Option<u16>) {
@@ -434,15 +318,6 @@ impl Drop for OpenAttempt<'_, '_> {
             None => self.record_error(error, None),
         }
     }
-}
-
-fn truncate_error(mut text: String) -> String {
-    if text.len() > ERROR_MAX_BYTES {
-        let end = text.floor_char_boundary(ERROR_MAX_BYTES);
-        text.truncate(end);
-        text.push('…');
-    }
-    text
 }
 
 #[cfg(test)]

@@ -1,6 +1,9 @@
 //! Tests of attempts whose guests are plain futures.
 
-use orama_proto::function::{FunctionSpec, FunctionStatus};
+use std::sync::OnceLock;
+
+use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
+use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::{ContentId, ErrorCode, FunctionName, Namespace};
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -60,6 +63,7 @@ impl Fixture {
                 input_size: 7,
                 in_callers_slot: false,
                 memory: 1 << 20,
+                queued_since: OnceLock::new(),
             },
             admission: Admission::new(limits, memory, Arc::clone(&metrics)),
             metrics,
@@ -102,6 +106,7 @@ fn outcome(result: Result<Bytes, GuestError>) -> Result<Outcome, ApiError> {
         output_size: 3,
         memory_peak: MIB + 1,
         sql_wait: Duration::ZERO,
+        timing: Timing::default(),
         logs: Vec::new(),
         dropped_log_lines: 5,
         logged_failure: None,
@@ -155,6 +160,16 @@ async fn preacquired_slot_is_used_and_released() {
     let ran = attempts.run(slot, |_, _| async { outcome(Ok(Bytes::new())) });
     assert!(ran.await.is_ok());
     assert_eq!(fixture.admission.load(), (0, 0));
+}
+
+#[tokio::test]
+async fn queue_time_before_the_first_attempt_is_recorded() {
+    let fixture = Fixture::new(0);
+    let since = Instant::now().checked_sub(Duration::from_secs(1)).unwrap();
+    fixture.request.queued_since.set(since).unwrap();
+    let result = fixture.run(|| async { outcome(Ok(Bytes::new())) }).await;
+    assert!(result.is_ok());
+    assert!(fixture.records.lock()[0].timing.unwrap().queue_us >= 1_000_000);
 }
 
 #[test]
@@ -275,11 +290,4 @@ async fn backoff_holds_no_slot_and_ends_on_drain() {
         Err(Failure::Guest(GuestError::Exit { code: 9, .. }))
     ));
     assert_eq!(fixture.journal().len(), 1);
-}
-
-#[test]
-fn long_errors_are_cut_between_characters() {
-    let text = truncate_error("é".repeat(ERROR_MAX_BYTES));
-    assert!(text.len() <= ERROR_MAX_BYTES + 3 && text.ends_with('…'));
-    assert_eq!(truncate_error("short".into()), "short");
 }

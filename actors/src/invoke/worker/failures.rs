@@ -8,7 +8,7 @@ use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Principal, Trigger};
 use orama_proto::{ApiError, ErrorCode, Scope};
 
-use super::attempt::Request;
+use super::request::Request;
 use crate::errors;
 use crate::runtime::{GuestError, Outcome};
 

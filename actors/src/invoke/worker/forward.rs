@@ -7,8 +7,8 @@ use bytes::Bytes;
 use orama_proto::invocation::Trigger;
 use orama_proto::{ApiError, Timestamp};
 
-use super::attempt::Request;
 use super::invoke::Invoker;
+use super::request::Request;
 use super::retry;
 use crate::admission::cpu::FunctionCost;
 use crate::errors;
@@ -91,6 +91,7 @@ impl Invoker {
         repeatable: bool,
         reason: Reason,
     ) -> OfferResult {
+        request.queued_since.get_or_init(Instant::now);
         let run_time = self.max_run_time(request);
         let wait = self.admission.limits().wait;
         let max_duration = retry::max_duration(&request.function.spec, run_time, wait);

@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -14,7 +14,7 @@ use orama_proto::{ApiError, FunctionName, Namespace};
 
 use super::actor::Undelivered;
 use super::admission::{Admission, Slot};
-use super::attempt::{Attempts, Failure, Request};
+use super::attempt::{Attempts, Failure};
 use super::bodies::BodyMemory;
 use super::confirm::{CONFIRM_TIMEOUT, Confirmations};
 use super::failures;
@@ -22,6 +22,7 @@ use super::measure::{SUSPICIOUS_DURATION, Turn};
 use super::metrics::Metrics;
 use super::modules::Modules;
 use super::rejection::Rejection;
+use super::request::Request;
 use super::resolve::{self, Catalog};
 use super::thread::Workers;
 use crate::admission::cpu::{Cpu, FunctionCost, billed};
@@ -153,6 +154,7 @@ impl Invoker {
             http_summary: invoke.http_summary,
             input_size: invoke.input.len() as u64,
             in_callers_slot: false,
+            queued_since: OnceLock::new(),
         };
         let input = &invoke.input;
         let repeatable = invoke.repeatable;
@@ -220,6 +222,7 @@ impl Invoker {
             http_summary: None,
             input_size: invoke.input.len() as u64,
             in_callers_slot: slot.is_none(),
+            queued_since: OnceLock::new(),
         };
         let input = &invoke.input;
         let repeatable = invoke.repeatable;

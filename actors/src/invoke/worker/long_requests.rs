@@ -9,8 +9,8 @@ use orama_proto::invocation::Trigger;
 use prometheus::Registry;
 
 use super::admission::Limits;
-use super::attempt::Request;
 use super::invoke::Invoker;
+use super::request::Request;
 use crate::admission::quotas::Quotas;
 use crate::runtime::{HttpExchange, LongRequests, SocketLimits};
 

@@ -9,9 +9,9 @@ use orama_proto::ApiError;
 use orama_proto::invocation::Trigger;
 use orama_proto::log_limiter::LogLimiter;
 
-use super::attempt::Request;
 use super::invoke::Invoker;
 use super::rejection::Rejection;
+use super::request::Request;
 use super::retry;
 use crate::admission::cpu::{FunctionCost, Meter, Shedder, Work};
 use crate::admission::queue::Waiter;
@@ -53,6 +53,7 @@ impl Invoker {
     ) -> ControlFlow<Result<InvokeOutput, ApiError>, Box<Turn<'a>>> {
         let (deadline, on_timeout) = self.cpu_deadline(request);
         let waiter = self.waiter(request, cost);
+        request.queued_since.get_or_init(Instant::now);
         let mut pause = FIRST_OFFER_PAUSE;
         let next = loop {
             let mut meter = Box::new(Meter::new(&self.cpu.node, cost));

@@ -15,6 +15,7 @@ mod metrics;
 mod modules;
 mod objects;
 mod rejection;
+mod request;
 mod resolve;
 mod retry;
 mod socket_session;
@@ -24,7 +25,6 @@ mod thread;
 pub(crate) use actor::MAILBOX_CAPACITY;
 pub(crate) use actor::{Assignment, Undelivered, WorkerAddress, WorkerMessage};
 pub(crate) use admission::{Admission, InFlight, Limits, NamespaceMemory, Slot};
-pub(crate) use attempt::Request;
 pub(crate) use bodies::BodyMemoryFull;
 pub use bodies::{Bodies, BodyMemory, Share, UNCOUNTED_BYTES};
 pub(crate) use confirm::Confirmations;
@@ -35,6 +35,7 @@ pub(crate) use metrics::Metrics;
 #[cfg(test)]
 pub(crate) use modules::Blobs;
 pub(crate) use modules::Modules;
+pub(crate) use request::Request;
 #[cfg(test)]
 pub(crate) use resolve::Catalog;
 pub(crate) use resolve::check_invocable_by;

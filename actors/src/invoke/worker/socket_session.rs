@@ -2,8 +2,8 @@
 //! running only during its calls.
 
 use std::pin::pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
@@ -13,8 +13,9 @@ use serde_json::json;
 use tokio::sync::Mutex;
 
 use super::admission::Ticket;
-use super::attempt::{Attempts, Request};
+use super::attempt::Attempts;
 use super::invoke::Invoker;
+use super::request::Request;
 use super::resolve::seen_by_guest;
 use crate::admission::cpu::billed;
 use crate::admission::queue::Waiter;
@@ -153,6 +154,7 @@ fn request(
         input_size: input_size as u64,
         in_callers_slot: without_slot,
         memory: 0,
+        queued_since: OnceLock::new(),
     }
 }
 

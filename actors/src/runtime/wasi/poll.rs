@@ -11,6 +11,7 @@ use super::{Errno, to_errno};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
+use crate::runtime::waits::WaitKind;
 use crate::runtime::{operations, slices};
 
 pub(super) const TABLE: &[Import] = &[
@@ -79,7 +80,7 @@ async fn poll_oneoff(
         // The sleep needs no cap, because the function's timeout ends it, or the eviction of an object.
         let sleep = tokio::time::sleep(Duration::from_nanos(wait));
         if !subscriptions.iter().any(|s| s.descriptor().is_some()) {
-            slices::wait(&mut caller, sleep).await;
+            slices::wait_as(&mut caller, WaitKind::Other, sleep).await;
         } else if wait_for_operations(&mut caller, &subscriptions, sleep).await {
             wait = 0;
         }
@@ -108,6 +109,9 @@ async fn wait_for_operations(
     operations::update_accounts(caller.data_mut());
     // This future owns the operations while it waits, so stopping the guest still cancels them.
     let mut open = std::mem::take(&mut caller.data_mut().operations);
+    let descriptors = subscriptions.iter().filter_map(Subscription::descriptor);
+    let kinds = descriptors.filter_map(|fd| Some(open.get(fd)?.wait_kind));
+    let kind = kinds.min().unwrap_or(WaitKind::Other);
     let body = caller.data().request_body().cloned();
     let mut sleep = std::pin::pin!(sleep);
     let readable_or_timeout = std::future::poll_fn(|cx| {
@@ -125,7 +129,7 @@ async fn wait_for_operations(
         sleep.as_mut().poll(cx).map(|()| false)
     });
     // The operation may be SQL. Any other restarts the read session when the guest reads its result.
-    let is_readable = slices::wait_in_session(caller, readable_or_timeout).await;
+    let is_readable = slices::wait_in_session_as(caller, kind, readable_or_timeout).await;
     caller.data_mut().operations = open;
     caller.data_mut().restarts_read_session |= !is_readable;
     is_readable

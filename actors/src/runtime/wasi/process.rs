@@ -10,6 +10,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::split;
 use crate::runtime::slices;
+use crate::runtime::waits::WaitKind;
 
 pub(super) const TABLE: &[Import] = &[
     import!(args_get(argv: u32, buffer: u32) -> u32 = |c, argv, buffer| to_errno(args_get(c, argv, buffer))),
@@ -113,7 +114,7 @@ async fn random_get(
         }
         filled += chunk;
         if filled < len {
-            slices::wait(&mut caller, tokio::task::yield_now()).await;
+            slices::wait_as(&mut caller, WaitKind::Other, tokio::task::yield_now()).await;
         }
     }
     to_errno(Ok::<_, Errno>(()))

@@ -12,6 +12,7 @@ use crate::runtime::guest::Guest;
 use crate::runtime::memory::split;
 use crate::runtime::request_body::{ReadError, RequestBody};
 use crate::runtime::slices;
+use crate::runtime::waits::WaitKind;
 
 /// The file type by which a guest recognises a streamed body.
 pub(super) const SOCKET_STREAM: u8 = 6;
@@ -58,7 +59,8 @@ pub(super) async fn read(
                     transferred += length;
                 }
                 Err(ReadError::NothingYet) if is_blocking => {
-                    slices::wait(caller, poll_fn(|cx| body.poll_readable(cx))).await;
+                    let readable = poll_fn(|cx| body.poll_readable(cx));
+                    slices::wait_as(caller, WaitKind::Other, readable).await;
                 }
                 Err(ReadError::Failed) if is_blocking => return Err(Stop::RequestBody.into()),
                 Err(_) if transferred > 0 => break 'buffers,

@@ -6,6 +6,7 @@ mod list;
 mod metadata;
 mod multipart;
 mod read;
+mod usage;
 mod write;
 
 use std::time::{Duration, Instant};

@@ -53,6 +53,7 @@ fn record(ns: &str, function: &str, ms: u64, counter: u64) -> InvocationRecord {
         wasm_logs: Vec::new(),
         dropped_log_lines: 0,
         key_id: None,
+        timing: None,
         http: None,
     }
 }

@@ -1,5 +1,7 @@
 //! Searching all functions of a namespace.
 
+use orama_proto::timing::Timing;
+
 use super::*;
 
 /// 3,000 records of three functions. Every hundredth record mentions customer 4711.
@@ -95,6 +97,35 @@ fn each_filter_returns_only_matching_records() {
         expected(&|row| (at(10)..at(20)).contains(&row.started_at))
     );
     assert!(find(&|query| query.after = Some(first_id_at(T0 + 9_000))).is_empty());
+}
+
+#[test]
+fn the_duration_filter_counts_queue_time_and_reads_records_without_timing() {
+    let fixture = fixture();
+    let row = |counter, duration_ms: u64, queue_us: Option<u64>| InvocationRecord {
+        duration_ms,
+        timing: queue_us.map(|queue_us| Timing {
+            queue_us,
+            cpu_us: duration_ms * 1_000,
+            ..Timing::default()
+        }),
+        ..record("shop", "order", T0 + counter, counter)
+    };
+    let rows = [
+        row(0, 500, None),
+        row(1, 499, None),
+        row(2, 1, Some(499_000)),
+        row(3, 1, Some(498_999)),
+        row(4, 9_000, Some(0)),
+    ];
+    for batch in rows.chunks(2) {
+        fixture.store.append(batch).unwrap();
+    }
+    let mut query = JournalQuery::new(Namespace::parse("shop").unwrap());
+    query.slower_than = Some(Duration::from_millis(500));
+    query.limit = 1;
+    let (_, found) = pages(&fixture.store, query);
+    assert!(found.iter().eq([&rows[4], &rows[2], &rows[0]]), "{found:?}");
 }
 
 #[test]

@@ -70,6 +70,8 @@ impl FunctionCommand {
     fn changes_data(&self) -> bool {
         match self {
             Self::Init { .. }
+            | Self::InitTests(_)
+            | Self::VitestPlugin(_)
             | Self::Build(_)
             | Self::List
             | Self::Get { .. }

@@ -24,6 +24,14 @@ pub enum FunctionCommand {
         #[arg(long, value_enum, default_value = "greeting")]
         template: Purpose,
     },
+    /// Set up Vitest in an existing JavaScript, TypeScript or Wrangler project
+    ///
+    /// Writes vitest.config.mjs and package.json if they are missing, and updates orama.d.ts. Tests can then import
+    /// `orama`, and each test file gets a fresh namespace on a temporary node.
+    InitTests(BuildArgs),
+    /// Write the Vitest plugin into `node_modules`; vitest.config.mjs runs this
+    #[command(hide = true)]
+    VitestPlugin(BuildArgs),
     /// Compile a project to function.wasm
     ///
     /// Runs `build.command` from function.yaml if it is set. Otherwise Go files are compiled with TinyGo if it is
@@ -283,6 +291,14 @@ pub enum TriggersCommand {
     List {
         /// The function's name
         function: String,
+    },
+    /// Run a cron schedule now, once, and show its outcome and log; the next tick is not affected
+    Run {
+        /// The function's name
+        function: String,
+        /// The cron expression as your configuration has it, or the trigger id; optional if there is only one
+        #[arg(value_name = "CRON")]
+        schedule: Option<String>,
     },
     /// Delete a trigger; the id is optional if the function has only one
     #[command(visible_alias = "rm")]

@@ -6,6 +6,7 @@ mod cargo;
 mod esbuild;
 mod golang;
 mod inputs;
+pub mod on_save;
 mod process_group;
 mod script;
 

@@ -27,6 +27,7 @@ use super::class_changes;
 use super::project::{Freshness, Project, WASM, read_wasm};
 use super::static_assets;
 use super::toolchain::{Finder, Tool};
+use super::urls;
 use super::wrangler::{self, class_bindings, d1, findings};
 
 /// Enough for uploading and compiling the largest module on a slow machine.
@@ -121,7 +122,6 @@ fn print_deployed(
     is_static: bool,
 ) -> Result<()> {
     let name = &function.name;
-    let namespace = &function.namespace;
     let orama = app.orama();
     let out = &mut app.out;
     out.line(format!(
@@ -132,28 +132,19 @@ fn print_deployed(
     if let Some(summary) = wrangler::summary(function) {
         out.line(summary)?;
     }
-    let assets = format!("{gateway}/v1/invoke/{namespace}/{name}/");
+    urls::print(out, function, gateway)?;
     if is_static {
-        return out.line(format!("  URL:     {assets}"));
-    }
-    if function.pages_cid.is_some() {
-        out.line(format!("  Assets:  {assets}"))?;
+        return Ok(());
     }
     if function.options.ws_persistent {
-        out.line(format!(
-            "  URL:     {gateway}/v1/functions/{name}/ws (a WebSocket)"
-        ))?;
         return out.line(format!("  Connect: {orama} function connect {name}"));
     }
-    if function.is_internal || !function.options.invocable_by.is_empty() {
-        // It has no public URL: only triggers, other functions and its developer can invoke it.
-    } else if function.is_public {
-        // An unauthenticated request must name the namespace.
-        let url = format!("{gateway}/v1/invoke/{namespace}/{name}");
-        out.line(format!("  URL:     {url}"))?;
+    let is_web_app = function.options.site || function.pages_cid.is_some();
+    if function.is_public
+        && !is_web_app
+        && let Some(url) = function.invoke_url(gateway)
+    {
         out.line(format!("  Anyone:  curl -d '{{}}' {url}"))?;
-    } else {
-        out.line(format!("  URL:     {gateway}/v1/functions/{name}/invoke"))?;
     }
     out.line(format!(
         "  Invoke:  {orama} function invoke {name} --data '{{}}'"
@@ -253,7 +244,8 @@ async fn upload(
     let form = form(&project.manifest, files, is_fully_sent.clone())?;
     let replaces = replaces.map(|version| version.to_string());
     let query = replaces.as_deref().map(|version| ("if_version", version));
-    let response = client.form(&["functions"], query.as_slice(), form, DEPLOY_TIMEOUT);
+    let query = Vec::from_iter(query.into_iter().chain([urls::QUERY]));
+    let response = client.form(&["functions"], &query, form, DEPLOY_TIMEOUT);
     tokio::pin!(response);
     let mut interrupted = false;
     let response = loop {

@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::advice;
+use super::build::on_save;
 use super::canary;
 use super::class_changes;
 use super::deploy::{
@@ -27,6 +28,8 @@ use super::deploy::{
 use super::discovery;
 use super::project::Project;
 use super::static_assets;
+use super::urls;
+use super::wrangler::source_build::{Builder, COPY_TIME, SourceBuild};
 use super::wrangler::{self, d1};
 use crate::App;
 use crate::args::{DeployAllArgs, DeployArgs};
@@ -43,7 +46,20 @@ const ASSETS: (&str, &str) = ("pages", "application/x-tar");
 
 pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
-    let mut projects = projects(app, &args.dir, target.environment.as_deref())?;
+    let environment = target.environment.as_deref();
+    tokio::select! {
+        biased;
+        () = interrupt.next() => return Err(interrupted_before_publish()),
+        built = build_sources(app, args, environment) => built?,
+    }
+    let mut projects = projects(app, &args.dir, environment)?;
+    for project in projects
+        .iter_mut()
+        .filter(|it| args.dev && it.wrangler.is_some())
+    {
+        // It has just run.
+        project.manifest.build.command = None;
+    }
     let migrations = MigrateOptions {
         dry_run: false,
         is_dev: args.dev,
@@ -60,6 +76,30 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
         release: args.release,
     };
     publish(app, &mut projects, &args, Some(migrations), interrupt).await
+}
+
+/// Runs the builds of Wrangler projects for `orama dev`. Any other deploy only warns of stale output.
+async fn build_sources(
+    app: &mut App,
+    args: &DeployAllArgs,
+    environment: Option<&str>,
+) -> Result<()> {
+    for dir in discovery::project_dirs(&args.dir)? {
+        let Some(build) = SourceBuild::of(&dir, environment) else {
+            continue;
+        };
+        if args.dev {
+            on_save::run(&build, &mut app.out).await?;
+        } else if build.builder == Builder::Script
+            && let Some(source) = build.newer_source(COPY_TIME)
+        {
+            let source = crate::output::printable(&source.to_string_lossy());
+            app.out.warn(format_args!(
+                "{source} is newer than the build output, which is deployed as it is; run the `build` script first"
+            ));
+        }
+    }
+    Ok(())
 }
 
 /// Builds the projects and publishes those that changed.
@@ -144,10 +184,13 @@ pub(super) async fn publish(
             (None, None) => format!("Deployed {name} version {version}"),
         })?;
         wrangler::summary(function).map_or(Ok(()), |summary| app.out.line(summary))?;
+        urls::print(&mut app.out, function, &client.url())?;
     }
-    for FunctionInfo { name, version, .. } in &deployment.unchanged {
+    for function in &deployment.unchanged {
+        let FunctionInfo { name, version, .. } = function;
         app.out
             .line(format!("Unchanged: {name} version {version}"))?;
+        urls::print(&mut app.out, function, &client.url())?;
     }
     class_changes::print(app, &deployment.class_changes)?;
     warn_of_late_nodes(app, &deployment.late_nodes);
@@ -179,7 +222,8 @@ async fn send_confirmed(
 }
 
 async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -> Result<Response> {
-    let sending = client.post_within(&["deployments"], request, DEPLOY_TIMEOUT);
+    let post = client.build_request(Method::POST, &["deployments"], &[urls::QUERY])?;
+    let sending = client.send(post.timeout(DEPLOY_TIMEOUT).json(request));
     let releases = request.functions.iter();
     let needed = releases.map(|function| function.metadata.options().since());
     let needed = needed.fold(Release::OLDEST, Release::max);

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::super::App;
 use super::super::error::{CliError, Result};
-use super::parse_name;
+use super::{parse_name, vitest};
 use crate::new_file::write_with_parents;
 
 /// The language of a new project.
@@ -176,6 +176,12 @@ const DECLARATIONS_DESCRIPTION: (&str, &str) = (DECLARATIONS.0, "type declaratio
 const JAVASCRIPT: Template = Template {
     project: &[
         ("function.js", include_str!("scaffold/js/function.js.txt")),
+        (
+            "function.test.js",
+            include_str!("scaffold/js/function.test.js.txt"),
+        ),
+        vitest::CONFIG,
+        vitest::PACKAGE,
         SCRIPT_YAML,
         TSCONFIG,
         SCRIPT_IGNORED,
@@ -183,6 +189,7 @@ const JAVASCRIPT: Template = Template {
     sdk: &[DECLARATIONS],
     descriptions: &[
         ("function.js", "the handler"),
+        ("function.test.js", "its tests: npm install && npm test"),
         (YAML.0, "its settings"),
         DECLARATIONS_DESCRIPTION,
     ],
@@ -191,6 +198,12 @@ const JAVASCRIPT: Template = Template {
 const TYPESCRIPT: Template = Template {
     project: &[
         ("function.ts", include_str!("scaffold/js/function.ts.txt")),
+        (
+            "function.test.ts",
+            include_str!("scaffold/js/function.test.ts.txt"),
+        ),
+        vitest::CONFIG,
+        vitest::PACKAGE,
         SCRIPT_YAML,
         TSCONFIG,
         SCRIPT_IGNORED,
@@ -198,6 +211,7 @@ const TYPESCRIPT: Template = Template {
     sdk: &[DECLARATIONS],
     descriptions: &[
         ("function.ts", "the handler"),
+        ("function.test.ts", "its tests: npm install && npm test"),
         (YAML.0, "its settings"),
         DECLARATIONS_DESCRIPTION,
     ],
@@ -236,8 +250,11 @@ pub fn run(app: &mut App, name: &str, language: Language, purpose: Purpose) -> R
         return app.out.value(&json!({"directory": name, "files": files}));
     }
     app.out.line(format!("Created function project: {name}/"))?;
+    let widths = template.descriptions.iter().map(|(file, _)| file.len());
+    let width = widths.fold(14, usize::max);
     for (file, description) in template.descriptions {
-        app.out.line(format!("  {name}/{file:<14} {description}"))?;
+        app.out
+            .line(format!("  {name}/{file:<width$} {description}"))?;
     }
     app.out.line("")?;
     app.out.line("Next steps:")?;

@@ -17,7 +17,7 @@ use super::super::output::short_time;
 use super::parse_versioned_name;
 
 /// Longer than the largest `--max-request-duration`, so that the gateway times out first.
-const INVOKE_TIMEOUT: Duration = Duration::from_secs(25 * 3600);
+pub(super) const INVOKE_TIMEOUT: Duration = Duration::from_secs(25 * 3600);
 
 /// The pause between two requests for the status of a call.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

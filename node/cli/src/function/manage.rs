@@ -22,10 +22,11 @@ use super::super::table::Table;
 use super::advice;
 use super::canary::is_released;
 use super::deploy::report_rollout;
-use super::{parse_name, parse_versioned_name};
+use super::{parse_name, parse_versioned_name, urls};
 
 pub async fn list(app: &mut App) -> Result<()> {
-    let response = app.client()?.get(&["functions"], &[("calls", "1")]).await?;
+    let query = [("calls", "1"), urls::QUERY];
+    let response = app.client()?.get(&["functions"], &query).await?;
     app.out.response(&response, print_functions)
 }
 
@@ -76,6 +77,11 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<()> {
             list.functions.len()
         ))?;
     }
+    for function in &list.functions {
+        for url in urls::of_site(function).unwrap_or_default() {
+            out.line(printable(&format!("{} serves {url}", function.name)))?;
+        }
+    }
     for FunctionInfo { name, engine, .. } in &list.functions {
         let cli_version = env!("CARGO_PKG_VERSION");
         if let Some(engine) = engine
@@ -92,7 +98,10 @@ fn print_functions(out: &mut Output, list: FunctionList) -> Result<()> {
 
 pub async fn get(app: &mut App, name: &str) -> Result<()> {
     let name = parse_versioned_name(name)?;
-    let response = app.client()?.get(&["functions", &name], &[]).await?;
+    let response = app
+        .client()?
+        .get(&["functions", &name], &[urls::QUERY])
+        .await?;
     app.out.response(&response, |out, value: Value| {
         out.line(format!("{value:#}"))
     })

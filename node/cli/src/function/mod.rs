@@ -15,13 +15,17 @@ mod invoke;
 mod logs;
 mod manage;
 pub(crate) mod project;
+mod run_schedule;
 mod script_entry;
 mod static_assets;
 mod toolchain;
 mod triggers;
+mod urls;
 mod versions;
+mod vitest;
 pub(crate) mod wrangler;
 
+pub(crate) use build::on_save::IN_BUILD_VARIABLE;
 pub use init::{Language, Purpose};
 use orama_proto::FunctionName;
 pub(crate) use triggers::first_line;
@@ -38,6 +42,8 @@ pub async fn run(app: &mut App, command: FunctionCommand) -> Result<()> {
             language,
             template,
         } => init::run(app, &name, language, template),
+        FunctionCommand::InitTests(args) => vitest::init(app, &args.dir),
+        FunctionCommand::VitestPlugin(args) => vitest::write_plugin(app, &args.dir),
         FunctionCommand::Build(args) => build::run(app, &args.dir, &mut Interrupt::new()?).await,
         FunctionCommand::Deploy(args) => deploy::run(app, &args, &mut Interrupt::new()?).await,
         FunctionCommand::Invoke(args) => invoke::run(app, args).await,

@@ -10,7 +10,7 @@ use super::super::args::TriggersCommand;
 use super::super::error::{CliError, Result};
 use super::super::output::short_time;
 use super::super::table::Table;
-use super::parse_name;
+use super::{parse_name, run_schedule};
 
 pub async fn run(app: &mut App, command: TriggersCommand) -> Result<()> {
     match command {
@@ -55,6 +55,9 @@ pub async fn run(app: &mut App, command: TriggersCommand) -> Result<()> {
                 let empty_message = format!("No triggers for function \"{function}\".");
                 out.table(&table(&list.triggers), &empty_message)
             })
+        }
+        TriggersCommand::Run { function, schedule } => {
+            run_schedule::run(app, &parse_name(&function)?, schedule.as_deref()).await
         }
         TriggersCommand::Delete { function, id } => {
             let function = parse_name(&function)?;

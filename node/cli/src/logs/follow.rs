@@ -130,6 +130,7 @@ mod tests {
             wasm_logs: vec![],
             dropped_log_lines: 0,
             key_id: None,
+            timing: None,
             http: None,
         }
     }

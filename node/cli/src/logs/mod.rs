@@ -2,6 +2,7 @@
 
 mod follow;
 mod show;
+mod timing;
 mod trace;
 
 use std::time::{Duration, Instant};
@@ -92,6 +93,9 @@ pub struct SearchArgs {
     /// entrypoint
     #[arg(long, value_name = "PREFIX")]
     path: Option<String>,
+    /// Only invocations that took at least this long, including their time in the queue: 500ms or 2s
+    #[arg(long, value_name = "DURATION")]
+    slower_than: Option<String>,
     /// Only this version of a function
     #[arg(long, value_name = "N")]
     version: Option<u64>,
@@ -121,6 +125,7 @@ impl SearchArgs {
             ("status", &self.status),
             ("method", &self.method),
             ("path", &self.path),
+            ("slower_than", &self.slower_than),
             ("request_id", &self.request_id),
         ]));
         all.extend(self.version.map(|version| ("version", version.to_string())));

@@ -3,6 +3,7 @@
 use orama_proto::Timestamp;
 use orama_proto::invocation::{InvocationRecord, LogLevel, LogLine};
 
+use super::timing;
 use crate::error::Result;
 use crate::output::{Output, printable};
 
@@ -61,9 +62,10 @@ pub(super) fn http_fields(record: &InvocationRecord) -> String {
     printable(&format!("{status} method={}{path}", http.method))
 }
 
-/// The error and the log lines of an invocation.
+/// The time split, the error and the log lines of an invocation.
 pub fn lines(record: &InvocationRecord) -> Vec<String> {
     let mut lines = Vec::new();
+    lines.extend(record.timing.as_ref().and_then(timing::line));
     if !record.error_message.is_empty() {
         lines.push(format!("error: {}", indented(&record.error_message)));
     }

@@ -109,7 +109,7 @@ async fn deploy_sends_the_documented_form_fields() {
     let command = format!("orama --api-url {} function invoke f", server.url);
     assert!(outcome.out.contains("bafk") && outcome.out.contains(&command));
     let request = &server.requests()[0];
-    assert!(request.starts_with("POST /v1/functions HTTP/1.1"));
+    assert!(request.starts_with("POST /v1/functions?urls=1 HTTP/1.1"));
     let mut from = 0;
     for part in [
         "name=\"name\"\r\n\r\nf\r\n",

@@ -94,6 +94,34 @@ async fn follow_reads_all_pages_between_polls() {
 }
 
 #[tokio::test]
+async fn follow_sends_the_duration_filter_with_every_page_and_prints_the_split() {
+    let (id, old) = record(0, "order");
+    let (_, new) = record(10_000, "order");
+    let timing = r#"{"timing":{"queue_us":2000000,"cpu_us":1500,"sql_us":2500,"fetch_us":0,"other_us":0,"sql_calls":3,"fetch_calls":0,"other_calls":0},"#;
+    let new = new.replacen('{', timing, 1);
+    // An older gateway rejects the parameter, which must end the command.
+    let unknown = r#"{"error":{"code":"VALIDATION_FAILED","message":"there is no parameter \"slower_than\""}}"#;
+    let server = ScriptedGateway::start(vec![
+        page(&[&old], None),
+        page(&[], Some(&id)),
+        page(&[&new], None),
+        (400, unknown.into()),
+    ])
+    .await;
+    let outcome = run(&server.url, &["logs", "-f", "--slower-than", "4ms"]).await;
+    let error = outcome.result.unwrap_err().to_string();
+    assert!(error.contains("slower_than"), "{error}");
+    let lines: Vec<&str> = outcome.out.lines().collect();
+    assert_eq!(
+        lines[2..],
+        ["    time: 2.00s = queue 2.00s + cpu 1.5ms + sql 2.5ms (3 calls)"]
+    );
+    for request in request_lines(&server) {
+        assert!(request.contains("/v1/logs?slower_than=4ms&"), "{request}");
+    }
+}
+
+#[tokio::test]
 async fn trace_without_id_searches_logs() {
     let server = ScriptedGateway::start(vec![page(&[], None)]).await;
     let outcome = run(&server.url, &["trace", "--text", "4711"]).await;

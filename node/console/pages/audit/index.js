@@ -90,9 +90,10 @@ export default function audit(view) {
     columns: [
       {
         title: "Time",
+        class: "nowrap",
         cell: (event) => button(format.dateTime(event.created_at), () => showRecord(event), { kind: "link" }),
       },
-      { title: "Action", cell: ({ action }) => h("span.mono", action) },
+      { title: "Action", class: "nowrap", cell: ({ action }) => h("span.mono", action) },
       isAll && { title: "Namespace", cell: (event) => event.namespace },
       { title: "Resource", cell: ({ resource }) => text(resource, 60) },
       { title: "Actor", cell: ({ actor, actor_label }) => text(actor_label || actor, 30) },

@@ -154,7 +154,7 @@ function pastRows(view, at, name, names) {
     const columns = names.map((title, nth) => ({ title, cell: (row) => showCell(row[nth + 1]) }));
     const total = Number(records[0][0].value);
     const summary = `${total > records.length ? `The first ${records.length} of ` : ""}${format.plural(total, "row")}`;
-    return [grid("Rows", columns, records), h("div.pager.muted", summary)];
+    return [h("div.cells", grid("Rows", columns, records)), h("div.pager.muted", summary)];
   });
   rows.classList.add("flush", "cells");
   const action = button("Restore table", () => restore(view, "Restore table", at, name), { kind: "small" });

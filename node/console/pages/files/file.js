@@ -43,7 +43,7 @@ export function remove(view, { cid, name }) {
 }
 
 /** The start of a file as text, unless it is binary. @param {Uint8Array} bytes @param {boolean} isPartial */
-function decode(bytes, isPartial) {
+export function decode(bytes, isPartial) {
   try {
     return bytes.includes(0)
       ? undefined

@@ -14,6 +14,7 @@ import {
   h,
   header,
   input,
+  link,
   table,
   toast,
 } from "../../ui.js";
@@ -25,6 +26,18 @@ export default function files(view) {
   if (cid) return filePage(view, cid);
   const prefix = () => view.query.get("prefix") ?? "";
   const used = h("span", "Stored files of the namespace.");
+  const storesLink = () => h("a", { href: link("stores") }, "KV and R2");
+  let storedBytes = 0;
+  let hasStores = false;
+
+  /** The total also counts large values of KV and R2, which this page does not list. */
+  function withoutFiles() {
+    const advice = "Store a file from a function with storage.put(), or with the CLI:";
+    const command = code("orama storage put photo.jpg");
+    if (!storedBytes) return empty("No files yet", advice, command);
+    const place = hasStores ? storesLink() : "unfinished R2 uploads, or in deleted data that is not yet freed";
+    return empty([`The namespace's ${format.bytes(storedBytes)} is in `, place], advice, command);
+  }
 
   /** @type {ReturnType<typeof table>} */
   const list = table(view, {
@@ -32,8 +45,15 @@ export default function files(view) {
     async load(after) {
       // The API sorts by name only if `prefix` is sent. `Object()` stops the client from dropping an empty prefix.
       const params = { prefix: Object(prefix()), after, limit: 50 };
-      const { files, next, total_bytes } = await view.api.get("/v1/storage/files", params);
-      fill(used, `The namespace stores ${format.bytes(total_bytes ?? 0)}.`);
+      const [{ files, next, total_bytes }, { stores }] = await Promise.all([
+        view.api.get("/v1/storage/files", params),
+        // A gateway before 0.2.18 lacks this route, and the files are worth showing without it.
+        view.api.get("/v1/objects/stores").catch(() => ({ stores: [] })),
+      ]);
+      storedBytes = total_bytes ?? 0;
+      hasStores = stores.length > 0;
+      const subject = hasStores ? ["Files and the large values of ", storesLink(), " use"] : "The namespace stores";
+      fill(used, subject, ` ${format.bytes(storedBytes)}.`);
       return { rows: files, next };
     },
     columns: [
@@ -64,11 +84,7 @@ export default function files(view) {
     empty: () =>
       prefix()
         ? empty("No name starts with this prefix", "Change or clear the prefix. It is case-sensitive.")
-        : empty(
-            "No files yet",
-            "Store one from a function with storage.put(), or with the CLI:",
-            code("orama storage put photo.jpg"),
-          ),
+        : withoutFiles(),
   });
   const search = input("prefix", { type: "search", placeholder: "Name starts with", "aria-label": "Name starts with" });
   list.prepend(filters(view, search, list.restart));

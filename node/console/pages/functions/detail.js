@@ -8,6 +8,7 @@ import { badges, noFunctions } from "./index.js";
 import { invokeTab } from "./invoke.js";
 import { settingsTab } from "./settings.js";
 import { triggersTab } from "./triggers.js";
+import { urlList } from "./urls.js";
 import { versionsTab } from "./versions.js";
 
 /** @typedef {Schemas["FunctionInfo"]} Version */
@@ -55,7 +56,7 @@ function actions(view, { name, status }) {
 export default async function detail(view) {
   const name = view.query.get("name");
   if (!name) return latest(view);
-  const load = () => view.api.get("/v1/functions/{function}", { function: name, settings: 1 });
+  const load = () => view.api.get("/v1/functions/{function}", { function: name, settings: 1, urls: 1 });
   let version = await load();
 
   const titles = {
@@ -88,16 +89,18 @@ export default async function detail(view) {
   };
   const newCanary = () => (version.canary_version ? canaryCard(view, name, version.canary_version) : undefined);
   let canary = newCanary();
-  const [top, body] = [h("div.stack", heading(), canary), h("div.stack", tab())];
+  const [top, body] = [h("div.stack", heading(), urlList(version), canary), h("div.stack", tab())];
 
   // Polls the function, so that the page updates after a deploy or a status change.
   view.every(3000, async () => {
     const before = version;
     version = await load().catch(() => before);
     const isSame = version.version === before.version && version.canary_version === before.canary_version;
-    if (isSame && version.status === before.status) return document.querySelector("dialog") || canary?.reload();
+    const hasSameUrls = JSON.stringify(version.urls) === JSON.stringify(before.urls);
+    if (isSame && hasSameUrls && version.status === before.status)
+      return document.querySelector("dialog") || canary?.reload();
     canary = newCanary();
-    fill(top, heading(), canary);
+    fill(top, heading(), urlList(version), canary);
     if (current === "versions" || current === "settings") fill(body, tab());
   });
   return [top, element, body];

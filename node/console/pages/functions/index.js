@@ -1,5 +1,6 @@
 // The list of functions.
 import { ago, badge, code, empty, fill, format, h, header, link, silentNodes, table } from "../../ui.js";
+import { canOpen, openLink, urlsOf } from "./urls.js";
 
 /** @typedef {Schemas["FunctionInfo"]} Version */
 
@@ -34,12 +35,16 @@ const measure = (title, value, show, extraClass = "") => ({
 export default function functions(view) {
   const notes = h("div");
   async function load() {
-    const list = await view.api.get("/v1/functions", { calls: 1 });
+    const list = await view.api.get("/v1/functions", { calls: 1, urls: 1 });
     fill(notes, silentNodes(list.silent));
     return list.functions;
   }
   const nameOf = (/** @type {Version} */ info) =>
     h("a", { href: link("function", { name: info.name }) }, h("strong", info.name));
+  const siteOf = (/** @type {Version} */ info) => {
+    const [url] = urlsOf(info);
+    return url && !!info.urls?.site?.length && canOpen(info) && openLink(url, new URL(url).host);
+  };
   const list = table(view, {
     label: "Functions",
     load,
@@ -47,7 +52,11 @@ export default function functions(view) {
     search: ({ name }) => name,
     empty: noFunctions,
     columns: [
-      { title: "Name", cell: (info) => h("div.row", nameOf(info), badges(info)), sort: ({ name }) => name },
+      {
+        title: "Name",
+        cell: (info) => h("div.row", nameOf(info), badges(info), siteOf(info)),
+        sort: ({ name }) => name,
+      },
       measure("Invocations", ({ count }) => count, format.number),
       measure(
         "Errors",

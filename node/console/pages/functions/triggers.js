@@ -6,15 +6,34 @@ import {
   can,
   card,
   confirm,
+  dialog,
   empty,
   field,
+  format,
   formDialog,
   h,
   input,
+  link,
+  notice,
   select,
   table,
   text,
 } from "../../ui.js";
+import { logLine } from "../logs/lines.js";
+
+/** @param {Schemas["TriggerRun"]} run */
+function outcome({ status, error, invocation, request_id }) {
+  const took = invocation ? ` in ${format.duration(invocation.duration_ms)}` : "";
+  const lines = invocation?.wasm_logs.map((entry) => logLine(entry, 1000));
+  const noLines = lines ? "The function logged nothing." : "The log is not available. It needs the scope read.";
+  return [
+    status === "success"
+      ? notice("good", `The run succeeded${took}.`)
+      : notice("bad", "The run failed: ", h("span.mono", text(error ?? status, 1000))),
+    lines?.length ? h("div.lines.mono", lines) : h("p.muted", noLines),
+    can("read") && h("a", { href: link("invocation", { request: request_id }) }, "Log and trace"),
+  ];
+}
 
 /** @param {View} view @param {string} name */
 export function triggersTab(view, name) {
@@ -39,6 +58,17 @@ export function triggersTab(view, name) {
       await list.reload();
   }
 
+  /** @param {Schemas["TriggerInfo"]} trigger */
+  async function run(trigger) {
+    const params = { function: name, trigger: trigger.id };
+    const action = async () => {
+      const result = await view.api.post("/v1/functions/{function}/triggers/{trigger}/run", params);
+      dialog(["Run of ", h("code", text(sourceOf(trigger), 120))], outcome(result), { wide: true });
+    };
+    const consequence = `${name} runs once, with its real data. The next tick is not affected.`;
+    await confirm("Run schedule", sourceOf(trigger), consequence, action, { danger: false });
+  }
+
   const list = table(view, {
     label: "Triggers",
     load: async () => (await view.api.get("/v1/functions/{function}/triggers", { function: name })).triggers,
@@ -60,7 +90,11 @@ export function triggersTab(view, name) {
       can("deploy") && {
         title: "Actions",
         class: "actions",
-        cell: (row) => button("Remove", () => remove(row), { kind: "small danger" }),
+        cell: (row) => [
+          row.kind === "cron" && button("Run now", () => run(row), { kind: "small", disabled: !row.enabled }),
+          " ",
+          button("Remove", () => remove(row), { kind: "small danger" }),
+        ],
       },
     ],
   });

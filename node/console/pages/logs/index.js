@@ -2,7 +2,18 @@
 import { code, empty, filters, h, header, input, link, select } from "../../ui.js";
 import { stream } from "./stream.js";
 
-const FILTERS = ["text", "function", "status", "since", "version", "request_id", "trace", "method", "path"];
+const FILTERS = [
+  "text",
+  "function",
+  "status",
+  "since",
+  "version",
+  "request_id",
+  "trace",
+  "method",
+  "path",
+  "slower_than",
+];
 const STATUSES = {
   "": "Any status",
   "failed,5xx": "Failed or 5xx",
@@ -24,6 +35,14 @@ const PERIODS = {
   "24h": "Last 24 hours",
   "168h": "Last 7 days",
 };
+const DURATIONS = {
+  "": "Any duration",
+  "100ms": "Slower than 100 ms",
+  "500ms": "Slower than 500 ms",
+  "1s": "Slower than 1 s",
+  "5s": "Slower than 5 s",
+  "30s": "Slower than 30 s",
+};
 
 /** The filter controls that the Logs page and a function's page both use. */
 export const commonFilters = () => [
@@ -31,6 +50,7 @@ export const commonFilters = () => [
   select("status", STATUSES, "", { "aria-label": "Status" }),
   select("method", Object.fromEntries(METHODS), "", { "aria-label": "HTTP method" }),
   input("path", { placeholder: "Path prefix", "aria-label": "Path prefix" }),
+  select("slower_than", DURATIONS, "", { "aria-label": "Duration" }),
   select("since", PERIODS, "", { "aria-label": "Period" }),
 ];
 

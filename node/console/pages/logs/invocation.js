@@ -18,6 +18,7 @@ import {
 } from "../../ui.js";
 import { existingVersions, rollBack } from "../functions/versions.js";
 import { logLine, requestLine, returned5xx, statusBadge } from "./lines.js";
+import { timeSplit } from "./timing.js";
 import { millis, waterfall } from "./waterfall.js";
 
 /** @typedef {import("./lines.js").Invocation} Invocation */
@@ -130,6 +131,7 @@ export default async function invocation(view) {
     record.error_message !== "" && notice("bad", h("span.mono", text(record.error_message, 1000))),
     remedy?.advice,
     h("div.card.padded", details),
+    record.timing && timeSplit(record.timing),
     card("Trace", chart.element, h("small.muted", extent)),
     card("Log", log),
   ];

@@ -32,6 +32,9 @@ function row(record, searchText) {
   const href = link("invocation", { request: record.request_id, id: record.id });
   const isToday = new Date(record.completed_at).toDateString() === new Date().toDateString();
   const attempt = record.attempt > 1 && ` · attempt ${record.attempt}`;
+  // Without this, a row that `slower_than` found for its queue time would look fast.
+  const queueMillis = (record.timing?.queue_us ?? 0) / 1000;
+  const queued = queueMillis >= 1 && `${format.duration(queueMillis)} queued + `;
   const summary = h(
     "a.summary",
     { href },
@@ -40,7 +43,7 @@ function row(record, searchText) {
     statusBadge(record),
     requestLine(record),
     h("small.muted.optional", `v${record.version} · ${record.trigger_type}`, attempt),
-    h("small.muted", format.duration(record.duration_ms)),
+    h("small.muted", queued, format.duration(record.duration_ms)),
   );
   const visibleLines = record.wasm_logs.filter((entry) => entry.message.includes(searchText)).slice(-LINES_SHOWN);
   const hidden = record.wasm_logs.length - visibleLines.length;

@@ -78,14 +78,17 @@ impl Api {
                 function: FunctionInfo::from(function),
                 replaces: *replaces,
             });
-        respond::ok(&PublishTogetherResponse {
+        let mut response = PublishTogetherResponse {
             published: published.collect(),
             unchanged: unchanged.iter().map(FunctionInfo::from).collect(),
             ready_nodes: deployment.ready_nodes,
             late_nodes: deployment.late_nodes,
             warnings: deployment.warnings,
             class_changes: deployment.class_changes,
-        })
+        };
+        let published = response.published.iter_mut().map(|new| &mut new.function);
+        self.add_urls(&call, published.chain(&mut response.unchanged))?;
+        respond::ok(&response)
     }
 }
 

@@ -263,7 +263,7 @@ impl Api {
     }
 
     /// The function in the path, if it exists.
-    async fn existing_function(&self, call: &Call) -> Result<FunctionName, ApiError> {
+    pub(super) async fn existing_function(&self, call: &Call) -> Result<FunctionName, ApiError> {
         let function = FunctionRef::without_version(call.capture(0))?;
         self.await_consistency(call).await?;
         match self.platform.meta().versions(&call.namespace()?, &function) {

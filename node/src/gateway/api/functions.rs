@@ -72,17 +72,19 @@ impl Api {
                 .copied(),
             ..FunctionInfo::from(&**function)
         };
+        let mut functions: Vec<FunctionInfo> = functions.iter().map(info).collect();
+        self.add_urls(call, &mut functions)?;
         respond::ok(&FunctionList {
             count: functions.len(),
-            functions: functions.iter().map(info).collect(),
+            functions,
             silent,
         })
     }
 
-    pub(super) async fn deploy(&self, call: Call) -> HttpResult {
+    pub(super) async fn deploy(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let replaces = path::number(call.request.query_string(), "if_version")?;
-        let form = deploy::read(&call.request, call.body, &namespace, &self.uploads).await?;
+        let form = deploy::read(&call.request, call.body.take(), &namespace, &self.uploads).await?;
         let deploy = Deploy {
             namespace,
             function: FunctionSettings {
@@ -91,23 +93,27 @@ impl Api {
             },
             wasm: form.wasm,
             assets: form.assets,
-            principal: call.principal,
+            principal: Arc::clone(&call.principal),
         };
         let deployer = self.platform.deployer();
         let deployed = deployer.deploy(&call.request_id, deploy).await?;
         let message = "Function deployed successfully".into();
-        respond::created(&published(message, deployed))
+        let mut response = published(message, deployed);
+        self.add_urls(&call, [&mut response.function])?;
+        respond::created(&response)
     }
 
     pub(super) async fn get_function(&self, call: &Call) -> HttpResult {
         let found = self.named_version(call).await?;
         let settings = path::flag(call.request.query_string(), "settings")?;
         let canary = self.platform.meta().canary(&found.namespace, &found.name);
-        respond::ok(&FunctionInfo {
+        let mut function = FunctionInfo {
             canary_version: canary.map(|canary| canary.version),
             start: Some(self.platform.deployer().start_info(&found)),
             ..info(&found, settings)
-        })
+        };
+        self.add_urls(call, [&mut function])?;
+        respond::ok(&function)
     }
 
     /// The version that the path names.

@@ -1,6 +1,7 @@
 //! Searches and deletes invocation logs.
 
 use std::ops::RangeInclusive;
+use std::time::Duration;
 
 use orama_proto::api::{LogsDeleted, LogsResponse};
 use orama_proto::http::logged_prefix;
@@ -8,7 +9,7 @@ use orama_proto::id::trace_named;
 use orama_proto::invocation::{InvocationStatus, first_id_at};
 use orama_proto::journal::{HttpFilter, JournalQuery, JournalRange};
 use orama_proto::limits::{LOGS_DEFAULT, LOGS_MAX, LOGS_TEXT_MAX_BYTES};
-use orama_proto::quantities::parse_duration;
+use orama_proto::quantities::{parse_duration, parse_duration_with_unit};
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
 
 use super::functions::not_found;
@@ -33,6 +34,7 @@ const SEARCH_PARAMETERS: &[&str] = &[
     "text",
     "method",
     "path",
+    "slower_than",
 ];
 /// The parameters of a deletion.
 const DELETION_PARAMETERS: &[&str] = &["function", "since", "before", "all"];
@@ -173,8 +175,18 @@ fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
         version: number(query, "version")?,
         text,
         http,
+        slower_than: slower_than(query)?,
         ..JournalQuery::new(namespace)
     })
+}
+
+/// The duration needs a unit, because a bare number might be meant as seconds or as milliseconds.
+fn slower_than(query: &str) -> Result<Option<Duration>, ApiError> {
+    let invalid =
+        || ApiError::validation("slower_than must be a duration with a unit, such as 500ms or 2s");
+    let text = path::query(query, "slower_than")?;
+    text.map(|text| parse_duration_with_unit(&text).ok_or_else(invalid))
+        .transpose()
 }
 
 /// Parses a status such as `404`, or a class such as `5xx`.
@@ -259,6 +271,9 @@ mod tests {
             "since=yesterday",
             "before=1700000000",
             "since=12",
+            "slower_than=",
+            "slower_than=500",
+            "slower_than=-1s",
         ] {
             assert!(parse(bad).is_err(), "{bad}");
         }
@@ -309,5 +324,7 @@ mod tests {
         let id = RequestId::random();
         assert_eq!(parse(&format!("trace={id}")).unwrap().trace, id.trace());
         assert!(parse("trace=r1").is_err());
+        let slow = parse("slower_than=1.5s").unwrap();
+        assert_eq!(slow.slower_than, Some(Duration::from_millis(1_500)));
     }
 }

@@ -14,6 +14,7 @@ mod durable_objects;
 mod end_user_auth;
 mod events;
 mod function_socket;
+mod function_urls;
 mod functions;
 mod host_calls;
 mod identity;
@@ -28,6 +29,7 @@ mod push;
 mod quotas;
 mod read_consistency;
 mod request_body;
+mod scheduled;
 mod secrets;
 mod signing_keys;
 mod static_assets;
@@ -52,6 +54,7 @@ use orama_actors::invoke::BodyMemory;
 use orama_proto::api::node::NodeFacts;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
+use orama_proto::node_settings::Origin;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 
 use super::GatewayOptions;
@@ -70,6 +73,8 @@ pub(crate) use table::ROUTES;
 pub(crate) struct Api {
     platform: Platform,
     facts: NodeFacts,
+    base_domain: Option<String>,
+    public_url: Option<Origin>,
     health: Health,
     /// The memory for modules that are being deployed.
     uploads: BodyMemory,
@@ -78,6 +83,7 @@ pub(crate) struct Api {
     streamed_body_max_bytes: usize,
     sockets: Arc<Sockets>,
     sign_in: Arc<SignIn>,
+    dev_namespace: Option<Namespace>,
 }
 
 impl Api {
@@ -91,12 +97,15 @@ impl Api {
         Self {
             platform,
             facts: options.facts.clone(),
+            base_domain: options.base_domain.clone(),
+            public_url: options.public_url.clone(),
             health,
             uploads,
             body_max_bytes: options.body_max_bytes,
             streamed_body_max_bytes: options.streamed_body_max_bytes,
             sockets: Arc::clone(sockets),
             sign_in: Arc::clone(&options.sign_in),
+            dev_namespace: options.dev_namespace.clone(),
         }
     }
 
@@ -171,6 +180,20 @@ impl Backend for Api {
 
     fn sheds_connection(&self) -> bool {
         self.platform.invoker().sheds_connection()
+    }
+
+    fn is_test_url(&self, request: &HttpRequest) -> bool {
+        self.is_scheduled_url(request)
+    }
+
+    async fn serve_test_url(
+        &self,
+        request: &HttpRequest,
+        host_namespace: Option<Namespace>,
+        request_id: &RequestId,
+    ) -> HttpResult {
+        self.serve_scheduled_url(request, host_namespace, request_id)
+            .await
     }
 
     async fn call(&self, mut call: Call) -> HttpResult {

@@ -37,7 +37,13 @@ impl Api {
         let namespace = call.namespace()?;
         let stores = storage.list_stores(caller(call, &namespace)).await;
         let stores = stores.map_err(api_error)?;
-        respond::ok(&StoreList { stores })
+        let usage = if path::flag(call.request.query_string(), "usage")? {
+            let usage = storage.store_usage(caller(call, &namespace), &stores);
+            Some(usage.await.map_err(api_error)?)
+        } else {
+            None
+        };
+        respond::ok(&StoreList { stores, usage })
     }
 
     pub(super) async fn list_objects(&self, call: &Call) -> HttpResult {

@@ -30,17 +30,23 @@ pub struct ConsoleOptions {
     pub hosts: Vec<String>,
 }
 
+/// Marks a request to the console's port, and holds the port on which the gateway serves functions and sites.
+#[derive(Clone, Copy)]
+pub(super) struct GatewayPort(pub(super) u16);
+
 pub(super) struct Console {
     /// The address with the port that was picked.
     pub(super) addr: SocketAddr,
     hosts: Vec<String>,
     sign_in: Arc<SignIn>,
+    gateway_port: GatewayPort,
 }
 
 impl Console {
     pub(super) fn bind(
         options: &ConsoleOptions,
         sign_in: &Arc<SignIn>,
+        gateway_port: u16,
     ) -> Result<(Self, TcpListener), GatewayError> {
         let listen_error = |source| GatewayError::ListenConsole {
             addr: options.addr,
@@ -57,6 +63,7 @@ impl Console {
             addr: listener.local_addr().map_err(listen_error)?,
             hosts: options.hosts.clone(),
             sign_in: Arc::clone(sign_in),
+            gateway_port: GatewayPort(gateway_port),
         };
         Ok((console, listener))
     }
@@ -74,6 +81,7 @@ impl Console {
             Err(error) => Err(error),
             Ok(()) if !is_console_path => {
                 request.extensions_mut().insert(NoSites);
+                request.extensions_mut().insert(self.gateway_port);
                 Ok(pipeline.handle(request.clone(), body).await)
             }
             Ok(()) if is_get_or_head => match assets::serve(&request) {

@@ -84,11 +84,9 @@ pub async fn build_worker(project: &Project, module: &Path, out: &mut Output) ->
     if let Some(line) = &project.manifest.build.command {
         out.progress(format_args!("  with build.command: {line}"));
         let mut command = Command::new("sh");
-        // Wrangler usually runs through npm, which puts the project's tools on PATH.
-        command.args([
-            "-c",
-            &format!("PATH=\"$PWD/node_modules/.bin:$PATH\"\n{line}"),
-        ]);
+        command
+            .arg("-c")
+            .arg(super::on_save::with_project_tools(line));
         command.current_dir(project.dir.join(&config.settings.build.cwd));
         run_compiler(project, &mut command, "build.command").await?;
     }

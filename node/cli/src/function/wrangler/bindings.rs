@@ -187,13 +187,14 @@ fn bindings(config: &Config) -> Result<BTreeMap<String, String>> {
 pub fn declare(config: &Config, script: &mut Script) -> Result<()> {
     script.is_extended |= !config.settings.durable_objects.bindings.is_empty();
     script.is_extended |= !config.settings.services.is_empty();
-    script.declared = Some(declared(config, script)?);
+    let mentions = |name: &str| script.sources().any(|(_, text)| text.contains(name));
+    script.declared = Some(declared(config, mentions)?);
     Ok(())
 }
 
 /// The configuration's part of `declared.js`. [`Script::module`] adds the part that depends on the engine, which
-/// imports `durableObjects` and `service`.
-fn declared(config: &Config, script: &Script) -> Result<String> {
+/// imports `durableObjects` and `service`. `mentions` tells whether the script's source has a text.
+pub fn declared(config: &Config, mentions: impl Fn(&str) -> bool) -> Result<String> {
     let bindings = bindings(config)?;
     let mut source = format!(
         "import {{ d1 }} from \"./d1.js\";\n\
@@ -213,15 +214,12 @@ fn declared(config: &Config, script: &Script) -> Result<String> {
     for (name, value) in bindings {
         source += &format!("bindings[{}] = {value};\n", json!(name));
     }
-    if script.sources().any(|(_, text)| text.contains("caches")) {
+    if mentions("caches") {
         source += "import caches from \"./bindings/caches.js\";\nglobalThis.caches = caches({});\n";
     }
     let statics =
         ["$", "lastMatch", "leftContext", "rightContext"].map(|it| format!("RegExp.{it}"));
-    if script
-        .sources()
-        .any(|(_, text)| statics.iter().any(|name| text.contains(name)))
-    {
+    if statics.iter().any(|name| mentions(name)) {
         source += "import \"./bindings/regexp-statics.js\";\n";
     }
     source += if config.settings.queues.consumers.is_empty() {

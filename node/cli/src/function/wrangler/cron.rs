@@ -27,7 +27,7 @@ pub fn schedules(config: &Config) -> Result<BTreeMap<String, String>> {
 }
 
 /// Schedules that together have the expression's ticks, each tick once.
-pub(super) fn translate(cron: &str) -> Option<Vec<String>> {
+pub fn translate(cron: &str) -> Option<Vec<String>> {
     let cron = cron.to_uppercase().replace('?', "*");
     let [minute, hour, day, month, weekday] = *Vec::from_iter(cron.split_whitespace()) else {
         return None;

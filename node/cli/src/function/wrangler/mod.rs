@@ -5,7 +5,7 @@ pub mod bindings;
 pub mod bundler;
 pub mod class_bindings;
 pub mod config;
-mod cron;
+pub mod cron;
 pub mod d1;
 mod durable_objects;
 pub mod entry;
@@ -13,10 +13,14 @@ pub mod findings;
 mod keys;
 #[cfg(test)]
 mod keys_tests;
+pub mod package_json;
 pub mod queues;
 pub mod secrets;
 mod services;
 pub mod settings;
+pub mod source_build;
+#[cfg(test)]
+mod source_build_tests;
 #[cfg(test)]
 mod tests;
 
@@ -29,10 +33,8 @@ use orama_proto::yaml::{self, Yaml};
 use serde_json::json;
 
 pub use self::config::Config;
-use self::config::{FILES, REDIRECT, wrangler_file};
-use self::settings::Directories;
-use super::project::{Project, read_text};
-use crate::environments::LOCAL;
+use self::config::{REDIRECT, wrangler_file};
+use super::project::read_text;
 use crate::error::{CliError, Result};
 
 /// Holds everything that a build writes, and a `.gitignore` that hides it.
@@ -158,50 +160,21 @@ fn sets_timeout(overrides: &str, environment: Option<&str>) -> bool {
     timeout.is_some_and(|value| *value != Yaml::Nothing)
 }
 
-/// States the settings that a Worker was deployed with, since no file shows them.
+/// States the limits that a Worker was deployed with, since no file shows them.
 pub fn summary(function: &FunctionInfo) -> Option<String> {
     let options = &function.options;
-    let memory = function.memory_limit_mb;
     let access = match (function.is_public, options.site) {
-        (true, true) => format!("the public site at the subdomain ns-{}", function.namespace),
-        (true, false) => "public".to_owned(),
-        (false, _) => "not public".to_owned(),
+        (true, true) => "a public site",
+        (true, false) => "public",
+        (false, _) => "private",
     };
-    let mut text = format!("  Worker:  {access}, in Workers mode, with {memory} MB");
-    for (key, value, _) in options.entries() {
-        if value == true && !matches!(key, "site" | "wrangler") {
-            text += &format!(", {key}");
-        }
-    }
+    let memory = function.memory_limit_mb;
+    let seconds = function.timeout_seconds;
+    let time = if options.long_requests {
+        format!("{seconds} s of CPU time per request")
+    } else {
+        format!("a timeout of {seconds} s")
+    };
+    let text = format!("  Worker:  {access}, with {memory} MB of memory and {time}");
     options.wrangler.then_some(text)
-}
-
-/// The files and directories whose changes make `orama dev` deploy `dir` again.
-pub fn watched_paths(dir: &Path) -> Vec<PathBuf> {
-    let mut paths = vec![dir.to_owned(), dir.join(REDIRECT)];
-    let project = is_project(dir).then(|| Project::open(dir, Some(LOCAL)).ok());
-    let Some((config, manifest)) = project
-        .flatten()
-        .and_then(|it| it.wrangler.zip(Some(it.manifest)))
-    else {
-        return paths;
-    };
-    if manifest.build.command.is_some() {
-        // Watching the command's output would start one build after another.
-        let sources = match &config.settings.build.watch_dir {
-            Some(Directories::One(name)) => vec![name.as_str()],
-            Some(Directories::Many(names)) => names.iter().map(String::as_str).collect(),
-            None => vec!["src", "functions"],
-        };
-        let names = sources.into_iter().chain(FILES);
-        return names
-            .chain([FILE_NAME])
-            .map(|name| dir.join(name))
-            .collect();
-    }
-    // Frameworks build into hidden directories, which are not watched otherwise.
-    let outputs = [config.main(), config.assets_dir(), config.pages_dir()];
-    paths.extend(outputs.into_iter().flatten());
-    paths.extend(Some(config.path(".")).filter(|generated| generated != dir));
-    paths
 }

@@ -8,7 +8,8 @@ use serde_json::json;
 use super::config::REDIRECT;
 use super::cron::translate;
 use super::entry::form_parts;
-use super::{Config, advice, manifest, watched_paths};
+use super::source_build::watched_paths;
+use super::{Config, advice, manifest};
 
 pub(super) fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
@@ -60,7 +61,7 @@ fn a_generated_file_must_exist_and_match_the_environment() {
         let config = Config::find(dir.path(), name).unwrap().unwrap();
         assert_eq!(config.main(), Some(out.join("a.js")));
     }
-    assert!(watched_paths(dir.path()).contains(&out));
+    assert!(watched_paths(dir.path()).roots.contains(&out));
     // The top level is meant for `production`, so no section has that name.
     let mismatch = Config::find(dir.path(), Some("production")).err().unwrap();
     let expected = "the build is for env.test, but the target is production";
@@ -83,7 +84,7 @@ fn the_output_of_an_overriding_build_command_is_not_watched() {
         ("wrangler.toml", "name = 'a'"),
         ("function.yaml", overrides),
     ]);
-    let paths = watched_paths(dir.path());
+    let paths = watched_paths(dir.path()).roots;
     assert!(paths.contains(&dir.path().join("src")) && !paths.contains(&dir.path().to_owned()));
 }
 

@@ -3,7 +3,7 @@
 use orama_proto::api::Message;
 use orama_proto::api::events::{
     AddTriggerRequest, AddTriggerResponse, DeadLetter, DeadLetterChoice, DeadLetterList,
-    DeadLettersMoved, InvocationState, QueueList, ResultsDeleted, TriggerList,
+    DeadLettersMoved, InvocationState, QueueList, ResultsDeleted, TriggerList, TriggerRun,
 };
 
 use super::*;
@@ -35,6 +35,9 @@ pub(super) const ROUTES: &[Route] = &[
     on(DELETE, "/v1/functions/{function}/triggers/{trigger}", DEPLOY, Audit::Change("trigger.delete"), LimitClass::Management)
         .calls("DeleteTrigger", handler!(|api, call| api.delete_trigger(&call).await))
         .returns("Removes a trigger.", &[(200, json::<Message>)]),
+    on(POST, "/v1/functions/{function}/triggers/{trigger}/run", DEPLOY, Audit::Request("trigger.run"), LimitClass::Standard)
+        .calls("RunTrigger", handler!(|api, call| api.run_trigger(&call).await))
+        .returns("Runs a cron schedule now, once, and waits for its outcome. Returns 200 also if the function fails.", &[(200, json::<TriggerRun>)]),
     on(GET, "/v1/queues", READ, Audit::Read, LimitClass::Standard)
         .calls("Queues", handler!(|api, call| api.queues(&call).await))
         .returns("Lists the functions that have queued events or dead letters.", &[(200, json::<QueueList>)]),

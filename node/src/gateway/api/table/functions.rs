@@ -15,11 +15,11 @@ use super::*;
 pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/functions", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("ListFunctions", handler!(|api, call| api.list_functions(&call).await))
-        .with(&[CALLS, query("all", "`1` lists every retained version, and not only the newest of each function.")])
+        .with(&[CALLS, URLS, query("all", "`1` lists every retained version, and not only the newest of each function.")])
         .returns("Lists the functions of the namespace.", &[(200, json::<FunctionList>)]),
     on(POST, "/v1/functions", DEPLOY, Audit::Change("function.deploy"), LimitClass::Management)
         .calls("Deploy", handler!(|api, call| api.deploy(call).await))
-        .with(&[IF_VERSION])
+        .with(&[IF_VERSION, URLS])
         .takes(form::<DeployForm>)
         .returns("Deploys a module as a new version of a function.", &[(201, json::<DeployResponse>)]),
     // These must precede `/v1/functions/{function}`, which also matches their paths.
@@ -36,7 +36,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Deletes a secret.", &[(200, json::<SecretResponse>)]),
     on(GET, "/v1/functions/{function}", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("GetFunction", handler!(|api, call| api.get_function(&call).await))
-        .with(&[SETTINGS])
+        .with(&[SETTINGS, URLS])
         .returns("Returns a function, or one version of it.", &[(200, json::<FunctionInfo>)]),
     on(DELETE, "/v1/functions/{function}", Owner, Audit::Change("function.delete"), LimitClass::Management)
         .calls("DeleteFunction", handler!(|api, call| api.delete_function(&call).await))
@@ -61,6 +61,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Uploads a static asset archive for `/v1/deployments`. It is deleted after an hour if no function uses it.", &[(201, json::<PagesStored>)]),
     on(POST, "/v1/deployments", DEPLOY, Audit::Change("function.deploy"), LimitClass::Management)
         .calls("PublishTogether", handler!(|api, call| api.deploy_atomically(call).await))
+        .with(&[URLS])
         .takes(json::<PublishTogetherRequest>)
         .returns("Publishes new versions of several functions atomically.", &[(200, json::<PublishTogetherResponse>)]),
     on(POST, "/v1/host-calls", Owner, APPLICATION, LimitClass::Sql)

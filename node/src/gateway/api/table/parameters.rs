@@ -80,6 +80,10 @@ const TEXT: Parameter = query(
     "text",
     "Only invocations with this text in a log line or in the error.",
 );
+const SLOWER_THAN: Parameter = query(
+    "slower_than",
+    "Only invocations whose queue time and duration add up to at least this, such as `500ms` or `2s`.",
+);
 pub(super) const LOG_PARAMS: &[Parameter] = &[
     LIMIT,
     LOGS_AFTER,
@@ -92,6 +96,7 @@ pub(super) const LOG_PARAMS: &[Parameter] = &[
     TEXT,
     METHOD,
     PATH,
+    SLOWER_THAN,
     query(
         "wasm_only",
         "`1` returns only the log lines, without the invocation records.",
@@ -99,8 +104,21 @@ pub(super) const LOG_PARAMS: &[Parameter] = &[
 ];
 const FUNCTION: Parameter = query("function", "Only this function.");
 pub(super) const LOG_SEARCH_PARAMS: &[Parameter] = &[
-    FUNCTION, LIMIT, LOGS_AFTER, SINCE, BEFORE, REQUEST, TRACE, STATUS, VERSION, TEXT, METHOD, PATH,
+    FUNCTION,
+    LIMIT,
+    LOGS_AFTER,
+    SINCE,
+    BEFORE,
+    REQUEST,
+    TRACE,
+    STATUS,
+    VERSION,
+    TEXT,
+    METHOD,
+    PATH,
+    SLOWER_THAN,
 ];
+pub(super) const URLS: Parameter = query("urls", "`1` adds the URLs of each function.");
 pub(super) const CALLS: Parameter = query(
     "calls",
     "`1` adds each function's invocation count, failure count and duration over the last day.",

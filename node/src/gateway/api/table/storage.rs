@@ -46,6 +46,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Downloads a file by its signed URL. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
     on(GET, "/v1/objects/stores", READ, Audit::Read, LimitClass::Sql)
         .calls("ListStores", handler!(|api, call| api.list_stores(&call).await))
+        .with(&[query("usage", "If 1, also counts the keys and bytes of each store.")])
         .returns("Lists the KV namespaces and R2 buckets that have keys.", &[(200, json::<StoreList>)]),
     on(GET, "/v1/objects/keys", READ, Audit::Read, LimitClass::Sql)
         .calls("ListObjects", handler!(|api, call| api.list_objects(&call).await))

@@ -83,7 +83,9 @@ function tool(name, isRequired = true) {
 function uninstalled() {
   const file = join(project, "package.json");
   const { dependencies, devDependencies } = existsSync(file) ? createRequire(file)(file) : {};
-  return Object.keys({ ...dependencies, ...devDependencies }).filter((name) => !installed(name, project));
+  // A new project lists only Vitest, and installing that would not help.
+  const needed = Object.keys({ ...dependencies, ...devDependencies }).filter((name) => name !== "vitest");
+  return needed.filter((name) => !installed(name, project));
 }
 
 /** Names the package that a file belongs to, for error messages. */

@@ -1,0 +1,120 @@
+// @ts-check
+// `orama:native` for Node.js. The platform's services are forwarded to the node, and the invocation is simulated.
+import { isUtf8 } from "node:buffer";
+import { randomFillSync, randomUUID } from "node:crypto";
+import "./polyfills.js";
+import { request } from "./blocking-request.js";
+
+/** @typedef {string | Uint8Array} Data */
+/** @typedef {{ subject: string, claims?: Record<string, string> }} Caller */
+
+/** The state of the current test file. setup.js and test.js write it. */
+export const invocation = {
+  url: "",
+  key: "",
+  requestId: randomUUID(),
+  /** @type {Record<string, string | undefined>} */
+  vars: {},
+  /** @type {Record<string, string | undefined>} */
+  secrets: {},
+  /** @type {Caller | undefined} */
+  caller: undefined,
+};
+
+const encoder = new TextEncoder();
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+/** Like the engine, returns null for an empty result. @param {string | undefined} text */
+const bytesOrNull = (text) => (text ? encoder.encode(text) : null);
+/** @param {Record<string, string | undefined>} values @param {string} name */
+const lookUp = (values, name) => bytesOrNull(Object.hasOwn(values, name) ? values[name] : undefined);
+
+/**
+ * @param {string} name
+ * @param {(Data | number)[]} args
+ * @returns {{ bytes: string, number: number }}
+ */
+function callOnNode(name, args) {
+  const bytes = args.filter((arg) => typeof arg !== "number").map((data) => Buffer.from(data).toString("base64"));
+  const numbers = args.filter((arg) => typeof arg === "number").map(Math.trunc);
+  const result = request("POST", `${invocation.url}/v1/host-calls`, invocation.key, { function: name, bytes, numbers });
+  if (result.warning) console.warn(result.warning);
+  return result;
+}
+
+/** The host functions that `/v1/host-calls` offers, by the type of their result. */
+const RETURN_BYTES = [
+  ...["cache_get", "db_execute_v2", "db_query_batch", "db_query_v2", "db_statements", "db_transaction"],
+  ...["exec_and_publish", "hash_password", "issue_token", "storage_get", "storage_put", "storage_url"],
+];
+const RETURN_NUMBER = [
+  ...["cache_delete", "cache_incr_by", "cache_incr_ttl", "cache_put", "cache_put_if_absent", "check_password"],
+  ...["pubsub_publish", "pubsub_publish_batch", "storage_delete", "storage_size"],
+];
+
+/** @type {Record<string, (...args: never[]) => unknown>} */
+const hostFunctions = {
+  get_env: (name) => lookUp(invocation.vars, name),
+  get_secret: (name) => lookUp(invocation.secrets, name),
+  /** @param {string} names Separated by NUL. Empty for all. */
+  find_env(names) {
+    const found = Object.entries({ secret: invocation.secrets, variable: invocation.vars })
+      .flatMap(([kind, values]) => Object.keys(values).map((name) => values[name] !== undefined && [name, kind]))
+      .filter((entry) => entry !== false)
+      .filter(([name]) => names === "" || names.split("\0").includes(name));
+    return found.length > 0 ? bytesOrNull(JSON.stringify(Object.fromEntries(found))) : null;
+  },
+  get_request_id: () => bytesOrNull(invocation.requestId),
+  get_caller_wallet: () => bytesOrNull(invocation.caller?.subject),
+  get_caller_jwt_subject: () => bytesOrNull(invocation.caller?.subject),
+  get_caller_claim: (name) => lookUp(invocation.caller?.claims ?? {}, name),
+  get_ws_client_id: () => null,
+  log_info: (message) => console.log(message),
+  log_error: (message) => console.error(message),
+};
+for (const name of RETURN_NUMBER) hostFunctions[name] = (...args) => callOnNode(name, args).number;
+for (const name of RETURN_BYTES) {
+  hostFunctions[name] = (...args) => {
+    const { bytes } = callOnNode(name, args);
+    return bytes ? new Uint8Array(Buffer.from(bytes, "base64")) : null;
+  };
+}
+
+/** @type {[RegExp, string][]} The features behind the host functions that need a deployed function. */
+const FEATURES = [
+  [/^function_invoke/, "invoking a function"],
+  [/^durable_request/, "a workflow, a queue or a scheduled invocation"],
+  [/^durable_/, "a Durable Object"],
+  [/^service_/, "a service binding"],
+  [/^object_/, "KV, R2 or a file over 32 MiB"],
+  [/^(ws|websocket|ephemeral)_/, "a WebSocket"],
+  [/^push_/, "a push notification"],
+  [/^assets_/, "the assets binding"],
+];
+
+/**
+ * Adds a function that throws for every other name.
+ * @param {Record<string, unknown>} functions
+ */
+function withClearErrors(functions) {
+  const unavailable = (/** @type {string} */ name) => () => {
+    const feature = FEATURES.find(([pattern]) => pattern.test(name))?.[1] ?? name;
+    throw new Error(
+      `${feature} is not available in unit tests: mock it, or deploy to \`orama dev\` and test over HTTP`,
+    );
+  };
+  return new Proxy(functions, { get: (_, name) => functions[String(name)] ?? unavailable(String(name)) });
+}
+
+export const host = withClearErrors(hostFunctions);
+export const sqlite = withClearErrors({});
+export const system = withClearErrors({
+  encode: (/** @type {string} */ text) => encoder.encode(text),
+  decode: (/** @type {Uint8Array} */ bytes, strictly = false) =>
+    strictly && !isUtf8(bytes) ? undefined : decoder.decode(bytes),
+  toObject: (/** @type {string[]} */ names, /** @type {unknown[]} */ values) =>
+    Object.fromEntries(names.map((name, at) => [name, values[at]])),
+  fill: randomFillSync,
+  now: () => performance.now(),
+  atTopLevel: () => false,
+  context: () => undefined,
+});
