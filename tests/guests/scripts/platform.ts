@@ -116,4 +116,4 @@ export default {
   async message({ topic, data }) {
     await db.exec`INSERT INTO heard VALUES (${topic!}, ${JSON.stringify(data)})`;
   },
-} satisfies Handlers;
+} satisfies Handlers<any, { PLACE: string; KEY: string }>;

@@ -80,6 +80,11 @@ async fn trace_command_finds_a_failed_event_by_log_text() {
     assert_eq!(by_function("order"), (Some(30), Some(0)), "{listed:#}");
     assert_eq!(by_function("mailer"), (Some(30), Some(1)), "{listed:#}");
 
+    // Every member applies the duration filter, together with the others.
+    await_records(&tenants[0], "function=order&slower_than=1us", 30).await;
+    await_records(&tenants[0], "slower_than=1h", 0).await;
+    await_records(&tenants[0], "slower_than=1us&method=DELETE", 0).await;
+
     // A search by status finds the same failure.
     let failed = orama
         .ok(&["logs", "--status", "failed", "--function", "mailer"])

@@ -28,15 +28,23 @@ async fn deploy_of_several_functions_is_atomic() {
     let table = "CREATE TABLE orders(id INTEGER PRIMARY KEY);";
     std::fs::write(shop.join("migrations/001_orders.sql"), table).unwrap();
     let deploy = ["deploy", "shop", "--no-build"];
+    let [mailer_url, orders_url] = ["mailer", "orders"].map(|name| {
+        let url = format!("{}/v1/functions/{name}/invoke", node.url());
+        format!("  URL:     {url} (needs an API key or a token)\n")
+    });
     assert_eq!(
         orama.ok(&deploy).await,
-        "Applied 001_orders.sql\nDeployed mailer version 1\nDeployed orders version 1\n"
+        format!(
+            "Applied 001_orders.sql\nDeployed mailer version 1\n{mailer_url}Deployed orders version 1\n{orders_url}"
+        )
     );
     let rows = ["db", "query", "SELECT count(*) AS n FROM orders"];
     assert_eq!(orama.json(&rows).await["items"], json!([{"n": 0}]));
     assert_eq!(
         orama.ok(&deploy).await,
-        "Unchanged: mailer version 1\nUnchanged: orders version 1\n"
+        format!(
+            "Unchanged: mailer version 1\n{mailer_url}Unchanged: orders version 1\n{orders_url}"
+        )
     );
     std::fs::create_dir(shop.join("orders/migrations")).unwrap();
     let stderr = orama.run(&deploy).await.expect_code(0).stderr;
@@ -51,7 +59,9 @@ async fn deploy_of_several_functions_is_atomic() {
     project(&shop.join("more"), "mailer", "1", "env: {SENDER: b}\n");
     assert_eq!(
         orama.ok(&deploy).await,
-        "Deployed mailer version 2 in place of version 1\nUnchanged: orders version 1\n"
+        format!(
+            "Deployed mailer version 2 in place of version 1\n{mailer_url}Unchanged: orders version 1\n{orders_url}"
+        )
     );
 
     // If one function is invalid, none is deployed.

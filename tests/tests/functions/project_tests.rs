@@ -1,8 +1,9 @@
-//! `go test` and `cargo test` of a new project reach the node that `ORAMA_API_URL` names.
+//! `go test` and `cargo test` of a new project reach the node that `ORAMA_API_URL` names, and Vitest has its own.
 
+use std::fs;
 use std::path::Path;
 
-use orama_tests::{Node, Orama, Subscriber, SubscriberEvent, Tenant, guests};
+use orama_tests::{Node, Orama, Subscriber, SubscriberEvent, Tenant, guests, orama_binary};
 use reqwest::Method;
 use serde_json::json;
 use tokio::process::Command;
@@ -16,6 +17,79 @@ async fn run_tests(command: &mut Command, project: &Path, tenant: &Tenant) -> (b
     let output = command.output().await.unwrap();
     let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     (output.status.success(), printed)
+}
+
+/// Adds a migration, files of `guests/vitest` and the installed Vitest to a project, and returns the command that runs it.
+fn vitest_in(project: &Path, migrations: &str, files: &[(&str, &str)]) -> Command {
+    let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
+    for (from, to) in files {
+        fs::copy(tests.join("guests/vitest").join(from), project.join(to)).unwrap();
+    }
+    fs::create_dir(project.join(migrations)).unwrap();
+    let migration = project.join(migrations).join("001_notes.sql");
+    fs::write(migration, "CREATE TABLE notes(text UNIQUE);").unwrap();
+    let vitest = tests.join("../.build/vitest/node_modules/vitest");
+    let vitest = vitest
+        .canonicalize()
+        .expect("run scripts/install-test-tools.sh");
+    fs::create_dir(project.join("node_modules")).unwrap();
+    std::os::unix::fs::symlink(&vitest, project.join("node_modules/vitest")).unwrap();
+    let mut command = Command::new("node");
+    command
+        .arg(vitest.join("vitest.mjs"))
+        .arg("run")
+        .env("ORAMA_BIN", orama_binary());
+    command
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn vitest_gives_each_file_a_namespace_and_ignores_the_active_environment() {
+    let node = Node::start().await;
+    let production = node.tenant("production").await;
+    let orama = Orama::for_tenant(&production);
+
+    orama
+        .ok(&["function", "init", "new", "--language", "ts"])
+        .await;
+    let project = orama.home().join("new");
+    let files = ["a.test.js", "b.test.js"].map(|copy| ("platform.test.js", copy));
+    let temporary = orama.home().join("tmp");
+    fs::create_dir(&temporary).unwrap();
+    let mut vitest = vitest_in(&project, "migrations", &files);
+    let (passed, output) = run_tests(vitest.env("TMPDIR", &temporary), &project, &production).await;
+    assert!(passed, "{output}");
+    for entry in fs::read_dir(&temporary).unwrap() {
+        let name = entry.unwrap().file_name();
+        assert!(!name.to_string_lossy().starts_with("orama-"), "{name:?}");
+    }
+
+    let worker = orama.home().join("worker");
+    fs::create_dir(&worker).unwrap();
+    let config = json!({
+        "name": "worker",
+        "main": "index.js",
+        "compatibility_date": "2026-01-01",
+        "vars": {"LIMITS": {"notes": 3}},
+        "d1_databases": [{"binding": "NOTES", "database_name": "notes", "migrations_dir": "schema"}],
+        "kv_namespaces": [{"binding": "KV", "id": "kv"}],
+    });
+    fs::write(worker.join("wrangler.json"), config.to_string()).unwrap();
+    fs::write(worker.join("index.js"), "export default { fetch() {} };").unwrap();
+    orama.ok_in(&worker, &["function", "init-tests"]).await;
+    let mut vitest = vitest_in(&worker, "schema", &[("worker.test.js", "worker.test.js")]);
+    vitest
+        .env("ORAMA_TEST_API_URL", production.url())
+        .env("ORAMA_TEST_ADMIN_TOKEN", node.admin_token());
+    let (passed, output) = run_tests(&mut vitest, &worker, &production).await;
+    assert!(passed, "{output}");
+
+    let operator = Orama::for_tenant(&production).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let namespaces = operator.ok(&["namespace", "list"]).await;
+    assert!(!namespaces.contains("vitest-"), "{namespaces}");
+    let tables = orama
+        .ok(&["db", "query", "SELECT name FROM sqlite_schema"])
+        .await;
+    assert!(!tables.contains("notes"), "{tables}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,6 +16,7 @@ mod platform;
 mod projects;
 mod reuse;
 mod sql_session;
+mod timing;
 mod web_apis;
 mod workers;
 

@@ -60,7 +60,8 @@ async fn assets_are_served_and_versioned_with_their_function() {
         write(&dir, file, content);
     }
     let printed = orama.ok_in(&dir, &["function", "deploy"]).await;
-    let url = format!("URL:     {}/v1/invoke/shop/site/\n", node.url());
+    let origin = node.url().replace("127.0.0.1", "ns-shop.example.com");
+    let url = format!("URL:     {origin}/\n");
     assert!(printed.ends_with(&url), "{printed}");
     let get_site = async |path: &str, headers: &str| get(&node, SHOP_HOST, path, headers).await;
     for (path, content, kind) in [

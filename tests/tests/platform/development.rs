@@ -254,6 +254,7 @@ async fn watch_deploys_saved_changes_and_reloads_the_browser() {
 
     let output = dev.until(WATCHING).await;
     assert!(output.contains("Deployed shop version 1"), "{output}");
+    assert!(output.contains("  URL:     http://"), "{output}");
     let first = build().await;
     let html = get("/v1/invoke/default/shop", "text/html").await;
     assert!(
@@ -302,6 +303,75 @@ async fn watch_deploys_saved_changes_and_reloads_the_browser() {
     assert_eq!(failing.send().await.unwrap().status(), 500);
     let output = dev.until("error: ").await;
     assert!(output.contains("shop request="), "{output}");
+
+    // The directory becomes a Vite project that has never been built.
+    std::fs::remove_file(project.join("function.yaml")).unwrap();
+    let package = |script: &str| {
+        let plugin = json!({"@cloudflare/vite-plugin": "1"});
+        let package = json!({"scripts": {"build": script}, "devDependencies": plugin});
+        save("package.json", package.to_string().as_bytes());
+    };
+    package("sh build.sh");
+    save(".npmrc", b"update-notifier=false");
+    save("build.sh", VITE_BUILD.as_bytes());
+    save("index.html", b"<p>built");
+    save("wrangler.toml", b"name = 'shop'");
+    dev.until("Online").await;
+    let mut tab = browser.open(&site).await;
+    tab.until(PARAGRAPH, json!("built")).await;
+
+    save("index.html", b"<p>memroy");
+    dev.until("build failed: `npm run build`").await;
+    tab.until(SHOWS_ERROR, json!(true)).await;
+    assert_eq!(tab.value(PARAGRAPH).await, "built");
+
+    // A save during a build is not lost.
+    save("index.html", b"<p>slow");
+    dev.until("build is waiting").await;
+    save("index.html", b"<p>latest");
+    tab.until(PARAGRAPH, json!("latest")).await;
+
+    package("sh build.sh && orama deploy");
+    save("index.html", b"<p>never built");
+    let output = dev.until("The build output is stale").await;
+    assert!(output.contains("Set `build.command`"), "{output}");
+
+    // The command takes precedence over the script, and runs although the configuration is redirected.
+    save(
+        "wrangler.toml",
+        b"name = 'shop'\nbuild.command = 'sh build.sh'",
+    );
+    tab.until(PARAGRAPH, json!("never built")).await;
+
+    // The build ends with the node.
+    save("index.html", b"<p>slow");
+    dev.until("build is waiting").await;
     dev.stop().await;
+    let stopped = async {
+        while !project.join(".stopped").exists() {
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::time::timeout(PATIENCE, stopped).await.unwrap();
     assert_eq!(other_cluster.take(), []);
 }
+
+/// Writes the files that Cloudflare's Vite plugin writes, and a generated source. It fails if it gets the API key.
+const VITE_BUILD: &str = r#"
+set -e
+# Once the node has stopped, a message of the shell would hit a closed pipe.
+exec 2>/dev/null
+trap 'touch .stopped; exit 1' TERM
+test -z "$ORAMA_TOKEN"
+rm -rf dist
+mkdir -p dist/client dist/shop .wrangler/deploy
+cp index.html dist/client/
+if grep memroy dist/client/index.html; then exit 1; fi
+echo 'export default []' >routes.gen.js
+if grep -q slow dist/client/index.html; then
+    echo 'build is waiting'
+    while grep -q slow index.html; do sleep 0.05 || true; done
+fi
+echo '{"name": "shop", "assets": {"directory": "../client"}}' >dist/shop/wrangler.json
+echo '{"configPath": "../../dist/shop/wrangler.json"}' >.wrangler/deploy/config.json
+"#;

@@ -248,6 +248,7 @@ async fn older_nodes_see_every_record_during_an_upgrade() {
         let [new, old] = [0, 2].map(|at| cluster.node(at).client_for(&shop));
         new.invoke("echo", "2").await.expect(200);
         new.get("/v1/logs?status=5xx").await.expect(503);
+        new.get("/v1/logs?slower_than=1s").await.expect(503);
         new.get("/v1/logs?status=failed,5xx").await.expect(200);
         for via in [new, old] {
             until(async || search(&via, "").await == ["-", "-"]).await;

@@ -49,7 +49,10 @@ export default {
     const rows = await DATA.prepare("SELECT count(*) n FROM orders").first("n");
     return Response.json({ vars, early, rows, text: process.env.PLAN, id: VERSION.id.length });
   },
-  scheduled() {},
+  scheduled({ cron, scheduledTime }) {
+    console.log("tick of", cron, Math.abs(Date.now() - scheduledTime) < 600_000);
+    if (early === "first") throw new Error("the report is empty");
+  },
 };"#;
 
 #[tokio::test(flavor = "multi_thread")]
@@ -96,7 +99,12 @@ async fn a_worker_gets_its_variables_secrets_and_database() {
             &["function", "deploy", "--skip-unsupported"],
         )
         .await;
-    for word in ["public site", "128 MB", "reuse", "own_auth", "own_cors"] {
+    for word in [
+        "a public site",
+        "128 MB of memory",
+        "CPU time",
+        "URL:     http://",
+    ] {
         assert!(output.contains(word), "{word}: {output}");
     }
     assert_eq!(git(&["status", "--porcelain"]), untracked);
@@ -112,8 +120,20 @@ async fn a_worker_gets_its_variables_secrets_and_database() {
         assert_eq!(visit(&node, &tenant, "shop").await.json(), expected);
     };
     expect_key("default").await;
+    let run = ["function", "triggers", "run", "shop", "0 3 * * 1"];
+    let output = orama.ok(&run).await;
+    for word in ["success", "trigger=cron", "tick of 0 3 * * 1 true"] {
+        assert!(output.contains(word), "{word}: {output}");
+    }
+    let unknown = ["function", "triggers", "run", "shop", "@daily"];
+    fails(&orama, dir, &unknown, &["0 3 * * SUN"]).await;
+    let test_url = node.anonymous(Method::GET, "/__scheduled", "").await;
+    assert_eq!(test_url.status, 404);
     orama.ok_in(dir, &["secrets", "import"]).await;
     expect_key("first").await;
+    fails(&orama, dir, &run[..4], &["the run failed"]).await;
+    let dead_letters = tenant.get("/v1/functions/shop/dead-letters").await;
+    assert_eq!(dead_letters.json()["count"], 0);
     write(
         dir,
         &[(".dev.vars", "KEY=second"), ("bad", "NEW=1\nhunter2")],

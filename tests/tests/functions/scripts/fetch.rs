@@ -59,6 +59,7 @@ pub async fn fetch_requests_run_concurrently_and_stream(node: &Node, tenant: &Te
 
     websockets_connect(tenant).await;
     limits_hold(node, tenant, &server).await;
+    super::timing::records_split_the_time_by_kind_of_wait(tenant).await;
 }
 
 async fn a_proxy_streams_tokens(tenant: &Tenant, server: &StreamingServer) {

@@ -22,6 +22,8 @@ async fn files_and_messages_render_only_as_text_or_images() {
     page.resize(390).await;
     page.visit("files").await;
     page.sees("No files yet").await;
+    super::stores::browse(&mut page, &shop).await;
+    page.visit("files").await;
 
     let line = format!("<script>alert(1)</script>{}", "x".repeat(1 << 20));
     for (name, bytes) in [

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use orama_tests::console::{self, Console};
-use orama_tests::{Deploy, Orama, PATIENCE, guests};
+use orama_tests::{Deploy, Orama, PATIENCE, Tenant, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -16,9 +16,12 @@ async fn the_link_of_orama_dev_shows_the_latest_function_live() {
     dev.env("ORAMA_CONSOLE_ADDR", "127.0.0.1:0");
     let mut dev = dev.kill_on_drop(true).spawn().unwrap();
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
+    let mut url = None;
     let link = loop {
         let line = tokio::time::timeout(PATIENCE, lines.next_line()).await;
         let line = line.unwrap().unwrap().expect("a link");
+        let address = line.split(' ').find(|word| word.starts_with("http://127."));
+        url = url.or(address.map(str::to_owned));
         if let Some(link) = line.split(' ').find(|word| word.contains("#code=")) {
             break link.to_owned();
         }
@@ -29,7 +32,16 @@ async fn the_link_of_orama_dev_shows_the_latest_function_live() {
     assert_eq!(page.value("location.hash").await, "");
     let init = ["function", "init", "hello", "--language", "js"];
     orama.ok(&init).await;
-    let source = "export default ({ order }) => (console.log('packing', order), {})";
+    let source = "export default {
+      async fetch(request) {
+        console.log('packing', (await request.json()).order);
+        return Response.json({});
+      },
+      scheduled({ cron, scheduledTime }) {
+        console.log('tick of', cron, 'at', scheduledTime);
+        if (cron === 'bad') throw new Error('no such job');
+      },
+    }";
     std::fs::write(orama.home().join("hello/function.js"), source).unwrap();
     orama.ok(&["function", "deploy", "hello"]).await;
     page.sees("orama function invoke hello").await;
@@ -38,6 +50,32 @@ async fn the_link_of_orama_dev_shows_the_latest_function_live() {
     page.sees("packing 4711").await;
     page.check().await;
 
+    let add = [
+        "function",
+        "triggers",
+        "add",
+        "hello",
+        "--schedule",
+        "@yearly",
+    ];
+    orama.ok(&add).await;
+    check_scheduled_urls(&url.expect("the node's URL")).await;
+    page.sees("tick of 0 3 * * 1 at 1745856238000").await;
+    page.sees("tick of @yearly").await;
+
+    // The CLI and the console show the same URL of a site, with the gateway's port.
+    let settings = "name: hello\npublic: true\nsite: true\n";
+    std::fs::write(orama.home().join("hello/function.yaml"), settings).unwrap();
+    let printed = orama.ok(&["deploy", "hello"]).await;
+    let mut words = printed.split_whitespace();
+    let site = words.find(|word| word.starts_with("http://ns-default.localhost:"));
+    let site = site.expect("the URL of the site");
+    page.until("document.querySelector('.urls a')?.href", json!(site))
+        .await;
+    page.check().await;
+    assert!(orama.ok(&["function", "list"]).await.contains(site));
+    assert!(orama.ok(&["function", "get", "hello"]).await.contains(site));
+
     // The link signs in with both the API key and the admin token, and works only once.
     page.sees("Raft groups").await;
     page.press("Sign out").await;
@@ -45,6 +83,43 @@ async fn the_link_of_orama_dev_shows_the_latest_function_live() {
     page.go(&link).await;
     page.sees("This link was already used").await;
     page.check().await;
+    page.go(site).await;
+    page.sees("{}").await;
+}
+
+/// Requests Wrangler's test URLs on the node's own host and on the site's.
+async fn check_scheduled_urls(url: &str) {
+    let site = ("host", "ns-default.localhost");
+    let typed = ("sec-fetch-site", "none");
+    let handler = "/cdn-cgi/handler/scheduled";
+    let old = "/__scheduled";
+    for (path, query, (name, value), status, body) in [
+        (
+            handler,
+            "cron=0+3+*+*+1&time=1745856238000",
+            site,
+            200,
+            "ok",
+        ),
+        (handler, "format=json", typed, 200, r#"{"outcome":"ok"}"#),
+        (handler, "cron=bad", typed, 500, "exception"),
+        (handler, "time=noon", typed, 400, "time"),
+        (old, "", site, 200, "Ran scheduled event"),
+        (
+            old,
+            "",
+            ("origin", "https://other.example"),
+            403,
+            "websites",
+        ),
+    ] {
+        let url = format!("{}{path}?{query}", url.trim_end_matches('/'));
+        let request = orama_tests::http_client().get(&url).header(name, value);
+        let response = request.send().await.unwrap();
+        assert_eq!(response.status().as_u16(), status, "{url}");
+        let text = response.text().await.unwrap();
+        assert!(text.contains(body), "{url}: {text}");
+    }
 }
 
 const CHECKOUT: &str = "import { invoke, publish } from 'orama';
@@ -58,7 +133,7 @@ export default { message({ data }) {
   console.log('mailing order', data.order);
   if (env('MODE') !== 'works') throw new Error('the mailbox is full');
   console.log('receipt sent');
-} }";
+}, scheduled: ({ cron }) => console.log('tick of', cron) }";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failure_is_traced_rolled_back_and_retried() {
@@ -138,6 +213,12 @@ async fn a_failure_is_traced_rolled_back_and_retried() {
     page.enter("source", "0 3 * * *").await;
     page.press("Add trigger").await;
     page.sees("0 3 * * *").await;
+    page.press("Run now").await;
+    page.press("Run schedule").await;
+    page.sees("The run succeeded").await;
+    page.sees("tick of 0 3 * * *").await;
+    page.check().await;
+    page.press("Close").await;
     page.press("Remove").await;
     page.sees("Remove trigger orders?").await;
     page.press("Remove trigger").await;
@@ -147,8 +228,13 @@ async fn a_failure_is_traced_rolled_back_and_retried() {
     page.sees("works").await;
 }
 
-const NOISY: &str = r#"export default { async fetch(request) {
+const NOISY: &str = r#"import { db } from "orama";
+export default { async fetch(request) {
   const { lines, tag } = await request.json();
+  if (tag === "slow") {
+    for (let n = 0; n < 2; n++) await db.query("SELECT 1");
+    await new Promise((resolve) => setTimeout(resolve, 500));
+  }
   for (let line = 0; line < lines; line++) console.log(tag, "line", line);
   if (lines) return new Response('{"id":9007199254740993}');
   console.log("<img src=x onerror=alert(1)> \u202eשלום");
@@ -241,5 +327,38 @@ async fn odd_text_many_functions_and_many_lines_stay_readable() {
     page.sees("batch 33 line 7").await;
     page.until("document.querySelectorAll('.invocation').length", json!(1))
         .await;
+    page.check().await;
+
+    a_slow_request_is_found_and_explained(&shop, &mut page).await;
+}
+
+async fn a_slow_request_is_found_and_explained(shop: &Tenant, page: &mut Console) {
+    let input = r#"{"lines":1,"tag":"slow"}"#;
+    shop.invoke("noisy", input).await.expect(200);
+    let orama = Orama::for_tenant(shop);
+    for command in ["logs", "trace"] {
+        let args = [command, "--slower-than", "500ms", "--text", "slow line"];
+        let text = orama.ok(&args).await;
+        let line = text.lines().find(|line| line.contains(" time: "));
+        let line = line.unwrap_or_else(|| panic!("no split in {text}"));
+        for part in ["cpu ", " + sql ", " (2 calls) + other "] {
+            assert!(line.contains(part), "{line}");
+        }
+        assert!(!line.contains("fetch"), "{line}");
+    }
+
+    page.visit("logs?function=noisy&slower_than=1h").await;
+    page.sees("No invocations match").await;
+    page.enter("slower_than", "500ms").await;
+    page.sees("slow line 0").await;
+    page.click("a.summary").await;
+    page.sees(", 2 calls").await;
+    page.lacks("Fetch").await;
+    let widest = "[...document.querySelectorAll('.time-bar i')]\
+        .sort((a, b) => b.offsetWidth - a.offsetWidth)[0].title";
+    assert_eq!(page.value(widest).await, "Other waiting");
+    page.check().await;
+    page.press("Switch between light and dark").await;
+    page.resize(1280).await;
     page.check().await;
 }

@@ -1,0 +1,83 @@
+//! A namespace with the longest names: its URLs behind a proxy, and its tables on a laptop's screen.
+
+use std::fs;
+
+use orama_tests::console::{self, Console};
+use orama_tests::{Orama, guests};
+use reqwest::Method;
+use serde_json::json;
+
+/// The labels of the tables that must be scrolled sideways.
+const TOO_WIDE: &str = "[...document.querySelectorAll('.scroll')]\
+    .filter(table => table.scrollWidth > table.clientWidth).map(table => table.ariaLabel)";
+
+#[tokio::test(flavor = "multi_thread")]
+async fn urls_are_shown_and_tables_fit_at_1280_pixels() {
+    let node = console::node().env("ORAMA_PUBLIC_URL", "https://api.example:8443");
+    let node = node.start().await;
+    let namespace = "n".repeat(40);
+    let name = "w".repeat(64);
+    let long = "W".repeat(64);
+    let tenant = node.tenant(&namespace).await;
+    let keys = format!("/v1/admin/namespaces/{namespace}/keys");
+    let key = node.admin(Method::POST, &keys, Some(json!({"label": long})));
+    let key = key.await.expect(201).json();
+    let tenant = tenant.with_credential(key["api_key"].as_str().unwrap());
+    let orama = Orama::for_tenant(&tenant).env("ORAMA_ADMIN_TOKEN", node.admin_token());
+    let settings =
+        format!("name: {name}\npublic: true\nsite: true\ntriggers:\n  - topic: {long}\n");
+    let dir = orama.home().join("site");
+    fs::create_dir(&dir).unwrap();
+    fs::write(dir.join("function.yaml"), settings).unwrap();
+    fs::write(dir.join("function.wasm"), guests::constant("1")).unwrap();
+    let deploy = ["deploy", "site", "--no-build"];
+    let printed = orama.ok(&deploy).await;
+    assert!(printed.contains("no host name yet"), "{printed}");
+
+    let mut page = Console::start(&node).await;
+    page.resize(1280).await;
+    page.sign_in(&tenant.credential).await;
+    page.visit(&format!("function?name={name}")).await;
+    page.sees("no host name yet").await;
+    page.sees(&format!(
+        "https://api.example:8443/v1/invoke/{namespace}/{name}"
+    ))
+    .await;
+    orama
+        .ok(&["domain", "add", "shop.example", "--namespace", &namespace])
+        .await;
+    let site = "https://shop.example:8443/";
+    assert!(orama.ok(&deploy).await.contains(site));
+    page.until("document.querySelector('.urls a')?.href", json!(site))
+        .await;
+
+    let secret = "S".repeat(128);
+    tenant.set_secret(&secret, "x").await;
+    tenant.invoke(&name, "{}").await.expect(200);
+    let table = format!("CREATE TABLE t({long} TEXT DEFAULT '{long}' REFERENCES {long}({long}))");
+    orama.ok(&["db", "exec", &table]).await;
+    page.sign_in(node.admin_token()).await;
+    for path in [
+        "overview",
+        "functions",
+        &format!("function?name={name}&tab=versions"),
+        &format!("function?name={name}&tab=triggers"),
+        "database?tab=schema&table=t",
+        "database?tab=history",
+        "secrets",
+        "access",
+        "namespaces",
+        "audit?tab=own",
+        "audit?tab=all",
+    ] {
+        page.visit(path).await;
+        page.until("!!document.querySelector('tbody tr')", json!(true))
+            .await;
+        assert_eq!(page.value(TOO_WIDE).await, json!([]), "{path}");
+    }
+    page.check().await;
+    // A value that is cut stays reachable.
+    page.visit("audit?action=secret").await;
+    page.press("Show all").await;
+    page.sees(&secret).await;
+}
