@@ -233,7 +233,7 @@ impl InvocationRecord {
         )
     }
 
-    /// The queue time and the duration together. A record without `timing` has only its duration.
+    /// The wait before the start and the duration together. A record without `timing` has only its duration.
     pub fn total_time(&self) -> Duration {
         match &self.timing {
             Some(timing) => Duration::from_micros(timing.total_us()),

@@ -3,13 +3,14 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Where the time of an attempt went, in microseconds. `cpu_us`, `sql_us`, `fetch_us` and `other_us` add up to the
-/// attempt's duration, so calls that run in parallel are not counted twice. `queue_us` comes before the duration.
+/// Where the time of an attempt went, in microseconds. The five times add up to the wait before its start and its
+/// duration, so calls that run in parallel are not counted twice.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Timing {
-    /// Waiting to start on the node that ran it: for a concurrency slot, memory, the module and the CPU.
+    /// Waiting on the node that ran it: for a concurrency slot, memory and the module, and for the CPU, also after
+    /// the start.
     pub queue_us: u64,
-    /// Running the function, or being ready to run while other functions use its thread.
+    /// Running the function.
     pub cpu_us: u64,
     /// Waiting for SQL statements.
     pub sql_us: u64,
@@ -26,7 +27,7 @@ pub struct Timing {
 }
 
 impl Timing {
-    /// The queue time and the duration together.
+    /// The wait before the start and the duration together.
     pub fn total_us(&self) -> u64 {
         let parts = [
             self.queue_us,

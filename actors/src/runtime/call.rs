@@ -134,7 +134,7 @@ pub struct Outcome {
     pub memory_peak: usize,
     /// How long it waited for SQL calls.
     pub sql_wait: Duration,
-    /// The parts of `duration`, without the queue time.
+    /// The parts of `duration`. Its queue time is that in the slow lane.
     pub timing: Timing,
     pub logs: Vec<LogLine>,
     /// Log lines that were dropped because there were too many.

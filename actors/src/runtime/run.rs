@@ -297,6 +297,7 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         }
         None => (output, output_size, None),
     };
+    let queue_time = guest.lane.queue_time(ended);
     Outcome {
         http,
         logged_failure: None,
@@ -306,7 +307,7 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         output_size,
         memory_peak: guest.account.peak,
         sql_wait: guest.sql_wait.stop(),
-        timing: guest.waits.split(ended, duration),
+        timing: guest.waits.split(ended, duration, queue_time),
         logs: std::mem::take(&mut guest.log.lines),
         dropped_log_lines: guest.log.dropped,
     }

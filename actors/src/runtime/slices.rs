@@ -7,7 +7,7 @@
 use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use orama_proto::Namespace;
 use parking_lot::Mutex;
@@ -17,7 +17,7 @@ use wasmtime::{AsContextMut, Caller, StoreContextMut, UpdateDeadline};
 
 use super::call::BoxFuture;
 use super::failure::Stop;
-use super::guest::Guest;
+use super::guest::{Guest, Stopwatch};
 use super::recent_slices::{RecentSlices, SlicesByNamespace};
 use super::waits::WaitKind;
 use crate::keyed_semaphore::KeyedSemaphore;
@@ -79,6 +79,8 @@ pub(crate) struct Lane {
     recent: Option<Arc<RecentSlices>>,
     /// Created when the guest first enters the slow lane. Most never do.
     held_permits: Option<HeldPermits>,
+    /// Its waits for the permits. Created with `held_permits`.
+    queue_time: Option<Arc<Mutex<Stopwatch>>>,
 }
 
 impl Lane {
@@ -89,6 +91,7 @@ impl Lane {
             slices: 0,
             recent: None,
             held_permits: None,
+            queue_time: None,
         }
     }
 
@@ -102,6 +105,15 @@ impl Lane {
         if let Some(held_permits) = &self.held_permits {
             held_permits.lock().take();
         }
+    }
+
+    /// How long a guest that has ended waited in the slow lane. A wait that was cut short counts.
+    pub(super) fn queue_time(&self, ended: Instant) -> Duration {
+        self.queue_time.as_ref().map_or(Duration::ZERO, |time| {
+            let mut time = time.lock();
+            time.stop_at(ended);
+            time.stop()
+        })
     }
 
     /// Returns the future that the guest awaits before its next slice.
@@ -128,6 +140,8 @@ impl Lane {
     /// Waits for the permits of the slow lane.
     fn turn(&mut self, namespace: &Namespace) -> BoxFuture<'static, ()> {
         let held_permits = self.held_permits.get_or_insert_default().clone();
+        let queue_time = self.queue_time.get_or_insert_default().clone();
+        queue_time.lock().start_at(Instant::now());
         let namespace_gate = self
             .namespace_gate
             .get_or_insert_with(|| self.shared.namespaces.for_key(namespace));
@@ -141,6 +155,7 @@ impl Lane {
             // to back. tokio's yield lets the I/O driver run before this task.
             yield_now().await;
             *held_permits.lock() = permits;
+            queue_time.lock().stop();
         })
     }
 }

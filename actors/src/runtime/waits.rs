@@ -1,7 +1,7 @@
 //! Splits the duration of a call by what its guest waited for.
 //!
-//! A guest is in at most one wait, so the parts never overlap. All remaining time counts as CPU time, including the
-//! guest's waits for its next slice. A wait lasts until the thread next polls the guest.
+//! A guest is in at most one wait, so the parts never overlap. Its waits in the slow lane are queue time, and all
+//! remaining time counts as CPU time. A wait lasts until the thread next polls the guest.
 
 use std::time::{Duration, Instant};
 
@@ -59,16 +59,17 @@ impl Waits {
         }
     }
 
-    /// Splits the duration of a call that has ended. A wait that was cut short counts. The queue time is left at 0.
-    pub(super) fn split(&mut self, ended: Instant, duration: Duration) -> Timing {
+    /// Splits the duration of a call that has ended. A wait that was cut short counts.
+    pub(super) fn split(&mut self, ended: Instant, duration: Duration, queued: Duration) -> Timing {
         self.end(ended);
         let sql_us = self.sql.nanos / 1_000;
         let fetch_us = self.fetch.nanos / 1_000;
         let other_us = self.other.nanos / 1_000;
         let duration_us = u64::try_from(duration.as_micros()).unwrap_or(u64::MAX);
+        let queue_us = u64::try_from(queued.as_micros()).unwrap_or(u64::MAX);
         Timing {
-            queue_us: 0,
-            cpu_us: duration_us.saturating_sub(sql_us + fetch_us + other_us),
+            queue_us,
+            cpu_us: duration_us.saturating_sub(queue_us + sql_us + fetch_us + other_us),
             sql_us,
             fetch_us,
             other_us,
@@ -99,7 +100,8 @@ mod tests {
         waits.count_call(WaitKind::Fetch);
         waits.begin(WaitKind::Fetch, || at(60));
         let expected = Timing {
-            cpu_us: 35,
+            queue_us: 5,
+            cpu_us: 30,
             sql_us: 20,
             fetch_us: 40,
             other_us: 5,
@@ -107,6 +109,8 @@ mod tests {
             fetch_calls: 2,
             ..Timing::default()
         };
-        assert_eq!(waits.split(at(100), Duration::from_micros(100)), expected);
+        let duration = Duration::from_micros(100);
+        let queued = Duration::from_micros(5);
+        assert_eq!(waits.split(at(100), duration, queued), expected);
     }
 }

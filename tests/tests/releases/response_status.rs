@@ -246,7 +246,9 @@ async fn older_nodes_see_every_record_during_an_upgrade() {
             continue;
         }
         let [new, old] = [0, 2].map(|at| cluster.node(at).client_for(&shop));
-        new.invoke("echo", "2").await.expect(200);
+        // The older nodes would skip a record with `timing`.
+        let id = new.invoke("echo", "2").await.expect(200).request_id();
+        assert_eq!(await_record(&new, "echo", &id).await.timing, None);
         new.get("/v1/logs?status=5xx").await.expect(503);
         new.get("/v1/logs?slower_than=1s").await.expect(503);
         new.get("/v1/logs?status=failed,5xx").await.expect(200);
@@ -262,7 +264,9 @@ async fn older_nodes_see_every_record_during_an_upgrade() {
     for via in &clients {
         until(async || via.get("/v1/logs?status=5xx").await.status == 200).await;
     }
-    clients[0].invoke("echo", "3").await.expect(200);
+    let reply = clients[0].invoke("echo", "3").await.expect(200);
+    let record = await_record(&clients[2], "echo", &reply.request_id()).await;
+    assert!(record.timing.is_some(), "{record:?}");
     until(async || search(&clients[2], "").await == ["-", "-", "POST / 200"]).await;
 }
 

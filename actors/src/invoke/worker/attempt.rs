@@ -233,8 +233,9 @@ impl<'a, 'b> OpenAttempt<'a, 'b> {
         entry.wasm_logs = outcome.logs;
         entry.dropped_log_lines = outcome.dropped_log_lines;
         entry.memory_used_mb = u32::try_from(outcome.memory_peak.div_ceil(MIB)).unwrap_or(u32::MAX);
+        let before_start = self.queue_us(outcome.started_at);
         entry.timing = Some(Timing {
-            queue_us: self.queue_us(outcome.started_at),
+            queue_us: before_start.saturating_add(outcome.timing.queue_us),
             ..outcome.timing
         });
         self.write(entry, took);

@@ -84,6 +84,12 @@ async fn busy_loops_do_not_starve_short_invocations() {
     };
     let (loops, (done, slowest)) = tokio::join!(loops, echoes);
     loops.iter().for_each(assert_timed_out);
+    // Each loop had a quarter of the thread, and the rest must not look like its own work.
+    for outcome in &loops {
+        let timing = outcome.timing;
+        assert!(timing.queue_us > timing.cpu_us, "{timing:?}");
+        assert_eq!(u128::from(timing.total_us()), outcome.duration.as_micros());
+    }
     // Two echoes are one slice apart, plus any delay on a busy machine.
     assert!(done > 20, "{done} echoes, slowest {slowest:?}");
     assert!(slowest < Duration::from_millis(500), "{slowest:?}");

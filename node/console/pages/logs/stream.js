@@ -27,14 +27,21 @@ const LINES_SHOWN = 5;
 /** Updates pause for this long after the pointer moves over the list, so that a click hits the intended row. */
 const HOLD_MILLIS = 1500;
 
+/** The part of the queue time that the duration does not include. @param {Invocation} record */
+function millisBeforeStart({ timing, duration_ms }) {
+  if (!timing) return 0;
+  const micros = timing.queue_us + timing.cpu_us + timing.sql_us + timing.fetch_us + timing.other_us;
+  return Math.floor(micros / 1000) - duration_ms;
+}
+
 /** @param {Invocation} record @param {string} searchText text that the user searched for */
 function row(record, searchText) {
   const href = link("invocation", { request: record.request_id, id: record.id });
   const isToday = new Date(record.completed_at).toDateString() === new Date().toDateString();
   const attempt = record.attempt > 1 && ` · attempt ${record.attempt}`;
   // Without this, a row that `slower_than` found for its queue time would look fast.
-  const queueMillis = (record.timing?.queue_us ?? 0) / 1000;
-  const queued = queueMillis >= 1 && `${format.duration(queueMillis)} queued + `;
+  const queueMillis = millisBeforeStart(record);
+  const queued = queueMillis > 1 && `${format.duration(queueMillis)} queued + `;
   const summary = h(
     "a.summary",
     { href },

@@ -31,11 +31,10 @@ async fn timing_of(tenant: &Tenant, url: &str, status: InvocationStatus) -> Timi
     let record = await_record(tenant, "timed", &reply.request_id()).await;
     assert_eq!(record.status, status, "{record:?}");
     let timing = record.timing.unwrap();
-    assert_eq!(
-        timing.cpu_us + timing.sql_us + timing.fetch_us + timing.other_us,
-        record.completed_at.0 - record.started_at.0,
-        "{record:?}"
-    );
+    // The duration includes some of the queue time.
+    let range = timing.total_us() - timing.queue_us..=timing.total_us();
+    let duration = record.completed_at.0 - record.started_at.0;
+    assert!(range.contains(&duration), "{record:?}");
     timing
 }
 
@@ -58,7 +57,8 @@ pub async fn records_split_the_time_by_kind_of_wait(tenant: &Tenant) {
             assert_eq!((timing.sql_calls, timing.fetch_calls), (2, 2), "{timing:?}");
             assert!(timing.other_calls >= 1, "{timing:?}");
             // The bounds are low, because a busy machine may delay the beginning of a wait.
-            assert!(timing.cpu_us >= 15_000, "{timing:?}");
+            assert!(timing.cpu_us >= 1_000, "{timing:?}");
+            assert!(timing.cpu_us + timing.queue_us >= 15_000, "{timing:?}");
             assert!(timing.sql_us >= 500, "{timing:?}");
             assert!(timing.fetch_us >= 20_000, "{timing:?}");
             assert!(timing.other_us >= 20_000, "{timing:?}");

@@ -82,7 +82,7 @@ const TEXT: Parameter = query(
 );
 const SLOWER_THAN: Parameter = query(
     "slower_than",
-    "Only invocations whose queue time and duration add up to at least this, such as `500ms` or `2s`.",
+    "Only invocations whose total time, including the queue, is at least this, such as `500ms` or `2s`.",
 );
 pub(super) const LOG_PARAMS: &[Parameter] = &[
     LIMIT,
