@@ -64,9 +64,9 @@ impl Api {
         host_namespace: Option<Namespace>,
         request_id: &RequestId,
     ) -> HttpResult {
-        if !is_from_developer(request, host_namespace.is_some()) {
+        if !is_from_developer(request) {
             return Err(forbidden(
-                "this URL accepts no requests from other websites or for other hosts",
+                "this URL works only on localhost, and not from other websites or machines",
             ));
         }
         let namespace = host_namespace.or_else(|| self.dev_namespace.clone());
@@ -140,14 +140,16 @@ fn sole_function(mut functions: Vec<FunctionName>) -> Result<FunctionName, ApiEr
     }
 }
 
-/// Rejects requests that another website makes through the developer's browser. The check of the host prevents DNS
-/// rebinding, and `Sec-Fetch-Site` reveals images and links, which send no `Origin`.
-fn is_from_developer(request: &HttpRequest, is_site_host: bool) -> bool {
+/// Rejects other machines, and requests that another website makes through the developer's browser. `Sec-Fetch-Site`
+/// reveals images and links, which send no `Origin`. Over HTTP, browsers send it only to local hosts, so even a site's
+/// custom domain is rejected. That also prevents DNS rebinding.
+fn is_from_developer(request: &HttpRequest) -> bool {
     let headers = request.headers();
-    let own_host = host(request);
+    let peer = request.peer_addr();
+    let is_this_machine = peer.is_some_and(|peer| peer.ip().to_canonical().is_loopback());
     let is_origin_allowed = |origin: &HeaderValue| {
         let parts = origin.to_str().ok().and_then(|text| text.split_once("://"));
-        parts.is_some_and(|(_, host)| host == own_host || is_local(host))
+        parts.is_some_and(|(_, host)| is_local(host))
     };
     let is_caller_allowed = match headers.get(ORIGIN) {
         Some(origin) => is_origin_allowed(origin),
@@ -155,7 +157,7 @@ fn is_from_developer(request: &HttpRequest, is_site_host: bool) -> bool {
             .get("sec-fetch-site")
             .is_none_or(|site| site != "cross-site"),
     };
-    (is_site_host || is_local(own_host)) && is_caller_allowed
+    is_this_machine && is_local(host(request)) && is_caller_allowed
 }
 
 /// Whether a host, which may have a port, always means this machine.
@@ -173,17 +175,19 @@ mod tests {
 
     use super::*;
 
-    fn allows(host: &str, header: (&str, &str), is_site_host: bool) -> bool {
-        let request = TestRequest::get().insert_header(("host", host));
-        let request = request.insert_header(header).to_http_request();
-        is_from_developer(&request, is_site_host)
+    const LOOPBACK: &str = "127.0.0.1:1";
+
+    fn allows(peer: &str, host: &str, header: (&str, &str)) -> bool {
+        let request = TestRequest::get().peer_addr(peer.parse().unwrap());
+        let request = request.insert_header(("host", host));
+        is_from_developer(&request.insert_header(header).to_http_request())
     }
 
     #[test]
-    fn only_local_hosts_and_sites_are_served() {
+    fn only_local_hosts_and_clients_are_served() {
         let typed = ("sec-fetch-site", "none");
         for host in ["localhost", "127.0.0.1:6001", "[::1]:6001", "a.localhost:1"] {
-            assert!(allows(host, typed, false), "{host}");
+            assert!(allows(LOOPBACK, host, typed), "{host}");
         }
         for host in [
             "",
@@ -191,9 +195,10 @@ mod tests {
             "localhost.example",
             "notlocalhost",
         ] {
-            assert!(!allows(host, typed, false), "{host}");
+            assert!(!allows(LOOPBACK, host, typed), "{host}");
         }
-        assert!(allows("shop.test", ("origin", "http://shop.test"), true));
+        assert!(allows("[::ffff:127.0.0.1]:1", "localhost", typed));
+        assert!(!allows("192.0.2.1:1", "localhost", typed));
     }
 
     #[test]
@@ -205,7 +210,8 @@ mod tests {
             (("sec-fetch-site", "same-origin"), true),
             (("sec-fetch-site", "cross-site"), false),
         ] {
-            assert_eq!(allows("localhost", header, false), is_allowed, "{header:?}");
+            let result = allows(LOOPBACK, "localhost", header);
+            assert_eq!(result, is_allowed, "{header:?}");
         }
     }
 }
