@@ -73,6 +73,8 @@ declare module "orama" {
     waitUntil(promise: Promise<unknown>): void;
     /** Does nothing. It exists for compatibility with Cloudflare Workers. */
     passThroughOnException(): void;
+    /** The `props` of the service binding that made the call, or else an empty object. */
+    readonly props: any;
   }
 
   export interface ScheduledController {
@@ -610,8 +612,8 @@ declare module "orama" {
 declare module "orama/test" {
   /** The `env` argument of a handler. */
   export const env: import("orama").Env;
-  /** Creates the `context` argument of a handler. */
-  export function context(): import("orama").Context;
+  /** Creates the `context` argument of a handler. It takes the type that the handler expects, such as Wrangler's. */
+  export function context<Expected = unknown>(): import("orama").Context & Expected;
   /** Waits for the promises of `waitUntil`, and throws if one is rejected. It also runs after each test. */
   export function settled(): Promise<void>;
   /** Overrides variables of the project. */

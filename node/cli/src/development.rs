@@ -14,7 +14,9 @@ use super::environments::{Environments, LOCAL, base_url, normalized_url};
 use super::error::Result;
 use super::files::Home;
 pub use super::function::wrangler::is_project as is_wrangler_project;
-pub use super::function::wrangler::source_build::{WatchedPaths, stale_output, watched_paths};
+pub use super::function::wrangler::source_build::{
+    WatchedPaths, is_test_file, stale_output, watched_paths,
+};
 use super::output::Output;
 use super::target::{Token, Variables};
 use super::{App, dispatch};

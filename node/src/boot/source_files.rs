@@ -47,6 +47,7 @@ impl SourceFiles {
                     || watched.skipped.contains(&path)
                     || SKIPPED_DIRS.contains(&&*name)
                     || SKIPPED_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
+                    || orama_cli::development::is_test_file(&path)
                 {
                     continue;
                 }
@@ -133,6 +134,9 @@ mod tests {
             ".git/HEAD",
             "target/a",
             "dev.log",
+            "src/a.test.ts",
+            "a.spec.js",
+            "a_test.go",
             "data/FORMAT",
         ] {
             write(name, "1");

@@ -8,7 +8,7 @@ export { importedEnvironment as env } from "../runtime/environment.js";
 export { settled } from "./background.js";
 
 /** @type {typeof import("orama/test").context} */
-export const context = () => ({ ...runtimeContext(), waitUntil });
+export const context = () => /** @type {any} */ ({ ...runtimeContext(), waitUntil });
 /** @type {typeof import("orama/test").setVars} */
 export const setVars = (vars) => void Object.assign(invocation.vars, vars);
 /** @type {typeof import("orama/test").setSecrets} */

@@ -75,7 +75,9 @@ async fn vitest_gives_each_file_a_namespace_and_ignores_the_active_environment()
     });
     fs::write(worker.join("wrangler.json"), config.to_string()).unwrap();
     fs::write(worker.join("index.js"), "export default { fetch() {} };").unwrap();
-    orama.ok_in(&worker, &["function", "init-tests"]).await;
+    fs::write(worker.join("tsconfig.json"), "{}").unwrap();
+    let printed = orama.ok_in(&worker, &["function", "init-tests"]).await;
+    assert!(printed.contains("`include` in tsconfig.json"), "{printed}");
     let mut vitest = vitest_in(&worker, "schema", &[("worker.test.js", "worker.test.js")]);
     vitest
         .env("ORAMA_TEST_API_URL", production.url())

@@ -73,6 +73,9 @@ async fn the_cli_and_a_worker_share_their_stores() {
         assert!(orama.ok(&[kind, "list", store, "a/"]).await.contains(key));
         orama.ok(&[kind, "delete", store, key]).await;
         assert_fails(&orama, &[kind, "get", store, key], "404").await;
+        let log = tenant.get("/v1/audit?action=object.delete").await.json();
+        assert_eq!(log["events"][0]["resource"], format!("{kind}:{store}"));
+        assert!(!log.to_string().contains("b c+"), "{log}");
     }
 
     let names = Vec::from_iter((0..1001).map(|at| format!("{at:04}")));

@@ -125,6 +125,10 @@ async fn a_worker_gets_its_variables_secrets_and_database() {
     for word in ["success", "trigger=cron", "tick of 0 3 * * 1 true"] {
         assert!(output.contains(word), "{word}: {output}");
     }
+    let log = tenant
+        .get("/v1/audit?action=trigger.run&resource=shop")
+        .await;
+    assert!(log.text().contains("0 3 * * "), "{}", log.text());
     let unknown = ["function", "triggers", "run", "shop", "@daily"];
     fails(&orama, dir, &unknown, &["0 3 * * SUN"]).await;
     let test_url = node.anonymous(Method::GET, "/__scheduled", "").await;

@@ -59,6 +59,10 @@ pub fn init(app: &mut App, dir: &Path) -> Result<()> {
     app.out.line(format!("Wrote {}", names.join(", ")))?;
     app.out.line("")?;
     app.out.line("Next steps:")?;
+    if dir.join("tsconfig.json").exists() {
+        app.out
+            .line("  Make sure that `include` in tsconfig.json covers orama.d.ts")?;
+    }
     app.out.line("  npm install --save-dev vitest@4")?;
     app.out.line(format!("  npx vitest run --config {config}"))
 }

@@ -127,6 +127,8 @@ impl Api {
         let storage = self.platform.storage();
         let namespace = call.namespace()?;
         let store = store_parameter(call)?;
+        // The key is left out, because it may be tenant data.
+        super::audited::name_resource(&store.to_string());
         let keys = [required(call, "key")?];
         let deleted = storage.delete_objects(caller(call, &namespace), &store, &keys);
         deleted.await.map_err(api_error)?;

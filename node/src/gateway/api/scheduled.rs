@@ -4,6 +4,7 @@ use actix_web::HttpRequest;
 use actix_web::http::header::{CACHE_CONTROL, HeaderValue, ORIGIN};
 use actix_web::http::{Method, StatusCode};
 use orama_actors::events::Tick;
+use orama_actors::reports::audit::AuditScope;
 use orama_proto::invocation::InvocationStatus;
 use orama_proto::journal::JournalQuery;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Scope, Timestamp};
@@ -33,6 +34,11 @@ impl Api {
             function: function.clone(),
             at: Timestamp::now(),
         };
+        AuditScope::describe(|record| {
+            record.resource = function.to_string();
+            record.detail("trigger", call.capture(1));
+            record.detail("source", &tick.cron);
+        });
         let mut run = triggers.run(&call.request_id, &namespace, tick).await?;
         if call.principal.has_scope(Scope::Read) {
             let query = JournalQuery {

@@ -7,11 +7,11 @@ use orama_tests::console::{self, Console};
 use serde_json::json;
 
 const ROWS: &str = "document.querySelectorAll('tbody tr').length";
-const CONFIG: &str = "name = 'chat'
+pub const CONFIG: &str = "name = 'chat'
 main = 'a.js'
 durable_objects.bindings = [{ name = 'ROOM', class_name = 'Room' }]
 migrations = [{ tag = 'v1', new_sqlite_classes = ['Room'] }]";
-const WORKER: &str = r#"import { DurableObject } from "cloudflare:workers";
+pub const WORKER: &str = r#"import { DurableObject } from "cloudflare:workers";
 export class Room extends DurableObject {
   async open() {
     await this.ctx.storage.put("open", true);

@@ -3,13 +3,47 @@
 use std::fs;
 
 use orama_tests::console::{self, Console};
-use orama_tests::{Orama, guests};
+use orama_tests::{Deploy, Orama, Subscriber, Tenant, guests};
 use reqwest::Method;
 use serde_json::json;
+
+use super::durable_objects::{CONFIG, WORKER};
 
 /// The labels of the tables that must be scrolled sideways.
 const TOO_WIDE: &str = "[...document.querySelectorAll('.scroll')]\
     .filter(table => table.scrollWidth > table.clientWidth).map(table => table.ariaLabel)";
+
+/// Gives the tables of queues, workflows, Durable Objects, files and KV a row each.
+async fn add_long_rows(tenant: &Tenant, orama: &Orama, long: &str) {
+    let name = "q".repeat(64);
+    let script = "export default { fetch() { throw new Error('no'); }, workflow() {} };";
+    tenant
+        .deploy(Deploy::new(&name, &guests::script(script)))
+        .await;
+    for action in ["invoke?async=1", &format!("runs?id={long}{long}")] {
+        let path = format!("/v1/functions/{name}/{action}");
+        tenant
+            .json(Method::POST, &path, &json!({}))
+            .await
+            .expect(202);
+    }
+
+    let name = "d".repeat(63);
+    let dir = orama.home().join("chat");
+    fs::create_dir(&dir).unwrap();
+    let config = CONFIG.replace("chat", &name).replace("Room", long);
+    fs::write(dir.join("wrangler.toml"), config).unwrap();
+    fs::write(dir.join("a.js"), WORKER.replace("Room", long)).unwrap();
+    orama.ok_in(&dir, &["function", "deploy"]).await;
+    tenant.invoke(&name, "").await.expect(200);
+
+    let file = json!({"name": long.repeat(3), "data": "eA=="});
+    tenant
+        .json(Method::POST, "/v1/storage/upload", &file)
+        .await
+        .expect(200);
+    orama.ok(&["kv", "put", long, &long.repeat(8), "x"]).await;
+}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn urls_are_shown_and_tables_fit_at_1280_pixels() {
@@ -56,8 +90,17 @@ async fn urls_are_shown_and_tables_fit_at_1280_pixels() {
     tenant.invoke(&name, "{}").await.expect(200);
     let table = format!("CREATE TABLE t({long} TEXT DEFAULT '{long}' REFERENCES {long}({long}))");
     orama.ok(&["db", "exec", &table]).await;
+    add_long_rows(&tenant, &orama, &long).await;
+    let _subscriber = Subscriber::open(&tenant, &long).await;
     page.sign_in(node.admin_token()).await;
     for path in [
+        "topics",
+        "queues",
+        "workflows",
+        "durable-objects",
+        "files",
+        "stores",
+        &format!("stores?store=kv:{long}"),
         "overview",
         "functions",
         &format!("function?name={name}&tab=versions"),

@@ -51,7 +51,11 @@ pub async fn run(build: &SourceBuild, out: &mut Output) -> Result<()> {
         Builder::DeployingScript | Builder::Unknown => return Ok(()),
     };
     let shown = printable(&line);
-    out.progress(format_args!("Running `{shown}` in {}...", dir.display()));
+    if dir == Path::new(".") {
+        out.progress(format_args!("Running `{shown}`..."));
+    } else {
+        out.progress(format_args!("Running `{shown}` in {}...", dir.display()));
+    }
     for name in CREDENTIALS {
         command.env_remove(name).env_remove(format!("{name}_FILE"));
     }

@@ -141,7 +141,7 @@ impl SourceBuild {
             });
         let is_source = |path: &Path| {
             let extension = path.extension().unwrap_or_default();
-            SOURCE_EXTENSIONS.iter().any(|it| extension == *it)
+            SOURCE_EXTENSIONS.iter().any(|it| extension == *it) && !is_test_file(path)
         };
         let (saved_at, source) = newest(&sources, is_source)?;
         (saved_at.duration_since(built_at).ok()? > margin).then_some(source)
@@ -197,6 +197,18 @@ impl SourceBuild {
         };
         let names = sources.into_iter().chain(FILES).chain([FILE_NAME]);
         names.map(|name| self.dir.join(name)).collect()
+    }
+}
+
+/// Whether this is a unit test, such as `a.test.ts`, `a.spec.js` or `a_test.go`. No deploy includes one.
+pub fn is_test_file(path: &Path) -> bool {
+    let stem = path.file_stem().unwrap_or_default().to_string_lossy();
+    match path.extension().and_then(|extension| extension.to_str()) {
+        Some("go") => stem.ends_with("_test"),
+        Some("js" | "mjs" | "jsx" | "ts" | "mts" | "tsx") => {
+            matches!(stem.rsplit_once('.'), Some((_, "test" | "spec")))
+        }
+        _ => false,
     }
 }
 
