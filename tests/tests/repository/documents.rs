@@ -19,6 +19,7 @@ const FOREIGN_FLAGS: &[(&str, &str)] = &[
 
 /// Documented variables that only the tests read.
 const TEST_SETTINGS: &[&str] = &[
+    "ORAMA_BIN",
     "ORAMA_GOLDEN",
     "ORAMA_OLDER",
     "ORAMA_TEST_FULL",

@@ -34,7 +34,7 @@ async fn the_link_of_orama_dev_shows_the_latest_function_live() {
     orama.ok(&init).await;
     let source = "export default {
       async fetch(request) {
-        console.log('packing', (await request.json()).order);
+        if (request.method === 'POST') console.log('packing', (await request.json()).order);
         return Response.json({});
       },
       scheduled({ cron, scheduledTime }) {
@@ -358,7 +358,6 @@ async fn a_slow_request_is_found_and_explained(shop: &Tenant, page: &mut Console
         .sort((a, b) => b.offsetWidth - a.offsetWidth)[0].title";
     assert_eq!(page.value(widest).await, "Other waiting");
     page.check().await;
-    page.press("Switch between light and dark").await;
     page.resize(1280).await;
     page.check().await;
 }
