@@ -22,6 +22,8 @@ const TEST_SETTINGS: &[&str] = &[
     "ORAMA_BIN",
     "ORAMA_GOLDEN",
     "ORAMA_OLDER",
+    "ORAMA_TEST_ADMIN_TOKEN",
+    "ORAMA_TEST_API_URL",
     "ORAMA_TEST_FULL",
     "ORAMA_TEST_SEED",
 ];

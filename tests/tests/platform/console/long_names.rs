@@ -34,6 +34,7 @@ async fn add_long_rows(tenant: &Tenant, orama: &Orama, long: &str) {
     let config = CONFIG.replace("chat", &name).replace("Room", long);
     fs::write(dir.join("wrangler.toml"), config).unwrap();
     fs::write(dir.join("a.js"), WORKER.replace("Room", long)).unwrap();
+    fs::write(dir.join("function.yaml"), "wrangler: true\nsite: false\n").unwrap();
     orama.ok_in(&dir, &["function", "deploy"]).await;
     tenant.invoke(&name, "").await.expect(200);
 
