@@ -9,8 +9,9 @@ use anyhow::ensure;
 use crate::facts;
 
 const INTRODUCTION: &str = "# Benchmark results\n\n\
-         Each ratio is Orama's figure divided by the baseline's. Higher is better, unless the row says otherwise.\n\n\
-         | Work | Measure | Baseline | Ratio | Method |\n|---|---|---|---|---|\n";
+         Each ratio is Orama's figure divided by the baseline's. Higher is better, unless the row says otherwise. \
+         The benchmarks ran twice, so the two ratios show the spread. The sections below are from the first run.\n\n\
+         | Work | Measure | Baseline | Ratio | Second run | Method |\n|---|---|---|---|---|---|\n";
 const METHOD: &str = "## Method\n\n\
          `benches/run` writes this page from one release build of one commit. `benches/run NAME` prints one \
          benchmark, and [main.rs](src/bin/orama-benches/main.rs) lists many that are not on this page.\n\n\
@@ -42,6 +43,15 @@ impl Comparison {
     }
 }
 
+/// The page measures everything twice.
+#[derive(Debug, Clone, Copy)]
+pub enum Run {
+    /// Gives the sections and the ratios.
+    First,
+    /// Gives only the ratios, to show their spread.
+    Second,
+}
+
 /// The page of one commit.
 #[derive(Debug)]
 pub struct Page {
@@ -64,23 +74,30 @@ impl Page {
             dir,
             facts: String::new(),
         };
-        page.facts = page.section("machine", || {
+        page.facts = page.section("machine", Run::First, || {
             Ok(format!("- Commit: {commit}\n{}", facts::machine()))
         })?;
         Ok(page)
     }
 
-    fn file(&self, name: &str) -> PathBuf {
-        self.dir.join(name.replace('/', "-")).with_extension("md")
+    fn file(&self, name: &str, run: Run) -> PathBuf {
+        let name = name.replace('/', "-");
+        self.dir.join(format!("{name}-{run:?}.md"))
+    }
+
+    /// Whether the first run of a benchmark has added rows to the table at the top.
+    pub fn has_headlines(&self, name: &str) -> bool {
+        fs::read_to_string(self.file(name, Run::First)).is_ok_and(|text| text.contains(HEADLINE))
     }
 
     /// Returns the stored section, or measures and stores it.
     pub fn section(
         &self,
         name: &str,
+        run: Run,
         measure: impl FnOnce() -> anyhow::Result<String>,
     ) -> anyhow::Result<String> {
-        let file = self.file(name);
+        let file = self.file(name, run);
         if let Ok(text) = fs::read_to_string(&file) {
             eprintln!("{name}: reusing {}", file.display());
             return Ok(text);
@@ -97,13 +114,14 @@ impl Page {
         let mut headlines = String::new();
         let mut sections = String::new();
         for name in names {
-            let section = fs::read_to_string(self.file(name));
+            let section = fs::read_to_string(self.file(name, Run::First));
             let section =
                 section.unwrap_or_else(|_| format!("## {name}\n\nThis benchmark failed."));
+            let second = fs::read_to_string(self.file(name, Run::Second)).unwrap_or_default();
             let mut body = Vec::new();
             for line in section.lines() {
                 match line.strip_prefix(HEADLINE) {
-                    Some(row) => headlines += &format!("{row}\n"),
+                    Some(row) => headlines += &with_second_ratio(row, &second),
                     None => body.push(line),
                 }
             }
@@ -125,6 +143,18 @@ impl Page {
         eprintln!("wrote {}", path.display());
         Ok(())
     }
+}
+
+/// Adds the ratio for the same work in the section `second` to a row of the table at the top.
+fn with_second_ratio(row: &str, second: &str) -> String {
+    const RATIO: usize = 3;
+    let mut cells: Vec<&str> = row.split(" | ").collect();
+    let same_work = format!("{} | ", cells[0]);
+    let mut rows = second.lines().filter_map(|it| it.strip_prefix(HEADLINE));
+    let repeated = rows.find(|row| row.starts_with(&same_work));
+    let ratio = repeated.and_then(|row| row.split(" | ").nth(RATIO));
+    cells.insert(RATIO + 1, ratio.unwrap_or("failed"));
+    cells.join(" | ") + "\n"
 }
 
 fn git(args: &[&str]) -> anyhow::Result<String> {
@@ -180,15 +210,16 @@ mod tests {
         };
         for (name, ratio) in [("a", 2.0), ("b", 0.426)] {
             let row = comparison.headline(name, ratio);
-            page.section(name, || Ok(format!("## {name}\n\n{row}")))?;
+            page.section(name, Run::First, || Ok(format!("## {name}\n\n{row}")))?;
         }
+        let repeated = comparison.headline("ab", 9.0) + &comparison.headline("a", 1.9);
+        page.section("a", Run::Second, || Ok(repeated))?;
+        assert!(page.has_headlines("a") && !page.has_headlines("c"));
         let draft = fs::read_to_string(page.assemble(&["a", "b"])?)?;
-        let rows = "| a | writes/s | etcd | 2.00 | Three nodes |\n\
-                    | b | writes/s | etcd | 0.43 | Three nodes |\n";
-        assert!(
-            draft.starts_with(&format!("{INTRODUCTION}{rows}\n## Method")),
-            "{draft}"
-        );
+        let rows = "| a | writes/s | etcd | 2.00 | 1.90 | Three nodes |\n\
+                    | b | writes/s | etcd | 0.43 | failed | Three nodes |\n";
+        let opening = wrap(&format!("{INTRODUCTION}{rows}\n## Method"));
+        assert!(draft.starts_with(&opening), "{draft}");
         assert!(draft.ends_with("\n## a\n\n## b\n"), "{draft}");
         Ok(())
     }
@@ -200,13 +231,15 @@ mod tests {
             dir: dir.path().to_owned(),
             facts: String::new(),
         };
-        page.section("a/b", || Ok("first".into()))?;
-        assert!(page.section("c", || anyhow::bail!("broken")).is_err());
+        let measure = |name, text: &str| page.section(name, Run::First, || Ok(text.into()));
+        measure("a/b", "first")?;
+        let broken = page.section("c", Run::First, || anyhow::bail!("broken"));
+        assert!(broken.is_err());
         let draft = fs::read_to_string(page.assemble(&["a/b", "c"])?)?;
-        assert!(draft.contains("first") && draft.contains("This benchmark failed."));
+        assert!(draft.contains("\nfirst\n") && draft.contains("This benchmark failed."));
         assert!(draft.lines().all(|line| line.len() <= WIDTH));
-        assert_eq!(page.section("a/b", || Ok("second".into()))?, "first");
-        assert_eq!(page.section("c", || Ok("second".into()))?, "second");
+        assert_eq!(measure("a/b", "second")?, "first");
+        assert_eq!(measure("c", "second")?, "second");
         Ok(())
     }
 }

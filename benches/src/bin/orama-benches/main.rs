@@ -38,7 +38,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, ensure};
 use futures::future::LocalBoxFuture;
-use orama_benches::report::Page;
+use orama_benches::report::{Page, Run};
 use orama_tests::{raise_open_files, setting};
 
 /// A name, and the function that measures and returns Markdown.
@@ -47,7 +47,7 @@ type Benchmark = (
     fn() -> LocalBoxFuture<'static, anyhow::Result<String>>,
 );
 
-/// The benchmarks in `benches/RESULTS.md`, in order. Keep them under fifteen minutes in all.
+/// The benchmarks in `benches/RESULTS.md`, in order. Keep one run of all under fifteen minutes.
 const PAGE: &[Benchmark] = &[
     ("shop", || Box::pin(shop::section())),
     ("pages", || Box::pin(pages::section())),
@@ -235,7 +235,11 @@ fn run_all(names: &[&str], section: impl Fn(&str) -> anyhow::Result<String>) -> 
 fn write_page() -> anyhow::Result<()> {
     let page = Page::open()?;
     let names = names(PAGE);
-    let outcome = run_all(&names, |name| page.section(name, || run_isolated(name)));
+    let run = |run, names| run_all(names, |name| page.section(name, run, || run_isolated(name)));
+    let first = run(Run::First, &names);
+    let mut repeated = names.clone();
+    repeated.retain(|name| page.has_headlines(name));
+    let outcome = first.and(run(Run::Second, &repeated));
     let draft = page.assemble(&names)?;
     outcome.with_context(|| format!("the incomplete page is {}", draft.display()))?;
     Page::publish(&draft)
