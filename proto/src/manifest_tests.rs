@@ -223,6 +223,13 @@ fn read_consistency_is_validated_and_needs_upgraded_members() {
 }
 
 #[test]
+fn kv_local_reads_need_upgraded_members() {
+    let manifest = Manifest::parse("name: f\nkv_local_reads: true").unwrap();
+    let since = manifest.spec.options.since();
+    assert_eq!(since, crate::topology::Release::DURABLE_OBJECTS);
+}
+
+#[test]
 fn private_versions_need_upgraded_members_and_workers() {
     let manifest = Manifest::parse("name: f\nprivate_versions: true").unwrap();
     let command = crate::command::MetaCommand::DeployFunctionWith {
@@ -254,7 +261,7 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""asset_routing":{"html_handling":"none","not_found_handling":"404-page","run_worker_first":["/a/*"],"#,
         r#""navigation_prefers_assets":true,"pages_project":false},"client_ip_header":true,"own_paths":true,"#,
         r#""log_paths":false,"keep_hashed_assets_sec":0,"read_consistency":"session","private_versions":true,"#,
-        r#""stream_request":true,"long_requests":true,"durable_objects":["Counter"]}"#
+        r#""stream_request":true,"long_requests":true,"durable_objects":["Counter"],"kv_local_reads":true}"#
     );
     let yaml = stored.replacen('{', r#"{"name":"f","public":true,"#, 1);
     let manifest = Manifest::parse(&yaml).unwrap();

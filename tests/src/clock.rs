@@ -32,10 +32,17 @@ impl Default for Clock {
 impl Clock {
     /// Makes a node read this clock.
     pub fn install(&self, builder: NodeBuilder) -> NodeBuilder {
+        let variables = self.env().into_iter();
+        variables.fold(builder, |builder, (name, value)| builder.env(&name, value))
+    }
+
+    /// The environment of a node that reads this clock.
+    pub fn env(&self) -> Vec<(String, String)> {
         let path = |name: &str| self.dir.path().join(name).display().to_string();
-        builder
-            .env("LD_PRELOAD", path("clock.so"))
-            .env("CLOCK_OFFSET_FILE", path("offset"))
+        vec![
+            ("LD_PRELOAD".into(), path("clock.so")),
+            ("CLOCK_OFFSET_FILE".into(), path("offset")),
+        ]
     }
 
     pub fn set_ahead(&self, seconds: i64) {

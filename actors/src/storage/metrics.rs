@@ -24,5 +24,7 @@ orama_proto::metrics! {
         pub(super) objects_expired: IntCounter("orama_objects_expired_total"),
         /// Writes to KV and R2 rejected because too much replaced content was waiting to be deleted.
         pub(super) objects_throttled: IntCounter("orama_objects_throttled_total"),
+        /// Namespaces for which this node keeps a read session, for KV reads with `cacheTtl`.
+        pub(super) kv_read_sessions: IntGauge("orama_objects_read_sessions"),
     }
 }

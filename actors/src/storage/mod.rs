@@ -47,6 +47,7 @@ use crate::last_uses::LastUses;
 use crate::metadata::NamespaceFlag;
 use handover::FileHandover;
 use metrics::Metrics;
+use objects::ReadSessions;
 use public::UrlKeys;
 use unfinished::{Room, Unfinished};
 
@@ -135,6 +136,7 @@ struct Inner {
     uploads: Arc<Semaphore>,
     upload_shares: KeyedSemaphore<Namespace>,
     unfinished: Unfinished,
+    read_sessions: ReadSessions,
     uses: Arc<LastUses>,
     url_keys: UrlKeys,
 }
@@ -156,6 +158,7 @@ impl Storage {
             sql,
             max_bytes,
             unfinished: Unfinished::new(metrics.unfinished.clone()),
+            read_sessions: ReadSessions::new(metrics.kv_read_sessions.clone()),
             metrics,
             uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
             upload_shares: KeyedSemaphore::new(UPLOADS_PER_NAMESPACE),

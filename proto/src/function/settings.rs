@@ -260,6 +260,8 @@ settings! {
     /// The Durable Object classes that the version serves. For a Wrangler project, the CLI takes them from its
     /// configuration.
     durable_objects: Vec<String>, since DURABLE_OBJECTS;
+    /// Whether a KV read with `cacheTtl` skips the quorum, and may miss the writes of that many seconds.
+    kv_local_reads: bool, since DURABLE_OBJECTS;
 }
 
 /// The default consistency of a function's SQL reads.

@@ -1,9 +1,12 @@
 //! `read_consistency: session` saves round trips, restarts after other I/O, and never goes back.
 
+mod kv;
+
 use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use orama_tests::clock::Clock;
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
 use orama_tests::{Deploy, PATIENCE, Rng, Socket, Tenant, Upstream, guests, seed, size};
@@ -22,7 +25,9 @@ const MODES: [&str; 2] = ["orama", "workers"];
 #[tokio::test(flavor = "multi_thread")]
 async fn sessions_save_round_trips_and_never_go_back() {
     let upstream = Upstream::start(|_| (200, String::new())).await;
+    let clock = Clock::default();
     let options = Options {
+        env: clock.env(),
         args: vec!["--egress-allow".into(), "127.0.0.1".into()],
         ..Options::default()
     };
@@ -61,6 +66,7 @@ async fn sessions_save_round_trips_and_never_go_back() {
     count_round_trips(&cluster, &tenant, group).await;
     other_io_restarts_the_session(&cluster, &tenant).await;
     generated_programs_under_failover(&mut cluster, &tenant, group).await;
+    kv::local_reads(&mut cluster, &tenant, &clock).await;
 }
 
 /// Sums the samples of a metric that have this label.

@@ -313,6 +313,9 @@ async fn a_deploy_to_an_older_cluster_names_the_keys_to_turn_off() {
                 text.contains(advice).then_some(()).ok_or(text)
             })
             .await;
+            let reader = Deploy::new("reader", &guests::echo());
+            let reader = reader.metadata("kv_local_reads", json!(true));
+            shop.try_deploy(reader).await.expect(503);
         }
     }
     let shop = cluster.node(0).client_for(&shop);

@@ -190,6 +190,18 @@ impl Sql {
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<Vec<Rows>, SqlError> {
+        let response = self.query_with_bookmark(database, queries, read, deadline);
+        Ok(response.await?.0)
+    }
+
+    /// Like [`Self::query_in`], and also returns the bookmark of a session's read.
+    pub(crate) async fn query_with_bookmark(
+        &self,
+        database: &DatabaseId,
+        queries: Vec<SqlQuery>,
+        read: ReadOptions,
+        deadline: Instant,
+    ) -> Result<(Vec<Rows>, Option<u64>), SqlError> {
         let databases = &self.0.databases;
         let read = databases.query_own(database, queries, read, deadline);
         let response = until_deadline(deadline + DEADLINE_GRACE, read).await;
@@ -201,7 +213,8 @@ impl Sql {
             }),
             other => other,
         };
-        response.results.into_iter().map(rows).collect()
+        let results = response.results.into_iter().map(rows);
+        Ok((results.collect::<Result<_, _>>()?, response.bookmark))
     }
 
     /// Runs one query on the platform's tables and deserializes its rows.

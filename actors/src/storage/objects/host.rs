@@ -3,10 +3,11 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use orama_proto::api::objects::{ObjectInfo, Store};
+use orama_proto::api::objects::{ObjectInfo, Store, StoreKind};
 use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB};
 use serde::Deserialize;
 use serde_json::json;
@@ -37,8 +38,8 @@ const DATA_OVERHEAD: usize = 256;
 #[rustfmt::skip]
 enum Request {
     Head { store: Store, key: String },
-    /// Like `Head`, followed by the value if it is stored inline.
-    Get { store: Store, key: String },
+    /// Like `Head`, followed by the value if it is stored inline. `cache_ttl` is KV's `cacheTtl`, in seconds.
+    Get { store: Store, key: String, cache_ttl: Option<u64> },
     Read { version: String, offset: u64, length: u64 },
     /// With `stream`, the content continues in the operation's input.
     Put { #[serde(flatten)] put: PutObject, #[serde(default)] stream: bool },
@@ -50,6 +51,18 @@ enum Request {
     List(ListObjects),
     Complete(Complete),
     Abort { store: Store, upload: String },
+}
+
+impl Request {
+    /// How old the result may be, if the function has `kv_local_reads`.
+    fn max_age(&self) -> Option<Duration> {
+        match self {
+            Self::Get {
+                store, cache_ttl, ..
+            } if store.kind == StoreKind::Kv => cache_ttl.map(Duration::from_secs),
+            _ => None,
+        }
+    }
 }
 
 impl From<StorageError> for Failed {
@@ -100,7 +113,7 @@ fn try_start(
         Request::Write { to, last } => write(guest, to, data, last),
         request => operations::start(guest, |frames| async move {
             let _held = held;
-            run(&storage, sql_caller(&context), &frames, request, data).await
+            run(&storage, &context, &frames, request, data).await
         }),
     })
 }
@@ -126,17 +139,20 @@ fn write(guest: &mut Guest, to: u32, data: Bytes, is_last: bool) -> u32 {
 /// Runs a request that came with all of its data.
 async fn run(
     storage: &Storage,
-    caller: SqlCaller<'_>,
+    context: &CallerContext,
     frames: &Frames,
     request: Request,
     data: Bytes,
 ) -> Result<(), Failed> {
+    let caller = sql_caller(context);
+    let has_local_reads = context.function.spec.options.kv_local_reads;
+    let max_age = request.max_age().filter(|_| has_local_reads);
     let mut slot = frames.slot().await;
     let with_value = matches!(request, Request::Get { .. });
     let mut value = None;
     let result = match request {
-        Request::Head { store, key } | Request::Get { store, key } => {
-            let found = storage.find_object(caller, &store, &key, with_value);
+        Request::Head { store, key } | Request::Get { store, key, .. } => {
+            let found = storage.find_recent_object(caller, &store, &key, with_value, max_age);
             let (info, inline) = found.await?.unzip();
             value = inline.filter(|bytes| !bytes.is_empty());
             json!(info)

@@ -3,6 +3,7 @@
 
 pub(super) mod host;
 mod list;
+mod local_reads;
 mod metadata;
 mod multipart;
 mod read;
@@ -24,6 +25,7 @@ use crate::database::tables::{params, platform_op};
 use crate::metadata::NamespaceFlag;
 
 pub use list::ListObjects;
+pub(super) use local_reads::ReadSessions;
 pub use write::{ObjectWriter, PutObject};
 
 /// Keys that one transaction deletes. This many of the longest keys fit into a log entry.
@@ -77,6 +79,7 @@ impl Storage {
         let database = self.0.database(caller).await?;
         for batch in ops.chunks(DELETE_BATCH) {
             self.0.maintain(&database, batch.to_vec()).await?;
+            self.0.read_sessions.note_write(caller.namespace, store);
         }
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! Looks up an object, and streams its content.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
@@ -45,9 +46,25 @@ impl Storage {
         key: &str,
         with_value: bool,
     ) -> Result<Option<(ObjectInfo, Bytes)>, StorageError> {
+        self.find_recent_object(caller, store, key, with_value, None)
+            .await
+    }
+
+    /// Like [`Self::find_object`]. With `max_age`, it may miss the writes of that last period through other nodes.
+    pub(super) async fn find_recent_object(
+        &self,
+        caller: SqlCaller<'_>,
+        store: &Store,
+        key: &str,
+        with_value: bool,
+        max_age: Option<Duration>,
+    ) -> Result<Option<(ObjectInfo, Bytes)>, StorageError> {
         let mut args = key_args(store, key)?;
         args.extend(params![now_millis(), with_value]);
-        let mut rows: Vec<Row> = self.0.rows(caller, FIND, args).await?;
+        let mut rows: Vec<Row> = match max_age {
+            Some(max_age) => self.0.recent_rows(caller, FIND, args, max_age).await?,
+            None => self.0.rows(caller, FIND, args).await?,
+        };
         Ok(rows.pop().map(|row| (row.info, row.value)))
     }
 

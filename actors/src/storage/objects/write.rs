@@ -304,6 +304,8 @@ impl ObjectWriter<'_> {
             inner.metrics.uploaded.inc_by(bytes);
         }
         let is_stored = inner.commit_object(caller, transaction).await?;
+        let store = &self.put.store;
+        inner.read_sessions.note_write(caller.namespace, store);
         if !is_stored && self.put.upload().is_some() {
             return Err(StorageError::UploadGone);
         }

@@ -13,6 +13,7 @@ mod fetch;
 mod instructions;
 mod invocation;
 mod javascript;
+mod kv;
 mod languages;
 mod large_database;
 mod large_sockets;
@@ -56,6 +57,7 @@ const PAGE: &[Benchmark] = &[
     ("sql/writes", || Box::pin(sql::writes::section())),
     ("sql/databases", || Box::pin(sql::databases::section())),
     ("cache", || Box::pin(cache::section())),
+    ("kv", || Box::pin(kv::section())),
     ("storage", || Box::pin(storage::section())),
     ("events", || Box::pin(events::section())),
     ("workflows", || Box::pin(workflows::section())),

@@ -38,6 +38,14 @@ export default {
     ]);
   },
 
+  cacheTtl({ KV }) {
+    return outcomes([undefined, 30, 60.5, "60", 29, -1], async (cacheTtl) => [
+      await outcome(() => KV.get("kv-missing", { cacheTtl })),
+      await outcome(async () => (await KV.getWithMetadata("kv-missing", { cacheTtl })).value),
+      await outcome(async () => [...(await KV.get(["kv-missing"], { cacheTtl }))]),
+    ]);
+  },
+
   keys({ KV }) {
     const keys = ["", ".", "..", "a/../b?c#%41 +", "__proto__", "é".repeat(256), "é".repeat(257), 7, null, undefined];
     const calls = [
