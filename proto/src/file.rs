@@ -8,7 +8,7 @@
 use std::fmt;
 
 use cid::Cid;
-use multihash_codetable::{Code, MultihashDigest};
+use ring::digest::SHA256;
 use serde::{Deserialize, Serialize};
 
 /// The size of every chunk but the last.
@@ -92,10 +92,10 @@ impl FileId {
     }
 }
 
-/// The sha2-256 digest of a chunk.
+/// The sha2-256 digest of a chunk. On CPUs without SHA instructions, `ring` is faster than the `sha2` crate.
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     let mut digest = [0; 32];
-    digest.copy_from_slice(Code::Sha2_256.digest(bytes).digest());
+    digest.copy_from_slice(ring::digest::digest(&SHA256, bytes).as_ref());
     digest
 }
 
