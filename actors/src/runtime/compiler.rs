@@ -6,10 +6,9 @@
 //! before it reads the module, and is the first to be killed when the machine is out of memory.
 //! `compiler_process.rs` implements the child.
 //!
-//! Compilers run at normal priority, since a request may be waiting for them and a process cannot raise its priority
-//! again. To protect the node's threads, all compilers together use at most half of the CPUs ([`CpuShares`]).
+//! Compilers never run at a low priority, since a request may be waiting for them and a process cannot raise its
+//! priority again. `compiler_cpus.rs` protects the node's threads instead.
 
-use std::num::NonZero;
 use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::process::{ExitStatus, Stdio};
@@ -19,13 +18,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use orama_proto::FunctionName;
 use orama_proto::limits::MIB;
-use rustix::process::Signal;
+use rustix::process::{Pid, Signal};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
 use tokio::process::Command;
 use tokio::time::timeout;
 use wasmtime::Engine;
 
 use super::compiled_functions::WORTH_KEEPING_BYTES;
+use super::compiler_cpus::{CpuShares, Threads};
 use super::compiler_process::{
     CODE_MAX_BYTES, COMPILE_ARGUMENT, COMPILE_TIMEOUT, EXIT_REJECTED, MEMORY_LIMIT, Task,
     split_off_functions,
@@ -41,8 +41,6 @@ const COMPILE_WAIT: Duration = Duration::from_secs(360);
 const USUAL_MEMORY: usize = 40 * MIB;
 const USUAL_PER_THREAD: usize = 8 * MIB;
 const USUAL_SIZE_FACTOR: usize = 64;
-/// The maximum number of threads of one compiler, which bounds its memory on a machine with many CPUs.
-const THREADS_MAX: usize = 8;
 /// Added to the compiler's memory rlimit, which also counts address space that is mapped but never touched. The
 /// allocator maps a segment for each thread.
 const UNTOUCHED: usize = 64 * MIB;
@@ -55,35 +53,10 @@ const ERROR_MAX_BYTES: u64 = 4096;
 /// The environment variable that sets the number of threads wasmtime compiles with.
 const THREADS_VARIABLE: &str = "RAYON_NUM_THREADS";
 
-/// How the compilers of a node share their half of the CPUs.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct CpuShares {
-    /// The number of concurrent compilations. With enough CPUs it is more than one, so that an expensive module does
-    /// not delay all others.
-    pub(super) at_once: usize,
-    /// Threads of each compiler.
-    pub(super) threads: usize,
-}
-
-impl CpuShares {
-    pub(super) fn for_this_machine() -> Self {
-        Self::for_cpus(std::thread::available_parallelism().map_or(1, NonZero::get))
-    }
-
-    fn for_cpus(cpus: usize) -> Self {
-        let half = (cpus / 2).max(1);
-        let at_once = half.min(2);
-        Self {
-            at_once,
-            threads: (half / at_once).min(THREADS_MAX),
-        }
-    }
-
-    /// The memory that a compiler first reserves for a module of this size.
-    fn usual_memory(self, wasm_bytes: usize) -> usize {
-        (USUAL_MEMORY + USUAL_PER_THREAD * self.threads + USUAL_SIZE_FACTOR * wasm_bytes)
-            .min(MEMORY_LIMIT)
-    }
+/// The memory that a compiler first reserves for a module of this size.
+fn usual_memory(threads: Threads, wasm_bytes: usize) -> usize {
+    (USUAL_MEMORY + USUAL_PER_THREAD * threads.total() + USUAL_SIZE_FACTOR * wasm_bytes)
+        .min(MEMORY_LIMIT)
 }
 
 /// How modules are compiled.
@@ -202,7 +175,7 @@ impl From<Vec<u8>> for MachineCode {
 }
 
 /// Reserves memory and runs the child process with that limit. If the child runs out of memory, retries with the
-/// maximum.
+/// maximum, and without borrowed threads.
 async fn with_memory(
     program: &Path,
     task: &Task,
@@ -210,24 +183,32 @@ async fn with_memory(
     wasm: &[u8],
     memory: &Arc<Holder>,
 ) -> Result<(Vec<u8>, Option<Reservation>), ModuleError> {
-    let shares = CpuShares::for_this_machine();
-    let untouched = UNTOUCHED + UNTOUCHED_PER_THREAD * shares.threads;
-    let mut wanted_bytes = shares.usual_memory(wasm.len());
+    let most = CpuShares::for_this_machine().threads;
+    let mut threads = if test_wrapper().is_some() {
+        // The threads of a wrapper's child cannot be confined.
+        most.without_borrowed()
+    } else {
+        most.available_for(wasm.len()).await
+    };
+    let mut wanted_bytes = usual_memory(threads, wasm.len());
     let task = serde_json::to_string(task).map_err(failed)?;
     loop {
         let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(wanted_bytes)).await else {
             memory.count_rejection();
             return Err(ModuleError::NoMemory);
         };
+        let untouched = UNTOUCHED + UNTOUCHED_PER_THREAD * threads.total();
         let limit = (reserved.bytes() + untouched).to_string();
         let mut command = Command::new(program);
         command.args([COMPILE_ARGUMENT, &limit, &task]);
-        match in_child(command, &[functions, wasm], COMPILE_WAIT).await {
+        match in_child(command, &[functions, wasm], threads, COMPILE_WAIT).await {
             Ok(output) => return Ok((output, Some(reserved))),
-            // Tried again with more memory, unless this was the most that the node has.
+            // Tried again, unless it already had the fewest threads and the most memory that the node has.
             Err(ModuleError::NoMemory)
-                if wanted_bytes < MEMORY_LIMIT && reserved.bytes() >= wanted_bytes =>
+                if threads.is_borrowing()
+                    || (wanted_bytes < MEMORY_LIMIT && reserved.bytes() >= wanted_bytes) =>
             {
+                threads = threads.without_borrowed();
                 wanted_bytes = MEMORY_LIMIT;
             }
             Err(ModuleError::NoMemory) => return Err(too_costly(reserved.bytes())),
@@ -239,6 +220,7 @@ async fn with_memory(
 async fn in_child(
     mut command: Command,
     input: &[&[u8]],
+    threads: Threads,
     limit: Duration,
 ) -> Result<Vec<u8>, ModuleError> {
     let mut child = command
@@ -246,10 +228,7 @@ async fn in_child(
         .env_clear()
         // Disable eager commit: mimalloc would map 1 GiB up front, which counts against the memory limit.
         .env("MIMALLOC_ARENA_EAGER_COMMIT", "0")
-        .env(
-            THREADS_VARIABLE,
-            CpuShares::for_this_machine().threads.to_string(),
-        )
+        .env(THREADS_VARIABLE, threads.total().to_string())
         .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
@@ -261,6 +240,9 @@ async fn in_child(
     else {
         return Err(failed("it has no pipes"));
     };
+    let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
+    let pid = pid.ok_or_else(|| failed("it has no process id"))?;
+    threads.lower_weight(pid);
     let mut code = Vec::new();
     let mut error_output = Vec::new();
     let work = async {
@@ -280,7 +262,11 @@ async fn in_child(
         code_read.and(error_read)?;
         child.wait().await
     };
-    match tokio::time::timeout(limit, work).await {
+    let finished = tokio::select! {
+        finished = timeout(limit, work) => finished,
+        never = threads.supervise(pid) => match never {},
+    };
+    match finished {
         // Dropping the child kills it.
         Err(_) => Err(ModuleError::Busy(limit.as_secs())),
         Ok(Err(e)) => Err(failed(e)),
@@ -338,27 +324,24 @@ mod tests {
         let mut command = Command::new("/bin/sh");
         command.arg("-c").arg(script);
         let half = vec![b'x'; 3 * MIB / 2];
-        in_child(command, &[&half, &half], limit)
+        in_child(command, &[&half, &half], two_threads(), limit)
             .await
             .map_err(|e| e.to_string())
     }
 
     const LONG: Duration = Duration::from_secs(60);
 
-    #[test]
-    fn compilers_use_at_most_half_of_the_cpus() {
-        let shares = |cpus| {
-            let CpuShares { at_once, threads } = CpuShares::for_cpus(cpus);
-            (at_once, threads)
-        };
-        assert_eq!((shares(1), shares(2), shares(3)), ((1, 1), (1, 1), (1, 1)));
-        assert_eq!((shares(4), shares(8), shares(64)), ((2, 1), (2, 2), (2, 8)));
+    fn two_threads() -> Threads {
+        CpuShares::for_cpus(2).threads
     }
 
     #[test]
     fn a_compiler_reserves_memory_only_for_its_own_threads() {
-        let mib = [2, 8, 64, 512].map(|cpus| CpuShares::for_cpus(cpus).usual_memory(MIB) / MIB);
-        assert_eq!(mib, [112, 120, 168, 168]);
+        let threads = [2, 8, 64, 512].map(|cpus| CpuShares::for_cpus(cpus).threads);
+        let mib = |threads| usual_memory(threads, MIB) / MIB;
+        assert_eq!(threads.map(mib), [120, 136, 168, 168]);
+        let own = threads.map(Threads::without_borrowed);
+        assert_eq!(own.map(mib), [112, 120, 168, 168]);
     }
 
     #[tokio::test]
@@ -381,7 +364,7 @@ mod tests {
             let error = shell(script, LONG).await.unwrap_err();
             assert!(error.contains(expected), "{script}: {error}");
         }
-        let error = in_child(Command::new("/nowhere"), &[], LONG).await;
+        let error = in_child(Command::new("/nowhere"), &[], two_threads(), LONG).await;
         assert!(matches!(error, Err(ModuleError::Unavailable(_))));
     }
 

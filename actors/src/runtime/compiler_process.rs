@@ -69,7 +69,9 @@ fn run_task(task: &Task) -> Result<Vec<u8>, String> {
         let frames = snapshot::suspend(&wasm, name, *start_up, *seed)?;
         return serde_json::to_vec(&frames).map_err(|e| e.to_string());
     }
-    let engine = engine::compiling(functions.clone());
+    // The cache hashes and serializes every function, which is wasted if it starts empty and is not kept.
+    let uses_cache = matches!(task, Task::CompileAndKeep | Task::CompileAgain(1..));
+    let engine = engine::compiling(uses_cache.then(|| functions.clone()));
     let code = engine.and_then(|engine| engine.precompile_module(&wasm));
     let mut output = code.map_err(|e| format!("{e:#}"))?;
     if let Task::CompileAndKeep = task {

@@ -52,9 +52,14 @@ pub(crate) fn engine(max_instances: u32, warm_memory: usize) -> Result<Engine, w
 }
 
 /// An engine that only compiles, with `functions` as its incremental cache.
-pub(super) fn compiling(functions: Arc<CompiledFunctions>) -> Result<Engine, wasmtime::Error> {
+pub(super) fn compiling(
+    functions: Option<Arc<CompiledFunctions>>,
+) -> Result<Engine, wasmtime::Error> {
     let mut config = config(1, WarmShares::new(1, 0), Enabled::No);
-    Engine::new(config.enable_incremental_compilation(functions)?)
+    if let Some(functions) = functions {
+        config.enable_incremental_compilation(functions)?;
+    }
+    Engine::new(&config)
 }
 
 /// An engine for a single instance whose stack can be inspected. It is slower.

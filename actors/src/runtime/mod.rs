@@ -5,6 +5,7 @@ mod cache;
 mod call;
 mod compiled_functions;
 mod compiler;
+mod compiler_cpus;
 mod compiler_process;
 mod engine;
 mod error;

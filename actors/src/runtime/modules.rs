@@ -19,7 +19,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use wasmtime::{Engine, Linker};
 
 use super::cache::{self, Cache, Cached, CodeMetadata, CodeName};
-use super::compiler::{Compiler, CpuShares, MachineCode};
+use super::compiler::{Compiler, MachineCode};
+use super::compiler_cpus::CpuShares;
 use super::error::{ModuleError, RuntimeError};
 use super::guest::Guest;
 use super::headroom;

@@ -50,7 +50,10 @@ impl Modules {
             connected.map(Bytes::from).map_err(ModuleError::Invalid)
         });
         let code = code.await?;
-        let compiling = self.compiler.compile(&self.engine, code, &self.memory);
+        // An engine has no snapshot, so its functions are not kept.
+        let compiling = self
+            .compiler
+            .compile_again(&self.engine, code, &[], &self.memory);
         let compiled = compiling.await?;
         let elapsed = started.elapsed();
         self.metrics.compilations.inc();

@@ -3,6 +3,8 @@
 //! `COLD_START_ROUNDS` (3) is the number of deploys and of restarts. `COLD_START_MODULE` names a module that accepts
 //! any JSON, to replace the Go function.
 
+mod first_deploy;
+
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
@@ -80,6 +82,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             )?;
         }
     }
+    node.stop().await;
+    table += &first_deploy::table(&module, rounds).await?;
     Ok(table)
 }
 
