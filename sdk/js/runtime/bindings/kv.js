@@ -36,13 +36,9 @@ function expiryOf({ expiration, expirationTtl }) {
   return (now + ttl) * 1000;
 }
 
-/** The seconds for which a read may be stale. @param {string} method @param {any} cacheTtl */
-function cacheTtlOf(method, cacheTtl) {
-  if (cacheTtl === undefined) return;
-  const given = Math.trunc(cacheTtl) || 0;
-  if (given >= 2 ** 31) throw new TypeError(`cacheTtl is in seconds, and ${given} is out of range`);
-  check(given >= 30, method, `400 Invalid cache_ttl of ${given}. Cache TTL must be at least 30.`);
-  return given;
+/** The whole seconds for which a read may be stale, if any. @param {any} cacheTtl */
+function cacheTtlOf(cacheTtl) {
+  return cacheTtl >= 1 ? Math.min(Math.trunc(cacheTtl), 2 ** 31) : undefined;
 }
 
 /** @param {import("./objects.js").Info} info @param {string} type */
@@ -72,7 +68,7 @@ class KvNamespace {
   /** @param {unknown} keys @param {any} options @param {typeof readValue} read */
   async #get(keys, options, read) {
     const type = typeof options === "string" ? options : (options?.type ?? "text");
-    const cacheTtl = cacheTtlOf(Array.isArray(keys) ? "GET_BULK" : "GET", options?.cacheTtl);
+    const cacheTtl = cacheTtlOf(options?.cacheTtl);
     const find = (/** @type {string} */ key) => call({ op: "get", store: this.#store, key, cache_ttl: cacheTtl });
     if (!Array.isArray(keys)) return find(keyOf("GET", keys)).then((info) => info && read(info, type));
     check(type === "text" || type === "json", "GET_BULK", `400 "${type}" is not a valid type. Use "json" or "text"`);

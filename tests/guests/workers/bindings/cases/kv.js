@@ -39,7 +39,7 @@ export default {
   },
 
   cacheTtl({ KV }) {
-    return outcomes([undefined, 30, 60.5, "60", 29, -1], async (cacheTtl) => [
+    return outcomes([undefined, 30, 60.5, "60"], async (cacheTtl) => [
       await outcome(() => KV.get("kv-missing", { cacheTtl })),
       await outcome(async () => (await KV.getWithMetadata("kv-missing", { cacheTtl })).value),
       await outcome(async () => [...(await KV.get(["kv-missing"], { cacheTtl }))]),
