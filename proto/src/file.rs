@@ -8,6 +8,7 @@
 use std::fmt;
 
 use cid::Cid;
+use multihash_codetable::Code;
 use ring::digest::SHA256;
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +19,6 @@ const LINKS_MAX: usize = 174;
 /// The codes for raw bytes and for lists in CIDs.
 const RAW: u64 = 0x55;
 const LIST: u64 = 0x70;
-const SHA2_256: u64 = 0x12;
 
 /// The text is not a file's content id.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -84,7 +84,7 @@ impl FileId {
         let digest = <[u8; 32]>::try_from(hash.digest()).map_err(|_| invalid())?;
         let id = Self { list, digest };
         // Accepts only the canonical spelling, because the id is also the file's name on disk.
-        if hash.code() == SHA2_256 && id.to_string() == text {
+        if hash.code() == u64::from(Code::Sha2_256) && id.to_string() == text {
             Ok(id)
         } else {
             Err(invalid())
@@ -100,7 +100,7 @@ pub fn sha256(bytes: &[u8]) -> [u8; 32] {
 }
 
 fn cid_bytes(codec: u64, digest: &[u8; 32]) -> Vec<u8> {
-    let mut cid = vec![1, codec as u8, SHA2_256 as u8, 32];
+    let mut cid = vec![1, codec as u8, u64::from(Code::Sha2_256) as u8, 32];
     cid.extend_from_slice(digest);
     cid
 }
@@ -152,7 +152,7 @@ fn varint(mut number: u64, to: &mut Vec<u8>) {
 impl fmt::Display for FileId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let codec = if self.list { LIST } else { RAW };
-        match cid::multihash::Multihash::<64>::wrap(SHA2_256, &self.digest) {
+        match cid::multihash::Multihash::<64>::wrap(Code::Sha2_256.into(), &self.digest) {
             Ok(hash) => fmt::Display::fmt(&Cid::new_v1(codec, hash), f),
             // A 32-byte digest always fits a 64-byte multihash.
             Err(_) => Err(fmt::Error),
