@@ -39,6 +39,10 @@ declare module "orama:native" {
     isHeaderValue(text: string): boolean;
     /** The content type, if the headers are a plain object that has a valid one and nothing else. */
     onlyContentType(headers: unknown): string | undefined;
+    /** From engine/sql_results.c. Parses the JSON that an SQL host function has returned. */
+    parseEnvelope(bytes: Uint8Array): ReturnType<typeof JSON.parse>;
+    /** Replaces each row with `toObject(names, row)`. */
+    toObjects(names: string[], rows: unknown[]): void;
     /** From engine/operations.c. Null at the end, and undefined if no frame has arrived. */
     readFrame(descriptor: number): { kind: number; data: Uint8Array<ArrayBuffer> } | null | undefined;
     /** Writes to an operation's input. Returns how many bytes it had room for, or -1 if it takes no more. */

@@ -36,6 +36,7 @@ void add_host_functions(JSContext *js, JSValueConst object);
 void add_http_functions(JSContext *js, JSValueConst object);
 void add_system_functions(JSContext *js, JSValueConst object);
 void add_operation_functions(JSContext *js, JSValueConst object);
+void add_sql_result_functions(JSContext *js, JSValueConst object);
 void add_sqlite_functions(JSContext *js, JSValueConst object);
 
 void set_async_context(JSContext *js, JSValueConst context);

@@ -56,6 +56,7 @@ static int export_natives(JSContext *js, JSModuleDef *module) {
     add_system_functions(js, system);
     add_async_context_functions(js, system);
     add_operation_functions(js, system);
+    add_sql_result_functions(js, system);
     add_http_functions(js, system);
 #ifdef DURABLE_OBJECTS
     JSValue sqlite = JS_NewObject(js);

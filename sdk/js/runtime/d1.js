@@ -1,9 +1,19 @@
 // The binding `env.DB`: the namespace's database with the API of Cloudflare D1, including the wording of its errors.
 import { system } from "orama:native";
 import { bytesOf, isBinary } from "./bytes.js";
-import { READ, READ_ALONE, STATEMENTS, WRITE, joined, sendSql } from "./sql-queue.js";
+import {
+  READ,
+  READ_ALONE,
+  STATEMENTS,
+  WRITE,
+  joined,
+  queueLeading,
+  resolved,
+  sendSql,
+  startLeading,
+} from "./sql-queue.js";
 
-const { toObject } = system;
+const { toObject, toObjects } = system;
 
 /** SQL that is certainly read-only. Anything else is queued as a possible write. */
 const SINGLE_SELECT = /^\s*select\b[^;]*(;\s*)?$/i;
@@ -62,7 +72,7 @@ function decodeBlobs(rows) {
       if (typeof row[at] === "object" && row[at]) row[at] = Array.from(Uint8Array.fromBase64(row[at].blob));
 }
 
-/** @type {Map<string, { json: string, onlyReads: boolean }>} A cache: analyzing SQL costs as much as a point read. */
+/** @type {Map<string, { start: string, onlyReads: boolean }>} A cache: analyzing SQL costs as much as a point read. */
 const texts = new Map();
 
 /** @param {D1PreparedStatement} prepared */
@@ -70,20 +80,14 @@ function textOf(prepared) {
   const sql = `${prepared.statement}`;
   let text = texts.get(sql);
   if (text) return text;
-  text = { json: JSON.stringify(sql.toWellFormed()), onlyReads: SINGLE_SELECT.test(sql) };
+  text = { start: `{"sql":${JSON.stringify(sql.toWellFormed())},"args":[`, onlyReads: SINGLE_SELECT.test(sql) };
   if (texts.size === TEXTS_MAX) texts.clear();
   if (sql.length <= TEXT_MAX_LENGTH) texts.set(sql, text);
   return text;
 }
 
-/** @type {(statement: D1PreparedStatement) => string} */
-let argumentsOf;
-
-/** @param {D1PreparedStatement} prepared */
-function sendOne(prepared) {
-  const { json, onlyReads } = textOf(prepared);
-  return sendSql(STATEMENTS, `{"sql":${json},"args":[${argumentsOf(prepared)}]}`, onlyReads ? READ : WRITE);
-}
+/** @type {(prepared: D1PreparedStatement, text: { start: string }) => string} The JSON that the host reads. */
+let operationOf;
 
 /**
  * Runs statements as one transaction, or on one snapshot if none of them writes.
@@ -93,9 +97,9 @@ function send(statements) {
   if (statements.length === 0) throw d1Error("D1_ERROR", "No SQL statements detected.");
   let access = statements.length === 1 ? READ : READ_ALONE;
   const ops = joined(statements, (prepared) => {
-    const { json, onlyReads } = textOf(prepared);
-    if (!onlyReads) access = WRITE;
-    return `{"sql":${json},"args":[${argumentsOf(prepared)}]}`;
+    const text = textOf(prepared);
+    if (!text.onlyReads) access = WRITE;
+    return operationOf(prepared, text);
   });
   return sendSql(STATEMENTS, ops, access);
 }
@@ -122,7 +126,7 @@ function resultAt(envelope, index, errorOf = queryError) {
  * @returns {import("orama").D1Result<any>}
  */
 function withMeta(prepared, { columns, rows, rows_affected: changes = 0, last_insert_id = 0 }, duration) {
-  for (let at = 0; at < rows.length; at++) rows[at] = toObject(columns, rows[at]);
+  if (rows.length > 0) toObjects(columns, rows);
   const meta = {
     served_by: "orama",
     duration,
@@ -147,6 +151,32 @@ async function execute(statements, errorOf) {
   return statements.map((prepared, index) => withMeta(prepared, resultAt(envelope, index, errorOf), duration));
 }
 
+/**
+ * Runs one statement. This is the hot path of most functions, so it is a single async function.
+ * @param {D1PreparedStatement} prepared
+ * @param {(result: any, option: any, prepared: D1PreparedStatement) => any} convert
+ */
+async function executeOne(prepared, convert, option) {
+  const text = textOf(prepared);
+  const ops = operationOf(prepared, text);
+  const leading = text.onlyReads && queueLeading(STATEMENTS, ops);
+  let envelope = await (leading ? resolved : sendSql(STATEMENTS, ops, text.onlyReads ? READ : WRITE));
+  if (leading) envelope = startLeading(leading);
+  if (envelope.then) envelope = await envelope;
+  return convert(resultAt(envelope, 0), option, prepared);
+}
+
+function toFirst({ columns, rows }, column) {
+  if (rows.length === 0) return null;
+  if (column === undefined) return toObject(columns, rows[0]);
+  const at = columns.lastIndexOf(column);
+  if (at < 0) throw d1Error("D1_COLUMN_NOTFOUND", `Column not found (${column})`, "Column not found");
+  return rows[0][at];
+}
+
+const toAll = (result, startedAt, prepared) => withMeta(prepared, result, system.now() - startedAt);
+const toRaw = ({ columns, rows }, options) => (options?.columnNames ? [columns].concat(rows) : rows);
+
 class D1PreparedStatement {
   #args;
 
@@ -158,7 +188,7 @@ class D1PreparedStatement {
   }
 
   static {
-    argumentsOf = (prepared) => prepared.#args;
+    operationOf = (prepared, text) => `${text.start}${prepared.#args}]}`;
   }
 
   bind(...values) {
@@ -166,19 +196,12 @@ class D1PreparedStatement {
   }
 
   /** @returns {Promise<any>} */
-  async first(column) {
-    const { columns, rows } = resultAt(await sendOne(this), 0);
-    if (rows.length === 0) return null;
-    if (column === undefined) return toObject(columns, rows[0]);
-    const at = columns.lastIndexOf(column);
-    if (at < 0) throw d1Error("D1_COLUMN_NOTFOUND", `Column not found (${column})`, "Column not found");
-    return rows[0][at];
+  first(column) {
+    return executeOne(this, toFirst, column);
   }
 
-  async all() {
-    const startedAt = system.now();
-    const result = resultAt(await sendOne(this), 0);
-    return withMeta(this, result, system.now() - startedAt);
+  all() {
+    return executeOne(this, toAll, system.now());
   }
 
   run() {
@@ -186,15 +209,14 @@ class D1PreparedStatement {
   }
 
   /** @returns {Promise<any>} */
-  async raw(options) {
-    const { columns, rows } = resultAt(await sendOne(this), 0);
-    return options?.columnNames ? [columns].concat(rows) : rows;
+  raw(options) {
+    return executeOne(this, toRaw, options);
   }
 }
 
 /** The JSON of a prepared statement, as the host reads it. Undefined for any other value. @param {unknown} value */
 export function preparedOperation(value) {
-  if (value instanceof D1PreparedStatement) return `{"sql":${textOf(value).json},"args":[${argumentsOf(value)}]}`;
+  if (value instanceof D1PreparedStatement) return operationOf(value, textOf(value));
 }
 
 const prepare = (query) => new D1PreparedStatement(query);

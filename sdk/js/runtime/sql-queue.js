@@ -1,9 +1,9 @@
 // Sends SQL to the host. With `compatibility: workers`, requests wait in a queue and run one at a time, so they keep
 // their order. Consecutive single reads are batched into one host call.
-import { host } from "orama:native";
+import { host, system } from "orama:native";
 import { finished, isWorkers, keepRunning } from "./loop.js";
 import { close, inObject, onEnd } from "./operations.js";
-import { parsed } from "./platform.js";
+import { done } from "./platform.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
 const { Promise } = globalThis;
@@ -20,6 +20,7 @@ const [QUEUED_MAX, QUEUED_SIZE_MAX] = [1000, 4 << 20];
 const [COMBINED_MAX, COMBINED_SIZE_MAX] = [100, 256 << 10];
 
 /** @typedef {{ kind: number, ops: string, access: number, resolve: Function, reject: Function }} Queued */
+/** @typedef {Queued & { envelope: any }} Leading */
 
 /** @type {Queued[]} It begins with the requests that are running. */
 const queue = [];
@@ -28,7 +29,7 @@ let queuedWrites = 0;
 /** @type {{ count: number, descriptor: number } | undefined} */
 let running;
 
-const resolved = Promise.resolve();
+export const resolved = Promise.resolve();
 
 /**
  * A faster `items.map(toText).join()`. `for…of` and array destructuring are also slow in the interpreter, so single
@@ -43,6 +44,7 @@ export function joined(items, toText) {
   return text;
 }
 
+const parse = (/** @type {Uint8Array | null} */ bytes) => system.parseEnvelope(bytes ?? done("the statement", bytes));
 const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
 
 /**
@@ -53,7 +55,7 @@ const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
  * @param {boolean} [isDue] Whether a Durable Object's turn has ended. The queue may block, which would split the turn.
  */
 export function sendSql(kind, ops, access, isDue) {
-  if (!isWorkers()) return parsed("the statement", callBlocking(kind, ops));
+  if (!isWorkers()) return parse(callBlocking(kind, ops));
   if (inObject && !isDue) return inObject.later(sendSql, kind, ops, access, true);
   if (queue.length >= QUEUED_MAX || queuedSize > QUEUED_SIZE_MAX)
     blockUntil(() => queue.length < QUEUED_MAX && queuedSize <= QUEUED_SIZE_MAX);
@@ -65,6 +67,53 @@ export function sendSql(kind, ops, access, isDue) {
   else if (queue.length === 1) resolved.then(startNext);
   return envelope;
 }
+
+/**
+ * A cheaper `sendSql` for a single read that finds the queue empty, which needs no promise if the host responds at once.
+ * The caller awaits `resolved`, so that other reads can join the batch, and then calls `startLeading`.
+ * @param {number} kind
+ * @param {string} ops
+ * @returns {Leading | undefined} Undefined if the read needs `sendSql`.
+ */
+export function queueLeading(kind, ops) {
+  if (queue.length > 0 || inObject || !isWorkers()) return;
+  queuedSize = ops.length;
+  const request = { kind, ops, access: READ, resolve: keepEnvelope, reject: keepError, envelope: undefined };
+  queue.push(request);
+  return request;
+}
+
+/** @this {Leading} */
+function keepEnvelope(envelope) {
+  this.envelope = envelope;
+}
+
+/** @this {Leading} */
+function keepError(error) {
+  this.envelope = new Promise((_, reject) => reject(error));
+}
+
+/**
+ * Returns the host's envelope or a promise of it.
+ * @param {Leading} request
+ */
+export function startLeading(request) {
+  if (queue.length === 1 && queue[0] === request && !running) {
+    const descriptor = tryStart(request.kind, request.ops);
+    if (descriptor === ENDED) {
+      dequeue();
+      return parse(host.db_finish());
+    }
+    track(descriptor, 1, request.kind, request.ops);
+  } else startNext();
+  return request.envelope ?? promiseOf(request);
+}
+
+const promiseOf = (/** @type {Queued} */ request) =>
+  new Promise((resolve, reject) => {
+    request.resolve = resolve;
+    request.reject = reject;
+  });
 
 /** How many requests from the head of the queue go into the next call. */
 function combinable() {
@@ -84,19 +133,17 @@ function startNext() {
     const { kind } = queue[0];
     let { ops } = queue[0];
     for (let at = 1; at < count; at++) ops += `,${queue[at].ops}`;
-    const descriptor = tryStart(kind, ops);
-    if (!descriptor) {
-      // The request could not be started. Fall back to the blocking call, which returns a detailed error.
-      settle(count, () => callBlocking(kind, ops));
-      continue;
-    }
-    if (descriptor === ENDED) {
-      settle(count, host.db_finish);
-      continue;
-    }
-    running = { count, descriptor };
-    onEnd(descriptor, advance);
+    track(tryStart(kind, ops), count, kind, ops);
   }
+}
+
+/** Settles the first `count` requests or waits for them, according to the result of `tryStart`. */
+function track(descriptor, count, kind, ops) {
+  if (descriptor === ENDED) return settle(count, host.db_finish);
+  // The request could not be started. Fall back to the blocking call, which returns a detailed error.
+  if (!descriptor) return settle(count, () => callBlocking(kind, ops));
+  running = { count, descriptor };
+  onEnd(descriptor, advance);
 }
 
 export function advance() {
@@ -129,7 +176,7 @@ function finishRunning() {
 function settle(count, response) {
   let envelope;
   try {
-    envelope = parsed("the statement", response());
+    envelope = parse(response());
   } catch (error) {
     while (count-- > 0) dequeue().reject(error);
     return;
@@ -143,10 +190,13 @@ function settle(count, response) {
     const request = dequeue();
     const result = envelope.results[at];
     if (isFinal(result, at)) request.resolve({ results: [result] });
-    else again.push({ ...request, access: READ_ALONE });
+    else again.push(request);
   }
   if (again.length === 0) return;
-  for (const { ops } of again) queuedSize += ops.length;
+  for (const request of again) {
+    request.access = READ_ALONE;
+    queuedSize += request.ops.length;
+  }
   queue.unshift(...again);
 }
 

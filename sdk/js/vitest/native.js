@@ -105,14 +105,20 @@ function withClearErrors(functions) {
   return new Proxy(functions, { get: (_, name) => functions[String(name)] ?? unavailable(String(name)) });
 }
 
+const toObject = (/** @type {string[]} */ names, /** @type {unknown[]} */ values) =>
+  Object.fromEntries(names.map((name, at) => [name, values[at]]));
+
 export const host = withClearErrors(hostFunctions);
 export const sqlite = withClearErrors({});
 export const system = withClearErrors({
   encode: (/** @type {string} */ text) => encoder.encode(text),
   decode: (/** @type {Uint8Array} */ bytes, strictly = false) =>
     strictly && !isUtf8(bytes) ? undefined : decoder.decode(bytes),
-  toObject: (/** @type {string[]} */ names, /** @type {unknown[]} */ values) =>
-    Object.fromEntries(names.map((name, at) => [name, values[at]])),
+  parseEnvelope: (/** @type {Uint8Array} */ bytes) => JSON.parse(decoder.decode(bytes)),
+  toObject,
+  toObjects(/** @type {string[]} */ names, /** @type {any[]} */ rows) {
+    for (let at = 0; at < rows.length; at++) rows[at] = toObject(names, rows[at]);
+  },
   fill: randomFillSync,
   now: () => performance.now(),
   atTopLevel: () => false,

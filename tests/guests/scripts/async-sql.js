@@ -69,6 +69,24 @@ const cases = {
       ),
     ),
 
+  // The read that finds the queue empty takes a shortcut. It must not see a later write, nor settle after it.
+  async leading(DB) {
+    const settled = [];
+    const run = (text) =>
+      DB.prepare(text)
+        .raw()
+        .then(
+          (rows) => settled.push(rows.length),
+          (error) => settled.push(error.name),
+        );
+    await DB.exec("CREATE TABLE led(n)");
+    await Promise.all(["SELECT n FROM led", "INSERT INTO led VALUES(1), (2) RETURNING n"].map(run));
+    await Promise.all(["SELECT nothing", "SELECT 1"].map(run));
+    // It has too many rows for a batch, and is retried alone.
+    await Promise.all([`SELECT x FROM (${numbers(10_001)})`, "SELECT 1"].map(run));
+    return settled;
+  },
+
   async effects() {
     let written = 0;
     for (const text of "de") add(text).then(() => written++);

@@ -37,6 +37,11 @@ async function check(DB, same) {
     .bind(...values)
     .raw();
   same("values", echoed, [[null, 1, 0.1, 2 ** 53 - 1, 2 ** 62, 1e20, null, "AP8=", '{"blob":""}', [1], []]]);
+  // Each kind of token that the engine reads itself or leaves to QuickJS, in a row that is too long for one allocation.
+  const texts = ["", "é", "€😀", "\\", '"', '\\"}', "a\n\u0001é", "],}", "null", "1"];
+  const tokens = [0, -1, -0.5, 999_999_999, 2 ** 31, 2 ** 32 + 1, 1e-7, 1e300, ...texts];
+  const named = DB.prepare(`SELECT ${tokens.map((_, at) => `? AS "é""${at}"`)}`).bind(...tokens);
+  same("tokens", (await named.all()).results, [Object.fromEntries(tokens.map((token, at) => [`é"${at}`, token]))]);
   const exact = DB.prepare("SELECT CAST(CAST(? AS INTEGER) AS TEXT) AS text").bind(2 ** 62);
   same("large integer", await exact.first("text"), "4611686018427387904");
 
@@ -52,6 +57,7 @@ async function check(DB, same) {
     [{ 1: 1, b: 2 }, null],
   );
   same("no first", await DB.prepare(columns).bind(0).first("b"), null);
+  same("all", (await DB.prepare(columns).bind(1).all()).results, [{ 1: 1, b: 2 }]);
   same("__proto__", Object.keys(await DB.prepare("SELECT 1 AS __proto__").first()), ["__proto__"]);
 
   const count = DB.prepare("SELECT count(*) AS n FROM items");

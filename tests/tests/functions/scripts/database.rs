@@ -64,6 +64,10 @@ pub async fn statements_keep_their_order_and_block_nothing(node: &Node, tenant: 
         run("together").await.json(),
         json!([1, "INVALID_ARGUMENT", 10_001, 2])
     );
+    assert_eq!(
+        run("leading").await.json(),
+        json!([0, 2, "Error", 1, 1, 10_001])
+    );
 
     assert_eq!(run("polling").await.json(), true);
     let metrics = node.metrics_text().await;
