@@ -42,6 +42,22 @@ async function check(DB, same) {
   const tokens = [0, -1, -0.5, 999_999_999, 2 ** 31, 2 ** 32 + 1, 1e-7, 1e300, ...texts];
   const named = DB.prepare(`SELECT ${tokens.map((_, at) => `? AS "é""${at}"`)}`).bind(...tokens);
   same("tokens", (await named.all()).results, [Object.fromEntries(tokens.map((token, at) => [`é"${at}`, token]))]);
+  let seed = 1;
+  const below = (limit) => {
+    seed = (seed * 48_271) % (2 ** 31 - 1);
+    return seed % limit;
+  };
+  const generators = [
+    () => null,
+    () => below(10 ** below(10)),
+    () => (below(2001) - 1000) * 10 ** below(12) + 0.25,
+    () => Array.from({ length: below(5) }, () => texts[below(texts.length)]).join(""),
+  ];
+  for (let round = 0; round < 40; round++) {
+    const row = Array.from({ length: 1 + below(40) }, () => generators[below(generators.length)]());
+    const twice = DB.prepare(`SELECT ${row.map(() => "?")} FROM (VALUES (1), (2))`).bind(...row);
+    same(`generated row ${round}`, await twice.raw(), [row, row]);
+  }
   const exact = DB.prepare("SELECT CAST(CAST(? AS INTEGER) AS TEXT) AS text").bind(2 ** 62);
   same("large integer", await exact.first("text"), "4611686018427387904");
 
