@@ -32,8 +32,8 @@ declare module "orama:native" {
     /** From engine/async_context.c: the stores of `AsyncLocalStorage`. */
     context(): Map<object, unknown> | undefined;
     setContext(context: Map<object, unknown> | undefined): void;
-    /** From engine/http.c. Undefined if the head has to be parsed as JSON. */
-    requestLine(head: Uint8Array): { method: string; url: string } | undefined;
+    /** From engine/http.c. Undefined if the head is an object, or has to be parsed as JSON. */
+    requestLine(head: Uint8Array | object): { method: string; url: string } | undefined;
     /** Returns an HTTP token in lower case, and undefined for any other text. */
     lowerToken(text: string): string | undefined;
     isHeaderValue(text: string): boolean;

@@ -2,18 +2,21 @@
 #include "engine.h"
 
 static JSClassID plain_class;
-static JSAtom content_type[2];
+static JSAtom content_type[2], method_atom, url_atom;
 
-// The start of a JSON text's value, by a key such as `"path":"`. Returns NULL if there is none.
-static const char *value_of(const Bytes *json, const char *key, size_t length) {
-    const char *start = (const char *)json->start;
-    for (size_t at = 0; at + length < json->length; at++)
-        if (start[at + 1] == key[1] && start[at] == '"' && memcmp(start + at, key, length) == 0)
-            return start + at + length;
+// The start of a JSON text's value, by a key such as `"path":"`. Returns NULL if there is none after `from`.
+static const char *value_of(const char *from, const char *end, const char *key, size_t length) {
+    // Search for the key's first letter, because quotes are everywhere.
+    for (const char *at = from; at && end - at > length; at++) {
+        const char *letter = memchr(at + 1, key[1], end - at - length);
+        if (!letter) break;
+        at = letter - 1;
+        if (*at == '"' && memcmp(at, key, length) == 0) return at + length;
+    }
     return NULL;
 }
 
-#define VALUE_OF(json, key) value_of(json, key, sizeof key - 1)
+#define VALUE_OF(from, end, key) value_of(from, end, key, sizeof key - 1)
 
 // Copies a JSON string's content, and returns the end of the copy. Returns NULL if it is missing or has an escape.
 static char *append(char *to, const char *value) {
@@ -25,17 +28,22 @@ static char *append(char *to, const char *value) {
     return to;
 }
 
-// requestLine(head): `{ method, url }` without parsing the headers, or undefined if the JSON must be parsed.
+// requestLine(head): `{ method, url }` without parsing the headers, or undefined if the head is an object, or
+// JSON that must be parsed.
 //
-// A substring search for the keys is safe: quotes inside strings are escaped, and header values are arrays.
+// A substring search for the keys is safe: quotes inside strings are escaped, and header values are arrays. It
+// expects the order in which the gateway writes them.
 FUNCTION(request_line) {
+    if (JS_GetTypedArrayType(arguments[0]) != JS_TYPED_ARRAY_UINT8) return JS_UNDEFINED;
     Bytes head;
     head.start = JS_GetUint8Array(js, &head.length, arguments[0]);
     if (!head.start) return JS_EXCEPTION;
-    const char *method = VALUE_OF(&head, "\"method\":\""), *host = VALUE_OF(&head, "\"host\":\"");
-    const char *path = VALUE_OF(&head, "\"path\":\""), *query = VALUE_OF(&head, "\"query\":\"");
-    bool is_secure = VALUE_OF(&head, "\"X-Forwarded-Proto\":[\"https\"");
-    if (!host || !query) return JS_UNDEFINED;
+    const char *start = (const char *)head.start, *limit = start + head.length;
+    const char *method = VALUE_OF(start, limit, "\"method\":\""), *host = VALUE_OF(method, limit, "\"host\":\"");
+    const char *path = VALUE_OF(host, limit, "\"path\":\""), *query = VALUE_OF(path, limit, "\"query\":\"");
+    const char *headers = VALUE_OF(query, limit, "\"headers\":");
+    if (!headers) return JS_UNDEFINED;
+    bool is_secure = VALUE_OF(headers, limit, "\"X-Forwarded-Proto\":[\"https\"");
     // `head.length` is enough: the JSON keys that are dropped are longer than the scheme and separators added.
     char *text = js_malloc(js, head.length);
     if (!text) return JS_EXCEPTION;
@@ -46,8 +54,8 @@ FUNCTION(request_line) {
     if (JS_IsObject(line)) {
         JSValue method_text = JS_NewStringLen(js, text, url - text), url_text = JS_NewStringLen(js, url, end - url);
         if (JS_IsException(method_text) || JS_IsException(url_text)) fatal(JS_NULL);
-        JS_DefinePropertyValueStr(js, line, "method", method_text, JS_PROP_C_W_E);
-        JS_DefinePropertyValueStr(js, line, "url", url_text, JS_PROP_C_W_E);
+        JS_DefinePropertyValue(js, line, method_atom, method_text, JS_PROP_C_W_E);
+        JS_DefinePropertyValue(js, line, url_atom, url_text, JS_PROP_C_W_E);
     }
     js_free(js, text);
     return line;
@@ -127,6 +135,8 @@ void add_http_functions(JSContext *js, JSValueConst object) {
     plain_class = JS_GetClassID(object);
     content_type[0] = JS_NewAtom(js, "Content-Type");
     content_type[1] = JS_NewAtom(js, "content-type");
+    method_atom = JS_NewAtom(js, "method");
+    url_atom = JS_NewAtom(js, "url");
     JS_SetPropertyStr(js, object, "onlyContentType", JS_NewCFunction(js, only_content_type, "onlyContentType", 1));
     JS_SetPropertyStr(js, object, "requestLine", JS_NewCFunction(js, request_line, "requestLine", 1));
     JS_SetPropertyStr(js, object, "lowerToken", JS_NewCFunction(js, lower_token, "lowerToken", 1));

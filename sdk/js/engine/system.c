@@ -38,7 +38,7 @@ static bool input_is_streamed(void) {
     return __wasi_fd_fdstat_get(0, &stat) == 0 && stat.fs_filetype == __WASI_FILETYPE_SOCKET_STREAM;
 }
 
-// Returns null for a streamed request body, which the runtime reads with `readInput`.
+// Returns undefined for an empty input, and null for a streamed request body, which the runtime reads with `readInput`.
 JSValue read_input(JSContext *js) {
     if (input_is_streamed()) {
         (void)__wasi_fd_fdstat_set_flags(0, __WASI_FDFLAGS_NONBLOCK);
@@ -53,7 +53,9 @@ JSValue read_input(JSContext *js) {
         if (__wasi_fd_read(0, &rest, 1, (__wasi_size_t *)&read) != 0) break;
         if ((length += read) < capacity) break;
     }
-    return bytes_adopt(js, input, length);
+    if (length > 0) return bytes_adopt(js, input, length);
+    free(input);
+    return JS_UNDEFINED;
 }
 
 FUNCTION(is_input_streamed) { return JS_NewBool(js, input_is_streamed()); }

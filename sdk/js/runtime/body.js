@@ -46,6 +46,8 @@ function asText(content) {
   return text[0] === "\ufeff" ? text.slice(1) : text;
 }
 
+const asJson = (content) => JSON.parse(asText(content));
+
 /** Calls a function with each chunk of a body's stream. */
 export function eachChunk(stream, onChunk) {
   const source = stateOf(stream);
@@ -99,21 +101,27 @@ export let takeText;
 /** Whether the body is a stream that is still open. */
 export let isUnfinished;
 
+async function read(body, convert) {
+  const content = consume(body);
+  return convert(content.then ? await content : content);
+}
+
+// The private methods of this class and its subclasses are static. Others cost each instance a hidden property.
 export class Body {
   /** @type {any} Null, a string or bytes. Converted to a stream only when `body` is read. */
-  #content = null;
+  #content;
   #isUsed = false;
 
   static {
     setContent = (body, content) => (body.#content = content);
     hasContent = (body) => body.#content !== null;
     takeContent = (body) => {
-      body.#checkUsable();
+      Body.#checkUsable(body);
       body.#isUsed = body.#content !== null;
       return body.#content;
     };
     copyContent = (body) => {
-      body.#checkUsable();
+      Body.#checkUsable(body);
       if (!isStream(body.#content)) return body.#content?.slice() ?? null;
       const [original, copy] = tee(stateOf(body.#content), true);
       body.#content = new ReadableStream(original);
@@ -131,14 +139,15 @@ export class Body {
     };
   }
 
-  #checkUsable() {
-    const content = this.#content;
-    if (this.#isUsed || (isStream(content) && (content.locked || stateOf(content).isDisturbed))) throw unusable();
+  /** @param {string | Uint8Array | null} content */
+  constructor(content) {
+    this.#content = content;
   }
 
-  async #read(convert) {
-    const content = consume(this);
-    return convert(content.then ? await content : content);
+  /** @param {Body} body */
+  static #checkUsable(body) {
+    const content = body.#content;
+    if (body.#isUsed || (isStream(content) && (content.locked || stateOf(content).isDisturbed))) throw unusable();
   }
 
   get body() {
@@ -155,19 +164,19 @@ export class Body {
   }
 
   text() {
-    return this.#read(asText);
+    return read(this, asText);
   }
 
   json() {
-    return this.#read((content) => JSON.parse(asText(content)));
+    return read(this, asJson);
   }
 
   bytes() {
-    return this.#read(asBytes);
+    return read(this, asBytes);
   }
 
   arrayBuffer() {
-    return this.#read((content) => {
+    return read(this, (content) => {
       const bytes = asBytes(content);
       return (bytes.length === bytes.buffer.byteLength ? bytes : bytes.slice()).buffer;
     });
@@ -175,7 +184,7 @@ export class Body {
 
   /** @this {Body & Pick<Response, "headers">} */
   blob() {
-    return this.#read((content) => {
+    return read(this, (content) => {
       const type = this.headers.get("content-type")?.replaceAll("; ", ";") ?? "";
       return withContent(new Blob([], { type }), asBytes(content));
     });
@@ -183,7 +192,7 @@ export class Body {
 
   /** @this {Body & Pick<Response, "headers">} */
   formData() {
-    return this.#read((content) => readForm(asBytes(content), this.headers.get("content-type") ?? ""));
+    return read(this, (content) => readForm(asBytes(content), this.headers.get("content-type") ?? ""));
   }
 }
 

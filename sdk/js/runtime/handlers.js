@@ -83,7 +83,7 @@ export function handlersOf(/** @type {any} */ script = listenerHandlers, hasClas
     if (typeof handler !== "function") continue;
     if (["open", "frame", "close"].includes(name)) handlers[name] = (...args) => handler.apply(self(), args);
     else if (name === "workflow") handlers[name] = (...args) => handler.call(self(), ...args, environment, context());
-    else handlers[name] = (first) => handler.call(self(), first, environment, context());
+    else handlers[name] = (first) => handler.call(isClass ? self() : script, first, environment, context());
   }
   if (typeof script === "function" && !isClass) handlers.json = (input) => script(input, environment, context());
   const required = ["json", "fetch", "message", "scheduled", "queue", "workflow", "frame"];

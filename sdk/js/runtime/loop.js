@@ -37,7 +37,7 @@ let backgroundFailure;
 let interruption;
 /** The promise that `runUntil` waits for. Its rejection is thrown there, so it is not unhandled. */
 let mainPromise;
-/** @type {boolean | undefined} */
+/** @type {boolean | undefined} An instance serves only one version of a function, so `reset` keeps this. */
 let isWorkersCache;
 /** Whether the script's state may be half updated, because of an uncaught error or of work that was dropped. */
 let isDamaged = false;
@@ -266,5 +266,5 @@ export function reset() {
   forgetStatements();
   backgroundWork.clear();
   nextPoll = 0;
-  turnStart = backgroundFailure = interruption = mainPromise = isWorkersCache = undefined;
+  turnStart = backgroundFailure = interruption = mainPromise = undefined;
 }

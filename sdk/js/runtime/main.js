@@ -21,7 +21,7 @@ export { rejected } from "./loop.js";
 
 const [STDOUT, STDERR] = [1, 2];
 /** Return values of `get_trigger`. */
-const [WEBSOCKET, TOPIC, SCHEDULE, FUNCTION, WORKFLOW, QUEUE, OBJECT] = [1, 2, 3, 4, 5, 6, 7];
+const [HTTP, WEBSOCKET, TOPIC, SCHEDULE, FUNCTION, WORKFLOW, QUEUE, OBJECT] = [0, 1, 2, 3, 4, 5, 6, 7];
 /** Flags in the return value of `load`. */
 const [READS_REQUEST, SERVES_SOCKETS, SERVES_ENTRYPOINTS] = [1, 2, 4];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER, LACKS_QUEUE_HANDLER] = [256, 512, 1024];
@@ -95,28 +95,33 @@ export function load() {
 
 /**
  * Runs an invocation. Returns its exit code, or exits with it if the instance must not serve another. The input is null
- * if it is a streamed request body.
+ * if it is a streamed request body, and undefined if it is empty.
  */
 export function call(input) {
   let code = 0;
   try {
     const trigger = host.get_trigger();
-    // Use `settleAll` for events, so that failed background work fails the event and causes a retry.
-    if (trigger === TOPIC || trigger === SCHEDULE) output(settleAll(handleEvent(trigger, input)));
-    else if (trigger === WORKFLOW) system.write(STDOUT, runWorkflow(handlers.workflow));
-    else if (trigger === QUEUE) system.write(STDOUT, handleBatch(input));
-    else if (trigger === WEBSOCKET && handlers.frame)
-      finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
-    else if (trigger === OBJECT && runObject) runObject(scriptExports);
-    else if (trigger === FUNCTION) serveFunction(input);
-    else if (handlers.fetch) serve(input, handlers.fetch);
-    else serveJson(input);
+    if (trigger === HTTP && handlers.fetch) serve(input, handlers.fetch, host.get_http_request());
+    else dispatch(trigger, input);
   } catch (error) {
     if (isDisconnect(error)) settle();
     else code = fail(error);
   }
   stopWatching();
   return isReusable() ? code : system.exit(code);
+}
+
+function dispatch(trigger, input = new Uint8Array()) {
+  // Use `settleAll` for events, so that failed background work fails the event and causes a retry.
+  if (trigger === TOPIC || trigger === SCHEDULE) output(settleAll(handleEvent(trigger, input)));
+  else if (trigger === WORKFLOW) system.write(STDOUT, runWorkflow(handlers.workflow));
+  else if (trigger === QUEUE) system.write(STDOUT, handleBatch(input));
+  else if (trigger === WEBSOCKET && handlers.frame)
+    finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
+  else if (trigger === OBJECT && runObject) runObject(scriptExports);
+  else if (trigger === FUNCTION) serveFunction(input);
+  else if (handlers.fetch) serve(input, handlers.fetch, host.get_http_request());
+  else serveJson(input);
 }
 
 function serveJson(input) {

@@ -9,6 +9,7 @@ import { streamedBody } from "./request-body.js";
 import { dictionary } from "./streams/arguments.js";
 import { URL } from "./url.js";
 
+const { requestLine } = system;
 const METHODS = ["DELETE", "GET", "HEAD", "OPTIONS", "POST", "PUT"];
 /** Passed instead of a URL to construct an empty request, which the runtime then fills in. */
 const EMPTY = Symbol();
@@ -26,7 +27,7 @@ const OPTIONS = [...Object.keys(CHOICES), "cf", "integrity", "keepalive", "refer
 /** Incoming requests do not follow redirects, so that a proxying `fetch(request)` passes them on to the client. */
 const INCOMING_OPTIONS = { redirect: "manual" };
 /** There is no geolocation. "XX" is Cloudflare's code for an unknown country. */
-const CF = {
+const newCf = () => ({
   asn: 0,
   asOrganization: "",
   colo: "",
@@ -34,7 +35,7 @@ const CF = {
   httpProtocol: "HTTP/1.1",
   tlsCipher: "",
   tlsVersion: "",
-};
+});
 let hasCf = false;
 export const provideCf = () => (hasCf = true);
 
@@ -81,14 +82,15 @@ export class Request extends Body {
     incomingRequest = (head, body) => {
       const request = new Request(EMPTY);
       request.#head = head ?? { method: "POST", url: "http://function/", headers: {} };
-      if (isWorkers()) request.#options = hasCf ? { ...INCOMING_OPTIONS, cf: { ...CF } } : INCOMING_OPTIONS;
+      if (isWorkers())
+        request.#options = hasCf ? { redirect: INCOMING_OPTIONS.redirect, cf: newCf() } : INCOMING_OPTIONS;
       if (body === null) setContent(request, streamedBody(request.headers.get("content-length")));
-      else if (body.length > 0) setContent(request, body);
+      else if (body?.length > 0) setContent(request, body);
       return request;
     };
     signalOf = (request) => request.#signal;
     withPrefix = (request, location) => {
-      const { url, prefix } = request.#parsed;
+      const { url, prefix } = Request.#parsed(request);
       if (!prefix) return location;
       const ownOrigin = URL.canParse(url) ? new URL(url).origin : "";
       const origin = location.startsWith(`${ownOrigin}/`) ? ownOrigin : "";
@@ -99,7 +101,7 @@ export class Request extends Body {
 
   /** @param {any} init */
   constructor(input, init = undefined) {
-    super();
+    super(null);
     if (input === EMPTY) return;
     init = dictionary(init, "the options");
     /** @type {any} */
@@ -120,35 +122,32 @@ export class Request extends Body {
     setContent(this, inherits ? takeContent(native) : content);
   }
 
-  get #parsed() {
-    if (this.#head instanceof Uint8Array) {
-      const { method, host, path, prefix, query, headers, client } = JSON.parse(decode(this.#head));
+  /** @param {Request} request */
+  static #parsed(request) {
+    if (request.#head instanceof Uint8Array) {
+      const { method, host, path, prefix, query, headers, client } = JSON.parse(decode(request.#head));
       const scheme = headers["X-Forwarded-Proto"]?.[0] === "https" ? "https" : "http";
       const url = `${scheme}://${host || "function"}${path}${query ? `?${query}` : ""}`;
-      this.#head = { method, url, prefix, headers, client };
+      request.#head = { method, url, prefix, headers, client };
     }
-    return this.#head;
-  }
-
-  #readLine() {
-    return (this.#line = (this.#head instanceof Uint8Array && system.requestLine(this.#head)) || this.#parsed);
+    return request.#head;
   }
 
   get method() {
-    return (this.#line ?? this.#readLine()).method;
+    return (this.#line ??= requestLine(this.#head) ?? Request.#parsed(this)).method;
   }
 
   get url() {
-    return (this.#line ?? this.#readLine()).url;
+    return (this.#line ??= requestLine(this.#head) ?? Request.#parsed(this)).url;
   }
 
   get headers() {
-    return (this.#headers ??= headersFrom(this.#parsed.headers));
+    return (this.#headers ??= headersFrom(Request.#parsed(this).headers));
   }
 
   /** The remote address of an incoming request. Non-standard. */
   get client() {
-    return this.#parsed.client;
+    return Request.#parsed(this).client;
   }
 
   get signal() {

@@ -11,10 +11,27 @@ import { URL } from "./url.js";
 const REDIRECTS = [301, 302, 303, 307, 308];
 const DEFAULT_DETAILS = { statusText: "", url: "", type: "default", redirected: false, webSocket: null };
 const STATUS_TEXT = /^[\t -~\x80-\xff]*$/;
+const jsonOfType = (type) => `{"content-type":${JSON.stringify(type)}}`;
+/** The headers of most responses as JSON, by their content type. */
+const COMMON_HEADERS = { __proto__: null };
+for (const type of ["application/json", PLAIN_TEXT, "text/html; charset=UTF-8", "text/html; charset=utf-8"])
+  COMMON_HEADERS[type] = jsonOfType(type);
 
 const hasNoBody = (status) => status === 204 || status === 205 || status === 304 || status === 101;
 /** Makes headers immutable, but only with `compatibility: workers`: other scripts may rely on changing them. */
 const immutable = (headers) => (isWorkers() ? guarded(headers) : headers);
+
+/**
+ * Drops `Content-Encoding` if the body is not actually compressed. Cloudflare would compress it, but Orama does not.
+ * @param {Record<string, any>} lists
+ * @param {string | Uint8Array} start The body, or its first chunk.
+ */
+function withTrueEncoding(lists, start) {
+  const { "content-encoding": encoding, ...others } = lists;
+  const isGzip = /^(x-)?gzip$/i.test(encoding);
+  const isPlain = isGzip ? start[0] !== 0x1f : typeof start === "string" && /^(br|deflate|zstd)$/i.test(encoding);
+  return isPlain ? others : lists;
+}
 
 /**
  * @typedef {object} WebSocketHooks
@@ -30,7 +47,10 @@ export const setWebSockets = (/** @type {WebSocketHooks} */ hooks) => (webSocket
 
 /** The response to a `fetch`. */
 export let fetchedResponse;
-/** The headers of the response to an incoming request as JSON, for the host. */
+/**
+ * The headers of the response to an incoming request as JSON, for the host. `start` is the body, or its first chunk.
+ * @type {(response: Response, request: any, start: string | Uint8Array) => string}
+ */
 export let headersAsJson;
 
 export class Response extends Body {
@@ -58,20 +78,22 @@ export class Response extends Body {
       setContent(response, hasNoBody(status) ? null : content);
       return response;
     };
-    headersAsJson = (response, request) => {
+    headersAsJson = (response, request, start) => {
       if (response.#headers) {
-        const lists = listsOf(response.#headers);
+        let lists = listsOf(response.#headers);
+        if (lists["content-encoding"] && start.length > 0) lists = withTrueEncoding(lists, start);
         const location = lists.location?.map((target) => withPrefix(request, target));
         return JSON.stringify(location ? { ...lists, location } : lists);
       }
-      if (response.#contentType === "application/json") return '{"content-type":"application/json"}';
-      return response.#contentType ? `{"content-type":${JSON.stringify(response.#contentType)}}` : "";
+      const type = response.#contentType;
+      return type ? (COMMON_HEADERS[type] ?? jsonOfType(type)) : "";
     };
   }
 
   /** @param {any} body @param {any} init */
   constructor(body = undefined, init = undefined) {
-    super();
+    const isText = typeof body === "string";
+    super(isText ? body : null);
     if (init !== undefined && init !== null) {
       const { status = 200, statusText = "", headers } = init;
       if (webSockets && (init.webSocket || status === 101)) {
@@ -90,25 +112,27 @@ export class Response extends Body {
       if (headers !== undefined && !(this.#contentType = system.onlyContentType(headers)))
         this.#headers = new Headers(headers);
     }
-    if (typeof body === "string") this.#fill(body, PLAIN_TEXT);
-    else if (body !== undefined && body !== null) this.#fill(...extract(body));
+    if (isText && this.#status === 200 && !this.#headers) this.#contentType ||= PLAIN_TEXT;
+    else if (isText) Response.#fill(this, body, PLAIN_TEXT);
+    else if (body !== undefined && body !== null) Response.#fill(this, ...extract(body));
   }
 
-  #fill(content, type) {
-    if (this.#status !== 200 && hasNoBody(this.#status)) {
-      if (content.length === 0 && isWorkers()) return;
-      throw new TypeError(`a response with the status ${this.#status} cannot have a body`);
+  /** @param {Response} response @param {any} [content] @param {string} [type] */
+  static #fill(response, content, type) {
+    if (response.#status !== 200 && hasNoBody(response.#status)) {
+      if (content.length === 0 && isWorkers()) return setContent(response, null);
+      throw new TypeError(`a response with the status ${response.#status} cannot have a body`);
     }
-    setContent(this, content);
-    this.#contentType ||= type;
-    if (type && this.#headers) listsOf(this.#headers)["content-type"] ??= [type];
+    setContent(response, content);
+    response.#contentType ||= type;
+    if (type && response.#headers) listsOf(response.#headers)["content-type"] ??= [type];
   }
 
   static json(value, init = undefined) {
     const text = JSON.stringify(value);
     if (text === undefined) throw new TypeError("Value is not JSON serializable");
     const response = new Response(null, init);
-    response.#fill(text, "application/json");
+    Response.#fill(response, text, "application/json");
     return response;
   }
 

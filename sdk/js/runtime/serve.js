@@ -62,31 +62,20 @@ export function finish(value, deliver) {
   settle();
 }
 
-function accepted(result) {
-  if (!result) throw new Error("the Response cannot be sent; the log has the reason");
+const notSent = () => new Error("the Response cannot be sent; the log has the reason");
+
+function respond(response, body, start) {
+  if (!host.set_http_response(response.status, headersAsJson(response, request, start), body)) throw notSent();
 }
 
-/**
- * Drops `Content-Encoding` if the body is not actually compressed. Cloudflare would compress it, but Orama does not.
- * @param {string} headers
- * @param {string | Uint8Array} start The body, or its first chunk.
- */
-function withTrueEncoding(headers, start) {
-  if (start.length === 0 || !headers.includes('"content-encoding"')) return headers;
-  const { "content-encoding": encoding, ...others } = JSON.parse(headers);
-  const isGzip = /^(x-)?gzip$/i.test(encoding);
-  const isPlain = isGzip ? start[0] !== 0x1f : typeof start === "string" && /^(br|deflate|zstd)$/i.test(encoding);
-  return isPlain ? JSON.stringify(others) : headers;
+function send(chunk) {
+  if (!host.stream_http_response(chunk)) throw notSent();
 }
-
-const respond = (response, body, start = body) =>
-  accepted(host.set_http_response(response.status, withTrueEncoding(headersAsJson(response, request), start), body));
-const send = (chunk) => accepted(host.stream_http_response(chunk));
 
 /** Streams a response: sends the status and headers immediately, then each chunk as it is written. */
 function stream(response) {
   if (isWorkers()) return streamWithoutBlocking(response);
-  respond(response, "");
+  respond(response, "", "");
   send("");
   return eachChunk(takeContent(response), send);
 }
@@ -127,15 +116,15 @@ async function streamWithoutBlocking(response) {
 
 /**
  * @param {(request: any) => unknown} handler
- * @param {unknown} [head] The request's head, if a service binding has sent it.
+ * @param {unknown} head The request's head, from the host or a service binding.
  */
-export function serve(input, handler, head = host.get_http_request()) {
+export function serve(input, handler, head) {
   request = incomingRequest(head, input);
   const response = runUntil(handler(request));
   if (!(response instanceof Response))
     throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(response)}`);
   const text = takeText(response);
-  if (head && text !== undefined && endIfIdle()) respond(response, text);
+  if (head && text !== undefined && endIfIdle()) respond(response, text, text);
   else if (webSockets && response.webSocket) upgrade(webSockets, response);
   else finishResponse(head, response, text);
 }
@@ -146,7 +135,7 @@ export function serve(input, handler, head = host.get_http_request()) {
  * @param {Response} response
  */
 function upgrade(hooks, response) {
-  const closed = hooks.respond(response.webSocket, headersAsJson(response, request), request);
+  const closed = hooks.respond(response.webSocket, headersAsJson(response, request, ""), request);
   // From now on, a disconnect is the socket's `close` event.
   stopWatching();
   isWatching = true;
@@ -158,7 +147,7 @@ function finishResponse(head, response, text) {
   // Timers are dropped only after this, because they may still write to the body.
   finish(text ?? (head && isUnfinished(response) ? stream(response) : consume(response)), (body) => {
     if (head) {
-      if (body !== undefined) respond(response, body);
+      if (body !== undefined) respond(response, body, body);
     } else if (response.status >= 400) {
       // Invoked by another function or asynchronously: there is no HTTP response, only output or failure.
       throw new Error(
@@ -185,6 +174,6 @@ export async function warmUp() {
     new URL(sample.url).searchParams.get("a"),
     sample.headers.get("content-type"),
   ]);
-  const headers = headersAsJson(response, sample);
+  const headers = headersAsJson(response, sample, "");
   return [response instanceof Response, isUnfinished(response), headers, await response.text()];
 }
