@@ -9,6 +9,8 @@ use rusqlite::types::ValueRef;
 use super::schema::Table;
 use super::{DumpError, DumpStatement};
 
+const HEX_DIGITS: &[u8; 16] = b"0123456789ABCDEF";
+
 /// A column's value as it appears in an INSERT.
 pub(super) enum Cell {
     /// An argument of the statement.
@@ -149,7 +151,9 @@ fn literal(out: &mut String, value: &SqlValue) {
         SqlValue::Blob(bytes) => {
             out.push_str("X'");
             for byte in bytes {
-                let _ = write!(out, "{byte:02X}");
+                // Several times faster than `write!`.
+                out.push(char::from(HEX_DIGITS[usize::from(byte >> 4)]));
+                out.push(char::from(HEX_DIGITS[usize::from(byte & 0xf)]));
             }
             write!(out, "'")
         }

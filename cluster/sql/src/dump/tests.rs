@@ -23,9 +23,10 @@ fn statements(path: &Path) -> Vec<DumpStatement> {
 }
 
 /// Sorts the statements, because tables with circular references have no fixed order.
-fn in_any_order(mut all: Vec<DumpStatement>) -> Vec<String> {
-    all.sort_by_key(|s| s.to_sql());
-    all.iter().map(DumpStatement::to_sql).collect()
+fn in_any_order(all: Vec<DumpStatement>) -> Vec<String> {
+    let mut texts: Vec<String> = all.into_iter().map(|s| s.to_sql()).collect();
+    texts.sort();
+    texts
 }
 
 const EVERYTHING: &str = r#"

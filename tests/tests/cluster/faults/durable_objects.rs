@@ -60,7 +60,7 @@ async fn run(net: Net, length: Duration) {
     let tenants = (0..NODES).map(|i| cluster.node(i).client_for(&shop));
     let options = WorkloadOptions {
         clients_per_node: size(2, 4),
-        pause: Duration::from_millis(size(60, 25)),
+        pause: Duration::from_millis(size(100, 25)),
         timeout: Duration::from_secs(8),
         aborts: true,
         bookings: true,

@@ -106,6 +106,8 @@ fn typical_uses_of_large_values_succeed() {
 fn memory_limit_is_equal_on_fresh_and_warm_connections() {
     let warm_file = TestFile::new();
     let fresh_file = TestFile::new();
+    // While this connection is open, a new one need not read the whole write-ahead log to rebuild its index.
+    let _idle = fresh_file.writer();
     let warm = warm_file.writer();
     warm.memory.set(raw::Allowance {
         bytes: u64::MAX,
