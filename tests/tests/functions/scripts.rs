@@ -56,7 +56,7 @@ scenarios! {
     crypto_intl::crypto_and_intl_work_at_the_top_level_and_report_limits(tenant),
     example::the_shopping_list_works(node),
     engine::recursion_is_deep_and_ends_in_a_range_error(tenant),
-    engine::cached_shapes_do_not_keep_prototypes_alive(tenant),
+    engine::cycles_and_cached_shapes_do_not_fill_the_memory(tenant),
     engine::async_context_errors_and_logs_are_as_in_node(tenant),
     engine::top_level_reads_secrets_without_storing_them_in_snapshots(node, tenant),
     failures::top_level_errors_and_io_fail_the_deploy(tenant),

@@ -1,9 +1,9 @@
-//! The engine: its stack, its async context, and a top level that reads the environment.
+//! The engine: its stack, its collector, its async context, and a top level that reads the environment.
 
 use std::fs;
 
 use orama_proto::ErrorCode;
-use orama_tests::{Deploy, Node, Orama, Socket, Tenant, await_record, guests};
+use orama_tests::{Deploy, Node, Orama, Socket, Tenant, await_record, guests, size};
 use serde_json::json;
 
 pub async fn recursion_is_deep_and_ends_in_a_range_error(tenant: &Tenant) {
@@ -32,7 +32,7 @@ pub async fn recursion_is_deep_and_ends_in_a_range_error(tenant: &Tenant) {
     assert_eq!(recurse("plain", 5000).await, "RangeError");
 }
 
-pub async fn cached_shapes_do_not_keep_prototypes_alive(tenant: &Tenant) {
+pub async fn cycles_and_cached_shapes_do_not_fill_the_memory(tenant: &Tenant) {
     let source = "export default () => {
           for (let i = 0; i < 200; i++) Object.create({ data: new ArrayBuffer(1 << 20) }).own = i;
           return true;
@@ -41,6 +41,17 @@ pub async fn cached_shapes_do_not_keep_prototypes_alive(tenant: &Tenant) {
     let small = Deploy::new("shapes", &module).memory(32);
     tenant.deploy(small).await;
     assert_eq!(tenant.invoke("shapes", "").await.expect(200).json(), true);
+
+    // An instance that grows beyond 12 MiB is discarded, and `served` then starts again.
+    let module = guests::script(include_str!("../../../guests/scripts/cycles.js"));
+    let reusing = Deploy::new("cycles", &module).metadata("reuse", json!(true));
+    tenant.deploy(reusing.memory(24)).await;
+    for served in 1..=size(100, 5_000) {
+        let output = tenant.invoke("cycles", "").await.expect(200).json();
+        assert_eq!(output["served"], served);
+        assert_eq!(output["isIntact"], true);
+        assert!(served < 20 || output["isCollected"] == true, "{output}");
+    }
 }
 
 pub async fn async_context_errors_and_logs_are_as_in_node(tenant: &Tenant) {
