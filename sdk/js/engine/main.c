@@ -6,8 +6,8 @@
 
 // The memory that an invocation can allocate before the engine has to grow it.
 #define HEADROOM_PAGES 8
-// Bytes allocated before the first garbage collection. It is delayed because it dirties every page of the snapshot.
-#define FIRST_COLLECTION (4 * 1024 * 1024)
+// Bytes allocated before the first garbage collection. It is delayed so that most new instances end without one.
+#define FIRST_COLLECTION (2 * 1024 * 1024)
 
 bool at_top_level = true;
 
@@ -74,6 +74,7 @@ static JSValue import_runtime(const char *file) {
     return exports;
 }
 
+// Also freezes the objects that remain, so that later collections skip them.
 static void collect_garbage(void) {
     JSRuntime *runtime = JS_GetRuntime(js);
     JS_RunGC(runtime);
