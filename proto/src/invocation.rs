@@ -170,6 +170,7 @@ pub struct InvocationRecord {
     /// The number of the attempt, starting at 1.
     pub attempt: u32,
     /// What started the invocation.
+    #[serde(deserialize_with = "crate::unknown_values::trigger")]
     pub trigger_type: Trigger,
     /// The caller's wallet; empty for an anonymous caller.
     pub caller_wallet: String,

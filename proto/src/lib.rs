@@ -62,6 +62,7 @@ pub mod topic;
 pub mod topology;
 pub mod traceparent;
 pub mod trigger;
+mod unknown_values;
 pub mod yaml;
 
 pub use client::ClientId;

@@ -128,7 +128,8 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
         ProposeError::UpgradeRequired(release) if release == Release::STREAMING_REQUESTS => {
             unavailable(
                 "some nodes of this cluster still run an older release; this works once all are upgraded, or with \
-             `stream_request: false` and `long_requests: false` in function.yaml",
+             `stream_request: false` and `long_requests: false` in function.yaml, plus `private_versions: false` if a \
+             node is older than 0.2.19",
             )
         }
         ProposeError::UpgradeRequired(_) => unavailable(

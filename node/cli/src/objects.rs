@@ -127,11 +127,12 @@ pub async fn run(app: &mut App, kind: StoreKind, command: ObjectCommand) -> Resu
 
 /// The store of each binding, if the working directory is in a Wrangler project.
 fn bound_stores(app: &mut App, kind: StoreKind) -> Result<BTreeMap<String, String>> {
-    let config = match Project::open(Path::new("."), app.target()?.environment.as_deref()) {
-        Ok(project) => project.wrangler,
-        Err(CliError::NotFound(_)) => None,
-        Err(error) => return Err(error),
-    };
+    let config =
+        match Project::open_for_gateway(Path::new("."), app.target()?.environment.as_deref()) {
+            Ok(project) => project.wrangler,
+            Err(CliError::NotFound(_)) => None,
+            Err(error) => return Err(error),
+        };
     let Some(config) = config else {
         return Ok(BTreeMap::new());
     };

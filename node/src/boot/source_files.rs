@@ -1,7 +1,7 @@
 //! Detects changed files in a directory by polling. That works on every file system, including container bind mounts,
 //! and is cheap because a project has few files.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::hash::{DefaultHasher, Hasher};
 use std::path::{Path, PathBuf};
@@ -20,12 +20,14 @@ const HASHED_MAX_BYTES: u64 = 32 << 20;
 #[derive(Debug, Default)]
 pub(super) struct SourceFiles(BTreeMap<PathBuf, File>);
 
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 struct File {
     /// The time of its last change, and its length.
     mtime_and_size: (Option<SystemTime>, u64),
     /// A hash of its content, since a build may rewrite a file without changing it.
     content_hash: Option<u64>,
+    /// See [`named_tests`].
+    named_tests: BTreeSet<String>,
 }
 
 impl SourceFiles {
@@ -34,6 +36,7 @@ impl SourceFiles {
         let mut current = Self::default();
         let watched = orama_cli::development::watched_paths(dir);
         let mut dirs = watched.roots;
+        let mut tests = Vec::new();
         while let Some(dir) = dirs.pop() {
             current
                 .0
@@ -47,7 +50,6 @@ impl SourceFiles {
                     || watched.skipped.contains(&path)
                     || SKIPPED_DIRS.contains(&&*name)
                     || SKIPPED_SUFFIXES.iter().any(|suffix| name.ends_with(suffix))
-                    || orama_cli::development::is_test_file(&path)
                 {
                     continue;
                 }
@@ -57,6 +59,8 @@ impl SourceFiles {
                     if !path.join("FORMAT").exists() {
                         dirs.push(path);
                     }
+                } else if orama_cli::development::is_test_file(&path) {
+                    tests.push(path);
                 } else if let Some(file) = self.file(&path) {
                     current.0.insert(path, file);
                 }
@@ -65,7 +69,22 @@ impl SourceFiles {
                 }
             }
         }
+        // A file that is only named like a test is a source, and may import more such files.
+        while let Some(position) = current.first_named(&tests).filter(|_| !current.is_full()) {
+            let path = tests.swap_remove(position);
+            current.0.extend(self.file(&path).map(|file| (path, file)));
+        }
         current
+    }
+
+    /// The position of the first of `tests` that one of these files names.
+    fn first_named(&self, tests: &[PathBuf]) -> Option<usize> {
+        let names = self.0.values().flat_map(|file| &file.named_tests);
+        let names: BTreeSet<&str> = names.map(String::as_str).collect();
+        tests.iter().position(|path| {
+            let stem = path.file_stem().and_then(|stem| stem.to_str());
+            stem.is_some_and(|stem| names.contains(stem))
+        })
     }
 
     fn file(&self, path: &Path) -> Option<File> {
@@ -74,17 +93,19 @@ impl SourceFiles {
         if let Some(previous) = self.0.get(path)
             && previous.mtime_and_size == mtime_and_size
         {
-            return Some(*previous);
+            return Some(previous.clone());
         }
         let bytes = (stat.len() <= HASHED_MAX_BYTES).then(|| fs::read(path).ok());
-        let content_hash = bytes.flatten().map(|bytes| {
+        let bytes = bytes.flatten();
+        let content_hash = bytes.as_deref().map(|bytes| {
             let mut hasher = DefaultHasher::new();
-            hasher.write(&bytes);
+            hasher.write(bytes);
             hasher.finish()
         });
         Some(File {
             mtime_and_size,
             content_hash,
+            named_tests: bytes.as_deref().map(named_tests).unwrap_or_default(),
         })
     }
 
@@ -108,6 +129,19 @@ impl SourceFiles {
         let modified = self.0.iter().filter(differs).map(|(path, _)| path);
         modified.chain(deleted)
     }
+}
+
+/// The stems of the test files that a source seems to import, such as `openapi.spec`. A false match only costs a deploy.
+fn named_tests(source: &[u8]) -> BTreeSet<String> {
+    let text = std::str::from_utf8(source).unwrap_or_default();
+    let stems = text.split(['"', '\'', '`', '/']).filter_map(|name| {
+        // An import may leave out the extension.
+        let without_extension = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
+        let mut stems = [name, without_extension].into_iter();
+        stems.find(|stem| matches!(stem.rsplit_once('.'), Some((_, "test" | "spec"))))
+    });
+    let stems = stems.filter(|stem| !stem.contains(['\n', '(', '=']));
+    stems.map(str::to_owned).collect()
 }
 
 #[cfg(test)]
@@ -149,5 +183,21 @@ mod tests {
             changed.collect::<Vec<_>>(),
             ["edited.go", "new.html", "gone.go"]
         );
+    }
+
+    #[test]
+    fn an_imported_file_is_watched_although_it_is_named_like_a_test() {
+        let dir = tempfile::tempdir().unwrap();
+        let write = |name: &str, text: &str| fs::write(dir.path().join(name), text).unwrap();
+        write("index.js", "import './api.spec.js';");
+        write("api.spec.js", "import \"./paths.spec\";");
+        write("paths.spec.ts", "1");
+        write("index.test.js", "1");
+        let before = SourceFiles::default().rescan(dir.path());
+        write("paths.spec.ts", "22");
+        write("index.test.js", "22");
+        let current = before.rescan(dir.path());
+        let changed = Vec::from_iter(current.changed_since(&before));
+        assert_eq!(changed, [&dir.path().join("paths.spec.ts")]);
     }
 }

@@ -212,6 +212,7 @@ pub struct WhoAmI {
     /// The scopes of the API key, or of the key that the token was issued for. It omits `keys`, which older clients
     /// cannot parse.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub scopes: Vec<Scope>,
     /// Whether the API key also has the scope `keys`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -221,6 +222,7 @@ pub struct WhoAmI {
     pub operator: Option<String>,
     /// The scopes of a named operator.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub operator_scopes: Vec<OperatorScope>,
     /// The token's `sub`.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -33,6 +33,7 @@ pub struct CreateKeyResponse {
     pub api_key: String,
     /// The key's scopes. Absent before release 0.2.9, which introduced scopes and expiry.
     #[serde(default)]
+    #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub scopes: Vec<Scope>,
     /// When the key expires. Absent if it never does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -53,6 +54,7 @@ pub struct KeyInfo {
     pub created_at: Timestamp,
     /// The key's scopes, except `keys`, which older clients cannot parse. Absent before release 0.2.9.
     #[serde(default)]
+    #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub scopes: Vec<Scope>,
     /// Whether the key also has the scope `keys`.
     #[serde(default)]

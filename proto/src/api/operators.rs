@@ -55,6 +55,7 @@ pub struct OperatorInfo {
     /// The name. The audit log shows it as `operator:NAME`.
     pub name: String,
     /// What the operator may do.
+    #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub scopes: Vec<OperatorScope>,
     /// The last four characters of the token.
     pub last_chars: String,

@@ -114,6 +114,8 @@ export const system = withClearErrors({
   encode: (/** @type {string} */ text) => encoder.encode(text),
   decode: (/** @type {Uint8Array} */ bytes, strictly = false) =>
     strictly && !isUtf8(bytes) ? undefined : decoder.decode(bytes),
+  lowerToken: (/** @type {string} */ text) => (/^[\w!#$%&'*+.^`|~-]+$/.test(text) ? text.toLowerCase() : undefined),
+  isHeaderValue: (/** @type {string} */ text) => !/[\0\r\n\u0100-\uffff]|^[ \t]|[ \t]$/.test(text),
   parseEnvelope: (/** @type {Uint8Array} */ bytes) => JSON.parse(decoder.decode(bytes)),
   toObject,
   toObjects(/** @type {string[]} */ names, /** @type {any[]} */ rows) {

@@ -6,10 +6,18 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterAll, afterEach, inject } from "vitest";
+import { Request as RuntimeRequest } from "../runtime/request.js";
 import { request } from "./blocking-request.js";
 import { cliEnvironment } from "./cli-environment.js";
 import { invocation } from "./native.js";
 import { settled } from "./test.js";
+
+// Tests pass the `Request` of Node.js to a binding's `fetch`, which would otherwise take it for a URL.
+Object.defineProperty(RuntimeRequest, Symbol.hasInstance, {
+  value: (/** @type {any} */ value) =>
+    value instanceof Request || Object.prototype.isPrototypeOf.call(RuntimeRequest.prototype, value),
+  configurable: true,
+});
 
 const { binary, directory, vars, hasMigrations, migrations } = inject("oramaSettings");
 const { url, adminToken } = inject("oramaNode");
@@ -22,7 +30,7 @@ function migrate(key) {
   const home = mkdtempSync(join(tmpdir(), "orama-vitest-"));
   const env = cliEnvironment(home, { ORAMA_API_URL: url, ORAMA_TOKEN: key });
   try {
-    execFileSync(binary, ["db", "migrate", ...(migrations ? [migrations] : [])], {
+    execFileSync(binary, ["db", "migrate", "--for-tests", ...(migrations ? [migrations] : [])], {
       cwd: directory,
       env,
       stdio: "pipe",

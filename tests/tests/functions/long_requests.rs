@@ -283,8 +283,7 @@ async fn a_deploy_to_an_older_cluster_names_the_keys_to_turn_off() {
     let orama = Orama::for_tenant(&shop);
     let dir = orama.home().join("app");
     std::fs::create_dir(&dir).unwrap();
-    // `preview_urls` turns off `private_versions`, which 0.2.18 lacks too.
-    let config = "name = 'app'\nmain = 'index.js'\npreview_urls = true";
+    let config = "name = 'app'\nmain = 'index.js'";
     std::fs::write(dir.join("wrangler.toml"), config).unwrap();
     let source = "export default { fetch: () => new Response('hello') };";
     std::fs::write(dir.join("index.js"), source).unwrap();
@@ -293,8 +292,13 @@ async fn a_deploy_to_an_older_cluster_names_the_keys_to_turn_off() {
         let output = orama.run_in(&dir, command).await;
         assert!(output.code != 0, "{output:?}");
         assert!(output.stderr.contains(advice), "{output:?}");
+        assert!(
+            output.stderr.contains("`private_versions: false`"),
+            "{output:?}"
+        );
     }
-    let overrides = "wrangler: true\nstream_request: false\nlong_requests: false";
+    let overrides =
+        "wrangler: true\nstream_request: false\nlong_requests: false\nprivate_versions: false";
     std::fs::write(dir.join("function.yaml"), overrides).unwrap();
     orama.ok_in(&dir, &["function", "deploy"]).await;
     assert_eq!(shop.invoke("app", "").await.text(), "hello");

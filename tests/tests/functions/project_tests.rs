@@ -72,12 +72,17 @@ async fn vitest_gives_each_file_a_namespace_and_ignores_the_active_environment()
         "vars": {"LIMITS": {"notes": 3}},
         "d1_databases": [{"binding": "NOTES", "database_name": "notes", "migrations_dir": "schema"}],
         "kv_namespaces": [{"binding": "KV", "id": "kv"}],
+        "services": [{"binding": "AUTH", "service": "auth"}],
     });
     fs::write(worker.join("wrangler.json"), config.to_string()).unwrap();
     fs::write(worker.join("index.js"), "export default { fetch() {} };").unwrap();
     fs::write(worker.join("tsconfig.json"), "{}").unwrap();
     let printed = orama.ok_in(&worker, &["function", "init-tests"]).await;
     assert!(printed.contains("`include` in tsconfig.json"), "{printed}");
+    // Tests need no build output, even after a build has redirected the configuration.
+    fs::create_dir_all(worker.join(".wrangler/deploy")).unwrap();
+    let redirect = json!({"configPath": "../../dist/wrangler.json"}).to_string();
+    fs::write(worker.join(".wrangler/deploy/config.json"), redirect).unwrap();
     let mut vitest = vitest_in(&worker, "schema", &[("worker.test.js", "worker.test.js")]);
     vitest
         .env("ORAMA_TEST_API_URL", production.url())

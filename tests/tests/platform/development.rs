@@ -226,6 +226,7 @@ async fn watch_deploys_saved_changes_and_reloads_the_browser() {
     let other_cluster = orama_tests::Upstream::start(|_| (500, String::new())).await;
     let orama = Orama::new()
         .env("ORAMA_API_URL", &other_cluster.url)
+        .env("ORAMA_PUSH_NTFY_TOKEN", "other")
         .env("ORAMA_TOKEN", "ak_other:shop");
     let project = orama.home().join("shop");
     std::fs::create_dir(&project).unwrap();
@@ -356,13 +357,13 @@ async fn watch_deploys_saved_changes_and_reloads_the_browser() {
     assert_eq!(other_cluster.take(), []);
 }
 
-/// Writes the files that Cloudflare's Vite plugin writes, and a generated source. It fails if it gets the API key.
+/// Writes the files that Cloudflare's Vite plugin writes, and a generated source. It fails if it gets a credential.
 const VITE_BUILD: &str = r#"
 set -e
 # Once the node has stopped, a message of the shell would hit a closed pipe.
 exec 2>/dev/null
 trap 'touch .stopped; exit 1' TERM
-test -z "$ORAMA_TOKEN"
+test -z "$ORAMA_TOKEN$ORAMA_PUSH_NTFY_TOKEN"
 rm -rf dist
 mkdir -p dist/client dist/shop .wrangler/deploy
 cp index.html dist/client/

@@ -289,6 +289,9 @@ pub struct MigrateArgs {
     /// Let migrations drop or empty tables with rows, although the database has no record of earlier migrations
     #[arg(long)]
     pub allow_data_loss: bool,
+    /// Set by the Vitest plugin, whose settings do not depend on the last build
+    #[arg(long, hide = true)]
+    pub for_tests: bool,
 }
 
 fn separator(text: &str) -> Result<char, String> {

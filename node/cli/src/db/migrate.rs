@@ -98,7 +98,11 @@ pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Re
     let mut projects = Vec::new();
     if wrangler::is_project(Path::new(".")) {
         let environment = app.target()?.environment;
-        projects.push(Project::open(Path::new("."), environment.as_deref())?);
+        projects.push(if args.for_tests {
+            Project::open_for_tests(Path::new("."))?
+        } else {
+            Project::open_for_gateway(Path::new("."), environment.as_deref())?
+        });
     }
     let mut of_project = None;
     if let (None, [project]) = (&args.dir, projects.as_slice()) {

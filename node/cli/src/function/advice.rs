@@ -39,21 +39,33 @@ pub(super) async fn on_invalid_deploy<T>(
         && let Some(gateway) = gateway_version(client).await
         && Release::from_version(&gateway) < Release::from_version(own)
     {
-        // Wrangler projects get these keys by default, so their authors may not know them.
-        let remedy = if needed == Release::STREAMING_REQUESTS
-            && Release::from_version(&gateway) < needed
-        {
-            "upgrade it, or set `stream_request: false` and `long_requests: false` in function.yaml (a Wrangler \
-             project also needs `wrangler: true` there)"
-        } else {
-            "if the function uses a newer feature, upgrade it"
-        };
+        let remedy = remedy(Release::from_version(&gateway), needed);
         failure.advice = Some(format!(
             "the cluster ({}) is older than this CLI ({own}); {remedy}",
             printable(&gateway)
         ));
     }
     result
+}
+
+/// Names the keys that Wrangler projects get by default, since their authors may not know them.
+fn remedy(gateway: Release, needed: Release) -> String {
+    let mut keys = Vec::new();
+    if gateway < needed && needed == Release::STREAMING_REQUESTS {
+        keys.push("`stream_request: false` and `long_requests: false`");
+    }
+    if gateway < Release::PRIVATE_VERSIONS
+        && [Release::PRIVATE_VERSIONS, Release::STREAMING_REQUESTS].contains(&needed)
+    {
+        keys.push("`private_versions: false`");
+    }
+    if keys.is_empty() {
+        return "if the function uses a newer feature, upgrade it".into();
+    }
+    format!(
+        "upgrade it, or set {} in function.yaml (a Wrangler project also needs `wrangler: true` there)",
+        keys.join(" and ")
+    )
 }
 
 async fn with_canary<'a>(client: &Client, functions: &[&'a str]) -> Option<&'a str> {
@@ -67,4 +79,27 @@ async fn with_canary<'a>(client: &Client, functions: &[&'a str]) -> Option<&'a s
 async fn gateway_version(client: &Client) -> Option<String> {
     let response = client.get(&["version"], &[]).await.ok()?;
     Some(response.parse::<Version>().ok()?.version)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_remedy_names_each_default_that_the_gateway_lacks() {
+        for (gateway, needed, expected) in [
+            (Release(0, 2, 18), Release::STREAMING_REQUESTS, [true, true]),
+            (Release(0, 2, 18), Release::PRIVATE_VERSIONS, [false, true]),
+            (
+                Release(0, 2, 19),
+                Release::STREAMING_REQUESTS,
+                [true, false],
+            ),
+            (Release(0, 2, 18), Release::DURABLE_OBJECTS, [false, false]),
+        ] {
+            let text = remedy(gateway, needed);
+            let named = ["stream_request", "private_versions"].map(|key| text.contains(key));
+            assert_eq!(named, expected, "{gateway}: {text}");
+        }
+    }
 }

@@ -28,6 +28,7 @@ use super::project::{Freshness, Project, WASM, read_wasm};
 use super::static_assets;
 use super::toolchain::{Finder, Tool};
 use super::urls;
+use super::wrangler::source_build::{Builder, COPY_TIME, SourceBuild};
 use super::wrangler::{self, class_bindings, d1, findings};
 
 /// Enough for uploading and compiling the largest module on a slow machine.
@@ -42,7 +43,11 @@ const CHUNK_BYTES: usize = 64 * 1024;
 
 pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) -> Result<()> {
     let target = app.target()?;
-    let mut project = Project::open(&args.dir, target.environment.as_deref())?;
+    let environment = target.environment.as_deref();
+    let mut project = Project::open_for_gateway(&args.dir, environment)?;
+    if let Some(sources) = SourceBuild::of(&project.dir, environment) {
+        warn_of_stale_output(app, &sources);
+    }
     if args.release.canary.is_some() {
         // On the route used below, an older node would ignore the canary and release the version to everyone.
         return super::deploy_all::publish(app, &mut [project], args, None, interrupt).await;
@@ -104,6 +109,17 @@ pub fn report_rollout(app: &mut App, deployed: &DeployResponse) -> Result<()> {
     warn_of_late_nodes(app, &deployed.late_nodes);
     deployed.warnings.iter().for_each(|text| app.out.warn(text));
     Ok(())
+}
+
+pub(super) fn warn_of_stale_output(app: &mut App, sources: &SourceBuild) {
+    if sources.builder == Builder::Script
+        && let Some(source) = sources.newer_source(COPY_TIME)
+    {
+        let source = printable(&source.to_string_lossy());
+        app.out.warn(format_args!(
+            "{source} is newer than the build output, which is deployed as it is; run the `build` script first"
+        ));
+    }
 }
 
 pub(super) fn warn_of_late_nodes(app: &mut App, nodes: &[LateNode]) {

@@ -23,13 +23,13 @@ use super::canary;
 use super::class_changes;
 use super::deploy::{
     DEPLOY_TIMEOUT, interrupted_before_publish, prepare_classes, prepare_module, retry_delay,
-    warn_of_late_nodes,
+    warn_of_late_nodes, warn_of_stale_output,
 };
 use super::discovery;
 use super::project::Project;
 use super::static_assets;
 use super::urls;
-use super::wrangler::source_build::{Builder, COPY_TIME, SourceBuild};
+use super::wrangler::source_build::SourceBuild;
 use super::wrangler::{self, d1};
 use crate::App;
 use crate::args::{DeployAllArgs, DeployArgs};
@@ -52,7 +52,7 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
         () = interrupt.next() => return Err(interrupted_before_publish()),
         built = build_sources(app, args, environment) => built?,
     }
-    let mut projects = projects(app, &args.dir, environment)?;
+    let mut projects = projects(app, args, environment)?;
     for project in projects
         .iter_mut()
         .filter(|it| args.dev && it.wrangler.is_some())
@@ -90,13 +90,8 @@ async fn build_sources(
         };
         if args.dev {
             on_save::run(&build, &mut app.out).await?;
-        } else if build.builder == Builder::Script
-            && let Some(source) = build.newer_source(COPY_TIME)
-        {
-            let source = crate::output::printable(&source.to_string_lossy());
-            app.out.warn(format_args!(
-                "{source} is newer than the build output, which is deployed as it is; run the `build` script first"
-            ));
+        } else {
+            warn_of_stale_output(app, &build);
         }
     }
     Ok(())
@@ -340,7 +335,12 @@ async fn store<T: DeserializeOwned>(
 }
 
 /// The projects in a directory, in the order of their paths.
-fn projects(app: &mut App, dir: &Path, environment: Option<&str>) -> Result<Vec<Project>> {
+fn projects(
+    app: &mut App,
+    args: &DeployAllArgs,
+    environment: Option<&str>,
+) -> Result<Vec<Project>> {
+    let dir = args.dir.as_path();
     let found = discovery::project_dirs(dir)?;
     if let Some(warning) = discovery::left_out_warning(dir, &found) {
         app.out.warn(warning);
@@ -355,7 +355,12 @@ fn projects(app: &mut App, dir: &Path, environment: Option<&str>) -> Result<Vec<
     }
     let mut projects: Vec<Project> = Vec::with_capacity(found.len());
     for dir in found {
-        let project = Project::open(&dir, environment);
+        // `orama dev` names its own node by URL if it could not register an environment.
+        let project = if args.dev {
+            Project::open(&dir, environment)
+        } else {
+            Project::open_for_gateway(&dir, environment)
+        };
         let project = project.map_err(|error| error.at(dir.display().to_string()))?;
         let name = &project.manifest.name;
         if let Some(other) = projects.iter().find(|other| other.manifest.name == *name) {

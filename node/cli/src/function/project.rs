@@ -67,12 +67,37 @@ impl Project {
     /// # Errors
     /// When the file is missing or invalid. The error names the key.
     pub fn open(dir: &Path, environment: Option<&str>) -> Result<Self> {
+        Self::open_with(dir, environment, |dir| Config::find(dir, environment))
+    }
+
+    /// Like [`Self::open`], for a command that applies the settings to a gateway.
+    pub fn open_for_gateway(dir: &Path, environment: Option<&str>) -> Result<Self> {
+        let project = Self::open(dir, environment)?;
+        if let Some(config) = &project.wrangler {
+            config.reject_dev_build(environment)?;
+        }
+        Ok(project)
+    }
+
+    /// Prefers the author's configuration to a generated one, so that tests do not depend on the last build.
+    pub fn open_for_tests(dir: &Path) -> Result<Self> {
+        Self::open_with(dir, None, |dir| match Config::find_original(dir, None)? {
+            Some(config) => Ok(Some(config)),
+            None => Config::find(dir, None),
+        })
+    }
+
+    fn open_with(
+        dir: &Path,
+        environment: Option<&str>,
+        find_config: impl FnOnce(&Path) -> Result<Option<Config>>,
+    ) -> Result<Self> {
         let found = (dir == Path::new(".")).then(enclosing_project).flatten();
         let dir = found.as_deref().unwrap_or(dir);
         let path = dir.join(FILE_NAME);
         let text = path.exists().then(|| read_text(&path)).transpose()?;
         let wrangler = if wrangler::is_project(dir) {
-            Config::find(dir, environment)?
+            find_config(dir)?
         } else {
             None
         };

@@ -27,17 +27,7 @@ const GLOBALS_HEADING: &str = "\n// The globals of Workers.";
 /// Adds the missing files to an existing project, and updates its type declarations.
 pub fn init(app: &mut App, dir: &Path) -> Result<()> {
     let dir = fs::canonicalize(dir).map_err(CliError::file("cannot open", dir))?;
-    let has_other_config = ["js", "cjs", "mjs", "ts", "cts", "mts"]
-        .iter()
-        .filter_map(|extension| {
-            fs::read_to_string(dir.join(format!("vitest.config.{extension}"))).ok()
-        })
-        .any(|text| !text.contains("vitest-plugin"));
-    let config = if has_other_config {
-        SECOND_CONFIG
-    } else {
-        CONFIG.0
-    };
+    let config = config_name(&dir);
     let mut files = Vec::new();
     for (file, text) in [(config, CONFIG.1), PACKAGE] {
         if !dir.join(file).exists() {
@@ -67,6 +57,20 @@ pub fn init(app: &mut App, dir: &Path) -> Result<()> {
     app.out.line(format!("  npx vitest run --config {config}"))
 }
 
+/// Vitest reads `vite.config.*` only if there is no `vitest.config.*`, so a new [`CONFIG`] would replace either.
+fn config_name(dir: &Path) -> &'static str {
+    let existing = ["vitest", "vite"].into_iter().find_map(|tool| {
+        let extensions = ["ts", "mts", "cts", "js", "mjs", "cjs"].into_iter();
+        let mut files = extensions.map(|extension| dir.join(format!("{tool}.config.{extension}")));
+        files.find_map(|file| fs::read_to_string(file).ok())
+    });
+    if existing.is_some_and(|text| !text.contains("vitest-plugin")) {
+        SECOND_CONFIG
+    } else {
+        CONFIG.0
+    }
+}
+
 /// Writes the plugin and the runtime, and prints the plugin's argument as JSON. `dir` may also be a directory of
 /// several projects, which has no variables or bindings.
 pub fn write_plugin(app: &mut App, dir: &Path) -> Result<()> {
@@ -75,7 +79,7 @@ pub fn write_plugin(app: &mut App, dir: &Path) -> Result<()> {
     let mut vars = json!({});
     let mut declared = None;
     if dir.join(FILE_NAME).exists() || wrangler::is_project(&dir) {
-        let project = Project::open(&dir, None)?;
+        let project = Project::open_for_tests(&dir)?;
         vars = json!(project.manifest.spec.env_vars);
         if let Some(config) = &project.wrangler {
             declared = Some(bindings::declared(config, |_| false)?);
@@ -110,5 +114,15 @@ mod tests {
         let (modules, globals) = orama_js::DECLARATIONS.split_once(GLOBALS_HEADING).unwrap();
         assert!(modules.contains("declare module \"orama/test\""));
         assert!(globals.contains("declare const WebSocketPair"));
+    }
+
+    #[test]
+    fn an_existing_configuration_of_vite_or_vitest_stays_in_effect() {
+        for file in ["vite.config.js", "vitest.config.ts"] {
+            let dir = tempfile::tempdir().unwrap();
+            assert_eq!(config_name(dir.path()), CONFIG.0);
+            fs::write(dir.path().join(file), "export default {}").unwrap();
+            assert_eq!(config_name(dir.path()), SECOND_CONFIG, "{file}");
+        }
     }
 }

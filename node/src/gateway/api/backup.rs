@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use actix_web::HttpResponse;
-use actix_web::http::header::USER_AGENT;
 use bytes::Bytes;
 use orama_actors::database::SqlCaller;
 use orama_actors::invoke::Share;
@@ -22,6 +21,7 @@ use serde::de::DeserializeOwned;
 
 use super::admin::message;
 use super::database::database_file;
+use super::older_clis::is_cli_before;
 use super::{Api, HttpResult};
 use crate::gateway::credential::forbidden;
 use crate::gateway::headers::ORAMA_BACKUP_KEY;
@@ -36,9 +36,7 @@ const OPERATOR: &str = "operator";
 /// error.
 fn check_cli_restores_all(call: &Call, record: &NamespaceRecord) -> Result<(), ApiError> {
     let needed = Release::DURABLE_OBJECTS;
-    let agent = call.request.headers().get(USER_AGENT);
-    let version = agent.and_then(|agent| agent.to_str().ok()?.strip_prefix("orama-cli/"));
-    let is_too_old = version.is_some_and(|version| Release::from_version(version) < needed);
+    let is_too_old = is_cli_before(&call.request, needed);
     let mut settings = record.settings.iter();
     if is_too_old && settings.any(|(name, _)| name.as_str() == CLASSES_FLAG) {
         return Err(ApiError::validation(format!(

@@ -13,6 +13,7 @@ use orama_proto::quantities::{parse_duration, parse_duration_with_unit};
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
 
 use super::functions::not_found;
+use super::older_clis::replace_unknown_triggers;
 use super::{Api, HttpResult};
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
@@ -45,7 +46,9 @@ impl Api {
         reject_unknown_parameters(query_string, SEARCH_PARAMETERS)?;
         let mut query = search(query_string, call.namespace()?)?;
         query.function = function(query_string)?;
-        respond::ok(&self.platform.logs().query(query).await?)
+        let mut page = self.platform.logs().query(query).await?;
+        replace_unknown_triggers(&call.request, &mut page.invocations);
+        respond::ok(&page)
     }
 
     pub(super) async fn delete_logs(&self, call: &Call) -> HttpResult {
@@ -77,7 +80,8 @@ impl Api {
         query.function = Some(name.clone());
         let wasm_only = path::flag(query_string, "wasm_only")?;
         let page = self.platform.logs().query(query).await?;
-        let invocations = page.invocations;
+        let mut invocations = page.invocations;
+        replace_unknown_triggers(&call.request, &mut invocations);
         // Returns 404 only if there are no records, so that the logs of a deleted function stay readable.
         let is_unknown = || self.platform.meta().versions(&namespace, &name).is_none();
         if invocations.is_empty() && is_unknown() {

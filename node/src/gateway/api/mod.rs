@@ -22,6 +22,7 @@ mod invoke;
 mod keys;
 mod logs;
 mod objects;
+mod older_clis;
 mod operators;
 mod outcome;
 mod public_files;

@@ -14,13 +14,6 @@ use crate::output::{Output, printable};
 
 /// Set for the build. The CLI does not run under it, so that a build can neither recurse nor deploy.
 pub const IN_BUILD_VARIABLE: &str = "ORAMA_IN_DEV_BUILD";
-/// The build runs third-party code, and needs none of these.
-const CREDENTIALS: [&str; 4] = [
-    "ORAMA_TOKEN",
-    "ORAMA_ADMIN_TOKEN",
-    "ORAMA_MASTER_KEY",
-    "ORAMA_BACKUP_KEY",
-];
 
 /// Dropping the future stops the build.
 pub async fn run(build: &SourceBuild, out: &mut Output) -> Result<()> {
@@ -56,8 +49,11 @@ pub async fn run(build: &SourceBuild, out: &mut Output) -> Result<()> {
     } else {
         out.progress(format_args!("Running `{shown}` in {}...", dir.display()));
     }
-    for name in CREDENTIALS {
-        command.env_remove(name).env_remove(format!("{name}_FILE"));
+    // The build runs third-party code. Several of these variables hold credentials, and it needs none of them.
+    for (name, _) in std::env::vars_os() {
+        if name.to_string_lossy().starts_with("ORAMA_") {
+            command.env_remove(name);
+        }
     }
     // The Vite plugin applies the section `env.NAME` while it builds.
     if let Some(name) = build.config.as_ref().and_then(|it| it.environment.as_ref()) {

@@ -65,18 +65,19 @@ impl Environments {
 impl Config {
     /// The configuration to deploy: the generated file if there is one, else the author's.
     pub fn find(dir: &Path, environment: Option<&str>) -> Result<Option<Self>> {
-        let pointer = dir.join(REDIRECT);
-        if !pointer.is_file() {
-            return Self::find_original(dir, environment);
+        match generated_file(dir)? {
+            Some(file) => Self::open(file, environment).map(Some),
+            None => Self::find_original(dir, environment),
         }
-        let redirect: Redirect = parse(&pointer, read(&pointer)?)?;
-        let target = redirect.config_path;
-        let file = pointer.with_file_name(&target).canonicalize().ok();
-        let Some(file) = file.filter(|file| file.is_file()) else {
-            let problem = format!("there is no file {target:?}; build the project again");
-            return Err(invalid(&pointer, "configPath", problem));
+    }
+
+    /// The generated configuration, whichever environment it was built for.
+    pub fn find_generated(dir: &Path) -> Result<Option<Self>> {
+        let Some(file) = generated_file(dir)? else {
+            return Ok(None);
         };
-        Self::open(file, environment).map(Some)
+        let keys = read(&file)?;
+        Self::from_keys(file, keys, None, Findings::default()).map(Some)
     }
 
     /// The author's configuration.
@@ -90,6 +91,15 @@ impl Config {
         let mut findings = Findings::default();
         findings.add_unknown_keys(&keys, is_toml(&file));
         let environment = select(&file, &mut keys, environment, &mut findings)?;
+        Self::from_keys(file, keys, environment, findings)
+    }
+
+    fn from_keys(
+        file: PathBuf,
+        mut keys: Table,
+        environment: Option<String>,
+        mut findings: Findings,
+    ) -> Result<Self> {
         findings.add_unsupported_keys(&keys);
         remove_blanks(&mut keys);
         let mut settings: Settings = parse(&file, keys)?;
@@ -106,6 +116,21 @@ impl Config {
             settings,
             findings,
         })
+    }
+
+    /// Rejects a build for `env.local` if the gateway is only known by its URL. `orama dev` leaves such a build behind
+    /// unasked, whereas a build for any other section was requested.
+    pub fn reject_dev_build(&self, target: Option<&str>) -> Result<()> {
+        match &self.environment {
+            Some(section) if is_local(section) && target.is_none() && named_section().is_none() => {
+                let problem = format!(
+                    "the build is for env.{section}, as `orama dev` makes it, but the target is a URL; build again \
+                     without CLOUDFLARE_ENV, or set CLOUDFLARE_ENV={section} if that section is meant for this URL"
+                );
+                Err(self.invalid("targetEnvironment", problem))
+            }
+            _ => Ok(()),
+        }
     }
 
     pub fn is_pages(&self) -> bool {
@@ -135,6 +160,28 @@ impl Config {
     pub fn invalid(&self, key: &str, problem: impl Display) -> CliError {
         invalid(&self.file, key, problem)
     }
+}
+
+/// The file that [`REDIRECT`] points to, if the project has a redirect.
+fn generated_file(dir: &Path) -> Result<Option<PathBuf>> {
+    let pointer = dir.join(REDIRECT);
+    if !pointer.is_file() {
+        return Ok(None);
+    }
+    let redirect: Redirect = parse(&pointer, read(&pointer)?)?;
+    let target = redirect.config_path;
+    let file = pointer.with_file_name(&target).canonicalize().ok();
+    let Some(file) = file.filter(|file| file.is_file()) else {
+        let problem = format!("there is no file {target:?}; build the project again");
+        return Err(invalid(&pointer, "configPath", problem));
+    };
+    Ok(Some(file))
+}
+
+/// Wrangler's own variable, which overrides the name of the CLI's environment.
+fn named_section() -> Option<String> {
+    let named = std::env::var("CLOUDFLARE_ENV").ok();
+    named.filter(|name| !name.is_empty())
 }
 
 fn invalid(file: &Path, key: &str, problem: impl Display) -> CliError {
@@ -207,9 +254,7 @@ fn select(
 ) -> Result<Option<String>> {
     let mut environments: Environments = parse(file, keys.clone())?;
     keys.remove("env");
-    // Wrangler's own variable overrides the name of the CLI's environment.
-    let named = std::env::var("CLOUDFLARE_ENV").ok();
-    let named = named.filter(|name| !name.is_empty());
+    let named = named_section();
     if let (Some(named), Some(target)) = (&named, target)
         && named != target
         && !is_local(target)

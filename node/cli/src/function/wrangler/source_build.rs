@@ -150,10 +150,7 @@ impl SourceBuild {
     /// The files and directories of the generated configuration, if there is one.
     fn generated_paths(&self) -> Vec<PathBuf> {
         let pointer = self.dir.join(REDIRECT);
-        let config = pointer
-            .is_file()
-            .then(|| Config::find(&self.dir, Some(LOCAL)).ok());
-        let Some(config) = config.flatten().flatten() else {
+        let Ok(Some(config)) = Config::find_generated(&self.dir) else {
             return Vec::new();
         };
         let mut paths = vec![pointer, config.path(".")];
@@ -200,7 +197,7 @@ impl SourceBuild {
     }
 }
 
-/// Whether this is a unit test, such as `a.test.ts`, `a.spec.js` or `a_test.go`. No deploy includes one.
+/// Whether the file is named like a unit test, such as `a.test.ts`, `a.spec.js` or `a_test.go`.
 pub fn is_test_file(path: &Path) -> bool {
     let stem = path.file_stem().unwrap_or_default().to_string_lossy();
     match path.extension().and_then(|extension| extension.to_str()) {

@@ -140,3 +140,23 @@ fn output_is_stale_if_a_source_of_the_build_is_newer() {
         "{text}"
     );
 }
+
+#[test]
+fn generated_output_is_stale_whichever_sections_the_project_has() {
+    let generated = r#"{"name": "a", "main": "a.js", "definedEnvironments": ["local"]}"#;
+    let dir = directory(&[
+        (
+            "wrangler.toml",
+            "name = 'a'\nmain = 'src/a.js'\n[env.local]",
+        ),
+        (REDIRECT, r#"{"configPath": "../../dist/w.json"}"#),
+        ("dist/w.json", generated),
+        ("src/a.js", ""),
+        PACKAGE,
+    ]);
+    let source = dir.path().join("src/a.js");
+    let later = SystemTime::now() + Duration::from_secs(100);
+    File::open(&source).unwrap().set_modified(later).unwrap();
+    let build = SourceBuild::of(dir.path(), None).unwrap();
+    assert_eq!(build.newer_source(Duration::ZERO), Some(source));
+}

@@ -10,6 +10,7 @@ use super::cron::translate;
 use super::entry::form_parts;
 use super::source_build::watched_paths;
 use super::{Config, advice, manifest};
+use crate::function::project::Project;
 
 pub(super) fn directory(files: &[(&str, &str)]) -> tempfile::TempDir {
     let dir = tempfile::tempdir().unwrap();
@@ -47,6 +48,35 @@ fn an_environment_inherits_settings_but_no_variables_or_bindings() {
     assert!(warnings.iter().all(|it| it.contains("does not inherit")));
     assert_eq!(open("named").settings.name.as_deref(), Some("other"));
     assert_eq!(json!(open("local").settings.vars), file["vars"]);
+}
+
+#[test]
+fn a_build_of_orama_dev_reaches_neither_a_url_nor_tests() {
+    let dir = directory(&[
+        ("wrangler.toml", "name = 'original'\nmain = 'a.js'"),
+        (REDIRECT, r#"{"configPath": "../../dist/w.json"}"#),
+        ("dist/w.json", ""),
+    ]);
+    let generated = dir.path().join("dist/w.json");
+    let build_for = |section: &str| {
+        let config = json!({"name": "built", "main": "a.js", "targetEnvironment": section});
+        fs::write(&generated, config.to_string()).unwrap();
+    };
+    let open = |target: Option<&str>| Project::open_for_gateway(dir.path(), target);
+    let name_in_tests = || Project::open_for_tests(dir.path()).unwrap().manifest.name;
+
+    // CI builds for a section, and deploys by URL.
+    build_for("staging");
+    assert_eq!(open(None).unwrap().manifest.name.as_str(), "built");
+
+    build_for("local");
+    let error = open(None).err().unwrap().to_string();
+    assert!(error.contains("set CLOUDFLARE_ENV=local"), "{error}");
+    assert!(open(Some("local")).is_ok());
+    assert!(Project::open(dir.path(), None).is_ok());
+    assert_eq!(name_in_tests().as_str(), "original");
+    fs::remove_file(&generated).unwrap();
+    assert_eq!(name_in_tests().as_str(), "original");
 }
 
 #[test]
