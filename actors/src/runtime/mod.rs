@@ -76,7 +76,6 @@ pub(crate) use reuse::next_invocation;
 pub(crate) use script::STACK_FAMILY;
 pub use session::{ClientEvent, Session};
 pub use slices::{Activity, SlowLane};
-pub(crate) use socket_pair::Buffered;
 pub use socket_pair::{
     CloseFrame, SendError, SocketEnd, SocketMessage, SocketReceiver, SocketSender, socket_pair,
 };

@@ -2,7 +2,9 @@
 //!
 //! An end can move between guests, objects and the gateway without its messages being relayed. A queue either delivers
 //! a message or ends with a Close before it, so no reader misses one unknowingly.
+//! A task watches each queue with a backlog, so a stalled reader is closed even if nothing more is sent.
 
+mod account;
 mod message;
 mod metrics;
 mod queue;
@@ -10,16 +12,21 @@ mod queue;
 mod tests;
 
 use std::future::poll_fn;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
+use account::{Account, Buffered};
 pub use message::{CloseFrame, SocketMessage};
-pub(crate) use metrics::Buffered;
 pub(super) use metrics::register as register_metrics;
-use queue::Queue;
+use queue::{Queue, too_slow};
+
+/// How often a queue with a backlog is checked for a stalled reader.
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Why a message was not queued.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -31,7 +38,6 @@ pub enum SendError {
     TooSlow,
 }
 
-#[derive(Default)]
 struct Direction {
     queue: Mutex<Queue>,
     has_room: Notify,
@@ -81,9 +87,14 @@ pub struct SocketReceiver {
     side: usize,
 }
 
-/// Creates the two ends of a socket.
-pub fn socket_pair() -> (SocketEnd, SocketEnd) {
-    let directions = Directions::default();
+/// Creates the two ends of a socket, whose messages count toward the namespace's share of the node.
+pub fn socket_pair(namespace: &str) -> (SocketEnd, SocketEnd) {
+    let account = Account::of(namespace);
+    let direction = || Direction {
+        queue: Mutex::new(Queue::new(Arc::clone(&account))),
+        has_room: Notify::new(),
+    };
+    let directions: Directions = Arc::new([direction(), direction()]);
     let end = |side: usize| SocketEnd {
         sender: SocketSender(Arc::new(Sending {
             directions: Arc::clone(&directions),
@@ -117,19 +128,31 @@ impl SocketSender {
 
     /// Queues a message without waiting. If the reader is too far behind, both ends read a Close instead.
     pub fn push(&self, message: SocketMessage) -> Result<(), SendError> {
-        let too_slow = || CloseFrame::new(CloseFrame::POLICY, "the reader is too slow");
         let result = self.direction().change(|queue| {
-            if !queue.is_too_slow_for(&message) {
-                return queue.add(message);
+            if queue.is_too_slow_for(&message) {
+                queue.give_up_on_reader();
+                return Err(SendError::TooSlow);
             }
-            queue.discard(too_slow());
-            Err(SendError::TooSlow)
+            queue.add(message)?;
+            if queue.has_backlog()
+                && !queue.is_watched
+                && let Ok(runtime) = Handle::try_current()
+            {
+                queue.is_watched = true;
+                let directions = Arc::downgrade(&self.0.directions);
+                runtime.spawn(watch_backlog(directions, self.0.side));
+            }
+            Ok(())
         });
         if result == Err(SendError::TooSlow) {
-            metrics::count_slow_reader();
-            self.0.directions[1 - self.0.side].change(|queue| queue.close(too_slow()));
+            report_slow_reader(&self.0.directions, self.0.side);
         }
         result
+    }
+
+    /// Counts the data of a message toward the limits for slow readers, until the result is dropped.
+    pub(crate) fn count_buffered(&self, bytes: usize) -> Buffered {
+        self.direction().queue.lock().account.count(bytes)
     }
 
     /// Closes this direction after its queued messages. Only the first Close counts.
@@ -151,6 +174,38 @@ impl SocketSender {
     pub fn close_on_drop(&self, frame: CloseFrame) {
         *self.0.on_drop.lock() = frame;
     }
+}
+
+/// Closes the socket if its reader stalls, even if nothing more is sent. Ends with the backlog.
+async fn watch_backlog(pair: Weak<[Direction; 2]>, side: usize) {
+    loop {
+        tokio::time::sleep(STALL_CHECK_INTERVAL).await;
+        let Some(directions) = pair.upgrade() else {
+            return;
+        };
+        let has_stalled = directions[side].change(|queue| {
+            queue.is_watched = queue.has_backlog();
+            if !queue.is_watched {
+                return None;
+            }
+            let has_stalled = queue.has_stalled(metrics::buffered_bytes());
+            if has_stalled {
+                queue.give_up_on_reader();
+            }
+            Some(has_stalled)
+        });
+        match has_stalled {
+            None => return,
+            Some(true) => report_slow_reader(&directions, side),
+            Some(false) => {}
+        }
+    }
+}
+
+/// Tells the end that sends on `side` that its messages were discarded.
+fn report_slow_reader(directions: &[Direction; 2], side: usize) {
+    metrics::count_slow_reader();
+    directions[1 - side].change(|queue| queue.close(too_slow()));
 }
 
 impl Drop for Sending {

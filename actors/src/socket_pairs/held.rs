@@ -135,7 +135,7 @@ mod tests {
 
     #[tokio::test]
     async fn released_end_is_not_a_reset() {
-        let (end, mut peer) = socket_pair();
+        let (end, mut peer) = socket_pair("shop");
         let reset = CloseFrame::new(CloseFrame::RESTART, "");
         end.sender.close_on_drop(reset);
         let mut held = Held::default();
@@ -151,7 +151,7 @@ mod tests {
             next: HANDLE_LIMIT - 3,
             ..Held::default()
         };
-        let mut insert = || held.insert(<[SocketEnd; 2]>::from(socket_pair()));
+        let mut insert = || held.insert(<[SocketEnd; 2]>::from(socket_pair("shop")));
         assert_eq!(insert(), Some(HANDLE_LIMIT - 3));
         assert_eq!(insert(), Some(1));
         while insert().is_some() {}

@@ -28,7 +28,8 @@ pub(crate) const FAMILY: &[Import] = &[
 ];
 
 fn create(caller: &mut Caller<'_, Guest>) -> u32 {
-    hold::<2>(caller.data_mut(), socket_pair().into()).unwrap_or(0)
+    let ends = socket_pair(caller.data().function.namespace.as_str());
+    hold::<2>(caller.data_mut(), ends.into()).unwrap_or(0)
 }
 
 fn accept(caller: &mut Caller<'_, Guest>, handle: u32) -> u32 {

@@ -14,7 +14,7 @@ use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;
 use crate::runtime::memory::{self, Slice};
 use crate::runtime::operations::{self, BufferReservation};
-use crate::runtime::{Buffered, CloseFrame, SocketMessage, SocketSender};
+use crate::runtime::{CloseFrame, SocketMessage, SocketSender};
 
 /// The memory of a message at the gate, besides its data.
 const GATED_BYTES: usize = 512;
@@ -67,7 +67,7 @@ pub(crate) fn send(
     if sender.is_closed() {
         return Status::Queued as u32;
     }
-    let read = read_message(caller, kind, data).and_then(|message| {
+    let read = read_message(caller, &sender, kind, data).and_then(|message| {
         let guest = caller.data_mut();
         let is_gated = guest.gate.is_some();
         let memory = is_gated.then(|| operations::hold(guest, GATED_BYTES));
@@ -92,6 +92,7 @@ pub(crate) fn send(
 
 fn read_message(
     caller: &mut Caller<'_, Guest>,
+    sender: &SocketSender,
     kind: u32,
     data: Slice,
 ) -> Result<SocketMessage, Status> {
@@ -115,7 +116,7 @@ fn read_message(
     {
         return Err(Status::NoMemory);
     }
-    let guard = (reservation, Buffered::new(data.len()));
+    let guard = (reservation, sender.count_buffered(data.len()));
     let data = with_guard(Bytes::copy_from_slice(data), guard);
     let message = SocketMessage::from_parts(kind, data).ok_or(Status::Invalid)?;
     guest.host_state.get_or_default::<Outbox>().last =
@@ -227,7 +228,7 @@ mod tests {
     async fn broadcast_passes_the_gate_between_two_slices() {
         let gated = start_gate();
         let counter = Arc::new(());
-        let (end, _peer) = socket_pair();
+        let (end, _peer) = socket_pair("shop");
         for _ in 0..MESSAGES_PER_SLICE {
             let entry = Entry::Message {
                 ticket: Box::pin(ready(Ok(()))),

@@ -197,6 +197,20 @@ impl Quotas {
             .await
     }
 
+    /// Like [`Self::await_frame`], and also waits while the namespace is over its CPU time or SQL time. It is for a
+    /// message to a socket pair, whose handler runs without starting an invocation.
+    pub async fn await_pair_message(&self, namespace: &str) -> Result<(), ApiError> {
+        let deadline = Instant::now() + FRAME_WAIT;
+        self.await_frame(namespace).await?;
+        while let Some(tenant) = self.tenant(namespace) {
+            match tenant.check_time() {
+                Ok(()) => break,
+                Err(exceeded) => pause(&tenant, exceeded, deadline).await?,
+            }
+        }
+        Ok(())
+    }
+
     /// Counts messages of a client.
     pub fn admit_messages(&self, namespace: &str, count: usize) -> Result<(), ApiError> {
         self.check(namespace, |tenant| {
@@ -238,16 +252,16 @@ impl Quotas {
         Ok(())
     }
 
-    /// How long to pause before asking again, if the namespace is over its CPU time.
-    pub(crate) fn cpu_pause(&self, namespace: &str) -> Option<Duration> {
-        let (_, wait) = self.tenant(namespace)?.check_cpu().err()?;
+    /// How long to pause before asking again, if the namespace is over its CPU time or SQL time.
+    pub(crate) fn time_pause(&self, namespace: &str) -> Option<Duration> {
+        let (_, wait) = self.tenant(namespace)?.check_time().err()?;
         Some(wait.clamp(POLL_INTERVAL_RANGE.0, POLL_INTERVAL_RANGE.1))
     }
 
     /// Whether the namespace is over its CPU time or SQL time. No rejection is counted.
     pub(crate) fn is_out_of_time(&self, namespace: &str) -> bool {
         self.tenant(namespace)
-            .is_some_and(|tenant| tenant.check_cpu().is_err() || tenant.check_sql().is_err())
+            .is_some_and(|tenant| tenant.check_time().is_err())
     }
 
     /// Fails while the namespace is over its SQL time.

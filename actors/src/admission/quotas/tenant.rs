@@ -89,6 +89,11 @@ impl State {
         wait.map_or(Ok(()), |wait| Err((limit, wait)))
     }
 
+    fn check_time(&mut self, now: Instant) -> Result<(), Exceeded> {
+        self.check(Limit::Cpu, 1, now)?;
+        self.check(Limit::Sql, 1, now)
+    }
+
     fn slots(&self) -> u64 {
         let quota = self.limits.quota(Limit::Concurrency);
         quota.map_or(u64::MAX, |quota| quota.amount)
@@ -102,8 +107,7 @@ impl State {
 
     /// Whether an invocation may start, apart from the slots that peers hold.
     fn check_invocation(&mut self, now: Instant) -> Result<(), Exceeded> {
-        self.check(Limit::Cpu, 1, now)?;
-        self.check(Limit::Sql, 1, now)?;
+        self.check_time(now)?;
         if self.running < self.slots() {
             Ok(())
         } else {
@@ -180,8 +184,8 @@ impl Tenant {
         self.state.lock().check(Limit::Sql, 1, Instant::now())
     }
 
-    pub(super) fn check_cpu(&self) -> Result<(), Exceeded> {
-        self.state.lock().check(Limit::Cpu, 1, Instant::now())
+    pub(super) fn check_time(&self) -> Result<(), Exceeded> {
+        self.state.lock().check_time(Instant::now())
     }
 
     pub(super) fn check_invocation(&self) -> Result<(), Exceeded> {

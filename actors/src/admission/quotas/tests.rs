@@ -275,17 +275,24 @@ async fn function_waits_for_the_message_limit_until_its_deadline() {
     assert!(late.unwrap_err().message.contains("messages limit of 1/h"));
 }
 
-#[test]
-fn a_namespace_is_out_of_time_over_its_cpu_or_sql_limit() {
+#[tokio::test]
+async fn a_namespace_is_out_of_time_over_its_cpu_or_sql_limit() {
     for limit in [Limit::Cpu, Limit::Sql] {
         let quotas = Quotas::default();
         let limits = r#"{"cpu":"1s/h","sql":"1s/h","concurrency":"1"}"#;
         quotas.0.rebuild(None, vec![limited("shop", limits)]);
         let _running = quotas.try_start_invocation("shop").unwrap();
         assert!(!quotas.is_out_of_time("shop"));
+        // The message of a socket pair needs no slot.
+        quotas.await_pair_message("shop").await.unwrap();
+        assert_eq!(quotas.time_pause("shop"), None);
         quotas.tenant("shop").unwrap().charge(limit, 10_000_000_000);
         assert!(quotas.is_out_of_time("shop"));
         assert!(!quotas.is_out_of_time("blog"));
+        assert!(quotas.time_pause("shop").is_some());
+        let rejected = quotas.await_pair_message("shop").await.unwrap_err();
+        assert!(rejected.message.contains(&format!("{limit} limit")));
+        quotas.await_pair_message("blog").await.unwrap();
     }
 }
 

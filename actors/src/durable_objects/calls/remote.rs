@@ -124,9 +124,9 @@ impl Remote {
         position: &Position,
         frames: &Frames,
     ) -> Result<(), Rejected> {
-        let namespace = &call.database.namespace;
-        let _slot = self.slots.take(namespace)?;
-        let bridge = is_upgrade.then(|| self.bridges.reserve(namespace));
+        let namespace = call.database.namespace.clone();
+        let _slot = self.slots.take(&namespace)?;
+        let bridge = is_upgrade.then(|| self.bridges.reserve(&namespace));
         let bridge = bridge.transpose()?;
         let head = CallHead {
             name: call.name,
@@ -164,8 +164,16 @@ impl Remote {
             }
             std::future::pending().await
         };
+        let reply = receive_reply(
+            &namespace,
+            &mut receiver,
+            &call.reply,
+            frames,
+            node,
+            position,
+        );
         let result = tokio::select! {
-            result = receive_reply(&mut receiver, &call.reply, frames, node, position) => result,
+            result = reply => result,
             never = body => never,
         };
         let socket = result.map_err(|interrupted| interrupted.into_rejected(CALL_MESSAGES))?;
@@ -225,6 +233,7 @@ async fn send_body(sender: &mut StreamSender, mut parts: mpsc::Receiver<BodyPart
 
 /// If the reply has a WebSocket, this passes on one end of a new pair, and returns the other.
 async fn receive_reply(
+    namespace: &Namespace,
     receiver: &mut StreamReceiver,
     reply: &mpsc::Sender<ReplyPart>,
     frames: &Frames,
@@ -250,7 +259,8 @@ async fn receive_reply(
                 let memory = memory
                     .map_err(|Failed(message)| Rejected::Failed(CallFailure::permanent(message)))?;
                 let message = memory.attach(receiver.receive().await?);
-                let (socket, other_end) = has_socket.then(socket_pair).unzip();
+                let ends = has_socket.then(|| socket_pair(namespace.as_str()));
+                let (socket, other_end) = ends.unzip();
                 bridged = other_end;
                 let head = ReplyPart::Head {
                     instance,

@@ -22,7 +22,7 @@ use crate::socket_pairs;
 
 /// A larger reply is charged to the node's memory budget until it is sent.
 const UNCOUNTED_MESSAGE_BYTES: usize = KIB;
-/// How often a busy object checks its namespace's limit of CPU time.
+/// How often a busy object checks its namespace's limits of CPU time and SQL time.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) const FAMILY: &[Import] = &[
@@ -196,8 +196,8 @@ async fn seal(mut caller: Caller<'_, Guest>, idle: u32) -> HostResult<()> {
     if now >= attached.next_quota_check {
         attached.next_quota_check = now + QUOTA_CHECK_INTERVAL;
         let quotas = attached.quotas.clone();
-        // Timers and calls between objects pass no other check, so an object pauses while its namespace is over the limit.
-        while let Some(pause) = quotas.cpu_pause(instance.object.database.namespace.as_str()) {
+        // Timers and calls between objects pass no other check, so an object pauses while its namespace is over a limit.
+        while let Some(pause) = quotas.time_pause(instance.object.database.namespace.as_str()) {
             caller.data_mut().suspend_deadline();
             slices::wait(&mut caller, tokio::time::sleep(pause)).await;
             caller.data_mut().renew_deadline();

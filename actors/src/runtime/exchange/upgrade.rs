@@ -181,7 +181,7 @@ mod tests {
     #[test]
     fn a_socket_outlives_its_exchange() {
         let http = HttpExchange::upgrade(None);
-        let (client, mut server) = socket_pair();
+        let (client, mut server) = socket_pair("shop");
         http.switch_protocols(Vec::new(), client);
         let head = http.next().now_or_never();
         assert!(matches!(head, Some(ResponsePart::Head(head)) if head.status == 101));
@@ -198,7 +198,7 @@ mod tests {
     fn a_client_that_misses_the_response_has_vanished() {
         for leaves_first in [true, false] {
             let http = HttpExchange::upgrade(None);
-            let (client, mut server) = socket_pair();
+            let (client, mut server) = socket_pair("shop");
             if leaves_first {
                 http.leave();
             }
@@ -214,7 +214,7 @@ mod tests {
     fn a_guest_serves_a_socket_from_its_response_until_either_side_is_done() {
         for client_closes in [true, false] {
             let http = HttpExchange::upgrade(None);
-            let (client, server) = socket_pair();
+            let (client, server) = socket_pair("shop");
             let accepted = http.accept_socket(&server.sender);
             assert!(!http.serves_socket());
             assert_eq!(http.served_socket_at(Instant::now()), None);

@@ -33,24 +33,18 @@ pub(super) fn buffered_bytes() -> usize {
     usize::try_from(bytes).unwrap_or(0)
 }
 
-/// Counts bytes toward the node's limit for slow readers, until it is dropped.
-pub(crate) struct Buffered(i64);
-
-impl Buffered {
-    pub(crate) fn new(bytes: usize) -> Self {
-        let Some(metrics) = METRICS.get() else {
-            return Self(0);
-        };
-        let bytes = i64::try_from(bytes).unwrap_or(0);
-        metrics.buffered.add(bytes);
-        Self(bytes)
-    }
+/// Returns the amount to pass to [`remove_buffered`].
+pub(super) fn add_buffered(bytes: usize) -> i64 {
+    let Some(metrics) = METRICS.get() else {
+        return 0;
+    };
+    let bytes = i64::try_from(bytes).unwrap_or(0);
+    metrics.buffered.add(bytes);
+    bytes
 }
 
-impl Drop for Buffered {
-    fn drop(&mut self) {
-        if let Some(metrics) = METRICS.get() {
-            metrics.buffered.sub(self.0);
-        }
+pub(super) fn remove_buffered(bytes: i64) {
+    if let Some(metrics) = METRICS.get() {
+        metrics.buffered.sub(bytes);
     }
 }

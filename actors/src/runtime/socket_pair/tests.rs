@@ -5,7 +5,8 @@ use futures::{FutureExt, poll};
 use orama_cluster::pubsub::{SUBSCRIBER_BYTES, SUBSCRIBER_MESSAGES};
 use proptest::prelude::*;
 
-use super::queue::{BURST_BYTES, CROWDED_STALL_MAX, NODE_BYTES, STALL_MAX, WINDOW_BYTES};
+use super::account::{NAMESPACE_BYTES, NODE_BYTES};
+use super::queue::{BURST_BYTES, CROWDED_STALL_MAX, STALL_MAX, WINDOW_BYTES};
 use super::*;
 
 fn binary(size: usize) -> SocketMessage {
@@ -27,7 +28,7 @@ fn close_code(end: &mut SocketEnd) -> Option<u16> {
 
 #[tokio::test]
 async fn dropped_end_closes_after_its_messages() {
-    let (left, mut right) = socket_pair();
+    let (left, mut right) = socket_pair("shop");
     let frame = CloseFrame::new(CloseFrame::RESTART, "");
     left.sender.close_on_drop(frame);
     let clone = left.sender.clone();
@@ -42,7 +43,7 @@ async fn dropped_end_closes_after_its_messages() {
 
 #[tokio::test]
 async fn sender_waits_for_room_or_for_the_end() {
-    let (left, mut right) = socket_pair();
+    let (left, mut right) = socket_pair("shop");
     left.sender.send(binary(WINDOW_BYTES)).await.unwrap();
     let mut second = pin!(left.sender.send(binary(WINDOW_BYTES)));
     assert!(poll!(&mut second).is_pending());
@@ -58,7 +59,7 @@ async fn sender_waits_for_room_or_for_the_end() {
 #[tokio::test]
 async fn stalled_reader_with_a_backlog_closes_both_directions() {
     for (count, size) in [(SUBSCRIBER_MESSAGES + 2, 1), (4, SUBSCRIBER_BYTES)] {
-        let (mut left, mut right) = socket_pair();
+        let (mut left, mut right) = socket_pair("shop");
         for _ in 0..count {
             left.sender.push(binary(size)).unwrap();
         }
@@ -73,25 +74,42 @@ async fn stalled_reader_with_a_backlog_closes_both_directions() {
     }
 }
 
+#[tokio::test]
+async fn stalled_reader_is_closed_without_a_further_message() {
+    let (mut left, mut right) = socket_pair("shop");
+    for _ in 0..2 {
+        left.sender.push(binary(SUBSCRIBER_BYTES)).unwrap();
+    }
+    left.sender.close(CloseFrame::new(1000, ""));
+    stall(&left);
+    let close = tokio::time::timeout(STALL_MAX, left.receiver.receive()).await;
+    assert_eq!(close.unwrap(), SocketMessage::Close(too_slow()));
+    assert_eq!(close_code(&mut right), Some(CloseFrame::POLICY));
+}
+
 #[test]
-fn crowded_node_closes_only_stalled_readers_and_long_queues() {
-    let mut queue = Queue::default();
+fn crowded_node_closes_only_stalled_readers_and_long_queues_of_large_namespaces() {
+    let account = Account::of("crowding");
+    let excess = account.count(NAMESPACE_BYTES);
+    let mut queue = Queue::new(Arc::clone(&account));
     queue.add(binary(SUBSCRIBER_BYTES)).unwrap();
     assert!(!queue.is_too_far_behind(NODE_BYTES + 1));
     *queue.stalled_since.as_mut().unwrap() -= CROWDED_STALL_MAX;
     assert!(!queue.is_too_far_behind(NODE_BYTES));
     assert!(queue.is_too_far_behind(NODE_BYTES + 1));
 
-    let mut queue = Queue::default();
+    let mut queue = Queue::new(account);
     for _ in 0..SUBSCRIBER_MESSAGES {
         queue.add(binary(1)).unwrap();
     }
     assert!(queue.is_too_far_behind(NODE_BYTES + 1));
+    drop(excess);
+    assert!(!queue.is_too_far_behind(NODE_BYTES + 1));
 }
 
 #[test]
 fn burst_is_bounded() {
-    let (left, _right) = socket_pair();
+    let (left, _right) = socket_pair("shop");
     left.sender.push(binary(BURST_BYTES)).unwrap();
     assert_eq!(left.sender.push(binary(1)), Err(SendError::TooSlow));
 }
@@ -102,7 +120,7 @@ proptest! {
         steps in prop::collection::vec((0..4_u8, 0..3 * BURST_BYTES / 4), 0..40),
     ) {
         let zeros = Bytes::from(vec![0; BURST_BYTES]);
-        let (left, mut right) = socket_pair();
+        let (left, mut right) = socket_pair("shop");
         let mut sent = Vec::new();
         let mut received = Vec::new();
         let mut read = |received: &mut Vec<usize>| match right.receiver.receive().now_or_never() {

@@ -91,7 +91,7 @@ async fn an_upgrade_passes_its_timeout_only_while_its_guest_serves_a_socket() {
     let sleeping = node.prepare(&sleeper(1_500)).await;
     let run = async |accepts: bool| {
         let http = HttpExchange::upgrade(None);
-        let (client, server) = socket_pair();
+        let (client, server) = socket_pair("shop");
         let _accepted = accepts.then(|| http.accept_socket(&server.sender));
         http.switch_protocols(Vec::new(), client);
         let call = Call {

@@ -195,7 +195,7 @@ mod tests {
         function.namespace = Namespace::parse(namespace).unwrap();
         function.version = 2;
         let mut watch = SocketWatch::of(rules, &Arc::new(function), Some(http)).unwrap();
-        let (client, server) = socket_pair();
+        let (client, server) = socket_pair("shop");
         let accepted = http.accept_socket(&server.sender);
         http.switch_protocols(Vec::new(), client);
         watch.admit();

@@ -47,7 +47,7 @@ impl SocketRules for Access {
             return Ok(());
         }
         // Boxed, so that idle sockets do not hold memory for this future.
-        let admitted = Box::pin(quotas.await_frame(self.namespace.as_str())).await;
+        let admitted = Box::pin(quotas.await_pair_message(self.namespace.as_str())).await;
         admitted.map_err(|_| close_reason(CloseCode::Again, "rate limit exceeded"))
     }
 

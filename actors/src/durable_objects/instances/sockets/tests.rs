@@ -48,7 +48,7 @@ impl Room {
     }
 
     fn try_join(&self, hibernates: bool, tags: &[&str]) -> Result<(u32, SocketEnd), SocketError> {
-        let (client, server) = socket_pair();
+        let (client, server) = socket_pair("shop");
         let tags = tags.iter().map(|tag| (*tag).to_owned()).collect();
         let object = &self.object;
         let id = object.add_socket(hibernates, tags, || Some(server), &self.metrics)?;

@@ -62,7 +62,7 @@ async fn connect(rules: Rules) -> Connected {
     let budget = MemoryBudget::register(64 * MIB, &registry).unwrap();
     let memory = Arc::new(BodyMemory::register("tests", MIB, &budget, &registry).unwrap());
     let rules = Arc::new(rules);
-    let (end, application) = socket_pair();
+    let (end, application) = socket_pair("shop");
     let end = Arc::new(Mutex::new(Some(end)));
     let shared = (Arc::clone(&sockets), memory, Arc::clone(&rules), end);
     let server = HttpServer::new(move || {
