@@ -194,8 +194,10 @@ impl Instances {
         if invoker.admission.is_closed() {
             return None;
         }
-        // An alarm has no caller that has passed the quotas.
-        let _running = invoker.quotas.try_start_invocation(namespace.as_str())?;
+        // An alarm has no caller that has passed the quotas. It takes no slot, because it may run for minutes.
+        if invoker.quotas.is_out_of_time(namespace.as_str()) {
+            return None;
+        }
         self.0.programs.resolve(database, key.class).await.ok()?;
         let memory = invoker.admission.namespace_memory(namespace);
         let push = |mailbox: &mut Mailbox| Ok(mailbox.push_alarm());

@@ -41,14 +41,14 @@ impl Program {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Environment {
     secrets_version: u64,
-    state: NamespaceState,
+    is_restoring: bool,
 }
 
 impl Environment {
     pub(super) fn read(meta: &Metadata, namespace: &Namespace) -> Self {
         Self {
             secrets_version: meta.secrets_version(namespace),
-            state: meta.namespace_state(namespace),
+            is_restoring: meta.namespace_state(namespace) == NamespaceState::Restoring,
         }
     }
 }

@@ -4,6 +4,7 @@ mod aws_settings;
 mod backend;
 mod bucket;
 mod chunks;
+mod classes;
 mod forget;
 mod inspect;
 mod key;

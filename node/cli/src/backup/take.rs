@@ -23,7 +23,7 @@ use serde::de::DeserializeOwned;
 
 use super::chunks::{ChunkWriter, Content, modules};
 use super::store::Store;
-use super::{KEY_HEADER, PLATFORM_DATABASE, TRANSFER_TIMEOUT, format_size};
+use super::{KEY_HEADER, PLATFORM_DATABASE, TRANSFER_TIMEOUT, classes, format_size};
 use crate::App;
 use crate::admin::admin_client;
 use crate::client::Client;
@@ -34,6 +34,15 @@ const ATTEMPTS: u32 = 6;
 const RETRY_DELAY: Duration = Duration::from_secs(3);
 const TOO_SLOW: &str =
     "copying took too long to guarantee that every KV and R2 key has its content";
+const CLASSES_CHANGED: &str = "a deploy changed its Durable Object classes during the copy";
+
+/// The result of one attempt to copy a namespace.
+enum Attempt {
+    /// The chunks with the namespace's description, and a summary.
+    Copied(Vec<ChunkId>, String),
+    /// The parts may not fit together, for this reason.
+    Inconsistent(&'static str),
+}
 
 /// Runs the command.
 pub async fn run(app: &mut App, store: &Store, dir: &Path) -> Result<()> {
@@ -288,14 +297,17 @@ impl BackupRun<'_> {
                         return Ok(None);
                     }
                 }
-                Ok(None) => app
+                Err(error) => return Err(error),
+                Ok(Attempt::Inconsistent(reason)) => app
                     .out
-                    .progress(format_args!("{name}: {TOO_SLOW}; trying again")),
-                result => return result,
+                    .progress(format_args!("{name}: {reason}; trying again")),
+                Ok(Attempt::Copied(chunks, summary)) => return Ok(Some((chunks, summary))),
             }
         }
-        let copied = self.namespace(name).await?;
-        copied.map(Some).ok_or(CliError::Failed(TOO_SLOW.into()))
+        match self.namespace(name).await? {
+            Attempt::Copied(chunks, summary) => Ok(Some((chunks, summary))),
+            Attempt::Inconsistent(reason) => Err(CliError::Failed(reason.into())),
+        }
     }
 
     /// Backs up the platform's database. Returns no chunks if the cluster is too old to have one.
@@ -314,9 +326,9 @@ impl BackupRun<'_> {
         }
     }
 
-    /// Returns the chunks with the namespace's description and a summary, or `None` if the copy took too long.
-    async fn namespace(&mut self, name: &Namespace) -> Result<Option<(Vec<ChunkId>, String)>> {
+    async fn namespace(&mut self, name: &Namespace) -> Result<Attempt> {
         let base_path = ["admin", "backup", "namespaces", name.as_str()];
+        let earlier = self.record::<NamespaceRecord>(&base_path).await?.functions;
         let begun_at = Timestamp::now();
         let mut database = ChunkWriter::new(self.store);
         let path = [&base_path[..], &["database"]].concat();
@@ -328,6 +340,9 @@ impl BackupRun<'_> {
             database_bytes,
             files: Vec::new(),
         };
+        if classes::have_changed(&earlier, &backup.record.functions) {
+            return Ok(Attempt::Inconsistent(CLASSES_CHANGED));
+        }
         let modules = modules(&backup);
         for module in &modules {
             let cid = module.cid();
@@ -340,7 +355,7 @@ impl BackupRun<'_> {
         if age_secs(begun_at) > OBJECT_BACKUP_MAX_SECS
             && settings.any(|(name, _)| name.as_str() == PARTS_FLAG)
         {
-            return Ok(None);
+            return Ok(Attempt::Inconsistent(TOO_SLOW));
         }
         let functions = backup.record.functions.len();
         let backup = NamespaceBackup { files, ..backup };
@@ -349,7 +364,7 @@ impl BackupRun<'_> {
             "{functions} function(s), a database of {}, {count} file(s)",
             format_size(database_bytes)
         );
-        Ok(Some((chunks, summary)))
+        Ok(Attempt::Copied(chunks, summary))
     }
 
     /// Backs up the files of a namespace. Files that are deleted meanwhile are left out.

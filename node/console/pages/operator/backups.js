@@ -24,7 +24,8 @@ function exportsTable(view) {
   return table(view, {
     label: "Backups",
     async load(before) {
-      const query = { action: "namespace.backup", before, limit: 20 };
+      // A backup reads a namespace's metadata twice, but its database once.
+      const query = { action: "backup.database", before, limit: 20 };
       const { events, next } = await view.operatorApi.get("/v1/audit", query);
       return { rows: events, next };
     },

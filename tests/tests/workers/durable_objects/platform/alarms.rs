@@ -2,6 +2,7 @@
 
 use orama_tests::Node;
 use orama_tests::clock::Clock;
+use reqwest::Method;
 use serde_json::json;
 
 use super::{App, await_at_least, operator, stops};
@@ -13,8 +14,8 @@ async fn an_alarm_waits_in_a_paused_namespace_and_wakes_its_object_by_name() {
     let operator = operator(&node);
     let instance = app.ask("evicted", "instance").await;
     operator.ok(&["namespace", "pause", "shop"]).await;
-    // A pause restarts objects, but they still take calls, as functions do.
-    assert_ne!(app.ask("evicted", "instance").await, instance);
+    // Objects keep running and still take calls, as functions do.
+    assert_eq!(app.ask("evicted", "instance").await, instance);
     for name in ["aborted", "evicted"] {
         app.call(name, "schedule", json!([0])).await;
     }
@@ -40,6 +41,17 @@ async fn alarms_survive_a_kill_before_and_during_their_run() {
     app.call("running", "schedule", json!([0, ["hang"]])).await;
     let interrupted = "alarm of running, retry 0";
     app.await_mark(interrupted).await;
+
+    // The running alarm leaves the namespace's only concurrency slot to requests.
+    let limit_concurrency = async |limit: &str| {
+        let limits = json!({"limits": {"concurrency": limit}});
+        let path = "/v1/admin/namespaces/shop/limits";
+        let reply = node.admin(Method::PATCH, path, Some(limits)).await;
+        reply.expect(200);
+    };
+    limit_concurrency("1").await;
+    assert_eq!(app.ask("later", "hasAlarm").await, true);
+    limit_concurrency("default").await;
 
     node.kill();
     clock.set_ahead(3_600);
