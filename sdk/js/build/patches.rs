@@ -9,7 +9,7 @@ use crate::{Result, files_below};
 
 /// The files of `engine/` that the patches include. They are inlined, so that the result is all that decides whether
 /// QuickJS must be compiled again.
-const HEADERS: [&str; 3] = ["hooks.h", "callee.h", "fast_paths.h"];
+const HEADERS: [&str; 4] = ["hooks.h", "callee.h", "fast_paths.h", "lexical_checks.h"];
 
 pub(crate) fn quickjs(upstream: String) -> Result<String> {
     let mut source = apply_series("patches", upstream)?;

@@ -177,3 +177,48 @@ export const fields = {
     return outcome(() => Object.getOwnPropertyDescriptors(new Derived()));
   },
 };
+
+/** Code in which a `let` or `const` is initialised on some paths only. `flag` chooses the path. */
+const DEAD_ZONES = [
+  "if (flag) x; let x = 1; return x",
+  "if (flag) x = 2; let x = 1; x++; return x",
+  "const x = flag ? x : 1; return x",
+  "if (flag) typeof x; let x; return typeof x",
+  "switch (flag) { case 0: let x = 1; case 1: return x }",
+  "for (let i = 0; ; i++) switch (i) { case 0: let x = 1; if (flag) continue; default: return x }",
+  "for (let i = 0; i < 2; i++) { if (i && flag) return x; let x = i } return 1",
+  "for (const x of flag ? x : [1]) return x",
+  "for (const x in flag ? x : [1]) return x",
+  "for (let i = 0; i < 2; i++) { let { x } = i && flag ? x : { x: i } } return 1",
+  "let [x = y, y = 2] = flag ? [] : [1]; return x + y",
+  "return ((x = y, y = 2) => x + y)(flag ? undefined : 1)",
+  "switch (0) { case 0: let y = flag && z; let z = 1; case 1: try { return z } finally { y++ } }",
+  "let n = 0; for (let i = 0; i < 2; i++) { try { if (i && flag) x } finally { n++ } let x = n } return n",
+  "let x = 1; try { let x = 2; if (flag) throw x } catch (thrown) { x += thrown } return x",
+  "const read = () => x; if (flag) read(); let x = 1; return read()",
+  "if (flag) eval('x'); let x = 1; return x",
+  "with (flag ? {} : { x: 2 }) x; let x = 1; return x",
+  "class A extends (flag ? A : Object) { constructor() { super(); this.x = 1 } } return new A().x",
+  `${twenty((n) => `let [a${n}, b${n}, c${n}, d${n}] = [${n}];`).join("")} if (flag) x; let x = a19; return x`,
+];
+
+export const deadZones = {
+  inputs: twenty((n) => n),
+  run: (n) => Promise.all([0, 1].map((flag) => outcome(() => new Function("flag", DEAD_ZONES[n])(flag)))),
+};
+
+export const branches = {
+  inputs: twenty((n) => n),
+  run(n) {
+    const a = comparable()[n];
+    const tests = ["typeof a === 'string'", "typeof a !== 'object'", "!a", "n < 7", "n >= 7", "a ?? 0", "a === 1"];
+    const long = "n += 1;".repeat(100);
+    const code = (test) => `const r = [!!(${test}), (${test}) || 2, (${test}) ? 3 : 4]; if (${test}) { ${long} }`;
+    return tests.map((test) => new Function("a", "n", `${code(test)} return [r.map((x) => typeof x), r[2], n]`)(a, n));
+  },
+};
+
+export const parsedNumbers = {
+  inputs: twenty((n) => "9876543210123456789".slice(0, n) || "0"),
+  run: (digits) => [digits, `-${digits}`, `${digits}.5`, `${digits}E1`].map((text) => `${1 / JSON.parse(text)}`),
+};
