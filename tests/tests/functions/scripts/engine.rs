@@ -42,6 +42,19 @@ pub async fn cycles_and_cached_shapes_do_not_fill_the_memory(tenant: &Tenant) {
     tenant.deploy(small).await;
     assert_eq!(tenant.invoke("shapes", "").await.expect(200).json(), true);
 
+    // These cycles live long enough to be frozen, and leave little room for garbage.
+    let source = "export default () => {
+          const ring = [];
+          for (let i = 0; i < 1500; i++) {
+            const cycle = { data: new Uint8Array(1 << 16).fill(1) };
+            ring[i % 45] = cycle.self = cycle;
+          }
+          return ring.length;
+        };";
+    let tight = Deploy::new("ring", &guests::script(source)).memory(8);
+    tenant.deploy(tight).await;
+    assert_eq!(tenant.invoke("ring", "").await.expect(200).json(), 45);
+
     // An instance that grows beyond 12 MiB is discarded, and `served` then starts again.
     let module = guests::script(include_str!("../../../guests/scripts/cycles.js"));
     let reusing = Deploy::new("cycles", &module).metadata("reuse", json!(true));
