@@ -145,7 +145,9 @@ impl Inner {
             .query_with_bookmark(&database, queries, read, deadline);
         let (results, bookmark) = response.await.map_err(|error| {
             // After a recovery from the loss of a quorum, no replica may ever reach the bookmark.
-            self.read_sessions.end(caller.namespace);
+            if read.level == ReadLevel::Session {
+                self.read_sessions.end(caller.namespace);
+            }
             StorageError::Record(error)
         })?;
         if let (ReadLevel::SessionStart, Some(bookmark)) = (read.level, bookmark) {

@@ -16,6 +16,7 @@ const ACTIONS = {
   w: (kv) => increment(kv),
   e: (kv) => increment(kv, { expirationTtl: 60 }),
   d: (kv) => kv.delete("counter"),
+  s: (kv) => kv.get("counter", { ...options, cacheTtl: 30 }).catch(() => null),
   // Without a quorum, a linearizable read would take seconds to fail.
   q: (kv) => Promise.race([ACTIONS.c(kv), new Promise((resolve) => setTimeout(resolve, 300))]).catch(() => null),
 };

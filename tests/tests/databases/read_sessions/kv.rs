@@ -91,7 +91,8 @@ async fn staleness_is_bounded(cluster: &mut Cluster, tenant: &Tenant, clock: &Cl
         cluster.begin_outage(peer, Outage::Pause);
     }
     advance(TTL_SECS / 2);
-    assert_eq!(run(&reader, "local", "c").await, [written]);
+    // A read with a shorter `cacheTtl` fails, and leaves the confirmation to the others.
+    assert_eq!(run(&reader, "local", "sc").await, [None, written]);
     advance(TTL_SECS / 2);
     assert_eq!(run(&reader, "local", "q").await, [None]);
     for peer in [1, 2] {
