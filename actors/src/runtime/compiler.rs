@@ -305,8 +305,13 @@ fn rejected(reason: &str) -> ModuleError {
 }
 
 fn too_costly(memory: usize) -> ModuleError {
+    let cause = if memory < MEMORY_LIMIT {
+        "its functions are too large for this node's --memory-limit"
+    } else {
+        "its functions are too large"
+    };
     ModuleError::Invalid(format!(
-        "the module takes more than {} seconds or {} MiB of memory to compile: its functions are too large",
+        "the module takes more than {} seconds or {} MiB of memory to compile: {cause}",
         COMPILE_TIMEOUT.as_secs(),
         memory / MIB
     ))
