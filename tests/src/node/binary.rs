@@ -5,10 +5,12 @@ use std::path::PathBuf;
 /// The directory cargo builds into, found from this program's own path.
 pub fn target_dir() -> PathBuf {
     let exe = std::env::current_exe().expect("the path of this program");
+    // Cargo writes its tag only if it has created the directory. Tests run from `deps`, and benchmarks do not.
+    let is_in_deps = exe.parent().is_some_and(|dir| dir.ends_with("deps"));
     exe.ancestors()
         .find(|dir| dir.join("CACHEDIR.TAG").is_file())
-        .or_else(|| exe.ancestors().nth(3))
-        .expect("tests run from TARGET/PROFILE/deps")
+        .or_else(|| exe.ancestors().nth(2 + usize::from(is_in_deps)))
+        .expect("a program in TARGET/PROFILE")
         .to_owned()
 }
 
