@@ -48,7 +48,7 @@ type Benchmark = (
     fn() -> LocalBoxFuture<'static, anyhow::Result<String>>,
 );
 
-/// The benchmarks in `benches/RESULTS.md`, in order. Keep one run of all under fifteen minutes.
+/// The benchmarks in `benches/RESULTS.md`, in order. Those with a row in its summary run twice.
 const PAGE: &[Benchmark] = &[
     ("shop", || Box::pin(shop::section())),
     ("pages", || Box::pin(pages::section())),
