@@ -16,6 +16,7 @@ pub mod asset_routing;
 pub mod asset_rules;
 pub mod audit;
 pub mod backup;
+pub mod backup_file;
 pub mod blob;
 pub mod client;
 pub mod cluster_health;

@@ -5,20 +5,14 @@ use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use chacha20poly1305::XChaCha20Poly1305;
-use chacha20poly1305::aead::{Aead, KeyInit, Payload};
 use orama_proto::backup::ChunkId;
+use orama_proto::backup_file::{self, KEY_BYTES, NONCE_BYTES};
 use reqwest::header::HeaderValue;
 use ring::hmac;
 use zeroize::Zeroizing;
 
 use crate::error::{CliError, Result};
 use crate::target::{Token, Variables};
-
-const KEY_BYTES: usize = 32;
-const NONCE_BYTES: usize = 24;
-/// The first byte of every encrypted file. One destination may hold files of several versions.
-const SEAL_VERSION: u8 = 1;
 
 /// The subkeys of a backup. `Debug` does not print them.
 pub struct BackupKey {
@@ -106,27 +100,14 @@ impl BackupKey {
         getrandom::fill(&mut nonce).map_err(|error| {
             CliError::Failed(format!("the system has no random numbers: {error}"))
         })?;
-        let payload = Payload {
-            msg: bytes,
-            aad: file_name.as_bytes(),
-        };
-        let sealed = XChaCha20Poly1305::new(&(*self.seal).into())
-            .encrypt(&nonce.into(), payload)
-            .map_err(|_| CliError::Failed(format!("{file_name} cannot be encrypted")))?;
-        Ok([&[SEAL_VERSION][..], &nonce[..], &sealed[..]].concat())
+        backup_file::seal(&self.seal, &nonce, file_name, bytes)
+            .ok_or_else(|| CliError::Failed(format!("{file_name} cannot be encrypted")))
     }
 
     /// Decrypts bytes that [`Self::seal`] encrypted for this name. Returns `None` if they are damaged or were encrypted
     /// with a different key.
     pub fn open(&self, file_name: &str, sealed: &[u8]) -> Option<Vec<u8>> {
-        let (&version, rest) = sealed.split_first()?;
-        let (nonce, msg) = rest.split_first_chunk::<NONCE_BYTES>()?;
-        if version != SEAL_VERSION {
-            return None;
-        }
-        let aad = file_name.as_bytes();
-        let cipher = XChaCha20Poly1305::new(&(*self.seal).into());
-        cipher.decrypt(&(*nonce).into(), Payload { msg, aad }).ok()
+        backup_file::open(&self.seal, file_name, sealed)
     }
 }
 
