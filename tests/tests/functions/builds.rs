@@ -46,6 +46,7 @@ fn module_contains(dir: &Path, text: &str) -> bool {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes over a minute; `./check --full` runs it"]
 async fn functions_can_share_a_cargo_target_directory() {
     let orama = Orama::new().with_rust();
     let shared = orama.home().join("shared");

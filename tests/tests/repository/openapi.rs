@@ -32,7 +32,7 @@ async fn openapi_document_is_valid() {
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{stderr}");
     // Check that the validator rejects an invalid document.
-    let wrong = document.text().replace("\"3.1.0\"", "3");
+    let wrong = r#"{"openapi": "3.1.0", "info": {"title": "no version"}, "paths": {}}"#;
     std::fs::write(file.path(), wrong).unwrap();
     assert!(!python(VALIDATE, &[file.path()]).status.success());
 }

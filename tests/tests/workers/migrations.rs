@@ -37,6 +37,7 @@ async fn log(orama: &Orama) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes over a minute; `./check --full` runs it"]
 async fn migrations_are_chosen_ordered_and_recognised_as_in_wrangler() {
     let node = Node::start().await;
     let tenant = node.tenant("fresh").await;

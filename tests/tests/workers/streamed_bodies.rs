@@ -26,7 +26,11 @@ const WORKER: &str = "/v1/invoke/shop/bodies";
 const SOURCE: &str = include_str!("../../guests/workers/streamed-bodies/index.js");
 
 fn content(length: usize) -> Vec<u8> {
-    (0..length).map(|at| (at % 251) as u8).collect()
+    // Tests are not optimised, so a loop over each byte would take seconds.
+    let period = Vec::from_iter(0..251);
+    let mut content = period.repeat(length.div_ceil(period.len()));
+    content.truncate(length);
+    content
 }
 
 struct App {
@@ -234,7 +238,7 @@ async fn a_request_is_proxied(app: &App, destination: &mut Destination) {
 }
 
 async fn only_large_bodies_of_a_script_are_streamed(app: &App, destination: &mut Destination) {
-    let numbered = |count: u8| Vec::from_iter((0..count).flat_map(|number| vec![number; MIB]));
+    let numbered = |count: u8| Vec::from_iter((0..count).map(|number| vec![number; MIB])).concat();
     for (case, content_length, body) in [
         ("small", Some(2 * MIB), numbered(2)),
         ("grown", None, numbered(40)),
