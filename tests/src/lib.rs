@@ -57,7 +57,7 @@ pub use rng::Rng;
 pub use socket::Socket;
 pub use subscriber::{Subscriber, SubscriberEvent};
 pub use upstream::{RecordedRequest, Upstream};
-pub use wait::eventually;
+pub use wait::{backoff, eventually};
 
 /// The timeout for a condition, such as an election or a compilation. It only catches hangs, so it is generous. It
 /// stays below five minutes, so that a test cannot rely on a node's periodic sweeps.

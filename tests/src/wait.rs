@@ -15,3 +15,8 @@ pub async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Result<T, String>) 
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }
+
+/// The pause before the next poll of a wait. It grows with the wait, so that a long one takes little CPU time.
+pub fn backoff(began: Instant) -> Duration {
+    (began.elapsed() / 8).clamp(Duration::from_millis(10), Duration::from_millis(250))
+}

@@ -34,6 +34,9 @@ impl Cluster {
         for (name, value) in &self.options.env {
             builder = builder.env(name, value);
         }
+        if self.options.eager_readiness {
+            builder = builder.eager_readiness();
+        }
         if let Some(program) = &self.options.program {
             builder = builder.binary(program);
         }

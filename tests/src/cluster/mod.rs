@@ -49,6 +49,8 @@ pub struct Options {
     pub allowed: Vec<String>,
     /// The longest time from start to ready.
     pub ready_within: Duration,
+    /// Whether every node has [`crate::NodeBuilder::eager_readiness`].
+    pub eager_readiness: bool,
     /// The binary to run, or `None` for the binary under test.
     pub program: Option<PathBuf>,
     /// Nodes whose data directory is on a separate file system, with its size in MiB.
@@ -67,6 +69,7 @@ impl Default for Options {
             env: Vec::new(),
             allowed: Vec::new(),
             ready_within: crate::PATIENCE,
+            eager_readiness: false,
             program: None,
             small_disks: Vec::new(),
             wrappers: Vec::new(),

@@ -29,6 +29,7 @@ pub struct NodeBuilder {
     pub(super) env: Vec<(String, Option<String>)>,
     pub(super) args: Vec<String>,
     pub(super) ready_within: Duration,
+    pub(super) eager_readiness: bool,
     pub(super) allowed: Vec<String>,
     pub(super) wrapper: Vec<String>,
     pub(super) host: String,
@@ -47,9 +48,12 @@ impl Default for NodeBuilder {
                 ("ORAMA_DRAIN_DELAY".into(), Some("0s".into())),
                 // Quick runs use one data group, because each group costs heartbeats and an election.
                 ("ORAMA_DATA_GROUPS".into(), size(Some("1".into()), None)),
+                // They also have fewer concurrency slots, because mapping the instance pool is a third of a start.
+                ("ORAMA_MAX_RUNNING".into(), size(Some("512".into()), None)),
             ],
             args: Vec::new(),
             ready_within: PATIENCE,
+            eager_readiness: size(false, true),
             allowed: Vec::new(),
             wrapper: Vec::new(),
             host: "127.0.0.1".into(),
@@ -85,6 +89,10 @@ impl NodeBuilder {
     /// Uses the production default for the number of data groups. Quick test runs otherwise use one.
     pub fn several_data_groups(self) -> Self {
         self.without_env("ORAMA_DATA_GROUPS")
+    }
+    /// Uses the production default for the number of concurrency slots. Quick test runs otherwise use a quarter.
+    pub fn default_concurrency(self) -> Self {
+        self.without_env("ORAMA_MAX_RUNNING")
     }
     /// Removes an environment variable.
     pub fn without_env(mut self, name: &str) -> Self {
@@ -122,6 +130,11 @@ impl NodeBuilder {
     /// The longest time from start to ready.
     pub fn ready_within(mut self, limit: Duration) -> Self {
         self.ready_within = limit;
+        self
+    }
+    /// Notices within milliseconds that the node is ready. Quick test runs otherwise poll less often, to save CPU time.
+    pub fn eager_readiness(mut self) -> Self {
+        self.eager_readiness = true;
         self
     }
     /// Lines of level ERROR that contain this text are expected.

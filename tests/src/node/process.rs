@@ -6,6 +6,7 @@ use std::process::{Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 use super::{COMPILER_VARIABLE, Node, NodeBuilder, StartFailure, shared_compiler};
+use crate::backoff;
 
 impl Node {
     /// The command that starts a node with these settings.
@@ -115,7 +116,12 @@ impl Node {
                     return Ok(self.began.elapsed());
                 }
             }
-            tokio::time::sleep(Duration::from_millis(2)).await;
+            let pause = if self.builder.eager_readiness {
+                Duration::from_millis(2)
+            } else {
+                backoff(self.began)
+            };
+            tokio::time::sleep(pause).await;
         }
     }
 

@@ -10,6 +10,13 @@ use serde_json::json;
 /// The default number of data groups.
 const DATA_GROUPS: u32 = 4;
 
+fn options() -> Options {
+    Options {
+        eager_readiness: true,
+        ..Options::default().several_data_groups()
+    }
+}
+
 /// Sends a node its first requests, which must all succeed. `name` must be unused.
 async fn assert_serves(node: &Node, name: &str) {
     // Write to all groups first. Creating a namespace would give them time to start.
@@ -36,7 +43,8 @@ async fn assert_serves(node: &Node, name: &str) {
 #[tokio::test(flavor = "multi_thread")]
 async fn standalone_node_serves_as_soon_as_it_is_ready() {
     for round in 0..size(3, 10) {
-        let node = Node::builder().several_data_groups().start().await;
+        let builder = Node::builder().several_data_groups().eager_readiness();
+        let node = builder.start().await;
         assert_serves(&node, &format!("alone-{round}")).await;
     }
 }
@@ -44,7 +52,7 @@ async fn standalone_node_serves_as_soon_as_it_is_ready() {
 #[tokio::test(flavor = "multi_thread")]
 async fn single_node_cluster_serves_as_soon_as_it_is_ready() {
     for round in 0..size(3, 10) {
-        let cluster = Cluster::founder(Options::default().several_data_groups()).await;
+        let cluster = Cluster::founder(options()).await;
         assert_serves(cluster.node(0), &format!("founder-{round}")).await;
     }
 }
@@ -52,7 +60,7 @@ async fn single_node_cluster_serves_as_soon_as_it_is_ready() {
 #[tokio::test(flavor = "multi_thread")]
 async fn each_node_of_a_new_cluster_serves_as_soon_as_it_is_ready() {
     for round in 0..size(2, 6) {
-        let mut cluster = Cluster::spawn_all(3, Options::default().several_data_groups());
+        let mut cluster = Cluster::spawn_all(3, options());
         // Rotate which node is checked first, because later nodes have had more time to start.
         for offset in 0..3 {
             let i = (round + offset) % 3;
@@ -64,7 +72,7 @@ async fn each_node_of_a_new_cluster_serves_as_soon_as_it_is_ready() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn joined_or_restarted_node_serves_as_soon_as_it_is_ready() {
-    let mut cluster = Cluster::start(3, Options::default().several_data_groups()).await;
+    let mut cluster = Cluster::start(3, options()).await;
     let joined = cluster.add().await;
     assert_serves(cluster.node(joined), "joined").await;
     for i in [0, 1] {

@@ -8,10 +8,10 @@ mod model;
 mod workflows;
 
 use std::path::Path;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, PATIENCE, Reply, Tenant, guests};
+use orama_tests::{Deploy, Node, PATIENCE, Reply, Tenant, backoff, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -34,18 +34,18 @@ fn jobs() -> Deploy {
 
 /// Polls `read` until `accept` returns true for its value.
 async fn until(read: impl AsyncFn() -> Value, accept: impl Fn(&Value) -> bool) -> Value {
-    let deadline = Instant::now() + PATIENCE;
+    let began = Instant::now();
     loop {
         let value = read().await;
         if accept(&value) {
             return value;
         }
         assert!(
-            Instant::now() < deadline,
+            began.elapsed() < PATIENCE,
             "timed out; the last value was {:.2000}",
             value.to_string()
         );
-        tokio::time::sleep(Duration::from_millis(25)).await;
+        tokio::time::sleep(backoff(began)).await;
     }
 }
 

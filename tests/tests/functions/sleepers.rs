@@ -10,7 +10,7 @@ const SLEEPERS: usize = 1_000;
 #[tokio::test(flavor = "multi_thread")]
 async fn a_thousand_invocations_sleep_concurrently_without_extra_threads() {
     raise_open_files();
-    let node = Node::start().await;
+    let node = Node::builder().default_concurrency().start().await;
     let tenant = node.tenant("sleepers").await;
     tenant.deploy(Deploy::new("sleep", &guests::c("ops"))).await;
     tenant

@@ -199,8 +199,9 @@ impl Files for Backend {
             return Err(io::ErrorKind::StorageFull.into());
         }
         disk.record_crash_image();
-        let mut file = head.to_vec();
-        file.resize(size as usize, 0);
+        // `resize` would fill the segment byte by byte, because tests are not optimised.
+        let mut file = vec![0; size as usize];
+        file[..head.len()].copy_from_slice(head);
         disk.cached.insert(number, file.clone());
         disk.synced.insert(number, file);
         disk.creations += 1;
