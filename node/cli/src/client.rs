@@ -273,6 +273,8 @@ impl Client {
         let response = request.send().await.map_err(|e| {
             if e.is_builder() {
                 CliError::Usage(format!("the request cannot be made: {}", root_cause(&e)))
+            } else if let Some(error) = body_error(&e) {
+                CliError::Failed(error.to_string())
             } else {
                 self.unreachable(&e)
             }
@@ -398,6 +400,11 @@ fn connection_fault(error: &(dyn std::error::Error + 'static)) -> ConnectionFaul
             .source()
             .map_or(ConnectionFault::Network, connection_fault),
     }
+}
+
+/// The error of a streamed request body whose source cannot be read. The gateway is not at fault then.
+fn body_error<'a>(error: &'a (dyn std::error::Error + 'static)) -> Option<&'a CliError> {
+    error.downcast_ref().or_else(|| body_error(error.source()?))
 }
 
 /// The root cause of an error. The outer errors only say that the request failed.

@@ -13,7 +13,7 @@ use orama_proto::limits::FILES_LISTED;
 use orama_proto::quantities::parse_duration;
 use reqwest::Body;
 use reqwest::multipart::{Form, Part as FormPart};
-use tokio::io::AsyncReadExt;
+use tokio::io::{AsyncRead, AsyncReadExt};
 
 use super::App;
 use super::error::{CliError, Result};
@@ -154,10 +154,22 @@ pub(super) fn whole_seconds(text: &str) -> Result<u64, &'static str> {
         .ok_or("expected a duration of at least one second, such as 90s, 1h or 7d")
 }
 
+/// A request body whose read errors name `path`.
+fn streamed_body(source: impl AsyncRead + Send + Unpin + 'static, path: &Path) -> Body {
+    let chunks = stream::try_unfold((source, path.to_owned()), async |(mut source, path)| {
+        let mut chunk = Vec::with_capacity(CHUNK_BYTES);
+        let read = source.read_buf(&mut chunk).await;
+        let has_more = read.map_err(CliError::file("cannot read", &path))? > 0;
+        Ok::<_, CliError>(has_more.then_some((chunk, (source, path))))
+    });
+    Body::wrap_stream(chunks)
+}
+
 async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Result<()> {
     let client = app.client()?;
     let part = if file == Path::new(STREAM) {
-        FormPart::stream(stdin().map_err(CliError::file("cannot read", file))?)
+        let input = stdin().map_err(CliError::file("cannot read", file))?;
+        FormPart::stream(streamed_body(input, file))
     } else {
         let meta = tokio::fs::metadata(file).await;
         let meta = meta.map_err(CliError::file("cannot read", file))?;
@@ -168,14 +180,9 @@ async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Res
         let open = tokio::fs::File::open(file).await;
         let open = open.map_err(CliError::file("cannot read", file))?;
         // Stop at the announced length, because a file such as a log may grow during the upload.
-        let chunks = stream::try_unfold(open.take(meta.len()), async |mut file| {
-            let mut chunk = Vec::with_capacity(CHUNK_BYTES);
-            let has_more = file.read_buf(&mut chunk).await? > 0;
-            Ok::<_, std::io::Error>(has_more.then_some((chunk, file)))
-        });
+        let body = streamed_body(open.take(meta.len()), file);
         let name = file.file_name().unwrap_or_default().to_string_lossy();
-        FormPart::stream_with_length(Body::wrap_stream(chunks), meta.len())
-            .file_name(name.into_owned())
+        FormPart::stream_with_length(body, meta.len()).file_name(name.into_owned())
     };
     let part = match name {
         Some(name) => part.file_name(name),

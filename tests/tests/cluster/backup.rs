@@ -3,6 +3,7 @@
 mod bucket;
 mod copy;
 mod credentials;
+mod damaged;
 mod forget;
 mod mock_s3;
 mod retention;

@@ -140,18 +140,9 @@ impl<'a> Target<'a> {
     async fn file(&self, file: &StoredFile) -> Result<()> {
         let ids = Content::file(file).chunks(self.store.key()).into_iter();
         let owner = format!("file {} ({:?}) of {}", file.cid, file.name, self.owner);
-        // Check for missing chunks first, because an error during the upload would not name the chunk.
-        for id in ids.clone() {
-            if !self.store.has(id)? {
-                self.store.get(id, &owner)?;
-            }
-        }
         let store = Arc::clone(self.store);
         let chunk_owner = owner.clone();
-        let chunks = ids.map(move |id| {
-            let chunk = store.get(id, &chunk_owner);
-            chunk.map_err(|error| error.to_string())
-        });
+        let chunks = ids.map(move |id| store.get(id, &chunk_owner));
         let chunks = Body::wrap_stream(stream::iter(chunks));
         let part = Part::stream_with_length(chunks, file.bytes).file_name(file.name.clone());
         let form = Form::new().part("file", part);
