@@ -174,12 +174,11 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
                 .iter()
                 .rposition(|(at, _)| *at <= began)
                 .unwrap();
-            // A slow call can overlap several deploys. One more may be active already, and return a little later.
-            let returned = activations.partition_point(|(at, _)| *at <= began + took);
-            let mut allowed = activations.iter().take(returned + 1).skip(active_index);
+            // The next version may be active already, because its deploy returns a little later.
+            let mut allowed = activations[active_index..].iter().take(2);
             assert!(
                 allowed.any(|(_, text)| *text == output),
-                "{output:?} after {:?}, in a call of {took:?}",
+                "{output:?} after {:?}",
                 activations[active_index].1
             );
             longest = longest.max(took);
