@@ -3,6 +3,7 @@
 mod backup;
 mod commands;
 mod credentials;
+mod gates;
 mod invocations;
 mod messages;
 

@@ -49,15 +49,15 @@ macro_rules! gates {
     ($($(#[$doc:meta])+ $name:ident = ($major:literal, $minor:literal, $patch:literal);)+) => {
         impl Release {
             $($(#[$doc])+ pub const $name: Self = Self($major, $minor, $patch);)+
-        }
 
-        #[cfg(test)]
-        const GATES: &[(&str, Release)] = &[$((stringify!($name), Release::$name)),+];
+            /// Every gate, with its name.
+            pub const GATES: &[(&str, Self)] = &[$((stringify!($name), Self::$name)),+];
+        }
     };
 }
 
 // A new gate raises the workspace's patch number in the same commit. Otherwise earlier builds with that number would
-// pass a gate that they do not know.
+// pass a gate that they do not know. For the same reason, nothing is added to a gate later: see `golden_gates.rs`.
 gates! {
     /// Keeps `AUTOINCREMENT` counters in a restore, and rejects one that breaks triggers, views or search indexes.
     CHECKED_RESTORES = (0, 2, 16);
@@ -243,7 +243,7 @@ mod tests {
         let first_strict = Release(0, 3, 0);
         let this_release = Release::parse(env!("CARGO_PKG_VERSION")).unwrap();
         let mut taken = BTreeMap::from([(first_strict, "the minor release")]);
-        for &(name, gate) in GATES {
+        for &(name, gate) in Release::GATES {
             assert!(
                 gate > Release::OLDEST,
                 "every node passes {name}: delete it"

@@ -76,7 +76,7 @@ pub(super) fn version_7(status: FunctionStatus) -> FunctionVersion {
     }
 }
 
-fn commands() -> Vec<(&'static str, MetaCommand)> {
+pub(super) fn commands() -> Vec<(&'static str, MetaCommand)> {
     let namespace = namespace();
     let name = function();
     let member = Member {

@@ -5,6 +5,7 @@ mod command;
 mod long_requests;
 mod modules;
 mod reactor;
+mod release_gates;
 mod reuse;
 mod slices;
 mod snapshot;
