@@ -35,6 +35,17 @@ const FLAGS: &[&str] = &[
     "--disable-renderer-backgrounding",
 ];
 
+/// Whether this user may start Chromium, whose sandbox needs user namespaces. If not, the test is reported as skipped.
+pub fn is_permitted() -> bool {
+    let mut probe = Command::new("unshare");
+    probe.args(["--user", "--map-root-user", "--pid", "--fork", "true"]);
+    if geteuid().is_root() || probe.output().is_ok_and(|output| output.status.success()) {
+        return true;
+    }
+    orama_proto::report_skipped!("Chromium's sandbox needs user namespaces");
+    false
+}
+
 /// Prefers the headless shell, which has the same engine and starts with much less CPU time.
 fn program() -> &'static str {
     const SHELL: &str = "chromium-headless-shell";

@@ -7,20 +7,18 @@ use std::process::Command;
 pub(crate) struct SmallDisk(tempfile::TempDir);
 
 impl SmallDisk {
-    /// Mounts a disk of `kib` kibibytes. This needs root, and panics without it.
-    pub(crate) fn mount(kib: u32) -> Self {
+    /// Mounts a disk of `kib` kibibytes. Without the permission to mount, it reports the test as skipped.
+    pub(crate) fn mount(kib: u32) -> Option<Self> {
         let dir = tempfile::tempdir().unwrap();
         let run = Command::new("mount")
             .args(["-t", "tmpfs", "-o", &format!("size={kib}k"), "orama-test"])
             .arg(dir.path())
-            .output()
-            .expect("the disk-full tests need the program mount");
-        assert!(
-            run.status.success(),
-            "the disk-full tests mount a tmpfs and need root (or: unshare -Urm cargo test): {}",
-            String::from_utf8_lossy(&run.stderr)
-        );
-        Self(dir)
+            .output();
+        if !run.is_ok_and(|output| output.status.success()) {
+            orama_proto::report_skipped!("mounting a tmpfs is not permitted");
+            return None;
+        }
+        Some(Self(dir))
     }
 
     pub(crate) fn path(&self) -> &Path {

@@ -216,7 +216,9 @@ async fn an_oversized_blob_is_rejected_and_an_oversized_file_is_corrupt() {
 
 #[tokio::test]
 async fn a_put_on_a_full_disk_fails_and_leaves_no_file() {
-    let disk = SmallDisk::mount(1024);
+    let Some(disk) = SmallDisk::mount(1024) else {
+        return;
+    };
     let store = BlobStore::open_with(disk.path(), 0, &Registry::new()).unwrap();
     let small = store.put(vec![1; 100_000].into()).await.unwrap();
     let big = Bytes::from(vec![2; 2_000_000]);
@@ -297,7 +299,9 @@ async fn a_concurrent_sweep_never_undoes_a_put() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn concurrent_puts_respect_the_disk_reserve() {
-    let disk = SmallDisk::mount(96 << 10);
+    let Some(disk) = SmallDisk::mount(96 << 10) else {
+        return;
+    };
     let free = || {
         let stat = rustix::fs::statvfs(disk.path()).unwrap();
         stat.f_bavail * stat.f_frsize

@@ -26,6 +26,9 @@ embed("framed").then(() => embed("widget"));"#;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_single_page_app_works_in_a_browser() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = Node::builder().args(vec!["--base-domain".into(), "orama.localhost".into()]);
     let (node, browser) = tokio::join!(node.start(), Browser::start());
     let echo = guests::script(

@@ -217,6 +217,9 @@ fn page(text: &str) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn watch_deploys_saved_changes_and_reloads_the_browser() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     const WATCHING: &str = "for changes";
     const PARAGRAPH: &str = "document.querySelector('p').innerText";
     const SHOWS_ERROR: &str =

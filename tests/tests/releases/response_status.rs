@@ -272,6 +272,9 @@ async fn older_nodes_see_every_record_during_an_upgrade() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_leads_from_the_error_rate_to_the_5xx_responses() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     shop.deploy(site("site")).await;

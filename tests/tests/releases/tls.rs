@@ -80,6 +80,9 @@ impl Files {
 
 #[tokio::test]
 async fn websockets_and_streams_survive_a_certificate_change() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let files = Files::new().await;
     let mut node = files.node().start().await;
     let cli = Orama::new()

@@ -200,6 +200,9 @@ async fn the_cli_manages_a_canary_and_a_watch_leaves_none_running() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_console_shows_aborts_and_promotes_a_canary() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let tenant = node.tenant("acme").await;
     let orama = Orama::for_tenant(&tenant);

@@ -122,6 +122,9 @@ async fn assert_rows_and_messages(tenant: &Tenant, bookings: &[(String, &str)]) 
 
 #[tokio::test(flavor = "multi_thread")]
 async fn no_seat_is_sold_twice_while_the_owner_is_killed() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let options = Options {
         args: ["--base-domain", "localhost"].map(String::from).into(),
         ..Options::default()

@@ -89,6 +89,9 @@ async fn submit(tab: &mut Tab, form: &str, text: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn two_users_share_a_list_while_a_node_restarts() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let phones = Upstream::start(|_| (200, "{}".into())).await;
     let args = ["--base-domain", "localhost", "--egress-allow", "127.0.0.1"];
     let options = Options {

@@ -22,7 +22,9 @@ fn fill_disk(store: &JournalStore, mut count: u64) -> u64 {
 
 #[test]
 fn appends_fail_on_a_full_disk_and_resume_with_free_space() {
-    let disk = SmallDisk::mount(8 * 1024);
+    let Some(disk) = SmallDisk::mount(8 * 1024) else {
+        return;
+    };
     let store =
         JournalStore::open_with(&disk.path().join("journal.redb"), NO_SIZE_LIMIT, 0).unwrap();
     let ballast = disk.path().join("ballast");
@@ -50,7 +52,9 @@ fn appends_fail_on_a_full_disk_and_resume_with_free_space() {
 
 #[test]
 fn the_journal_respects_the_disk_reserve() {
-    let disk = SmallDisk::mount(72 << 10);
+    let Some(disk) = SmallDisk::mount(72 << 10) else {
+        return;
+    };
     let store = JournalStore::open(&disk.path().join("journal.redb"), NO_SIZE_LIMIT).unwrap();
     let count = fill_disk(&store, 0);
     let stat = rustix::fs::statvfs(disk.path()).unwrap();
@@ -62,7 +66,9 @@ fn the_journal_respects_the_disk_reserve() {
 
 #[test]
 fn an_existing_journal_is_searchable_on_a_full_disk() {
-    let disk = SmallDisk::mount(8 << 10);
+    let Some(disk) = SmallDisk::mount(8 << 10) else {
+        return;
+    };
     let file = disk.path().join("journal.redb");
     let store = JournalStore::open_with(&file, NO_SIZE_LIMIT, 0).unwrap();
     store.append(&[record("aa", "f", T0, 0)]).unwrap();

@@ -45,6 +45,9 @@ async fn run(page: &mut Console, sql: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rows_are_edited_exactly_and_exported_as_text() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     let db = Database::for_tenant(&shop);
@@ -193,6 +196,9 @@ async fn rows_are_edited_exactly_and_exported_as_text() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_mistake_is_previewed_restored_and_the_restore_undone() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     let db = Database::for_tenant(&shop);

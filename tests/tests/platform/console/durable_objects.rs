@@ -29,6 +29,9 @@ export default {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn classes_and_their_objects_are_listed() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     let mut page = Console::start(&node).await;

@@ -15,6 +15,9 @@ const IMAGE: &str = "(({ naturalWidth, src }) => [naturalWidth, src.slice(0, 5)]
 
 #[tokio::test(flavor = "multi_thread")]
 async fn files_and_messages_render_only_as_text_or_images() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let mut node = console::node().start().await;
     let shop = node.tenant("shop").await;
     let mut page = Console::start(&node).await;

@@ -10,6 +10,9 @@ use tokio::io::{AsyncBufReadExt, BufReader};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_link_of_orama_dev_shows_the_latest_function_live() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let orama = Orama::new();
     let mut dev = orama.command(orama.home(), &["dev", "--http-addr", "127.0.0.1:0"]);
     dev.env("ORAMA_METRICS_ADDR", "127.0.0.1:0");
@@ -137,6 +140,9 @@ export default { message({ data }) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_failure_is_traced_rolled_back_and_retried() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     shop.deploy(Deploy::new("checkout", &guests::script(CHECKOUT)))
@@ -245,6 +251,9 @@ export default { async fetch(request) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn odd_text_many_functions_and_many_lines_stay_readable() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     shop.deploy(Deploy::new("noisy", &guests::script(NOISY)))

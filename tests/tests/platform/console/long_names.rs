@@ -48,6 +48,9 @@ async fn add_long_rows(tenant: &Tenant, orama: &Orama, long: &str) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn urls_are_shown_and_tables_fit_at_1280_pixels() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().env("ORAMA_PUBLIC_URL", "https://api.example:8443");
     let node = node.start().await;
     let namespace = "n".repeat(40);

@@ -11,6 +11,9 @@ const NEW_KEY: &str = "document.querySelector('dialog pre').innerText";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let mut page = Console::start(&node).await;
     page.sign_in(node.admin_token()).await;
@@ -136,6 +139,9 @@ async fn the_busiest_tenant_is_found_limited_suspended_and_opened() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn operator_transfers_leadership_and_is_warned_about_a_lost_node() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let options = Options {
         env: vec![("ORAMA_CONSOLE_ADDR".into(), "127.0.0.1:0".into())],
         ..Options::default()
@@ -186,6 +192,9 @@ async fn operator_transfers_leadership_and_is_warned_about_a_lost_node() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn named_operators_see_their_name_and_only_what_their_scopes_allow() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     let create_operator = async |name: &str, scope: &str| {

@@ -38,6 +38,9 @@ async fn dead_letter(shop: &Tenant, error: &str, padding: usize) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn dead_letters_are_inspected_retried_and_discarded() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     let mailer = |mode| Deploy::new("mailer", &guests::script(MAILER)).env("MODE", mode);
@@ -94,6 +97,9 @@ async fn dead_letters_are_inspected_retried_and_discarded() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn secrets_and_sign_in_settings_are_changed_and_audited() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().env("ORAMA_EGRESS_ALLOW", "127.0.0.1");
     let node = node.start().await;
     let shop = node.tenant("shop").await;

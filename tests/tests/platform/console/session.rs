@@ -9,6 +9,9 @@ use serde_json::json;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn session_respects_scopes_survives_outages_and_ends_on_revocation() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let mut node = console::node().start().await;
     let shop = node.tenant("shop").await;
     for memory in [16, 32] {

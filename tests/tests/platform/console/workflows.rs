@@ -21,6 +21,9 @@ export default {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn runs_are_listed_signalled_retried_and_cancelled() {
+    if !orama_tests::browser::is_permitted() {
+        return;
+    }
     let node = console::node().start().await;
     let shop = node.tenant("shop").await;
     let order = |mode| Deploy::new("order", &guests::script(ORDER)).env("MODE", mode);

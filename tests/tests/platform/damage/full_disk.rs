@@ -36,6 +36,9 @@ fn large(mib: usize, seed: u64) -> Vec<u8> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_disk_rejects_the_deploy_and_loses_nothing() {
+    if !SmallDisk::is_permitted() {
+        return;
+    }
     let mount = tempfile::tempdir().unwrap();
     let disk = SmallDisk::new(mount.path().join("disk"), 192);
     let mut node = Node::builder()

@@ -30,7 +30,9 @@ fn scrub(id: &DatabaseId) -> Command {
 
 #[test]
 fn a_rewrite_without_space_holds_back_one_database_and_the_snapshots() {
-    let disk = SmallDisk::mount(112 << 10);
+    let Some(disk) = SmallDisk::mount(112 << 10) else {
+        return;
+    };
     let log = Log::default();
     let mut fixture = Fixture::open(disk.path(), &log);
     let one = id("one");
@@ -73,7 +75,9 @@ fn a_rewrite_without_space_holds_back_one_database_and_the_snapshots() {
 
 #[test]
 fn a_rebuild_fails_permanently_only_if_no_copy_can_ever_serve() {
-    let disk = SmallDisk::mount(96 << 10);
+    let Some(disk) = SmallDisk::mount(96 << 10) else {
+        return;
+    };
     let log = Log::default();
     let mut fixture = Fixture::open(disk.path(), &log);
     let one = id("one");
