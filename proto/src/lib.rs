@@ -66,6 +66,11 @@ pub mod trigger;
 mod unknown_values;
 pub mod yaml;
 
+/// Makes an `async fn` return a boxed `dyn Future`, for cold entry points between crates. Every crate that awaits a
+/// plain `async fn` compiles it again, with all the futures that it awaits or spawns.
+///
+/// The body becomes an `async move` block, which drops the arguments that it does not use at once.
+pub use async_recursion::async_recursion as boxed_future;
 pub use client::ClientId;
 pub use content::ContentId;
 pub use error::{ApiError, ErrorCode};

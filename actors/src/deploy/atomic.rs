@@ -9,7 +9,9 @@ use orama_proto::command::MetaCommand;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
 use orama_proto::trigger::TriggerSource;
-use orama_proto::{ApiError, ContentId, ErrorCode, FunctionName, Namespace, RequestId};
+use orama_proto::{
+    ApiError, ContentId, ErrorCode, FunctionName, Namespace, RequestId, boxed_future,
+};
 use subtle::ConstantTimeEq;
 
 use super::prepare::Preparation;
@@ -20,6 +22,7 @@ use crate::secrets::vault::hex;
 impl Deployer {
     /// Compiles and stores a module for a namespace, and has all nodes load it. Returns its content id, and a proof
     /// that the namespace has it. A module that no function runs is deleted after an hour.
+    #[boxed_future]
     pub async fn upload_module(
         &self,
         namespace: &Namespace,
@@ -37,6 +40,7 @@ impl Deployer {
     }
 
     /// Like [`Self::upload_module`], for a static asset archive.
+    #[boxed_future]
     pub async fn upload_assets(
         &self,
         namespace: &Namespace,
@@ -55,6 +59,7 @@ impl Deployer {
     ///
     /// # Errors
     /// An error for the client. Then nothing was published.
+    #[boxed_future]
     pub async fn publish_atomically(
         &self,
         request_id: &RequestId,

@@ -11,7 +11,7 @@ use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::WASM_MAX_BYTES;
 use orama_proto::topology::Release;
-use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, NodeId, RequestId};
+use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, NodeId, RequestId, boxed_future};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 
 use super::prepare::Preparation;
@@ -28,6 +28,7 @@ const DEPLOY_PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl Deployer {
     /// Validates, compiles, stores and publishes a module as the next version.
+    #[boxed_future]
     pub async fn deploy(
         &self,
         request_id: &RequestId,

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 use orama_cluster::{Cluster, MetaStore, NamespaceEntry, ProposeError};
 use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::topology::Release;
-use orama_proto::{ApiError, Namespace, NodeId, RequestId};
+use orama_proto::{ApiError, Namespace, NodeId, RequestId, boxed_future};
 use prometheus::Registry;
 
 use crate::errors;
@@ -123,6 +123,7 @@ impl Metadata {
     }
 
     /// The names of the members and workers that do not confirm that they have applied everything that this node has.
+    #[boxed_future]
     pub async fn unconfirmed_nodes(&self) -> Vec<String> {
         let topology = self.store.topology();
         let index = self.store.applied_index();

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use orama_proto::api::ActorInfo;
+use orama_proto::boxed_future;
 
 use super::erasure::Eraser;
 use super::{Platform, Services};
@@ -77,6 +78,7 @@ impl Platform {
 
     /// The first half of a stop: takes no more work from other nodes and hands over its Durable Objects and the
     /// groups that it leads. Requests of clients are still served.
+    #[boxed_future(?Send)]
     pub async fn step_down(&self) {
         self.0.invoker.router.leave();
         // An election would delay the last commits of the objects.
@@ -88,6 +90,7 @@ impl Platform {
     /// Rejects new invocations and deploys, waits up to `limit` for running invocations, flushes the journal, stops
     /// the actors, hands over the groups that this node leads, and leaves the mesh. Returns how many
     /// invocations were still running at the end.
+    #[boxed_future(?Send)]
     pub async fn drain(&self, limit: Duration) -> usize {
         self.0.invoker.admission.close();
         self.0.invoker.long_requests.begin_drain();

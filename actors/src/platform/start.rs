@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_cluster::{BlobNet, BlobStore, Cluster, Files, JournalStore, MetaStore, ProposeError};
-use orama_proto::RequestId;
 use orama_proto::command::MetaCommand;
 use orama_proto::metrics::Metric;
+use orama_proto::{RequestId, boxed_future};
 use prometheus::{IntCounter, Registry};
 use tokio::sync::Semaphore;
 
@@ -79,6 +79,7 @@ impl Platform {
     ///
     /// # Errors
     /// A message for the operator: a missing or wrong master key (named by id), or an engine that cannot start.
+    #[boxed_future(?Send)]
     pub async fn start(
         options: PlatformOptions,
         cluster: Cluster,

@@ -41,7 +41,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use libp2p::Multiaddr;
-use orama_proto::{ClusterId, NodeId};
+use orama_proto::{ClusterId, NodeId, boxed_future};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::timeout_at;
 
@@ -76,6 +76,7 @@ pub struct Mesh {
 
 impl Mesh {
     /// Starts the mesh, and returns once every listen address is bound.
+    #[boxed_future]
     pub async fn start(
         options: MeshOptions,
         registry: &prometheus::Registry,

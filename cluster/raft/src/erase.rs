@@ -8,7 +8,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_proto::GroupId;
+use orama_proto::{GroupId, boxed_future};
 use orama_sql::disk;
 
 use super::group::Group;
@@ -31,6 +31,7 @@ impl Groups {
     /// gets a snapshot later. The entries stay in the log's files until [`Self::rewrite_log`].
     ///
     /// Each snapshot needs a new log index, so an idle group first commits `no_op`, a command that changes nothing.
+    #[boxed_future]
     pub async fn purge_through(
         &self,
         group: &Group,
@@ -60,6 +61,7 @@ impl Groups {
     }
 
     /// Moves the live records of all groups to new segments, and deletes the old segments.
+    #[boxed_future]
     pub async fn rewrite_log(&self, deadline: Instant) -> io::Result<()> {
         self.check_room()?;
         let first = self.storage().log.rewrite(deadline).await?;
@@ -73,6 +75,7 @@ impl Groups {
     }
 
     /// Rewrites sled's directory, and deletes one that was set aside as damaged.
+    #[boxed_future]
     pub async fn rewrite_state(&self) -> io::Result<()> {
         self.check_room()?;
         let meta = self.get(GroupId::META).ok_or(ErrorKind::NotConnected)?;
@@ -101,6 +104,7 @@ impl Groups {
 impl Group {
     /// Takes the first of the two snapshots that [`Groups::purge_through`] needs. The log is only purged up to this
     /// snapshot, so a pause between the two calls lets lagging followers catch up from the log.
+    #[boxed_future]
     pub async fn snapshot_through(
         &self,
         index: u64,

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use openraft::Raft;
 use openraft::async_runtime::watch::WatchReceiver;
-use orama_proto::{GroupId, NodeId};
+use orama_proto::{GroupId, NodeId, boxed_future};
 use prometheus::IntCounter;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{Semaphore, watch};
@@ -255,6 +255,7 @@ impl Group {
 
     /// Stops the group and closes a disk machine's files. Log and sled stay open:
     /// [`super::Groups::shutdown`] closes them.
+    #[boxed_future]
     pub async fn shutdown(&self) {
         self.inner.stopping.store(true, Ordering::Relaxed);
         if let Err(error) = self.inner.raft.shutdown().await {

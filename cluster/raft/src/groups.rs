@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-use orama_proto::{GroupId, NodeId};
+use orama_proto::{GroupId, NodeId, boxed_future};
 use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
@@ -63,6 +63,7 @@ pub(super) async fn blocking<T: Send + 'static>(
 
 impl Groups {
     /// Opens the log and the state database, and serves the groups' messages on the mesh.
+    #[boxed_future]
     pub async fn open(
         paths: &Paths,
         node: NodeId,
@@ -129,6 +130,7 @@ impl Groups {
 
     /// Starts a group, or returns it if it is already running. The group may still be catching up: see
     /// [`Group::confirm`]. A sole voter is the leader and has applied its whole log when this returns.
+    #[boxed_future]
     pub async fn start(
         &self,
         id: GroupId,
@@ -183,6 +185,7 @@ impl Groups {
     }
 
     /// Stops a group and deletes its data. The replica must already be removed from both the group and the topology.
+    #[boxed_future]
     pub async fn remove(&self, id: GroupId) -> Result<(), StorageFault> {
         let group = self.inner.running.lock().remove(&id);
         let driver = group.as_ref().and_then(|g| g.inner.driver.clone());
@@ -209,6 +212,7 @@ impl Groups {
     }
 
     /// Stops every group, flushes buffered writes and closes the log.
+    #[boxed_future]
     pub async fn shutdown(&self) {
         let running: Vec<_> = self.inner.running.lock().drain().collect();
         futures::future::join_all(running.iter().map(|(_, group)| group.shutdown())).await;

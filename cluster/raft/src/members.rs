@@ -10,7 +10,7 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
-use orama_proto::NodeId;
+use orama_proto::{NodeId, boxed_future};
 use tokio::sync::watch;
 
 use super::fault::ProposeFault;
@@ -94,6 +94,7 @@ impl Group {
 
     /// Leader only: adds a learner. Returns when the change is committed, without waiting for the learner to catch up.
     /// Fails with `NoLeader`, and has no effect, while another change is in progress.
+    #[boxed_future]
     pub async fn add_learner(&self, node: NodeId) -> Result<(), ProposeFault> {
         let view = self.check_can_change_members()?;
         if view.voters.contains(&node) || view.learners.contains(&node) {
@@ -106,6 +107,7 @@ impl Group {
 
     /// Leader only: sets the voters, which must already be members. Other voters become learners. Fails with `NoLeader`
     /// while another change is in progress.
+    #[boxed_future]
     pub async fn set_voters(&self, voters: BTreeSet<NodeId>) -> Result<(), ProposeFault> {
         let view = self.check_can_change_members()?;
         if view.voters == voters && !view.changing {
@@ -117,6 +119,7 @@ impl Group {
     }
 
     /// Leader only: removes a learner. Fails with `NoLeader` while another change is in progress.
+    #[boxed_future]
     pub async fn remove_learner(&self, node: NodeId) -> Result<(), ProposeFault> {
         let view = self.check_can_change_members()?;
         if !view.learners.contains(&node) {
@@ -197,6 +200,7 @@ impl Group {
     }
 
     /// Leader only: asks `to`, a voter that has caught up, to take over, and waits until it does.
+    #[boxed_future]
     pub async fn transfer(&self, to: NodeId, deadline: Instant) -> Result<(), ProposeFault> {
         let mut views = self.inner.raft.metrics();
         // A leader accepts no writes during a transfer, so wait until the target has the whole log.

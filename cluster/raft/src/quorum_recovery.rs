@@ -16,7 +16,7 @@ use std::io;
 use std::sync::Arc;
 
 use openraft::RaftLogReader;
-use orama_proto::{GroupId, NodeId};
+use orama_proto::{GroupId, NodeId, boxed_future};
 
 use super::disk_machine::{Backend, CommittedEntry, DiskMachine, Manifest, ResumePoint};
 use super::disk_machine_driver::DiskMachineDriver;
@@ -44,6 +44,7 @@ pub struct QuorumRecovery {
 impl QuorumRecovery {
     /// Opens the storage of a stopped node. `survivor` becomes the only member. It is either this node, or a node that
     /// imports this node's groups.
+    #[boxed_future]
     pub async fn open(
         paths: &Paths,
         node: NodeId,
@@ -64,6 +65,7 @@ impl QuorumRecovery {
 
     /// Resets a group that has a disk machine. `final_command` is
     /// applied after everything else.
+    #[boxed_future]
     pub async fn reset_disk_group(
         &mut self,
         group: GroupId,

@@ -15,7 +15,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use orama_proto::ContentId;
+use orama_proto::{ContentId, boxed_future};
 
 use self::fetch::Fetches;
 use self::handover::BlobHandover;
@@ -96,6 +96,7 @@ impl BlobNet {
     ///
     /// # Errors
     /// [`BlobError::Missing`] if no reachable node has the blob, or the error of this node's own copy or disk.
+    #[boxed_future]
     pub async fn get(&self, cid: ContentId) -> Result<Bytes, BlobError> {
         match self.inner.store.get(cid).await {
             Err(error) if worth_fetching(&error) => self.fetch_from_peers(cid, error).await,
@@ -104,6 +105,7 @@ impl BlobNet {
     }
 
     /// Fetches the blob if its file is missing. An existing file is not verified.
+    #[boxed_future]
     pub async fn ensure(&self, cid: ContentId) -> Result<(), BlobError> {
         if self.inner.store.contains(cid).await {
             return Ok(());
@@ -132,6 +134,7 @@ impl BlobNet {
     ///
     /// # Errors
     /// [`TooFewCopies`] at the deadline.
+    #[boxed_future]
     pub async fn replicate(&self, cid: ContentId, deadline: Instant) -> Result<(), TooFewCopies> {
         self.inner.replicate(cid, deadline).await
     }

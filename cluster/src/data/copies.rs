@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::sql::DatabaseId;
-use orama_proto::{GroupId, NodeId};
+use orama_proto::{GroupId, NodeId, boxed_future};
 use orama_sql::disk::{remove_dir, remove_file};
 use prometheus::IntGauge;
 
@@ -241,6 +241,7 @@ impl Export {
 
 impl DataGroups {
     /// Exports a linearizable copy of a database as an SQLite file. It is empty if the database was never written to.
+    #[boxed_future]
     pub async fn export(
         &self,
         database: &DatabaseId,
@@ -250,6 +251,7 @@ impl DataGroups {
     }
 
     /// Like [`Self::export`], including the platform's tables.
+    #[boxed_future]
     pub async fn export_whole(
         &self,
         database: &DatabaseId,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::{DatabaseId, StatementStats};
-use orama_proto::{GroupId, NodeId};
+use orama_proto::{GroupId, NodeId, boxed_future};
 use serde::{Deserialize, Serialize};
 
 use super::wire::{self, Request, Response};
@@ -30,6 +30,7 @@ impl DataGroups {
     ///
     /// # Errors
     /// `NoGroup`.
+    #[boxed_future]
     pub async fn databases(
         &self,
         group: GroupId,
@@ -48,6 +49,7 @@ impl DataGroups {
     }
 
     /// A database's statement statistics from all replicas that respond within `wait`, by descending total time.
+    #[boxed_future]
     pub async fn statements(&self, database: &DatabaseId, wait: Duration) -> Vec<StatementStats> {
         let Ok(group) = self.group_of(database) else {
             return Vec::new();

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope};
 use orama_proto::sql::{DatabaseId, SqlOutcome};
 use orama_proto::topology::{Release, Topology};
-use orama_proto::{GroupId, Namespace, NodeId, RequestId, Timestamp, record};
+use orama_proto::{GroupId, Namespace, NodeId, RequestId, Timestamp, boxed_future, record};
 use orama_sql::disk::BULK_RESERVED_BYTES;
 
 use super::core::Core;
@@ -270,6 +270,7 @@ impl Eraser {
 impl Cluster {
     /// Rewrites a database on every replica without its deleted rows, and discards its history. After an error, the
     /// caller must retry.
+    #[boxed_future]
     pub async fn scrub(
         &self,
         database: &DatabaseId,

@@ -51,9 +51,9 @@ mod workers;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_proto::NodeId;
 use orama_proto::api::ClusterStatus;
 use orama_proto::topology::{Location, Member, Release, Topology};
+use orama_proto::{NodeId, boxed_future};
 
 use crate::data::DataGroups;
 use crate::data_dir::{DataDir, recovery_marker};
@@ -244,6 +244,7 @@ impl Cluster {
     }
     /// Opens the node's storage, and joins or forms its cluster. Returns when the node is a member and its metadata is
     /// up to date. With peers there is no timeout, and progress is logged.
+    #[boxed_future]
     pub async fn start(
         dir: &DataDir,
         options: ClusterOptions,
@@ -379,6 +380,7 @@ impl Cluster {
         self.core.expelled.get() == Some(&core::REMOVED)
     }
     /// The state of the cluster, gathered from all reachable members. It omits the nodes' `load`.
+    #[boxed_future]
     pub async fn status(&self, deadline: Instant) -> ClusterStatus {
         status::status(&self.core, deadline).await
     }
@@ -387,10 +389,12 @@ impl Cluster {
         recovery_marker::orphan_cleanup_paused(&self.core.disk)
     }
     /// Transfers this node's leaderships to voters that have caught up. Takes at most 4 s.
+    #[boxed_future]
     pub async fn step_down(&self) {
         stop::hand_over_all(&self.core).await;
     }
     /// Transfers this node's leaderships, stops and flushes the groups, and closes the links.
+    #[boxed_future]
     pub async fn shutdown(&self) {
         stop::shutdown(&self.core, self.server.as_deref()).await;
     }

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::topology::{Member, NodeState, Topology};
-use orama_proto::{GroupId, NodeId, RequestId};
+use orama_proto::{GroupId, NodeId, RequestId, boxed_future};
 
 use super::core::Core;
 use super::quorum::has_quorum;
@@ -118,6 +118,7 @@ pub(super) fn reason_to_stay(
 
 impl Cluster {
     /// Stops a member from leading and from taking forwarded work; `undo` makes it active again.
+    #[boxed_future]
     pub async fn drain(
         &self,
         request_id: &RequestId,
@@ -149,6 +150,7 @@ impl Cluster {
     /// removal continues in the background. `node` is an id or a name.
     ///
     /// An unreachable member is abandoned. If it may have the only copy of anything, that needs `accept_data_loss`.
+    #[boxed_future]
     pub async fn leave(
         &self,
         request_id: &RequestId,
@@ -235,6 +237,7 @@ impl Cluster {
     }
 
     /// Describes the data of which no other reachable member has a usable copy. `node` is an id or a name.
+    #[boxed_future]
     pub async fn only_copies_on(
         &self,
         node: &str,
@@ -250,6 +253,7 @@ impl Cluster {
 
     /// Raises the number of data groups. Returns whether the new groups are ready for namespaces by the deadline. If
     /// not, their setup continues in the background.
+    #[boxed_future]
     pub async fn grow_data_groups(
         &self,
         request_id: &RequestId,
@@ -282,6 +286,7 @@ impl Cluster {
     }
 
     /// Makes `node` lead a group.
+    #[boxed_future]
     pub async fn transfer(
         &self,
         request_id: &RequestId,

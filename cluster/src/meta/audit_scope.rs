@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use orama_proto::audit::{AuditRecord, SYSTEM, is_operator};
 use orama_proto::command::{MetaCommand, MetaResponse};
-use orama_proto::{RequestId, Timestamp};
+use orama_proto::{RequestId, Timestamp, boxed_future};
 use parking_lot::Mutex;
 
 use super::audit_subject::{membership_record, request_record};
@@ -75,6 +75,7 @@ impl AuditScope {
 impl MetaStore {
     /// Proposes a change. When this returns, the change and its audit record are durable on a quorum and visible on
     /// this node. A rejection is returned as an error, never as a response.
+    #[boxed_future]
     pub async fn propose(
         &self,
         request_id: &RequestId,

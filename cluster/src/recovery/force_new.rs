@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::{fs, io};
 
-use orama_proto::{GroupId, NodeId};
+use orama_proto::{GroupId, NodeId, boxed_future};
 
 use super::{
     DirectoryReport, RecoveryError, inspect_dir, missing, most_recent, require_same_cluster,
@@ -20,6 +20,7 @@ use orama_raft::{ExportedGroups, Metrics, QuorumRecovery};
 /// Starts a new single-node cluster from the directory `path`, and imports the data groups that are more recent in
 /// `others`. Those other nodes can then only rejoin with empty directories. Groups without any replica restart empty,
 /// and must be listed in `accepted_losses`. After a failure, call it again. Needs a tokio runtime.
+#[boxed_future(?Send)]
 pub async fn force_new_cluster(
     path: &Path,
     others: &[PathBuf],

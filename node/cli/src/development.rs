@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf, absolute};
 use std::time::Duration;
 
 use clap::Parser;
-use orama_proto::Timestamp;
+use orama_proto::{Timestamp, boxed_future};
 
 use super::args::Cli;
 use super::client::Client;
@@ -51,6 +51,7 @@ fn normalize(path: &Path) -> Option<PathBuf> {
 }
 
 /// Prints invocations that fail or return 5xx from now on, with their logs. Returns only with an error.
+#[boxed_future(?Send)]
 pub async fn print_failures(url: &str, api_key: Token) -> anyhow::Result<()> {
     let now = Timestamp::now().to_string();
     let logs = [
@@ -85,6 +86,7 @@ pub struct RegisteredNode {
 
 /// Registers a node at `url` with the CLI: stores the API key of `namespace` and the admin token, and makes the node
 /// the active environment `local`. If another running node is `local`, this node gets a different name.
+#[boxed_future(?Send)]
 pub async fn register(
     url: &str,
     namespace: &str,

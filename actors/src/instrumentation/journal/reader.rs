@@ -9,7 +9,7 @@ use orama_proto::invocation::first_id_at;
 use orama_proto::journal::{FunctionCalls, JournalQuery, JournalRange, UsedResource};
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::topology::Release;
-use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
+use orama_proto::{ApiError, FunctionName, Namespace, Timestamp, boxed_future};
 
 use super::Gather;
 use crate::errors;
@@ -24,12 +24,14 @@ pub struct LogReader {
 impl LogReader {
     /// Deletes records of invocations on every member. Returns how many, and the names of members that did not
     /// respond and may still have them.
+    #[boxed_future]
     pub async fn delete(&self, range: JournalRange) -> Result<(u64, Vec<String>), ApiError> {
         let deleted = self.gather.delete(&self.cluster, range).await;
         deleted.map_err(|error| errors::journal(&error))
     }
 
     /// The invocation statistics of a namespace's functions for the last day, and the names of unresponsive members.
+    #[boxed_future]
     pub async fn calls(
         &self,
         namespace: &Namespace,
@@ -39,6 +41,7 @@ impl LogReader {
     }
 
     /// When a namespace last used its functions, secrets and files, and the names of unresponsive members.
+    #[boxed_future]
     pub async fn uses(
         &self,
         namespace: &Namespace,
@@ -53,6 +56,7 @@ impl LogReader {
 
     /// The invocation records of all members that respond. They include every invocation that completed before this
     /// call.
+    #[boxed_future]
     pub async fn query(&self, mut query: JournalQuery) -> Result<LogsPage, ApiError> {
         query.limit = query.limit.min(LOGS_MAX);
         // Beside older members no record has an HTTP status, so `failed,5xx` means `failed`.

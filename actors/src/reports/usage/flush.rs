@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_cluster::{Callers, Declined, Incoming, Lane, Service, rpc};
+use orama_proto::boxed_future;
 use orama_proto::sql::SqlError;
 use serde_json::{Value, json};
 use tokio::time::{sleep, sleep_until, timeout};
@@ -170,6 +171,7 @@ impl Usage {
     }
 
     /// Makes all members and workers flush. Returns the sorted names of the nodes that did not.
+    #[boxed_future]
     pub async fn flush_cluster(&self) -> Vec<String> {
         let topology = self.cluster.topology();
         let deadline = Instant::now() + FLUSH_TIMEOUT;
