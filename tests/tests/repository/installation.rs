@@ -73,13 +73,6 @@ async fn from_a_git_url_the_binary_installs_and_runs() {
         .args(["install", "--locked", "--debug", "--no-track", "--git"])
         .arg(format!("file://{}", root().display()))
         .arg("orama-node")
-        // Disable optimisation: it takes minutes, and this binary runs only for seconds.
-        .args(
-            [
-                "proto", "sql", "mesh", "raft", "cluster", "web", "actors", "node",
-            ]
-            .map(|name| format!("--config=profile.dev.package.orama-{name}.opt-level=0")),
-        )
         .arg("--config=profile.dev.incremental=false")
         .arg("--message-format=json-render-diagnostics")
         .arg("--root")
@@ -117,6 +110,31 @@ fn missing_packages_are_reported_without_root() {
     assert!(!output.status.success(), "{printed}");
     assert!(printed.contains("no-such-package"), "{printed}");
     assert!(printed.contains("error: "), "{printed}");
+}
+
+/// Runs `scripts/prepare-build`, which must fail, with `bin` first on PATH. Returns its error.
+fn preparation_error(gigabytes: &str, bin: &Path) -> String {
+    let path = format!("{}:{}", bin.display(), std::env::var("PATH").unwrap());
+    let mut command = Command::new(root().join("scripts/prepare-build"));
+    command.env("CARGO_TARGET_DIR", bin.join("no/target/yet"));
+    let output = command.arg(gigabytes).env("PATH", path).output().unwrap();
+    assert!(!output.status.success(), "{output:?}");
+    String::from_utf8(output.stderr).unwrap()
+}
+
+#[test]
+fn a_small_disk_and_an_old_rust_are_named_before_the_build() {
+    let bin = tempfile::tempdir().unwrap();
+    let error = preparation_error("9000000", bin.path());
+    assert!(error.contains("needs 9000000 GB of free disk"), "{error}");
+
+    let rustc = bin.path().join("rustc");
+    fs::write(&rustc, "#!/bin/sh\necho rustc 1.63.0").unwrap();
+    fs::set_permissions(&rustc, PermissionsExt::from_mode(0o755)).unwrap();
+    let error = preparation_error("1", bin.path());
+    let needed = format!("Rust {} or newer", env!("CARGO_PKG_RUST_VERSION"));
+    assert!(error.contains(&needed), "{error}");
+    assert!(error.contains("rustc 1.63.0"), "{error}");
 }
 
 #[tokio::test]
