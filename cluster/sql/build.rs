@@ -59,6 +59,10 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     fs::write(&patched, source)?;
     let mut build = cc::Build::new();
     build.file(patched).warnings(false).debug(false);
+    if std::env::var("PROFILE")? == "debug" {
+        // This level compiles much faster, and is fast enough for tests.
+        build.opt_level(1);
+    }
     for option in OPTIONS {
         let (name, value) = option.split_once('=').unwrap_or((option, "1"));
         build.define(name, value);

@@ -1,5 +1,4 @@
-//! The binary starts. This test also makes `cargo test --workspace` build it,
-//! which the black-box tests of `orama-tests` rely on.
+//! The binary starts, also as the compiler of modules.
 
 use std::io::Write;
 use std::process::{Command, Output, Stdio};

@@ -65,12 +65,14 @@ impl Counters {
 
     /// The counter with these label values, in registration order.
     pub fn with_label_values<V: AsRef<str> + Debug>(&self, values: &[V]) -> IntCounter {
-        debug_assert!(
-            values.iter().zip(&self.values).all(|(value, known)| {
-                known.is_empty() || known.iter().any(|known| known == value.as_ref())
-            }),
-            "{values:?} is not among the values that this family was registered with: {self:?}"
-        );
+        if cfg!(any(test, debug_assertions)) {
+            assert!(
+                values.iter().zip(&self.values).all(|(value, known)| {
+                    known.is_empty() || known.iter().any(|known| known == value.as_ref())
+                }),
+                "{values:?} is not among the values that this family was registered with: {self:?}"
+            );
+        }
         self.family.with_label_values(values)
     }
 }

@@ -1,6 +1,8 @@
 //! Locates the binaries under test.
 
 use std::path::PathBuf;
+use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 
 /// The directory cargo builds into, found from this program's own path.
 pub fn target_dir() -> PathBuf {
@@ -14,10 +16,34 @@ pub fn target_dir() -> PathBuf {
         .to_owned()
 }
 
-/// The binary under test: `ORAMA_BIN`, or the one built beside this program.
+/// Has cargo bring a binary up to date, so that no test starts a stale one.
+fn build(kind: &str) -> PathBuf {
+    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../scripts/build-test-binary");
+    let output = Command::new(script)
+        .arg(kind)
+        .env("CARGO_TARGET_DIR", target_dir())
+        .stderr(Stdio::inherit())
+        .output()
+        .expect("running scripts/build-test-binary");
+    assert!(output.status.success(), "the {kind} binary does not build");
+    String::from_utf8_lossy(&output.stdout).trim_end().into()
+}
+
+/// The binary that `./quickstart` builds. It is too slow for tests of load and timing.
+pub fn quickstart_binary() -> PathBuf {
+    static BINARY: LazyLock<PathBuf> = LazyLock::new(|| build("quickstart"));
+    BINARY.clone()
+}
+
+/// The binary under test: `ORAMA_BIN`, or the dev build with our crates optimised. Benchmarks use the release build
+/// beside them.
 pub fn orama_binary() -> PathBuf {
+    static OPTIMISED: LazyLock<PathBuf> = LazyLock::new(|| build("optimised"));
     if let Some(path) = std::env::var_os("ORAMA_BIN") {
         return path.into();
+    }
+    if cfg!(debug_assertions) {
+        return OPTIMISED.clone();
     }
     let exe = std::env::current_exe().expect("the path of this program");
     exe.ancestors()
@@ -27,7 +53,7 @@ pub fn orama_binary() -> PathBuf {
         .find(|path| path.is_file())
         .unwrap_or_else(|| {
             panic!(
-                "no orama beside {}; build it with `cargo build -p orama-node`",
+                "no orama beside {}; build it with `cargo build --release -p orama-node`",
                 exe.display()
             )
         })

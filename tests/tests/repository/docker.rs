@@ -79,8 +79,7 @@ fn manifests() -> BTreeSet<PathBuf> {
 fn build_context_includes_every_source_file() {
     let root = root();
     let rules = std::fs::read_to_string(root.join(IGNORE_FILE)).unwrap();
-    let mut needed: BTreeSet<PathBuf> = compiled().union(&manifests()).cloned().collect();
-    needed.insert(root.join("scripts/rustc-wrapper").canonicalize().unwrap());
+    let needed: BTreeSet<PathBuf> = compiled().union(&manifests()).cloned().collect();
     // Skip generated files, because the target directory may be inside the checkout.
     let target = orama_tests::target_dir().canonicalize().unwrap();
     let sources = needed
