@@ -2,6 +2,8 @@
 //!
 //! They hold snapshots and later log entries. `n1` and `n2` were killed, and `n3` had shut down before the last writes.
 
+mod release_0_3_3;
+
 use std::fs;
 use std::process::Command;
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -13,10 +15,11 @@ use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::{Acknowledged, Reply, Tenant, eventually};
 use reqwest::Method;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-const ARCHIVE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/stored/0.2.18.tar.gz");
+const STORED: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/stored");
 const MEMBERS: usize = 3;
 
 /// The archive's `cluster.json`.
@@ -35,14 +38,56 @@ struct Stored {
     due_later: String,
 }
 
-fn unpack() -> (TempDir, Stored) {
-    let dir = tempfile::tempdir().unwrap();
-    let mut tar = Command::new("tar");
-    let output = tar.args(["-xzf", ARCHIVE]).current_dir(&dir).output();
-    let output = output.unwrap();
-    assert!(output.status.success(), "{output:?}");
-    let stored = fs::read(dir.path().join("cluster.json")).unwrap();
-    (dir, serde_json::from_slice(&stored).unwrap())
+/// An unpacked copy of an archive.
+struct Archive {
+    dir: TempDir,
+    stored: Stored,
+    /// Starts two hours after the archive was written.
+    clock: Clock,
+}
+
+impl Archive {
+    fn unpack(release: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let mut tar = Command::new("tar");
+        tar.args(["-xzf", &format!("{STORED}/{release}.tar.gz")]);
+        let output = tar.current_dir(&dir).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let stored: Stored = read_description(&dir);
+        let clock = clock_at(stored.written_at + 2 * 3600);
+        Self { dir, stored, clock }
+    }
+
+    async fn start_cluster(&self) -> Cluster {
+        // The stored addresses of the members resolve to nothing, so they find each other through `--join`.
+        let mut cluster = Cluster::prepared(MEMBERS, Options::default());
+        for i in 0..MEMBERS {
+            let data_dir = self.dir.path().join(cluster.name(i));
+            fs::rename(data_dir, cluster.node(i).data_dir()).unwrap();
+            cluster.node_mut(i).reconfigure(|builder| {
+                let builder = builder.env("ORAMA_MASTER_KEY", &self.stored.master_key);
+                self.clock.install(builder.several_data_groups())
+            });
+        }
+        cluster.start_all().await;
+        let upgraded = cluster.wait_until(0, |status| {
+            let mut nodes = status.nodes.iter();
+            let older = nodes.find(|node| node.version != env!("CARGO_PKG_VERSION"))?;
+            Some(format!("{} is recorded as {}", older.name, older.version))
+        });
+        upgraded.await;
+        let all = Convergence {
+            members: MEMBERS,
+            voters: MEMBERS,
+        };
+        cluster.converged(all).await;
+        cluster
+    }
+}
+
+fn read_description<T: DeserializeOwned>(dir: &TempDir) -> T {
+    let text = fs::read(dir.path().join("cluster.json")).unwrap();
+    serde_json::from_slice(&text).unwrap()
 }
 
 /// A clock that shows this time now, so that nothing in the archive expires as the archive ages.
@@ -89,32 +134,14 @@ async fn await_inputs(shop: &Tenant, expected: &[&str]) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_stored_by_an_older_release_keeps_its_data_and_accepts_writes() {
-    let (dir, stored) = unpack();
-    let clock = clock_at(stored.written_at + 2 * 3600);
-    // The stored addresses of the members resolve to nothing, so they find each other through `--join`.
-    let mut cluster = Cluster::prepared(MEMBERS, Options::default());
-    for i in 0..MEMBERS {
-        let data_dir = dir.path().join(cluster.name(i));
-        fs::rename(data_dir, cluster.node(i).data_dir()).unwrap();
-        cluster.node_mut(i).reconfigure(|builder| {
-            let builder = builder.env("ORAMA_MASTER_KEY", &stored.master_key);
-            clock.install(builder.several_data_groups())
-        });
-    }
-    cluster.start_all().await;
-    let upgraded = cluster.wait_until(0, |status| {
-        let mut nodes = status.nodes.iter();
-        let older = nodes.find(|node| node.version != env!("CARGO_PKG_VERSION"))?;
-        Some(format!("{} is recorded as {}", older.name, older.version))
-    });
-    upgraded.await;
-    let all = Convergence {
-        members: MEMBERS,
-        voters: MEMBERS,
-    };
-    cluster.converged(all).await;
+async fn a_cluster_stored_by_0_2_18_keeps_its_data_and_accepts_writes() {
+    let archive = Archive::unpack("0.2.18");
+    let cluster = archive.start_cluster().await;
+    check_shop(&cluster, &archive.stored).await;
+}
 
+/// Checks the data that every archive has, and adds more.
+async fn check_shop(cluster: &Cluster, stored: &Stored) {
     let notes = (1..=50).map(|id| json!({"id": id, "text": format!("note {id}")}));
     let notes = Value::from_iter(notes);
     let client = |i| cluster.node(i).client("shop", &stored.api_key);
