@@ -1,20 +1,29 @@
 #!/usr/bin/env bash
-# Installs the dependencies of `./check` other than Rust, if they are missing or too old. Debian packages need root.
-# Other tools go into .build/ and ~/.cache/orama-tools.
+# Installs the dependencies of `./check --all` other than Rust, if they are missing or too old. Debian packages need
+# root. Other tools go into .build/ and ~/.cache/orama-tools.
 #
-#   scripts/install-test-tools.sh              `./check` runs this itself
-#   scripts/install-test-tools.sh --full       fails if an optional tool cannot be installed
+#   scripts/install-test-tools.sh              `./check --all` runs this itself
+#   scripts/install-test-tools.sh --no-skips   fails if an optional tool cannot be installed
+#   scripts/install-test-tools.sh --full       also installs the tools of `./check --full`
 #   scripts/install-test-tools.sh --benches    also installs the baselines of the benchmarks
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 export PATH="$PWD/.build/bin:$PATH"
 
-mode=${1:-}
+mode=
+no_skips=no
+for argument in "$@"; do
+    case $argument in
+    --no-skips) no_skips=yes ;;
+    --full | --benches) mode=$argument ;;
+    *) echo "error: unknown argument: $argument" >&2 && exit 2 ;;
+    esac
+done
 # Without an optional tool, `./check` reports the tests that need it as skipped.
 unavailable() {
     echo "install-test-tools: cannot install $1" >&2
-    [ "$mode" != --full ] || exit 1
+    [ "$no_skips" = no ] || exit 1
 }
 # from_conda DIRECTORY PACKAGE
 from_conda() {
@@ -23,18 +32,11 @@ from_conda() {
         unavailable "$2 with micromamba"
 }
 
+scripts/prepare-build 1
 missing=()
-command -v cc >/dev/null || missing+=(gcc libc6-dev)
 # Go, helm and Node.js are installed with pip, which Debian packages separately from Python.
 scripts/has-version 22.1 python3 -m pip --version || missing+=(python3-pip)
 scripts/has-version 0.9 shellcheck --version || missing+=(shellcheck)
-# The C guests and the JavaScript engine need a compiler, a linker, libc and the compiler runtime for WebAssembly.
-if ! echo 'int main(void) { return 0; }' |
-    clang --target=wasm32-wasi -x c - -o /dev/null 2>/dev/null; then
-    missing+=(clang lld wasi-libc libclang-rt-dev-wasm32)
-    # An earlier build may have left the engine out.
-    touch sdk/js/build.rs
-fi
 # The examples in the docs use these commands.
 command -v curl >/dev/null || missing+=(curl)
 command -v openssl >/dev/null || missing+=(openssl)
@@ -113,8 +115,8 @@ unpack() {
 }
 scripts/has-version 2.6 caddy version || [ -x .build/caddy/usr/bin/caddy ] || unpack caddy
 command -v nginx >/dev/null || [ -x .build/nginx/usr/sbin/nginx ] || unpack nginx
-# PostgreSQL for the tests of TCP sockets. Not from Debian, whose package starts a server.
-compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null || [ -x .build/postgresql/bin/initdb ] ||
+# PostgreSQL for the tests of TCP sockets in the full check. Not from Debian, whose package starts a server.
+[ "$mode" != --full ] || compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null || [ -x .build/postgresql/bin/initdb ] ||
     from_conda postgresql postgresql
 # An S3 service for the backup tests.
 command -v weed >/dev/null || [ -x .build/seaweedfs/bin/weed ] || from_conda seaweedfs seaweedfs

@@ -1,4 +1,4 @@
-# Runs ./check on pushes and pull requests, and ./check --full every night, on demand and before a release.
+# Runs ./check --all on pushes and pull requests, and ./check --full every night, on demand and before a release.
 # This workflow has been checked with actionlint, but has not yet run on GitHub.
 name: Check
 
@@ -56,7 +56,7 @@ jobs:
           key: rust-1.95-full-${{ env.FULL }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
           restore-keys: rust-1.95-full-${{ env.FULL }}-
       - if: env.FULL != 'true'
-        run: ./check
+        run: ./check --all
       - name: Install micromamba, which the full check needs for Jaeger
         if: env.FULL == 'true'
         uses: mamba-org/setup-micromamba@v3

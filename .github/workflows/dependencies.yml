@@ -1,4 +1,4 @@
-# Runs all of cargo-deny. Unlike ./check, this includes the RustSec advisories, which change without a commit.
+# Runs all of cargo-deny. Unlike ./check --all, this includes the RustSec advisories, which change without a commit.
 # This workflow has been checked with actionlint, but has not yet run on GitHub.
 name: Dependencies
 

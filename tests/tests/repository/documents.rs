@@ -11,6 +11,8 @@ use orama_tests::orama_binary;
 /// Documented flags of other tools, with the tool's name.
 const FOREIGN_FLAGS: &[(&str, &str)] = &[
     ("--keep", "quickstart, deploy/three-nodes"),
+    ("--full", "check"),
+    ("--no-skips", "check"),
     ("--cascade", "kubectl"),
     ("--locked", "cargo"),
     ("--test", "cargo"),

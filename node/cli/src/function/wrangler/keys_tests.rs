@@ -50,8 +50,9 @@ fn add_paths(definitions: &Value, node: &Value, path: &str, paths: &mut BTreeSet
     add_paths(definitions, any_name, &format!("{path}*."), paths);
 }
 
+/// `./check` leaves this test to `--all`, by its name.
 #[test]
-fn every_key_of_the_schema_is_in_exactly_one_class() {
+fn every_key_of_the_npm_package_schema_is_in_exactly_one_class() {
     let _: super::keys::Keys = toml::from_str(include_str!("keys.toml")).unwrap();
     let definitions = definitions();
     let mut schema = BTreeSet::new();
