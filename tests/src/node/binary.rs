@@ -43,7 +43,9 @@ pub fn orama_binary() -> PathBuf {
         return path.into();
     }
     if cfg!(debug_assertions) {
-        return OPTIMISED.clone();
+        // nextest's setup script has built it once for all tests.
+        let built = std::env::var_os("TEST_ORAMA_OPTIMISED");
+        return built.map_or_else(|| OPTIMISED.clone(), PathBuf::from);
     }
     let exe = std::env::current_exe().expect("the path of this program");
     exe.ancestors()
