@@ -195,6 +195,12 @@ fn golden_requests_and_responses() {
         _ => None,
     });
     has_every_variant(changes.clone().map(|(_, change)| change));
+    let put_response = Change::Put {
+        key: LiveKey::from_text("shop@1\0rm\0k"),
+        value: LiveValue::bytes("page"),
+        ttl: None,
+    };
+    let changes = changes.chain([("put-response", &put_response)]);
     let gates = changes.map(|(sample, change)| (sample.to_owned(), change.min_release()));
     golden_gates::check("cache-operations", gates);
     for (sample, kind) in requests {
