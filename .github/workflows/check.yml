@@ -55,10 +55,9 @@ jobs:
             /usr/local/cargo/registry
           key: rust-1.95-full-${{ env.FULL }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
           restore-keys: rust-1.95-full-${{ env.FULL }}-
+      - name: Install micromamba, for cargo-deny, SeaweedFS and Jaeger
+        uses: mamba-org/setup-micromamba@v3
       - if: env.FULL != 'true'
         run: ./check --all
-      - name: Install micromamba, which the full check needs for Jaeger
-        if: env.FULL == 'true'
-        uses: mamba-org/setup-micromamba@v3
       - if: env.FULL == 'true'
         run: ./check --full
