@@ -20,7 +20,7 @@ for argument in "$@"; do
     *) echo "error: unknown argument: $argument" >&2 && exit 2 ;;
     esac
 done
-# Without an optional tool, `./check` reports the tests that need it as skipped.
+# Without an optional tool, the check reports the tests that need it as skipped.
 unavailable() {
     echo "install-test-tools: cannot install $1" >&2
     [ "$no_skips" = no ] || exit 1

@@ -63,7 +63,7 @@ pub use wait::{backoff, eventually};
 /// stays below five minutes, so that a test cannot rely on a node's periodic sweeps.
 pub const PATIENCE: std::time::Duration = std::time::Duration::from_secs(240);
 
-/// Picks a test size: `quick` in `./check`, and `full` with `ORAMA_TEST_FULL=1` (`./check --full`) or in a release
+/// Picks a test size: `quick` by default, and `full` with `ORAMA_TEST_FULL=1` (`./check --full`) or in a release
 /// build (the benchmarks).
 pub fn size<T>(quick: T, full: T) -> T {
     if setting("ORAMA_TEST_FULL", 0) == 1 || !cfg!(debug_assertions) {

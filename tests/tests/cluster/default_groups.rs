@@ -1,4 +1,4 @@
-//! A cluster without `--data-groups`. Most other tests of `./check` set one group, which starts faster.
+//! A cluster without `--data-groups`. Most other tests of `./check --all` set one group, which starts faster.
 
 use std::collections::BTreeSet;
 
