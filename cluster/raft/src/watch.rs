@@ -198,8 +198,9 @@ impl Observer {
             return false;
         }
         let previous = self.observed.as_ref();
+        // An apply queue that fails has openraft stopped, and logs the cause itself.
         if let Err(fatal) = &status.running_state
-            && (!matches!(fatal, Fatal::Stopped) || self.published.queues.has_failed())
+            && !matches!(fatal, Fatal::Stopped)
             && !self.stopping.load(Ordering::Relaxed)
             && previous.is_none_or(|b| !b.stopped)
         {

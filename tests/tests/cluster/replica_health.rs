@@ -123,10 +123,12 @@ async fn a_stopped_replica_does_not_stand_in_for_another() {
     faults.fail(cluster.node(1), Area::Replica(GROUP));
     let database = Database::for_tenant(&shop);
     database.exec(INSERT, vec![json!(1)]).await.done();
-    await_log(cluster.node(1), "the group has stopped").await;
+    await_log(cluster.node(1), "the group stops on this node").await;
 
     let problem = "n2 has stopped its replica of data-1";
     assert_only_n2_may_stop(&cluster, problem, "has stopped").await;
+    let log = cluster.node(1).log();
+    assert!(!log.contains("the group has stopped;"), "logged twice");
 }
 
 #[tokio::test(flavor = "multi_thread")]
