@@ -36,9 +36,9 @@ pub use crate::function::settings::DeployMetadata;
 use crate::invocation::{InvocationRecord, LogLine};
 use crate::{Timestamp, Topic};
 pub use access::{
-    CreateNamespaceRequest, CreateNamespaceResponse, CreateTokenRequest, MasterKeyStatus,
-    NamespaceInfo, NamespaceList, NamespaceState, NamespaceUsage, RestoredKeys, RestoredModule,
-    RestoredNamespace, Revocation, TokenResponse, UsageList, WhoAmI,
+    CreateNamespaceRequest, CreateNamespaceResponse, CreateTokenRequest, DatabaseVersion,
+    MasterKeyStatus, NamespaceInfo, NamespaceList, NamespaceState, NamespaceUsage, RestoredKeys,
+    RestoredModule, RestoredNamespace, Revocation, TokenResponse, UsageList, WhoAmI,
 };
 pub use cluster::{
     ActorInfo, ActorList, ClusterGroup, ClusterNode, ClusterStatus, DataGroupsRequest,

@@ -229,6 +229,11 @@ pub enum MetaCommand {
     UpdateCanary(CanaryUpdate),
     /// Changes operators, API keys, revocations or encrypted values.
     Credentials(CredentialCommand),
+    /// Like `CreateNamespace`, in the state `restoring`, so that no interrupted restore looks complete.
+    BeginRestore {
+        namespace: Namespace,
+        data_key: WrappedKey,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -256,6 +261,7 @@ impl MetaCommand {
             Self::GrowDataGroups { .. } => Release::ADDED_GROUPS,
             Self::UpdateCanary(_) => Release::CANARIES,
             Self::Credentials(_) => Release::KEY_ROTATION,
+            Self::BeginRestore { .. } => Release::ADOPTION,
             Self::Audited { command, .. } => command.since(),
             _ => Release::OLDEST,
         }
@@ -267,6 +273,7 @@ impl MetaCommand {
         match self {
             Self::UpdateCanary(_)
             | Self::Credentials(_)
+            | Self::BeginRestore { .. }
             | Self::Audited { .. }
             | Self::GrowDataGroups { .. } => true,
             Self::PublishTogether { versions, .. } => {

@@ -176,16 +176,19 @@ pub enum SqlRules {
     Objects,
     /// The platform has tables for Durable Objects. Since release 0.3.3.
     DurableObjects,
+    /// An entry can replace a database with the file from a backup. Since release 0.3.4.
+    Adoption,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::DurableObjects;
+    pub const NEWEST: Self = Self::Adoption;
 
     /// The newest rules that a member of this version knows. Every member runs at least [`Release::OLDEST`], so earlier
     /// rules occur only in stored entries.
     pub fn known_by(version: &str) -> Self {
         match Release::from_version(version) {
+            release if release >= Release::ADOPTION => Self::Adoption,
             release if release >= Release::DURABLE_OBJECTS => Self::DurableObjects,
             release if release >= Release::BINDINGS => Self::Objects,
             release if release >= Release::SQL_SESSIONS => Self::Sessions,
@@ -484,7 +487,8 @@ mod tests {
             ("0.2.16", SqlRules::CheckedRestores),
             ("0.2.17", SqlRules::Sessions),
             ("0.3.2", SqlRules::Objects),
-            ("1.0.0", SqlRules::DurableObjects),
+            ("0.3.3", SqlRules::DurableObjects),
+            ("1.0.0", SqlRules::Adoption),
             ("dev", SqlRules::Search),
             ("", SqlRules::Search),
         ] {

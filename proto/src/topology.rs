@@ -85,6 +85,8 @@ gates! {
     STREAMING_REQUESTS = (0, 3, 2);
     /// Introduced Durable Objects.
     DURABLE_OBJECTS = (0, 3, 3);
+    /// Restores a database by installing the backup's file.
+    ADOPTION = (0, 3, 4);
 }
 
 impl Release {

@@ -3,6 +3,7 @@
 mod backup;
 mod backup_credentials;
 mod data_keys;
+mod database_file;
 mod domains;
 mod history;
 mod limits;
@@ -31,6 +32,8 @@ use crate::reports::platform_db::PlatformDb;
 use crate::reports::storage_usage::StorageUsage;
 use crate::secrets::vault::Vaults;
 use crate::storage::Storage;
+
+pub use restore::RestoreOptions;
 
 pub struct Admin {
     pub(crate) cluster: Cluster,

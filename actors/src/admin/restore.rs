@@ -36,6 +36,15 @@ const ROWS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The label of the API key that is created if the backup's keys are not valid in this cluster.
 const NEW_KEY_LABEL: &str = "after a restore";
 
+/// Choices of the client for [`Admin::restore_namespace`].
+#[derive(Debug, Clone, Copy)]
+pub struct RestoreOptions {
+    /// Gives an empty cluster the backup's default limits, even if it has new keys.
+    pub with_default_limits: bool,
+    /// How many modules the backup lacks. Their versions are restored, and fail when they are invoked.
+    pub lost_modules: u64,
+}
+
 impl Admin {
     /// Gives an empty cluster the backup's keys, so that the backed-up API keys and URLs stay valid. Its token key is
     /// new, even if the backup has one. Returns whether the backed-up API keys are valid.
@@ -148,7 +157,7 @@ impl Admin {
         backup: &MasterKeys,
         mut record: NamespaceRecord,
         actor: &str,
-        with_default_limits: bool,
+        options: RestoreOptions,
     ) -> Result<Option<Zeroizing<String>>, ApiError> {
         let key = DataKeys::unwrap(backup, &record.name, &record.data_key);
         let key = key.map_err(|_| wrong_backup_key())?;
@@ -158,11 +167,19 @@ impl Admin {
         if keys_are_valid && !credentials.is_empty() {
             self.meta.require_everywhere(Release::KEY_ROTATION)?;
         }
-        self.ensure_modules(&record.functions).await?;
-        self.restore_defaults(request_id, &mut record, with_default_limits)
+        self.ensure_modules(&record.functions, options.lost_modules)
             .await?;
-        self.create_without_key(request_id, namespace).await?;
-        self.set_flag(NamespaceFlag::RESTORING, namespace).await?;
+        self.restore_defaults(request_id, &mut record, options.with_default_limits)
+            .await?;
+        self.begin_restore(request_id, namespace).await?;
+        if record
+            .settings
+            .iter()
+            .any(|(name, _)| NamespaceFlag::pauses(name))
+        {
+            self.set_flag(NamespaceFlag::PAUSED_IN_BACKUP, namespace)
+                .await?;
+        }
         if is_copy {
             self.set_flag(NamespaceFlag::OFFLINE, namespace).await?;
         }
@@ -234,6 +251,24 @@ impl Admin {
         };
         self.meta.settle().await;
         Ok(new_api_key)
+    }
+
+    /// Creates a namespace in the state `restoring`.
+    async fn begin_restore(
+        &self,
+        request_id: &RequestId,
+        namespace: &Namespace,
+    ) -> Result<(), ApiError> {
+        if !self.accepts_database_files() {
+            self.create_without_key(request_id, namespace).await?;
+            return self.set_flag(NamespaceFlag::RESTORING, namespace).await;
+        }
+        let data_key = DataKeys::generate().wrap(self.vaults.masters(), namespace);
+        let command = MetaCommand::BeginRestore {
+            namespace: namespace.clone(),
+            data_key: data_key.map_err(|error| secrets::api_error(&error))?,
+        };
+        self.restore(request_id, command).await
     }
 
     /// Checks that a namespace is being restored, the only state in which it accepts data from a backup.
@@ -309,9 +344,13 @@ impl Admin {
                 "parts of the backup are missing in this namespace: run `orama restore` again to restart the restore",
             ));
         }
-        if self.meta.is_offline(namespace.as_str()) {
-            self.clear_flag(request_id, NamespaceFlag::OFFLINE, namespace)
-                .await?;
+        for flag in [NamespaceFlag::OFFLINE, NamespaceFlag::PAUSED_IN_BACKUP] {
+            if flag
+                .name()
+                .is_some_and(|name| self.meta.setting(namespace, &name).is_some())
+            {
+                self.clear_flag(request_id, flag, namespace).await?;
+            }
         }
         self.clear_flag(request_id, NamespaceFlag::PAUSED, namespace)
             .await
@@ -342,12 +381,19 @@ impl Admin {
         Ok(())
     }
 
-    async fn ensure_modules(&self, functions: &[FunctionRecord]) -> Result<(), ApiError> {
+    async fn ensure_modules(
+        &self,
+        functions: &[FunctionRecord],
+        mut lost: u64,
+    ) -> Result<(), ApiError> {
         let versions = functions.iter().flat_map(|function| &function.versions);
         let blobs = versions.flat_map(|version| version.blobs());
         let modules: BTreeSet<ContentId> = blobs.map(|(cid, _)| cid).collect();
         for module in modules {
-            self.blobs.ensure(module).await.map_err(|_| {
+            if self.blobs.ensure(module).await.is_ok() {
+                continue;
+            }
+            lost = lost.checked_sub(1).ok_or_else(|| {
                 ApiError::validation(format!(
                     "module {module} is missing here: it must be sent first"
                 ))

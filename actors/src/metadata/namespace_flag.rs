@@ -24,6 +24,8 @@ impl NamespaceFlag {
     pub(crate) const DURABLE_OBJECTS: Self = Self(orama_proto::durable_objects::CLASSES_FLAG);
     /// Events do not start the namespace's functions; only direct invocations do.
     pub(crate) const PAUSED: Self = Self(orama_cluster::meta::PAUSED);
+    /// The namespace was already paused when it was backed up.
+    pub(crate) const PAUSED_IN_BACKUP: Self = Self(orama_cluster::meta::PAUSED_IN_BACKUP);
     /// The namespace is being restored, and is paused meanwhile.
     pub(crate) const RESTORING: Self = Self(orama_cluster::meta::RESTORING);
     /// The namespace is a restored copy, and accepts only its own API keys.

@@ -18,6 +18,7 @@ pub fn api_error(error: StorageError) -> ApiError {
         StorageError::Quota { .. } | StorageError::Churn(_) => {
             ApiError::new(ErrorCode::StorageQuotaExceeded, text)
         }
+        StorageError::Lost => ApiError::new(ErrorCode::Internal, text),
         StorageError::Invalid(_) => ApiError::validation(text),
         StorageError::Address(_) | StorageError::UnknownSignature => {
             ApiError::new(ErrorCode::Forbidden, text)

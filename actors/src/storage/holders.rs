@@ -4,6 +4,7 @@ use orama_proto::NodeId;
 use orama_proto::sql::SqlValue;
 use serde::Deserialize;
 
+use super::StorageError;
 use crate::database::tables::IntoSqlValue;
 
 /// The column `holders`: sorted node ids, with spaces between them. It keeps that text, because statements group and
@@ -23,6 +24,14 @@ impl Holders {
         let ids = self.0.split_ascii_whitespace();
         ids.filter_map(|id| u64::from_str_radix(id, 16).ok().map(NodeId))
             .collect()
+    }
+
+    /// Like [`Self::nodes`], but fails for a file that a restore could not bring back.
+    pub(super) fn for_reading(&self) -> Result<Vec<NodeId>, StorageError> {
+        if self.0.is_empty() {
+            return Err(StorageError::Lost);
+        }
+        Ok(self.nodes())
     }
 }
 

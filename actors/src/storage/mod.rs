@@ -2,7 +2,8 @@
 //! bytes.
 //!
 //! The namespace's database records each file and its *holders*, the nodes that store a copy. The record is written
-//! only after the copies are complete, so every recorded file can be read.
+//! only after the copies are complete, so every recorded file can be read. Only a restore leaves records without
+//! holders, for the files that its backup lacks.
 
 mod errors;
 mod handover;
@@ -89,6 +90,8 @@ pub enum StorageError {
     UploadGone,
     #[error("the namespace is being restored")]
     Restoring,
+    #[error("the contents were lost: the backup that this namespace was restored from lacks them")]
+    Lost,
     /// A name, a key or an option is invalid.
     #[error("{0}")]
     Invalid(String),
@@ -209,6 +212,7 @@ impl Storage {
                 replaced: 0,
             },
             slot: None,
+            is_restore: inner.cluster.meta().is_restoring(caller.namespace.as_str()),
         };
         upload.check(announced.unwrap_or(0))?;
         Ok(upload)
@@ -222,7 +226,11 @@ impl Storage {
     ) -> Result<(FileRecord, OpenFile), StorageError> {
         let (record, id) = self.0.find(caller, cid).await?;
         let database = self.0.database(caller).await?;
-        let opened = self.0.files.read(&database, id, record.nodes()).await?;
+        let opened = self
+            .0
+            .files
+            .read(&database, id, record.holders.for_reading()?)
+            .await?;
         Ok((record, opened))
     }
 
@@ -286,6 +294,7 @@ pub struct Upload {
     writer: Writer,
     room: Room,
     slot: Option<UploadSlot>,
+    is_restore: bool,
 }
 
 impl Upload {
@@ -328,7 +337,11 @@ impl Upload {
         let (id, bytes) = self.writer.finish(&database).await?;
         let nodes = inner.replicate(&database, id).await?;
         let record = FileRecord::new(id, name, bytes, pin, nodes);
-        inner.record(caller, &record).await?;
+        if self.is_restore {
+            inner.change(caller, vec![record.restore_op()]).await?;
+        } else {
+            inner.record(caller, &record).await?;
+        }
         inner.metrics.uploaded.inc_by(bytes);
         Ok(record)
     }

@@ -69,7 +69,7 @@ impl Inner {
     /// Copies a misplaced file, and returns the statement that records its new holders.
     async fn relocate(&self, database: &DatabaseId, row: &Row, nodes: &Nodes) -> Option<SqlOp> {
         let id = FileId::parse(&row.cid).ok()?;
-        let current = row.holders.nodes();
+        let current = row.holders.for_reading().ok()?;
         let members = nodes.staying.iter().copied();
         let targets = by_preference(id, members, &[], &nodes.locations, |_| false);
         let targets = Vec::from_iter(targets.take(FILE_COPIES));

@@ -24,6 +24,9 @@ const PUT: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders
     OR (SELECT bytes FROM _orama_files_total) + ?3 <= ?7 \
     ON CONFLICT (cid) DO UPDATE SET name = excluded.name, holders = excluded.holders, \
     ends = CASE WHEN ends IS NULL THEN NULL ELSE excluded.ends END";
+/// A restored database already has the file's name and dates.
+const RESTORE: &str = "INSERT INTO _orama_files (cid, name, bytes, at, ends, holders) \
+    VALUES (?1, ?2, ?3, ?4, ?5, ?6) ON CONFLICT (cid) DO UPDATE SET holders = excluded.holders";
 const USED: &str = "SELECT bytes AS n FROM _orama_files_total";
 const FIND: &str = "SELECT cid, name, bytes, at, ends, holders FROM _orama_files \
     WHERE cid = ?1 AND (ends IS NULL OR ends > ?2)";
@@ -63,16 +66,23 @@ impl FileRecord {
 
     /// The statement that records the file, unless all files would then exceed `limit`.
     pub(super) fn insert_op(&self, limit: u64) -> SqlOp {
-        let args = params![
+        platform_op(PUT, [self.columns(), params![limit]].concat())
+    }
+
+    /// The statement that records the file during a restore.
+    pub(super) fn restore_op(&self) -> SqlOp {
+        platform_op(RESTORE, self.columns())
+    }
+
+    fn columns(&self) -> Vec<SqlValue> {
+        params![
             &self.cid,
             &self.name,
             self.bytes,
             self.at,
             self.ends,
-            &self.holders,
-            limit
-        ];
-        platform_op(PUT, args)
+            &self.holders
+        ]
     }
 
     pub fn nodes(&self) -> Vec<NodeId> {

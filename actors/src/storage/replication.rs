@@ -212,7 +212,12 @@ impl Inner {
         }
         let now = params![Timestamp::now()];
         let expired: Vec<Row> = self.rows(caller, EXPIRED, now.clone()).await?;
-        if !expired.is_empty() {
+        // A restore would upload an expired file again, as a new one.
+        let is_restoring = self
+            .cluster
+            .meta()
+            .is_restoring(database.namespace.as_str());
+        if !expired.is_empty() && !is_restoring {
             self.maintain(database, vec![platform_op(DELETE_EXPIRED, now)])
                 .await?;
         }
@@ -225,7 +230,7 @@ impl Inner {
             healthy.retain(|node| nodes.staying.contains(node));
             let shortfall = target_copies.saturating_sub(healthy.len());
             let has_leaving_holder = current.iter().any(|node| self.is_leaving(*node));
-            if shortfall == 0 && !has_leaving_holder {
+            if current.is_empty() || (shortfall == 0 && !has_leaving_holder) {
                 continue;
             }
             missing += (shortfall as u64) * set.files;

@@ -40,7 +40,7 @@ pub use authorizer::pragma_rejection;
 pub use compaction::COMPACT;
 pub use databases::{
     Backup, DatabaseInfo, Databases, DatabasesOptions, Exchanged, Fenced, Floor, Histories,
-    HistoryOptions, Metrics, PastError, RestoreFiles, SaveFault, Staged,
+    HistoryOptions, Metrics, PastError, RestoreFiles, SaveFault, Staged, remove_database,
 };
 pub use dump::{
     Dump, DumpError, DumpStatement, KeyPragma, SqlLines, SqlSpan, SqlStatement, SqlTooLong,
@@ -54,7 +54,9 @@ pub use object_tables::OBJECT_PARTS;
 pub use own_tables::rules_for;
 pub use platform_rows::{PlatformRows, restore_row_op};
 pub use reader::{Query, query_file};
-pub use restore::{Restore, RestoreError, RestoreFile, read_copy, restores};
+pub use restore::{
+    Adoption, BackupDatabase, RecordedFile, Restore, RestoreError, RestoreFile, read_copy, restores,
+};
 pub use scrub::{SCRUB, scrubs};
 pub use session_use::SessionUse;
 pub use write_limit::{explain_limit_failure, rewrite_limit};

@@ -350,6 +350,8 @@ pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
         (SqlRules::LargeSorts, SqlRules::LargeSorts)
     } else if sql == crate::restore::RESTORE {
         (SqlRules::Search, SqlRules::CheckedRestores)
+    } else if sql == crate::restore::ADOPT {
+        (SqlRules::Adoption, SqlRules::Adoption)
     } else if sql.contains(actor_tables::PREFIX) {
         (SqlRules::DurableObjects, SqlRules::DurableObjects)
     } else if sql.contains(object_tables::PREFIX) {

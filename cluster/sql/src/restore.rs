@@ -4,6 +4,8 @@
 //! `restore/merge.rs` builds the new contents, `writer/restore.rs` applies them, and `databases/restores.rs` keeps
 //! the copies.
 
+mod adoption;
+mod backup_database;
 mod checks;
 mod counters;
 mod merge;
@@ -20,6 +22,9 @@ use orama_proto::sql::{OpKind, Rows, SqlError, SqlOp, SqlOutcome, SqlTransaction
 use rusqlite::ffi;
 use serde::{Deserialize, Serialize};
 
+pub use self::adoption::Adoption;
+pub(crate) use self::adoption::{ADOPT, adopts};
+pub use self::backup_database::{BackupDatabase, RecordedFile};
 pub(crate) use self::counters::ANCHOR as COUNTERS_ANCHOR;
 pub(crate) use self::merge::merge;
 use crate::{EngineFault, Query, Reader};
@@ -39,6 +44,31 @@ pub struct RestoreFile {
     pub version: u32,
 }
 
+impl RestoreFile {
+    /// The first arguments of an entry that names this file.
+    fn args(&self) -> Vec<SqlValue> {
+        vec![
+            SqlValue::Blob(self.sum.to_be_bytes().to_vec()),
+            SqlValue::Integer(self.expires.0.cast_signed()),
+            SqlValue::Integer(self.version.into()),
+        ]
+    }
+
+    /// The inverse of [`Self::args`], with the remaining arguments.
+    pub(crate) fn split_args(args: &[SqlValue]) -> Option<(Self, &[SqlValue])> {
+        use SqlValue::{Blob, Integer};
+        let [Blob(sum), Integer(expires), Integer(version), rest @ ..] = args else {
+            return None;
+        };
+        let file = Self {
+            sum: u128::from_be_bytes(sum.as_slice().try_into().ok()?),
+            expires: Timestamp(expires.cast_unsigned()),
+            version: u32::try_from(*version).ok()?,
+        };
+        Some((file, rest))
+    }
+}
+
 /// The arguments of a restore entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Restore {
@@ -50,11 +80,7 @@ pub struct Restore {
 impl Restore {
     /// The only op of the entry's transaction.
     pub fn op(&self) -> SqlOp {
-        let mut args = vec![
-            SqlValue::Blob(self.file.sum.to_be_bytes().to_vec()),
-            SqlValue::Integer(self.file.expires.0.cast_signed()),
-            SqlValue::Integer(self.file.version.into()),
-        ];
+        let mut args = self.file.args();
         args.extend(self.tables.iter().cloned().map(SqlValue::Text));
         SqlOp {
             kind: OpKind::Own,
@@ -65,20 +91,13 @@ impl Restore {
 
     /// The inverse of [`Self::op`].
     pub(crate) fn from_op(op: &SqlOp) -> Option<Self> {
-        use SqlValue::{Blob, Integer};
-        let [Blob(sum), Integer(expires), Integer(version), tables @ ..] = &op.args[..] else {
-            return None;
-        };
+        let (file, tables) = RestoreFile::split_args(&op.args)?;
         let tables = tables.iter().map(|table| match table {
             SqlValue::Text(name) => Some(name.clone()),
             _ => None,
         });
         Some(Self {
-            file: RestoreFile {
-                sum: u128::from_be_bytes(sum.as_slice().try_into().ok()?),
-                expires: Timestamp(expires.cast_unsigned()),
-                version: u32::try_from(*version).ok()?,
-            },
+            file,
             tables: tables.collect::<Option<_>>()?,
         })
     }
@@ -95,9 +114,10 @@ impl Restore {
     }
 }
 
-/// Whether a transaction is a restore entry.
+/// Whether a transaction restores a database from a file: a past copy, or that of a backup.
 pub fn restores(transaction: &SqlTransaction) -> bool {
     matches!(&transaction.ops[..], [op] if op.kind == OpKind::Own && op.sql == RESTORE)
+        || adopts(transaction)
 }
 
 /// Why a restore changed nothing.

@@ -46,6 +46,8 @@ const VERSION_SESSIONS: u8 = 13;
 const VERSION_OBJECTS: u8 = 14;
 /// Version of transactions under [`SqlRules::DurableObjects`].
 const VERSION_DURABLE_OBJECTS: u8 = 15;
+/// Version of transactions under [`SqlRules::Adoption`].
+const VERSION_ADOPTION: u8 = 16;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -149,6 +151,7 @@ fn rules(version: u8) -> Result<SqlRules, CommandError> {
         VERSION_SESSIONS => SqlRules::Sessions,
         VERSION_OBJECTS => SqlRules::Objects,
         VERSION_DURABLE_OBJECTS => SqlRules::DurableObjects,
+        VERSION_ADOPTION => SqlRules::Adoption,
         other => return Err(CommandError::Version(other)),
     })
 }
@@ -263,6 +266,7 @@ impl Stamper {
                 SqlRules::Sessions => VERSION_SESSIONS,
                 SqlRules::Objects => VERSION_OBJECTS,
                 SqlRules::DurableObjects => VERSION_DURABLE_OBJECTS,
+                SqlRules::Adoption => VERSION_ADOPTION,
             };
         }
     }

@@ -165,6 +165,7 @@ fn golden_entries() {
         (13, SqlRules::Sessions, "transaction-sessions"),
         (14, SqlRules::Objects, "transaction-objects"),
         (15, SqlRules::DurableObjects, "transaction-durable-objects"),
+        (16, SqlRules::Adoption, "transaction-adoption"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

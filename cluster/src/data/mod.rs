@@ -4,6 +4,7 @@
 //! Any node can serve a request: a node without a replica forwards it. This module's `OVERVIEW.md` explains the
 //! design.
 
+mod adoption;
 mod apply;
 mod command;
 mod compact;
@@ -69,6 +70,7 @@ use threads::Threads;
 use transfers::Transfers;
 use writes::Writes;
 
+pub use adoption::{AdoptionError, DatabaseUpload};
 pub use copies::Export;
 pub use history::{Histories, HistoryError, Restored};
 pub(crate) use inventory::{Inventory, RestoreCopy};

@@ -54,7 +54,7 @@ impl DataGroups {
         result
     }
 
-    async fn write(
+    pub(super) async fn write(
         &self,
         transaction: SqlTransaction,
         deadline: Instant,

@@ -9,8 +9,9 @@ use orama_proto::command::{MetaCommand, MetaEnvelope, MetaRejection, MetaRespons
 use orama_proto::credentials::{CredentialCommand, SealedSlot};
 use orama_proto::function::{FunctionOptions, FunctionStatus};
 use orama_proto::limits;
+use orama_proto::sealed::{SealedValue, WrappedKey};
 use orama_proto::topology::Release;
-use orama_proto::{Namespace, Timestamp};
+use orama_proto::{Namespace, SecretName, Timestamp};
 use serde::Serialize;
 
 use super::catalog::{Catalog, NamespaceContents};
@@ -142,15 +143,20 @@ impl Applier<'_> {
             MetaCommand::CreateNamespace {
                 namespace,
                 data_key,
+            } => self.create_namespace(&namespace, data_key),
+            MetaCommand::BeginRestore {
+                namespace,
+                data_key,
             } => {
-                if self.catalog.namespaces.contains_key(&namespace) {
-                    return Err(exists("namespace", &namespace));
-                }
-                let count = self.catalog.namespaces.len();
-                check_limit("namespaces", count, limits::NAMESPACES_MAX)?;
-                let creation_time = self.creation_time();
-                self.put_namespace(namespace.clone(), data_key, creation_time)?;
-                self.assign_group(&namespace).map(|()| MetaResponse::Done)
+                let flag = SecretName::parse(super::RESTORING);
+                let flag = flag.map_err(|error| ApplyError::Fault(error.to_string()))?;
+                self.create_namespace(&namespace, data_key)?;
+                self.put_without_data_key(
+                    &namespace,
+                    SealedSlot::Setting,
+                    flag,
+                    SealedValue::flag(),
+                )
             }
             MetaCommand::RewrapDataKey {
                 namespace,
@@ -270,6 +276,17 @@ impl Applier<'_> {
                 topology::apply(&mut self.catalog.topology, command, self.changes)
             }
         }
+    }
+
+    fn create_namespace(&mut self, namespace: &Namespace, data_key: WrappedKey) -> Outcome {
+        if self.catalog.namespaces.contains_key(namespace) {
+            return Err(exists("namespace", namespace));
+        }
+        let count = self.catalog.namespaces.len();
+        check_limit("namespaces", count, limits::NAMESPACES_MAX)?;
+        let creation_time = self.creation_time();
+        self.put_namespace(namespace.clone(), data_key, creation_time)?;
+        self.assign_group(namespace).map(|()| MetaResponse::Done)
     }
 
     fn run_credentials(&mut self, command: CredentialCommand) -> Outcome {

@@ -22,6 +22,7 @@ pub(super) fn request_record(
     use MetaCommand as C;
     let (namespace, resource) = match command {
         C::CreateNamespace { namespace, .. }
+        | C::BeginRestore { namespace, .. }
         | C::DeleteNamespace { namespace }
         | C::RewrapDataKey { namespace, .. } => (namespace, namespace.to_string()),
         C::CreateApiKey { key } => {

@@ -48,7 +48,7 @@ pub use catalog::Trigger;
 pub(crate) use machine::MetaMachine;
 pub use pins::pin_setting;
 pub use quotas::LimitedNamespace;
-pub use restore::{OFFLINE, PAUSED, RESTORING};
+pub use restore::{OFFLINE, PAUSED, PAUSED_IN_BACKUP, RESTORING};
 pub use store::MetaStore;
 
 /// A change failed, or its outcome is unknown.
@@ -106,6 +106,7 @@ fn command_name(command: &MetaCommand) -> &'static str {
     match command {
         MetaCommand::InitPlatformKeys { .. } => "InitPlatformKeys",
         MetaCommand::CreateNamespace { .. } => "CreateNamespace",
+        MetaCommand::BeginRestore { .. } => "BeginRestore",
         MetaCommand::DeleteNamespace { .. } => "DeleteNamespace",
         MetaCommand::CreateApiKey { .. } => "CreateApiKey",
         MetaCommand::RevokeApiKey { .. } => "RevokeApiKey",

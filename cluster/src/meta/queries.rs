@@ -128,6 +128,7 @@ impl MetaStore {
                     secrets: contents.secrets.len() as u64,
                     api_keys: contents.keys.len() as u64,
                     state: contents.state(),
+                    paused_in_backup: contents.settings.contains_key(super::PAUSED_IN_BACKUP),
                     suspended: contents.is_suspended(),
                     data_group: Some(c.group_of(contents).0),
                 })

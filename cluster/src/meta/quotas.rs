@@ -54,16 +54,21 @@ impl MetaStore {
         self.read_namespace(namespace, NamespaceContents::is_suspended)
     }
 
-    /// A namespace's size limit in bytes, capped at the node's `ceiling`. During a restore only the ceiling applies,
-    /// because the data may exceed a limit that was set later.
+    /// A namespace's size limit in bytes, capped at the node's `ceiling`. During a restore neither applies, because
+    /// the data may exceed a limit that was set later.
     pub fn size_limit(&self, namespace: &Namespace, limit: Limit, ceiling: u64) -> u64 {
-        let quota = self.read(|catalog| {
-            let contents = catalog.namespaces.get(namespace);
-            let contents =
-                contents.filter(|contents| !contents.settings.contains_key(RESTORING))?;
-            contents.limits().or(catalog.default_limits()).quota(limit)
-        });
-        quota.map_or(ceiling, |quota| quota.amount.min(ceiling))
+        /// Half of the largest size of an SQLite file.
+        const RESTORE_BYTES_MAX: u64 = 8 << 40;
+        self.read(|catalog| {
+            let Some(contents) = catalog.namespaces.get(namespace) else {
+                return ceiling;
+            };
+            if contents.settings.contains_key(RESTORING) {
+                return ceiling.max(RESTORE_BYTES_MAX);
+            }
+            let quota = contents.limits().or(catalog.default_limits()).quota(limit);
+            quota.map_or(ceiling, |quota| quota.amount.min(ceiling))
+        })
     }
 
     pub fn limited_namespaces(&self) -> Vec<LimitedNamespace> {

@@ -140,6 +140,7 @@ fn metadata() -> impl Strategy<Value = MetaCommand> {
     let key = || (0u8..3).prop_map(wrapped);
     prop_oneof![
         3 => (ns(), key()).prop_map(|(namespace, data_key)| MetaCommand::CreateNamespace { namespace, data_key }),
+        1 => (ns(), key()).prop_map(|(namespace, data_key)| MetaCommand::BeginRestore { namespace, data_key }),
         1 => ns().prop_map(|namespace| MetaCommand::DeleteNamespace { namespace }),
         1 => key().prop_map(|sealed| MetaCommand::InitPlatformKeys { sealed }),
         1 => (key(), key()).prop_map(|(replaces, sealed)| MetaCommand::RewrapPlatformKeys { replaces, sealed }),

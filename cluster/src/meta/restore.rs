@@ -17,6 +17,8 @@ use orama_raft::Change;
 
 /// The setting that marks a paused namespace.
 pub const PAUSED: &str = "paused";
+/// The setting that marks a restored namespace which was already paused when it was backed up.
+pub const PAUSED_IN_BACKUP: &str = "paused_in_backup";
 /// The setting that marks a namespace during its restore, which also pauses it.
 pub const RESTORING: &str = "restoring";
 /// The setting that marks a namespace which was restored under another name and has not been resumed yet.
@@ -43,6 +45,14 @@ impl MetaStore {
                 .get(namespace)
                 .map(|contents| &contents.settings);
             settings.is_some_and(|all| all.contains_key(OFFLINE) || all.contains_key(RESTORING))
+        })
+    }
+
+    /// Whether a namespace serves nobody, because parts of its backup are still missing.
+    pub fn is_restoring(&self, namespace: &str) -> bool {
+        self.read(|catalog| {
+            let contents = catalog.namespaces.get(namespace);
+            contents.is_some_and(|contents| contents.settings.contains_key(RESTORING))
         })
     }
 

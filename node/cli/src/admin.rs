@@ -123,6 +123,8 @@ pub async fn namespace(app: &mut App, command: NamespaceCommand) -> Result<()> {
                         entry.name.clone(),
                         if entry.suspended {
                             "suspended".to_owned()
+                        } else if entry.paused_in_backup {
+                            format!("{} (paused in the backup)", entry.state.as_str())
                         } else {
                             entry.state.as_str().to_owned()
                         },

@@ -33,6 +33,8 @@ headers! {
     IF_RANGE = "if-range",
     /// The key with which a node encrypts the keys in a backup.
     ORAMA_BACKUP_KEY = "orama-backup-key",
+    /// The version of an exported database, which changes with every write.
+    ORAMA_DATABASE_VERSION = "orama-database-version",
     /// Says that the request may safely run twice.
     IDEMPOTENCY_KEY = "idempotency-key",
     /// The options of an asynchronous invocation.

@@ -40,6 +40,9 @@ pub struct NamespaceInfo {
     /// Whether cron schedules, triggers and queued events invoke its functions.
     #[serde(default)]
     pub state: NamespaceState,
+    /// Whether it was already paused in the backup that it was restored from. Resuming it clears this.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub paused_in_backup: bool,
     /// Whether the operator has stopped all of its traffic.
     #[serde(default)]
     pub suspended: bool,
@@ -102,7 +105,7 @@ pub enum NamespaceState {
     Active,
     /// Only direct calls invoke functions. Events stay queued until the namespace is resumed.
     Paused,
-    /// Like `paused`, and parts of the backup have not been restored yet.
+    /// Parts of the backup have not been restored yet, so the namespace serves nobody.
     Restoring,
 }
 
@@ -139,6 +142,9 @@ pub struct RestoredNamespace {
     /// A new API key, shown only once. Absent if the API keys in the backup are valid on this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<String>,
+    /// Whether the cluster accepts the database as a file. Otherwise it must be sent as transactions and rows.
+    #[serde(default)]
+    pub accepts_database_file: bool,
 }
 
 /// The response to `GET /v1/admin/namespaces`.

@@ -107,6 +107,13 @@ pub(super) fn commands() -> Vec<(&'static str, MetaCommand)> {
             },
         ),
         (
+            "begin-restore",
+            MetaCommand::BeginRestore {
+                namespace: namespace.clone(),
+                data_key: wrapped("k1"),
+            },
+        ),
+        (
             "delete-namespace",
             MetaCommand::DeleteNamespace {
                 namespace: namespace.clone(),

@@ -97,7 +97,7 @@ impl Storage {
                 let database = inner.database(caller).await?;
                 let file = inner
                     .files
-                    .read(&database, id, part.holders.nodes())
+                    .read(&database, id, part.holders.for_reading()?)
                     .await?;
                 let end = until.min(part.start + part.size);
                 let chunks = stream::iter(file.range(from - part.start, end - part.start));

@@ -95,7 +95,7 @@ pub(super) fn sizes(path: &Path) -> (u64, u64) {
 }
 
 /// Deletes a database's sidecar files, and then the database.
-pub(super) fn remove(path: &Path) -> io::Result<()> {
+pub fn remove(path: &Path) -> io::Result<()> {
     for suffix in SIDECAR_SUFFIXES.into_iter().rev() {
         remove_file(&sidecar(path, suffix))?;
     }
@@ -246,7 +246,7 @@ fn lacks_state_table(conn: &Connection) -> bool {
 }
 
 /// Length and xxh3-128 of a file that SQLite does not have open.
-pub(super) fn sum(path: &Path) -> io::Result<(u64, u128)> {
+pub(crate) fn sum(path: &Path) -> io::Result<(u64, u128)> {
     let mut file = File::open(path)?;
     let mut bytes = 0;
     let mut sum = Xxh3::new();

@@ -47,7 +47,8 @@ use orama_proto::sql::DatabaseId;
 use parking_lot::Mutex;
 
 use self::backups::Backups;
-pub(crate) use self::files::{fault as sqlite_fault, io_fault};
+pub use self::files::remove as remove_database;
+pub(crate) use self::files::{fault as sqlite_fault, io_fault, sum as file_sum};
 use self::group_db::{Durable, GroupDb, State};
 pub use self::handles::DatabasesOptions;
 use self::handles::Handles;

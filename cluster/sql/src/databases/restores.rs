@@ -17,8 +17,8 @@ use parking_lot::MutexGuard;
 use super::backups::Backups;
 use super::{Databases, files, io_error, layout, points};
 use crate::compaction::used_bytes;
-use crate::disk::{self, has_space_for_files, make_dir, sync_dir};
-use crate::restore::{Restore, RestoreError, RestoreFile, merge, restores};
+use crate::disk::{self, has_space_for_files, make_subdir, sync_dir};
+use crate::restore::{RestoreError, RestoreFile, adopts, merge, restores};
 use crate::{EngineFault, Item, raw};
 
 const DIR: &str = "restores";
@@ -62,18 +62,22 @@ fn dir_for(database: &Path) -> PathBuf {
     database.parent().unwrap_or(database).with_file_name(DIR)
 }
 
-/// The used bytes of the past copy that an entry restores. 0 if it is no restore, or if the copy is missing.
+/// The bytes that an entry takes from the file that it restores. 0 if it is no restore, or if the file is missing.
 pub(crate) fn restore_file_bytes(database: &Path, item: &Item<'_>) -> u64 {
     let transaction = item.transaction;
     let op = transaction.ops.first().filter(|_| restores(transaction));
-    let Some(restore) = op.and_then(Restore::from_op) else {
+    let Some((file, _)) = op.and_then(|op| RestoreFile::split_args(&op.args)) else {
         return 0;
     };
-    let name = name_of(&transaction.database, restore.file);
+    let name = name_of(&transaction.database, file);
     let names = [format!("{name}.{}", item.index), name];
     let paths = names.map(|name| dir_for(database).join(name));
     let existing = paths.iter().find(|path| path.exists());
-    existing.map_or(0, |path| used_bytes(path))
+    match existing {
+        Some(path) if adopts(transaction) => files::sizes(path).0,
+        Some(path) => used_bytes(path),
+        None => 0,
+    }
 }
 
 /// Finds and verifies the copy for the entry `index` of the live or staged file `database`. Without the copy this
@@ -207,7 +211,7 @@ impl RestoreFiles<'_> {
     pub fn keep(&self, id: &DatabaseId, file: RestoreFile, from: &Path) -> io::Result<()> {
         let _reserved = self.reserve(id, from)?;
         let dir = self.databases.dir.join(DIR);
-        make_dir(&dir)?;
+        make_subdir(&dir)?;
         File::open(from)?.sync_all()?;
         fs::rename(from, dir.join(name_of(id, file)))?;
         sync_dir(&dir)?;

@@ -94,7 +94,7 @@ pub(crate) fn merge(
     Ok(())
 }
 
-fn open(path: &Path, mode: OpenFlags) -> rusqlite::Result<file_swap::OpenFile> {
+pub(super) fn open(path: &Path, mode: OpenFlags) -> rusqlite::Result<file_swap::OpenFile> {
     let sqlite = file_swap::open(path, mode, BUSY_TIMEOUT)?;
     sqlite.set_db_config(DbConfig::SQLITE_DBCONFIG_DQS_DDL, true)?;
     sqlite.execute_batch("PRAGMA temp_store=FILE; PRAGMA cache_size=-8192")?;

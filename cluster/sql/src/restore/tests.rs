@@ -7,6 +7,7 @@ use orama_proto::sql::{DatabaseId, SqlCode, SqlLimits, SqlRules, Stamp};
 use orama_proto::{GroupId, Namespace, RequestId};
 use xxhash_rust::xxh3::xxh3_128;
 
+mod adoption;
 mod disk_space;
 mod side_effects;
 

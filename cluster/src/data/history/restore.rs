@@ -20,10 +20,16 @@ const TABLES_MAX: usize = 1000;
 /// The most past copies of one database that a replica keeps for replay. They are deleted after later snapshots.
 pub(in crate::data) const FILES_MAX: usize = 32;
 /// The longest time from the dry run to the proposal. An unused copy is kept that long.
-const PROPOSE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
+pub(in crate::data) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(20 * 60);
 /// How far the leader's clock may be ahead of this node's.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// When a file expires whose entry is proposed by `deadline`.
+pub(in crate::data) fn expiry(deadline: Instant) -> Timestamp {
+    let ttl = deadline.saturating_duration_since(Instant::now()) + CLOCK_SKEW;
+    Timestamp(Timestamp::now().0 + ttl.as_secs() * 1_000_000)
+}
 
 /// Deletes unneeded past copies for as long as the node runs.
 pub(in crate::data) async fn sweep(inner: Weak<Inner>, every: Duration) {
@@ -90,11 +96,9 @@ impl Restores<'_> {
             Err(error) => return Ok(Response::Rejected(error)),
         };
         let deadline = deadline.min(Instant::now() + PROPOSE_TIMEOUT);
-        let ttl = deadline.saturating_duration_since(Instant::now()) + CLOCK_SKEW;
-        let expires = Timestamp(Timestamp::now().0 + ttl.as_secs() * 1_000_000);
         let file = RestoreFile {
             sum,
-            expires,
+            expires: expiry(deadline),
             version,
         };
 
@@ -172,7 +176,7 @@ impl Restores<'_> {
     }
 
     /// Returns `node` once it has the copy durably.
-    async fn send_restore_file(
+    pub(in crate::data) async fn send_restore_file(
         self,
         node: NodeId,
         (group, id): (GroupId, &DatabaseId),
@@ -180,9 +184,11 @@ impl Restores<'_> {
         copy: &Arc<TempCopy>,
         bytes: u64,
         deadline: Instant,
-    ) -> Option<NodeId> {
+    ) -> Result<NodeId, DataError> {
+        let unavailable = || DataError::Unavailable(group);
         let source = Source::File(Arc::clone(copy));
-        let token = self.groups.0.transfers.put(source, node)?;
+        let token = self.groups.0.transfers.put(source, node);
+        let token = token.ok_or_else(unavailable)?;
         let request = wire::encode(&Request::FetchRestoreFile {
             group,
             database: id.clone(),
@@ -190,13 +196,17 @@ impl Restores<'_> {
             token,
             bytes,
         });
-        let response = self.groups.call_node(node, request.ok()?, deadline).await;
+        let request = request.map_err(|_| unavailable())?;
+        let response = self.groups.call_node(node, request, deadline).await;
         self.groups.0.transfers.release(token, node);
         if !matches!(response, Ok(Response::Done)) {
             tracing::warn!(%node, database = %id, ?response, "a replica did not fetch the past copy for a restore");
-            return None;
         }
-        Some(node)
+        match response {
+            Ok(Response::Done) => Ok(node),
+            Ok(Response::Full) => Err(DataError::Full(group)),
+            _ => Err(unavailable()),
+        }
     }
 
     /// The receiving side of [`Self::send_restore_file`].
@@ -209,6 +219,9 @@ impl Restores<'_> {
         copied: Copied,
     ) -> Result<Response, DataError> {
         let replica = self.groups.require_replica(group)?;
+        if !self.groups.0.copies.has_room(copied.bytes) {
+            return Err(DataError::Full(group));
+        }
         let copy = self.groups.fetch_copy(from, &copied).await;
         let copy = copy.map_err(|why| {
             tracing::warn!(%group, database = %id, why, "cannot fetch the past copy for a restore");
@@ -219,7 +232,7 @@ impl Restores<'_> {
         Ok(Response::Done)
     }
 
-    async fn keep_restore_file(
+    pub(in crate::data) async fn keep_restore_file(
         self,
         replica: &Replica,
         database: &DatabaseId,

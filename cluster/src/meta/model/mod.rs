@@ -106,7 +106,28 @@ impl Model {
                     Kind::Done
                 }
             },
-            MetaCommand::CreateNamespace { namespace, .. } if self.has(&namespace) => Kind::Exists,
+            MetaCommand::CreateNamespace { namespace, .. }
+            | MetaCommand::BeginRestore { namespace, .. }
+                if self.has(&namespace) =>
+            {
+                Kind::Exists
+            }
+            MetaCommand::BeginRestore {
+                namespace,
+                data_key,
+            } => {
+                let flag = SecretName::parse(crate::meta::RESTORING).unwrap();
+                self.settings
+                    .push((namespace.clone(), flag, SealedValue::flag()));
+                let command = MetaCommand::CreateNamespace {
+                    namespace,
+                    data_key,
+                };
+                self.apply(&MetaEnvelope {
+                    command,
+                    ..envelope.clone()
+                })
+            }
             MetaCommand::CreateNamespace {
                 namespace,
                 data_key,

@@ -1,14 +1,17 @@
 //! `/v1/admin/backup` and `/v1/admin/restore`: the endpoints behind `orama backup` and `orama restore`.
 
 use std::borrow::Cow;
+use std::pin::pin;
 use std::sync::Arc;
 
 use actix_web::HttpResponse;
 use bytes::Bytes;
+use futures::{StreamExt, stream};
+use orama_actors::admin::RestoreOptions;
 use orama_actors::database::SqlCaller;
 use orama_actors::invoke::Share;
 use orama_actors::secrets::MasterKeys;
-use orama_proto::api::{RestoredKeys, RestoredModule, RestoredNamespace};
+use orama_proto::api::{DatabaseVersion, RestoredKeys, RestoredModule, RestoredNamespace};
 use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord, PlatformRows};
 use orama_proto::durable_objects::CLASSES_FLAG;
 use orama_proto::invocation::Principal;
@@ -16,7 +19,7 @@ use orama_proto::limits::{ASSETS_MAX_BYTES, BACKUP_RECORD_MAX_BYTES, SQL_BODY_MA
 use orama_proto::sealed::WrappedKey;
 use orama_proto::sql::DatabaseId;
 use orama_proto::topology::Release;
-use orama_proto::{ApiError, ContentId, Namespace, record};
+use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, record};
 use serde::de::DeserializeOwned;
 
 use super::admin::message;
@@ -75,6 +78,13 @@ impl Api {
         Ok(database_file(export, &namespace))
     }
 
+    pub(super) async fn backup_database_version(&self, call: &Call) -> HttpResult {
+        let namespace = Namespace::parse(call.capture(0))?;
+        let caller = SqlCaller::new(&namespace, &call.request_id);
+        let version = self.platform.admin().database_version(caller).await?;
+        respond::ok(&DatabaseVersion { version })
+    }
+
     pub(super) async fn backup_platform(&self) -> HttpResult {
         self.platform.usage().flush_cluster().await;
         let export = self.platform.admin().backup_platform_database().await?;
@@ -131,23 +141,45 @@ impl Api {
             .await?;
         let record: NamespaceRecord = decode(&body)?;
         check_cli_restores_all(&call, &record)?;
-        let with_default_limits = path::flag(call.request.query_string(), "default_limits")?;
+        let query = call.request.query_string();
+        let options = RestoreOptions {
+            with_default_limits: path::flag(query, "default_limits")?,
+            lost_modules: path::number(query, "lost_modules")?.unwrap_or(0),
+        };
         self.reauthenticate(&call)?;
         let actor = self.actor(&call);
         let admin = self.platform.admin();
-        let restored = admin.restore_namespace(
-            &call.request_id,
-            &namespace,
-            &key,
-            record,
-            &actor,
-            with_default_limits,
-        );
+        let restored =
+            admin.restore_namespace(&call.request_id, &namespace, &key, record, &actor, options);
         let api_key = restored.await?;
         respond::created(&RestoredNamespace {
             namespace: namespace.into(),
             api_key: api_key.map(|key| key.as_str().to_owned()),
+            accepts_database_file: admin.accepts_database_files(),
         })
+    }
+
+    pub(super) async fn restore_database_file(&self, mut call: Call) -> HttpResult {
+        let namespace = Namespace::parse(call.capture(0))?;
+        let headers = call.request.headers();
+        body::reject_encoding(headers)?;
+        let announced_bytes = body::content_length(headers).unwrap_or(0) as u64;
+        let caller = SqlCaller::new(&namespace, &call.request_id);
+        let file = stream::try_unfold(&mut call.body, |payload| async {
+            let next = tokio::time::timeout(body::READ_TIMEOUT, payload.next()).await;
+            let next = next.map_err(|_| body::too_slow(body::READ_TIMEOUT))?;
+            let next = next.transpose().map_err(|error| body::broken(&error))?;
+            Ok(next.map(|bytes| (bytes, payload)))
+        });
+        let admin = self.platform.admin();
+        let restored = admin
+            .restore_database(caller, announced_bytes, pin!(file))
+            .await;
+        // The CLI sees an error only once it has sent the whole file, whatever its size.
+        while let Ok(Some(Ok(_))) =
+            tokio::time::timeout(body::DRAIN_IDLE_TIMEOUT, call.body.next()).await
+        {}
+        restored.and_then(|()| message("Database restored"))
     }
 
     pub(super) async fn restore_rows(&self, mut call: Call) -> HttpResult {
@@ -186,24 +218,31 @@ impl Api {
         })
     }
 
-    /// Rejects a request to an offline namespace, unless the caller uses that namespace's API key or the admin token.
+    /// Rejects a request to a namespace that is being restored. A restored copy then stays offline for everybody but
+    /// its own API keys and the admin token.
     pub(super) fn check_online(&self, call: &Call) -> Result<(), ApiError> {
+        let meta = self.platform.meta();
         let principal = &*call.principal;
-        if *principal == Principal::Admin {
-            return Ok(());
-        }
         let requested = named_namespace(call);
         let caller_namespace = principal.namespace().map(Namespace::as_str);
         let key_namespace = caller_namespace.filter(|_| principal.end_user().is_none());
         let host = call.host_namespace.as_ref().map(Namespace::as_str);
-        let names = [requested.as_deref(), caller_namespace, host].into_iter();
-        let mut others = names.flatten().filter(|name| Some(*name) != key_namespace);
-        match others.find(|name| self.platform.meta().is_offline(name)) {
-            None => Ok(()),
-            Some(name) => Err(forbidden(&format!(
-                "namespace {name} is offline after a restore, and accepts only its own API keys until it is resumed"
-            ))),
+        for name in [requested.as_deref(), caller_namespace, host]
+            .into_iter()
+            .flatten()
+        {
+            if *principal == Principal::Admin || Some(name) == key_namespace {
+                if meta.is_restoring(name) {
+                    let text = format!("namespace {name} is being restored; try again");
+                    return Err(ApiError::new(ErrorCode::ServiceUnavailable, text).after(5.0));
+                }
+            } else if meta.is_offline(name) {
+                return Err(forbidden(&format!(
+                    "namespace {name} is offline after a restore, and accepts only its own API keys until it is resumed"
+                )));
+            }
         }
+        Ok(())
     }
 
     /// Turns an operator's call into a call by the owner of the namespace in its path.

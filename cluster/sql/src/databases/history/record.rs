@@ -73,6 +73,10 @@ impl Histories<'_> {
                 {
                     self.wait_for_space(slot);
                     self.with_store(slot, |store| self.base_after_restore(slot, store, mark));
+                    // The earlier states are only those of the empty database that waited for the backup.
+                    if crate::restore::adopts(last.transaction) {
+                        self.with_store(slot, |store| store.forget(last.index));
+                    }
                 }
                 self.sync(slot);
             }

@@ -24,6 +24,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Exports the functions, secrets and triggers of a namespace as one record.", &[(200, content)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/database", OPERATOR_BACKUP, Audit::Request("backup.database"), LimitClass::Standard)
         .calls("BackupDatabase", handler!(|api, call| api.backup_database(&call).await))
+        .with(&[query("unless_version", "The header `Orama-Database-Version` of an earlier export. If the database still has that version, the body is empty.")])
         .returns("Exports the database of a namespace, including its queued events.", &[(200, database)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFiles", handler!(|api, call| api.list_files(&api.as_owner(call).await?, true).await))
@@ -51,9 +52,13 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Uploads the module of a function, which must be restored within an hour.", &[(200, json::<RestoredModule>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}", Admin, Audit::FirstChange("namespace.restore"), LimitClass::Standard)
         .calls("RestoreNamespace", handler!(|api, call| api.restore_namespace(call).await))
-        .with(&[BACKUP_KEY, query("default_limits", "`1` gives an empty cluster the backup's default limits, even if it has new keys.")])
+        .with(&[BACKUP_KEY, query("default_limits", "`1` gives an empty cluster the backup's default limits, even if it has new keys."), query("lost_modules", "How many of the namespace's modules the backup lacks.")])
         .takes(content)
         .returns("Creates a paused namespace from an exported namespace record.", &[(201, json::<RestoredNamespace>)]),
+    on(POST, "/v1/admin/restore/namespaces/{namespace}/database", Admin, RESTORE_PART, LimitClass::Standard)
+        .calls("RestoreDatabaseFile", handler!(|api, call| api.restore_database_file(call).await))
+        .takes(content)
+        .returns("Installs an exported database in a namespace that is being restored. Never send a file that a tenant supplied.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}/transaction", Admin, RESTORE_PART, LimitClass::Standard)
         .calls("RestoreTransaction", handler!(|api, call| api.db_transaction(api.as_restorer(call).await?).await))
         .takes(json::<TransactionRequest>)
