@@ -232,8 +232,12 @@ impl Auth {
 
     /// The settings, if wallet sign-in is enabled. The error does not reveal whether the namespace exists.
     fn enabled_wallets(&self, namespace: &Namespace) -> Result<WalletSettings, ApiError> {
-        // Check for suspension here: the namespace is in the request body, where the gateway does not see it.
+        // Check the namespace's state here: it is named in the request body, where the gateway does not see it.
         self.invoker.quotas.check_suspended(namespace.as_str())?;
+        if self.meta.is_offline(namespace.as_str()) {
+            let text = format!("namespace {namespace} is offline after a restore");
+            return Err(ApiError::new(ErrorCode::Forbidden, text));
+        }
         let settings = Some(self.wallet_settings(namespace));
         settings.filter(|settings| settings.enabled).ok_or_else(|| {
             let text = format!(

@@ -67,6 +67,9 @@ async fn one_table_is_recovered_from_an_offline_copy_of_the_namespace() {
     let restored = orama
         .json(&["restore", "backup", "-n", "shop", "--as", "copy"])
         .await;
+    let challenge = json!({"namespace": "copy", "wallet": format!("0x{:040}", 1)});
+    let challenge = node.anonymous(Method::POST, "/v1/auth/challenge", challenge.to_string());
+    assert!(challenge.await.expect(403).text().contains("offline"));
     let mut copy = shop.with_credential(restored["api_keys"]["copy"].as_str().unwrap());
     copy.namespace = "copy".into();
     assert_eq!(anonymous_statuses(&node).await, [403; 5]);
