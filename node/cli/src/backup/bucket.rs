@@ -13,6 +13,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
 use super::aws_settings::AwsSettings;
+use super::{BACKUPS_DIR, KEY_CHECK_FILE};
 use crate::error::{CliError, Result};
 
 /// Retries connection errors, 429 and 5xx for 30 s. `max_retries` is set so high that only the timeout applies.
@@ -28,12 +29,14 @@ const RETRY: RetryConfig = RetryConfig {
 /// Attempts for a stalled request. We retry these ourselves because the S3 client does not: one timeout exhausts its
 /// retry budget, and it never retries a timed-out delete.
 const STALL_ATTEMPTS: u32 = 3;
+/// S3 reports a stalled upload as a 400 with this code. The S3 client exposes the response only as text.
+const REQUEST_TIMEOUT: &str = "<Code>RequestTimeout</Code>";
 
 /// A key prefix within a bucket.
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,
     name: String,
-    prefix: String,
+    prefix: Path,
     /// The names of all files. They are listed once, to avoid an existence request per chunk.
     cached_names: Mutex<Option<HashSet<String>>>,
     /// A separate runtime for requests, so that callers can block on them as on disk I/O.
@@ -48,6 +51,11 @@ impl Drop for Bucket {
     }
 }
 
+fn below(prefix: &Path, name: &str) -> Path {
+    let name = Path::parse(name).unwrap_or_else(|_| Path::from(name));
+    prefix.parts().chain(name.parts()).collect()
+}
+
 /// An error and its causes, outermost first.
 fn causes(error: &Error) -> impl Iterator<Item = &(dyn std::error::Error + 'static)> {
     let first: &(dyn std::error::Error + 'static) = error;
@@ -60,7 +68,7 @@ fn is_stall(error: &Error) -> bool {
     matches!(
         http.map(HttpError::kind),
         Some(HttpErrorKind::Timeout | HttpErrorKind::Interrupted)
-    )
+    ) || error.to_string().contains(REQUEST_TIMEOUT)
 }
 
 /// Shortens an error to one line with its root cause, such as an untrusted certificate. Of the XML body that S3
@@ -95,6 +103,8 @@ impl Bucket {
             |error: &dyn std::fmt::Display| CliError::Failed(format!("s3://{location}: {error}"));
         let settings = AwsSettings::from_env()?;
         let mut builder = settings.builder()?.with_bucket_name(bucket);
+        // Files are deleted one by one anyway, and not every service has `DeleteObjects`.
+        builder = builder.with_disable_bulk_delete(true);
         if settings.needs_instance_role() {
             // Fetch credentials with few retries, to fail fast outside EC2, where there is no metadata service.
             let retry = RetryConfig {
@@ -114,12 +124,38 @@ impl Bucket {
             .enable_all()
             .build()
             .map_err(|error| failed(&error))?;
-        Ok(Self {
+        let mut opened = Self {
             store: Arc::new(store),
             name: bucket.to_owned(),
-            prefix: prefix.trim_matches('/').to_owned(),
+            prefix: Path::from(prefix),
             cached_names: Mutex::new(None),
             runtime: Some(runtime),
+        };
+        // Releases before 0.3.4 percent-encoded the prefix, and their backups stay there.
+        if let Ok(literal) = Path::parse(prefix.trim_matches('/'))
+            && literal != opened.prefix
+        {
+            let encoded = std::mem::replace(&mut opened.prefix, literal);
+            if !opened.shows(opened.path(KEY_CHECK_FILE))?
+                && opened.shows(below(&encoded, KEY_CHECK_FILE))?
+            {
+                opened.prefix = encoded;
+            }
+        }
+        Ok(opened)
+    }
+
+    /// Whether an object exists and may be read. A policy may allow only one of the two forms of a prefix.
+    fn shows(&self, path: Path) -> Result<bool> {
+        self.block_on("cannot read", "", |store, _| {
+            let path = path.clone();
+            async move {
+                match store.get(&path).await {
+                    Ok(_) => Ok(true),
+                    Err(Error::NotFound { .. } | Error::PermissionDenied { .. }) => Ok(false),
+                    Err(error) => Err(error),
+                }
+            }
         })
     }
 
@@ -129,7 +165,7 @@ impl Bucket {
     }
 
     fn path(&self, name: &str) -> Path {
-        Path::from(format!("{}/{name}", self.prefix))
+        below(&self.prefix, name)
     }
 
     /// Runs a request on the other runtime and waits for it. A failure is a [`CliError::File`], as for a directory.
@@ -196,7 +232,11 @@ impl Bucket {
     /// Deletes a file.
     pub fn delete(&self, name: &str) -> Result<()> {
         self.block_on("cannot delete", name, |store, path| async move {
-            store.delete(&path).await
+            match store.delete(&path).await {
+                // An earlier attempt may have deleted it.
+                Err(Error::NotFound { .. }) => Ok(()),
+                result => result,
+            }
         })?;
         if let Some(cached_names) = &mut *self.cached_names.lock() {
             cached_names.remove(name);
@@ -219,7 +259,9 @@ impl Bucket {
                 .prefix_match(&root)?
                 .map(|part| part.as_ref().to_owned())
                 .collect();
-            Some((parts.join("/"), bytes))
+            // Consoles and copy tools add an empty object for each folder. Only manifests are listed when empty.
+            let is_manifest = matches!(&parts[..], [dir, _] if dir == BACKUPS_DIR);
+            (bytes > 0 || is_manifest).then(|| (parts.join("/"), bytes))
         };
         Ok(listed.into_iter().filter_map(name).collect())
     }

@@ -33,6 +33,10 @@ const KEY_HEADER: &str = "orama-backup-key";
 /// The timeout of a request with a database, a file or all metadata of a namespace.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(5 * 3600);
 
+/// The file that marks a directory or prefix with backups, and the directory of their manifests.
+const KEY_CHECK_FILE: &str = "orama-backup";
+const BACKUPS_DIR: &str = "backups";
+
 /// Names the platform's database in messages.
 const PLATFORM_DATABASE: &str = "the database of usage and the audit log";
 

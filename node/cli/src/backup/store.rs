@@ -17,15 +17,14 @@ use serde::de::DeserializeOwned;
 
 use super::backend::Backend;
 use super::key::BackupKey;
+use super::{BACKUPS_DIR, KEY_CHECK_FILE};
 use crate::error::{CliError, Result};
 use crate::output::short_time;
 
 /// The size of a chunk before encryption. An object's last chunk may be shorter.
 pub const CHUNK_BYTES: usize = 4 << 20;
-const KEY_CHECK_FILE: &str = "orama-backup";
 const KEY_CHECK_TEXT: &[u8] = b"a backup of Orama";
 const CHUNKS_DIR: &str = "pieces";
-const BACKUPS_DIR: &str = "backups";
 /// Files that may be in a directory before its first backup.
 const OTHER_FILES: [&str; 2] = ["lock", "orama-backup.part"];
 
@@ -180,7 +179,11 @@ impl Store {
         let names = files.filter_map(|(file, _)| {
             Some(file.strip_prefix(BACKUPS_DIR)?.trim_matches('/').to_owned())
         });
-        let mut names: Vec<String> = names.filter(|name| !name.ends_with(".part")).collect();
+        // Skips unfinished manifests, and files such as `.DS_Store`.
+        let is_manifest = |name: &String| {
+            name.starts_with(|c: char| c.is_ascii_digit()) && !name.contains(['.', '/'])
+        };
+        let mut names: Vec<String> = names.filter(is_manifest).collect();
         names.sort_unstable();
         Ok(names)
     }

@@ -112,7 +112,7 @@ async fn requests_are_retried_and_a_failed_upload_publishes_nothing() {
     ));
     orama.ok(&["backup", LOCATION]).await;
 
-    s3.fail(fail_first(1, "POST /backups?delete", Fault::Stall));
+    s3.fail(fail_first(1, "DELETE /backups/", Fault::Stall));
     orama
         .ok(&["backup", "prune", LOCATION, "--keep", "1"])
         .await;
@@ -120,4 +120,37 @@ async fn requests_are_retried_and_a_failed_upload_publishes_nothing() {
         orama.json(&["backup", "verify", LOCATION]).await["backups"],
         1
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn folder_markers_an_umlaut_and_a_request_timeout_do_no_harm() {
+    let location = "s3://backups/büro";
+    let s3 = MockS3::start();
+    let node = Node::start().await;
+    node.tenant("shop").await;
+    let orama = s3
+        .for_cli(operator(&node))
+        .env("AWS_ACCESS_KEY_ID", "key")
+        .env("AWS_SECRET_ACCESS_KEY", "secret");
+    for marker in ["büro/", "büro/backups/", "büro/pieces/", "büro/pieces/00/"] {
+        s3.with_objects(|objects| objects.insert(marker.into(), Vec::new()));
+    }
+    s3.fail(fail_first(1, "PUT ", Fault::RequestTimeout));
+    orama.ok(&["backup", location]).await;
+    orama.ok(&["backup", location]).await;
+    orama
+        .ok(&["backup", "prune", location, "--keep", "1"])
+        .await;
+    let verify = ["backup", "verify", location];
+    assert_eq!(orama.json(&verify).await["backups"], 1);
+
+    // Earlier releases stored the prefix percent-encoded.
+    s3.with_objects(|objects| {
+        for (key, bytes) in std::mem::take(objects) {
+            let name = key.strip_prefix("büro/").unwrap();
+            objects.insert(format!("b%C3%BCro/{name}"), bytes);
+        }
+    });
+    orama.ok(&["backup", location]).await;
+    assert_eq!(orama.json(&verify).await["backups"], 2);
 }

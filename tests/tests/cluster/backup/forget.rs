@@ -40,7 +40,7 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
     assert!(unconfirmed.expect_code(2).stderr.contains("--force"));
     orama.run(&forget("shpo")).await.expect_code(4);
     // Nothing is removed while a backup is unreadable, because that backup may refer to any chunk.
-    let damaged = home.path().join("backups/damaged");
+    let damaged = home.path().join("backups/2026-01-01T00-00-00Z");
     std::fs::write(&damaged, "?").unwrap();
     let rejected = orama.run(&forget("shop")).await.expect_code(1);
     assert!(
@@ -80,7 +80,7 @@ async fn forget_removes_a_tenant_and_keeps_shared_chunks() {
     let overtaken = overtaken.expect_code(1);
     assert!(overtaken.stderr.contains("meanwhile"), "{overtaken:?}");
     // Make the command fail, first before and then after it changes the manifest. The backups must stay valid.
-    for request in ["PUT /backups/orama/backups/", "POST /backups?delete"] {
+    for request in ["PUT /backups/orama/backups/", "DELETE "] {
         s3.fail(move |line| line.starts_with(request).then_some(Fault::Status(403)));
         bucket.run(&forget).await.expect_code(1);
         bucket.ok(&["backup", "verify", location]).await;

@@ -20,6 +20,8 @@ pub const WEB_IDENTITY: &str = "token-of-the-service-account";
 #[derive(Clone, Copy)]
 pub enum Fault {
     Status(u16),
+    /// The 400 with which S3 ends a stalled upload.
+    RequestTimeout,
     /// No response until the client closes the connection.
     Stall,
 }
@@ -80,6 +82,11 @@ impl MockS3 {
 
     pub fn fail(&self, faults: impl FnMut(&str) -> Option<Fault> + Send + 'static) {
         self.state.lock().faults = Some(Box::new(faults));
+    }
+
+    /// Reads or changes the objects, by key.
+    pub fn with_objects<T>(&self, change: impl FnOnce(&mut BTreeMap<String, Vec<u8>>) -> T) -> T {
+        change(&mut self.state.lock().objects)
     }
 
     /// The request line and headers of the last request.
@@ -149,6 +156,9 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> io::Result<()> {
         let (status, body) = match fault {
             Some(Fault::Stall) => return io::copy(&mut stream, &mut io::sink()).map(drop),
             Some(Fault::Status(status)) => (status, Vec::new()),
+            Some(Fault::RequestTimeout) => {
+                (400, b"<Error><Code>RequestTimeout</Code></Error>".to_vec())
+            }
             None => respond(&mut state.lock().objects, line, body),
         };
         state.lock().last_head = head;
@@ -172,6 +182,8 @@ fn respond(objects: &mut BTreeMap<String, Vec<u8>>, line: &str, body: Vec<u8>) -
     let url = Url::parse(&format!("http://mock{target}")).unwrap();
     let query: BTreeMap<String, String> = url.query_pairs().into_owned().collect();
     let key = url.path().splitn(3, '/').nth(2).unwrap_or_default();
+    let decoder = Url::parse(&format!("http://mock?key={key}")).unwrap();
+    let key: &str = &decoder.query_pairs().next().unwrap().1;
     let xml = match method {
         "PUT" => {
             objects.insert(key.to_owned(), body);
@@ -198,11 +210,11 @@ fn respond(objects: &mut BTreeMap<String, Vec<u8>>, line: &str, body: Vec<u8>) -
                 .get(key)
                 .map_or((404, Vec::new()), |bytes| (200, bytes.clone()));
         }
-        "POST" if query.contains_key("delete") => {
-            let key = between(std::str::from_utf8(&body).unwrap(), "<Key>", "</Key>").unwrap();
+        "DELETE" => {
             objects.remove(key);
-            format!("<DeleteResult><Deleted><Key>{key}</Key></Deleted></DeleteResult>")
+            String::new()
         }
+        "POST" if query.contains_key("delete") => return (501, Vec::new()),
         "POST" if query["WebIdentityToken"] == WEB_IDENTITY => format!(
             "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>\
              <AccessKeyId>key-of-{}</AccessKeyId><SecretAccessKey>secret</SecretAccessKey>\
