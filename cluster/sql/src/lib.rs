@@ -50,7 +50,6 @@ pub use dump::{
 pub use durable_tables::concerns_queue;
 pub use error_kind::SqlErrorKind;
 pub use exports::{empty_file, make_plain, make_readable};
-pub use object_tables::OBJECT_PARTS;
 pub use own_tables::rules_for;
 pub use platform_rows::{PlatformRows, restore_row_op};
 pub use reader::{Query, query_file};

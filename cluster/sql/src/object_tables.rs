@@ -3,8 +3,6 @@
 
 /// The prefix of all these tables. A statement that names one of them creates them all.
 pub(super) const PREFIX: &str = "_orama_object";
-/// The table that maps objects to files. Its first column is the file's content id.
-pub const OBJECT_PARTS: &str = "_orama_object_parts";
 
 pub(super) const FIRST_ROW: &str = "INSERT INTO _orama_objects_freed VALUES (1, 0)";
 
@@ -23,7 +21,7 @@ pub(super) const TABLES: &[(&str, &str)] = &[
         "CREATE INDEX _orama_objects_expires ON _orama_objects (expires) WHERE expires IS NOT NULL",
     ),
     (
-        OBJECT_PARTS,
+        "_orama_object_parts",
         "CREATE TABLE _orama_object_parts (cid TEXT PRIMARY KEY, version TEXT NOT NULL, start INTEGER NOT NULL, \
          size INTEGER NOT NULL, UNIQUE (version, start))",
     ),

@@ -194,7 +194,17 @@ impl Client {
         timeout: Duration,
     ) -> Result<u64> {
         let request = self.build_request(Method::GET, path, query)?;
-        let request = request.timeout(timeout);
+        let saved = self.save(request.timeout(timeout), writer, name).await;
+        saved.map(|(bytes, _)| bytes)
+    }
+
+    /// Like [`Self::download`], and also returns the headers.
+    pub(super) async fn save(
+        &self,
+        request: RequestBuilder,
+        writer: &mut (impl std::io::Write + ?Sized),
+        name: &std::path::Path,
+    ) -> Result<(u64, HeaderMap)> {
         let mut response = request.send().await.map_err(|e| self.unreachable(&e))?;
         if !response.status().is_success() {
             return Err(self.rejection(response).await);
@@ -211,7 +221,7 @@ impl Client {
             Some(length) if length != bytes => {
                 Err(self.bad_response(format!("received {bytes} of {length} bytes")))
             }
-            _ => Ok(bytes),
+            _ => Ok((bytes, std::mem::take(response.headers_mut()))),
         }
     }
 
@@ -273,6 +283,8 @@ impl Client {
         let response = request.send().await.map_err(|e| {
             if e.is_builder() {
                 CliError::Usage(format!("the request cannot be made: {}", root_cause(&e)))
+            } else if let Some(CliError::Damaged(damage)) = body_error(&e) {
+                CliError::Damaged(damage.clone())
             } else if let Some(error) = body_error(&e) {
                 CliError::Failed(error.to_string())
             } else {

@@ -27,6 +27,8 @@ pub enum Exit {
     Rejected = 7,
     /// A concurrent deploy changed the same function.
     Conflict = 8,
+    /// A backup command did all that it could, and named what is missing or damaged.
+    Partial = 9,
     /// A signal interrupted the command. Shells use this code for SIGINT.
     Interrupted = 130,
 }
@@ -157,6 +159,12 @@ pub enum CliError {
     /// The cluster responded and reported this problem.
     #[error("the cluster is unhealthy: {0}")]
     Unhealthy(String),
+    /// A file of a backup is damaged or missing.
+    #[error("{0}")]
+    Damaged(String),
+    /// See [`Exit::Partial`].
+    #[error("{0}")]
+    Partial(String),
     #[error("{0}")]
     Failed(String),
     /// The reader closed stdout, which is not a failure.
@@ -241,9 +249,12 @@ impl CliError {
             },
             Self::Build(_) | Self::Toolchain { .. } => Exit::Build,
             Self::Interrupted(_) => Exit::Interrupted,
-            Self::BadResponse { .. } | Self::File { .. } | Self::Unhealthy(_) | Self::Failed(_) => {
-                Exit::Error
-            }
+            Self::Partial(_) => Exit::Partial,
+            Self::BadResponse { .. }
+            | Self::File { .. }
+            | Self::Damaged(_)
+            | Self::Unhealthy(_)
+            | Self::Failed(_) => Exit::Error,
         })
     }
 

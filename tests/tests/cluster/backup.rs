@@ -5,7 +5,9 @@ mod copy;
 mod credentials;
 mod damaged;
 mod forget;
+mod generated;
 mod mock_s3;
+mod releases;
 mod retention;
 
 use std::collections::BTreeSet;
@@ -24,6 +26,8 @@ use reqwest::multipart::{Form, Part};
 use serde_json::{Value, json};
 
 const KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
+/// The exit code of a partial success.
+const PARTIAL: i32 = 9;
 const NUMBERS: &str = "SELECT n FROM notes ORDER BY n";
 
 fn operator(node: &Node) -> Orama {
@@ -430,7 +434,7 @@ async fn interrupted_backup_and_restore_can_be_rerun() {
     let rejected = orama.run(&["namespace", "resume", "copy"]).await;
     assert!(rejected.expect_code(1).stderr.contains("orama restore"));
     // An incomplete namespace must not count as backed up.
-    let partial = orama.run(&["backup", dir]).await.expect_code(1);
+    let partial = orama.run(&["backup", dir]).await.expect_code(PARTIAL);
     assert!(partial.stderr.contains("being restored"), "{partial:?}");
     assert!(partial.stdout.contains("of 1 namespace"), "{partial:?}");
     orama.ok(&copy).await;

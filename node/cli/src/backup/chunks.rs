@@ -1,8 +1,10 @@
 //! Splits databases, modules and files into the chunks that a backup stores.
 
+use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use orama_proto::ContentId;
+use orama_proto::api::objects::PART_FILE_NAME;
 use orama_proto::backup::{ChunkId, NamespaceBackup, StoredFile};
 
 use super::key::BackupKey;
@@ -15,18 +17,18 @@ pub struct Content<'a> {
     kind: &'static str,
     cid: String,
     bytes: u64,
-    /// The file's name, for errors.
+    /// The name of the file, or of a function that has the module, for errors.
     name: &'a str,
 }
 
 impl<'a> Content<'a> {
     /// The module of a function.
-    pub fn module(cid: ContentId, bytes: u64) -> Self {
+    pub fn module(cid: ContentId, bytes: u64, function: &'a str) -> Self {
         Self {
             kind: "module",
             cid: cid.to_string(),
             bytes,
-            name: "",
+            name: function,
         }
     }
 
@@ -54,12 +56,7 @@ impl<'a> Content<'a> {
 
     /// Whether all of its chunks exist.
     pub fn is_in(&self, store: &Store) -> Result<bool> {
-        for id in self.chunks(store.key()) {
-            if !store.has(id)? {
-                return Ok(false);
-            }
-        }
-        Ok(true)
+        store.has_all(&self.chunks(store.key()))
     }
 }
 
@@ -68,23 +65,29 @@ impl std::fmt::Display for Content<'_> {
         write!(f, "{} {}", self.kind, self.cid)?;
         match self.name {
             "" => Ok(()),
+            PART_FILE_NAME => write!(f, " (part of a KV or R2 value)"),
             name => write!(f, " ({name:?})"),
         }
     }
 }
 
 /// The distinct modules and static asset archives of a namespace. Archives are stored like modules.
-pub fn modules(backup: &NamespaceBackup) -> Vec<Content<'static>> {
+pub fn modules(backup: &NamespaceBackup) -> Vec<Content<'_>> {
     let versions = backup
         .record
         .functions
         .iter()
         .flat_map(|function| &function.versions);
-    let mut modules: Vec<(ContentId, u64)> = versions.flat_map(|version| version.blobs()).collect();
-    modules.sort_unstable();
-    modules.dedup();
-    let module = |(cid, bytes)| Content::module(cid, bytes);
-    modules.into_iter().map(module).collect()
+    let mut modules = BTreeMap::new();
+    for record in versions {
+        for (cid, bytes) in record.blobs() {
+            modules.insert(
+                cid,
+                Content::module(cid, bytes, record.version.name.as_str()),
+            );
+        }
+    }
+    modules.into_values().collect()
 }
 
 /// A writer that splits its input into chunks and stores them.

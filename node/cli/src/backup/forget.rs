@@ -3,9 +3,12 @@
 //! The manifests are rewritten first, each atomically. Only then are unreferenced chunks deleted. Every backup
 //! therefore stays intact if the command is interrupted, and a second run finishes the work.
 
-use super::inspect::needed_chunks;
+use orama_proto::Namespace;
+
+use super::catalog::Backup;
+use super::format_size;
+use super::references::needed_chunks;
 use super::store::Store;
-use super::{contains, format_size};
 use crate::error::{CliError, Result};
 use crate::{App, prompt};
 
@@ -27,18 +30,25 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<()> {
     let mut retained = Vec::new();
     let initial_backups = store.backups()?;
     for name in initial_backups.clone() {
-        let mut manifest = store.manifest(&name).map_err(nothing_removed)?;
-        if contains(&manifest, &namespace) {
-            let namespaces = &mut manifest.namespaces;
-            namespaces.retain(|(other, _)| other.as_str() != namespace);
+        let mut backup = Backup::load(store, &name).map_err(nothing_removed)?;
+        let is_other = |other: &Namespace| other.as_str() != namespace;
+        let details = &mut backup.details;
+        let is_in_details = !details.copies.keys().chain(&details.left_out).all(is_other);
+        details.copies.retain(|other, _| is_other(other));
+        details.left_out.retain(is_other);
+        if is_in_details || backup.contains(&namespace) {
+            backup
+                .manifest
+                .namespaces
+                .retain(|(other, _)| is_other(other));
             // Keep a full backup even without namespaces: it still holds the cluster's keys, usage and audit log.
-            if namespaces.is_empty() && manifest.cluster_keys.is_none() {
+            if backup.manifest.namespaces.is_empty() && !backup.is_full() {
                 deleted.push(name);
                 continue;
             }
-            changed.push(name.clone());
+            changed.push(name);
         }
-        retained.push((name, manifest));
+        retained.push(backup);
     }
     let needed = needed_chunks(store, &retained).map_err(nothing_removed)?;
     let count = changed.len() + deleted.len();
@@ -60,8 +70,9 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<()> {
         ));
     }
 
-    for (name, manifest) in retained.iter().filter(|(name, _)| changed.contains(name)) {
-        store.write_manifest(name, manifest)?;
+    for backup in retained.iter().filter(|it| changed.contains(&it.name)) {
+        store.write_manifest(&backup.name, &backup.manifest)?;
+        store.write_details(&backup.name, &backup.details)?;
     }
     for name in &deleted {
         store.delete_backup(name)?;

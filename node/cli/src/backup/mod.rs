@@ -3,26 +3,38 @@
 mod aws_settings;
 mod backend;
 mod bucket;
+mod catalog;
+mod choice;
 mod chunks;
 mod classes;
+mod database_file;
+mod details;
+mod extract;
 mod forget;
-mod inspect;
 mod key;
+mod list;
+mod prune;
+mod references;
 mod restore;
 mod retention;
+mod retry;
 mod store;
 mod take;
+mod verify;
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use orama_proto::api::{NamespaceList, NamespaceState};
 use orama_proto::backup::{BACKUP_VERSION, Manifest};
-use orama_proto::record;
+use orama_proto::{NameError, Namespace, record};
 use reqwest::Method;
 use serde::Serialize;
 
 use self::key::BackupKey;
+use self::retention::Retention;
 use self::store::Store;
 use super::App;
 use super::client::{Client, Response};
@@ -47,6 +59,12 @@ pub struct BackupArgs {
     /// The backup destination: a directory, which is created if needed, or s3://BUCKET/PREFIX
     #[arg(required = true)]
     dir: Option<PathBuf>,
+    /// Afterwards, prune as `orama backup prune --keep N` does, also if the backup is partial
+    #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
+    keep: Option<u32>,
+    /// With --keep, also keep the last backup of each of the last N days (UTC) that have one
+    #[arg(long, value_name = "N", requires = "keep")]
+    keep_daily: Option<u32>,
     #[command(subcommand)]
     command: Option<BackupCommand>,
 }
@@ -60,10 +78,26 @@ enum BackupCommand {
         /// The directory or bucket
         dir: PathBuf,
     },
-    /// Verify the integrity of all backups and report damaged or missing data
+    /// Check that the backups can be restored, and report damaged or missing data
     Verify {
         /// The directory or bucket
         dir: PathBuf,
+        /// The backup to verify, from `orama backup list` [default: all]
+        #[arg(long, value_name = "BACKUP")]
+        from: Option<String>,
+    },
+    /// Write the database of the namespace given by --namespace as an SQLite file; needs no cluster
+    Extract {
+        /// The directory or bucket
+        dir: PathBuf,
+        /// The file to write
+        file: PathBuf,
+        /// The backup to read, from `orama backup list` [default: the newest]
+        #[arg(long, value_name = "BACKUP")]
+        from: Option<String>,
+        /// Replace an existing file
+        #[arg(long, short)]
+        force: bool,
     },
     /// Delete old backups and the data that only they reference
     ///
@@ -74,6 +108,9 @@ enum BackupCommand {
         /// Keep the N newest full-cluster backups, and all namespace backups taken since the oldest of them
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
         keep: u32,
+        /// Also keep the last backup of each of the last N days (UTC) that have one
+        #[arg(long, value_name = "N")]
+        keep_daily: Option<u32>,
         /// Count the backups of all clusters together; by default, each cluster keeps its N newest
         #[arg(long)]
         all_clusters: bool,
@@ -113,18 +150,36 @@ pub async fn run(app: &mut App, args: BackupArgs) -> Result<()> {
     let Some(command) = args.command else {
         let missing = || CliError::Usage("name a directory for the backup".into());
         let dir = args.dir.ok_or_else(missing)?;
-        return take::run(app, &Store::create(&dir, key)?, &dir).await;
+        let retention = args
+            .keep
+            .map(|keep| retention(keep, args.keep_daily, false));
+        return take::run(app, &Store::create(&dir, key)?, &dir, retention).await;
     };
     let open = |dir: PathBuf| Store::open(&dir, key);
     match command {
-        BackupCommand::List { dir } => inspect::list(app, &open(dir)?),
-        BackupCommand::Verify { dir } => inspect::verify(app, &open(dir)?),
+        BackupCommand::List { dir } => list::run(app, &open(dir)?),
+        BackupCommand::Verify { dir, from } => verify::run(app, &open(dir)?, from).await,
+        BackupCommand::Extract {
+            dir,
+            file,
+            from,
+            force,
+        } => extract::run(app, &open(dir)?, &file, from, force).await,
         BackupCommand::Prune {
             dir,
             keep,
+            keep_daily,
             all_clusters,
-        } => inspect::prune(app, &open(dir)?, keep as usize, all_clusters),
+        } => prune::run(app, &open(dir)?, retention(keep, keep_daily, all_clusters)),
         BackupCommand::Forget { dir, force } => forget::run(app, &open(dir)?, force).await,
+    }
+}
+
+fn retention(keep: u32, keep_daily: Option<u32>, all_clusters: bool) -> Retention {
+    Retention {
+        keep: keep as usize,
+        keep_daily: keep_daily.unwrap_or(0) as usize,
+        all_clusters,
     }
 }
 
@@ -149,6 +204,17 @@ async fn send<T: Serialize>(
     client
         .send(request.timeout(TRANSFER_TIMEOUT).body(body))
         .await
+}
+
+async fn namespace_states(client: &Client) -> Result<BTreeMap<Namespace, NamespaceState>> {
+    let response = client.get(&["admin", "namespaces"], &[]).await?;
+    let list: NamespaceList = response.parse()?;
+    let parsed = list
+        .namespaces
+        .iter()
+        .map(|namespace| Ok((Namespace::parse(&namespace.name)?, namespace.state)));
+    let parsed: Result<_, NameError> = parsed.collect();
+    parsed.map_err(|error| CliError::Failed(error.to_string()))
 }
 
 /// Whether a backup contains a namespace.

@@ -4,22 +4,23 @@
 //! An existing namespace is left unchanged, unless its restore was interrupted. In that case it is deleted and restored
 //! again.
 
-mod choice;
-mod database_file;
+mod files;
 mod namespace;
+mod replay;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use orama_proto::Namespace;
 use orama_proto::api::{NamespaceList, NamespaceState, RestoredKeys};
-use orama_proto::backup::{ChunkId, Manifest};
+use orama_proto::backup::Manifest;
 
-use self::choice::choose;
-use self::database_file::restore_platform_database;
 use self::namespace::Target;
+use super::catalog::Backup;
+use super::choice::choose;
+use super::retry::retrying;
 use super::store::Store;
-use super::{PLATFORM_DATABASE, RestoreArgs};
+use super::{PLATFORM_DATABASE, RestoreArgs, namespace_states};
 use crate::App;
 use crate::admin::admin_client;
 use crate::client::Client;
@@ -37,15 +38,20 @@ pub async fn run(app: &mut App, store: Store, args: RestoreArgs) -> Result<()> {
     }
     let new_name = args.new_name.as_deref().map(Namespace::parse).transpose();
     let new_name = new_name.map_err(|error| CliError::Usage(error.to_string()))?;
-    let (backup, mut manifest) = choose(app, &store, args.from, only)?;
+    let (mut backup, has_skipped) = choose(app, &store, args.from, only)?;
     if let Some(only) = only {
-        let namespaces = &mut manifest.namespaces;
-        namespaces.retain(|(name, _)| name.as_str() == only);
+        backup.narrow_to(only);
     }
     app.out.progress(format_args!(
-        "Restoring the backup {backup}, made by release {}",
-        manifest.release
+        "Restoring the backup {}, made by release {}",
+        backup.name, backup.manifest.release
     ));
+    let mut outdated = backup.outdated_parts();
+    outdated.extend(backup.details_damage.clone());
+    for part in &outdated {
+        app.out.warn(format_args!("in this backup, {part}"));
+    }
+    outdated.extend(has_skipped.then(|| "a newer backup is damaged".to_owned()));
     let mut restore = Restore {
         client,
         store: Arc::new(store),
@@ -58,13 +64,17 @@ pub async fn run(app: &mut App, store: Store, args: RestoreArgs) -> Result<()> {
         new_keys: BTreeMap::new(),
         failed: Vec::new(),
         platform_failed: false,
+        outdated,
+        lost: BTreeMap::new(),
+        should_retry: false,
     };
     let mut interrupt = Interrupt::new()?;
     // On an interrupt, dropping the future deletes the temporary decrypted database file.
-    let work = restore.all(app, &manifest, new_name);
+    let work = restore.all(app, &backup, new_name);
     let note = "run the command again to resume";
     interrupt.run_with_note(work, note).await?;
-    restore.report(app)
+    let paused_in_backup = restore.paused_in_backup().await;
+    restore.report(app, &paused_in_backup)
 }
 
 struct Restore {
@@ -81,6 +91,12 @@ struct Restore {
     new_keys: BTreeMap<Namespace, String>,
     failed: Vec<Namespace>,
     platform_failed: bool,
+    /// The parts of the backup that are missing, or older than it.
+    outdated: Vec<String>,
+    /// The modules and files that restored namespaces lack.
+    lost: BTreeMap<Namespace, Vec<String>>,
+    /// Whether something has failed for another reason than damage, so that another run may succeed.
+    should_retry: bool,
 }
 
 impl Restore {
@@ -88,24 +104,25 @@ impl Restore {
     async fn all(
         &mut self,
         app: &mut App,
-        manifest: &Manifest,
+        backup: &Backup,
         new_name: Option<Namespace>,
     ) -> Result<()> {
-        let existing = self.existing().await?;
+        let manifest = &backup.manifest;
+        let existing = namespace_states(&self.client).await?;
         if self.with_new_keys {
-            self.ensure_new_keys(manifest).await?;
+            retrying(async || self.ensure_new_keys(manifest).await).await?;
         } else if let Some(keys) = &manifest.cluster_keys
             && !self.is_single
         {
             let path = ["admin", "restore", "keys"];
-            let response = super::send(&self.client, &self.store, &path, &[], keys).await?;
-            response.parse::<RestoredKeys>()?;
+            let send = async || super::send(&self.client, &self.store, &path, &[], keys).await;
+            retrying(send).await?.parse::<RestoredKeys>()?;
         }
         // Restore the platform database first, so that a backup taken during the rest of the restore includes it.
-        if !self.is_single && !manifest.platform_database.is_empty() {
+        if !manifest.platform_database.is_empty() {
             app.out.progress("Usage and audit log");
             let chunks = &manifest.platform_database;
-            match restore_platform_database(&self.client, &self.store, chunks).await {
+            match replay::platform_database(&self.client, &self.store, chunks).await {
                 Ok(()) => {}
                 // The cluster is too old for this step. Only warn, because the namespaces can still be restored.
                 Err(CliError::Api(failure)) if failure.status == 404 => app.out.warn(format_args!(
@@ -116,17 +133,18 @@ impl Restore {
                         "{PLATFORM_DATABASE} was not restored: {error}"
                     ));
                     self.platform_failed = true;
+                    self.should_retry |= !matches!(error, CliError::Damaged(_));
                 }
             }
         }
-        for (old_name, chunks) in &manifest.namespaces {
+        for (old_name, _) in &manifest.namespaces {
             let name = new_name.as_ref().unwrap_or(old_name);
-            let state = existing.get(name.as_str());
+            let state = existing.get(name);
             if !self.ensure_name_available(app, name, state).await? {
                 continue;
             }
             app.out.progress(format_args!("{name}"));
-            match self.namespace(app, old_name, chunks, name).await {
+            match self.namespace(app, backup, old_name, name).await {
                 Ok(()) => self.restored.push(name.clone()),
                 // Stop here: with the cluster unreachable, the remaining namespaces would fail too.
                 Err(error @ CliError::Unreachable { .. }) => {
@@ -136,6 +154,7 @@ impl Restore {
                     app.out
                         .warn(format_args!("{name} was not restored: {error}"));
                     self.failed.push(name.clone());
+                    self.should_retry |= !matches!(error, CliError::Damaged(_));
                 }
             }
         }
@@ -161,13 +180,22 @@ impl Restore {
         }
     }
 
-    async fn existing(&self) -> Result<BTreeMap<String, NamespaceState>> {
-        let response = self.client.get(&["admin", "namespaces"], &[]).await?;
-        let list: NamespaceList = response.parse()?;
-        let namespaces = list.namespaces.into_iter();
-        Ok(namespaces
-            .map(|namespace| (namespace.name, namespace.state))
-            .collect())
+    /// The restored namespaces that were already paused. Empty if the cluster does not tell.
+    async fn paused_in_backup(&self) -> Vec<String> {
+        let list = async || {
+            self.client
+                .get(&["admin", "namespaces"], &[])
+                .await?
+                .parse()
+        };
+        let list: Result<NamespaceList> = retrying(list).await;
+        let namespaces = list.into_iter().flat_map(|list| list.namespaces);
+        let paused = namespaces
+            .filter(|it| it.paused_in_backup)
+            .map(|it| it.name);
+        paused
+            .filter(|name| self.restored.iter().any(|it| it.as_str() == name))
+            .collect()
     }
 
     /// Deletes the leftovers of an interrupted restore. Returns whether the name is available.
@@ -202,18 +230,24 @@ impl Restore {
     async fn namespace(
         &mut self,
         app: &mut App,
+        backup: &Backup,
         old_name: &Namespace,
-        chunks: &[ChunkId],
         name: &Namespace,
     ) -> Result<()> {
-        let target = Target::new(&self.client, &self.store, old_name, name);
-        // Without the backup's keys, the node cannot tell that the whole cluster is being restored.
-        let query: &[(&str, &str)] = if self.with_new_keys && !self.is_single {
-            &[("default_limits", "1")]
-        } else {
-            &[]
+        let target = Target {
+            client: &self.client,
+            store: &self.store,
+            old_name,
+            name,
+            // Without the backup's keys, the node cannot tell that the whole cluster is being restored.
+            with_default_limits: self.with_new_keys && !self.is_single,
         };
-        if let Some(key) = target.restore(app, chunks, query).await? {
+        let restored = target.restore(app, backup).await?;
+        for item in restored.lost {
+            app.out.warn(format_args!("{name} has lost {item}"));
+            self.lost.entry(name.clone()).or_default().push(item);
+        }
+        if let Some(key) = restored.api_key {
             if !app.out.json() {
                 // Print the key immediately, because it is shown only once and a later namespace may fail.
                 app.out
@@ -224,10 +258,11 @@ impl Restore {
         Ok(())
     }
 
-    fn report(&self, app: &mut App) -> Result<()> {
+    fn report(&self, app: &mut App, paused_in_backup: &[String]) -> Result<()> {
         if app.out.json() {
             app.out.value(&serde_json::json!({
                 "restored": self.restored, "failed": self.failed, "api_keys": self.new_keys,
+                "lost": self.lost, "outdated": self.outdated, "paused_in_backup": paused_in_backup,
             }))?;
         } else {
             let count = self.restored.len();
@@ -243,6 +278,11 @@ impl Restore {
                      `orama namespace resume NAME`. Resume a namespace only once it no longer runs anywhere else.",
                 )?;
             }
+            if !paused_in_backup.is_empty() {
+                let names = paused_in_backup.join(", ");
+                app.out
+                    .line(format!("Already paused when they were backed up: {names}."))?;
+            }
             if count > 0 && self.with_new_keys {
                 app.out.line(
                     "A drill stays paused: do not resume it, or its schedules and queued events run with the secrets \
@@ -250,15 +290,31 @@ impl Restore {
                 )?;
             }
         }
-        match self.failed.len() {
-            0 if self.platform_failed => Err(CliError::Failed(format!(
-                "{PLATFORM_DATABASE} was not restored; run the command again to retry"
-            ))),
-            0 => Ok(()),
-            count => Err(CliError::Failed(format!(
-                "{count} namespace(s) were not restored; run the command again to retry, or choose an older backup \
-                 with --from"
-            ))),
+        self.outcome()
+    }
+
+    fn outcome(&self) -> Result<()> {
+        let mut gaps = self.outdated.clone();
+        if let count @ 1.. = self.lost.values().map(Vec::len).sum::<usize>() {
+            gaps.push(format!(
+                "{count} file(s) or module(s) were lost, and fail when they are used"
+            ));
+        }
+        if self.platform_failed {
+            gaps.push(format!("{PLATFORM_DATABASE} was not restored"));
+        }
+        if let count @ 1.. = self.failed.len() {
+            gaps.push(format!("{count} namespace(s) were not restored"));
+        }
+        let gaps = gaps.join("; ");
+        if self.should_retry || (self.restored.is_empty() && !self.failed.is_empty()) {
+            Err(CliError::Failed(format!(
+                "{gaps}; run the command again to retry, or choose an older backup with --from"
+            )))
+        } else if gaps.is_empty() {
+            Ok(())
+        } else {
+            Err(CliError::Partial(format!("the restore is partial: {gaps}")))
         }
     }
 }

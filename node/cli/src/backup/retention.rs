@@ -1,6 +1,19 @@
 //! Decides which backups `orama backup prune` deletes. A backup expires only when enough newer backups can replace it.
 
+use std::collections::BTreeSet;
+
 use super::store::ClusterId;
+
+/// Which backups to keep.
+#[derive(Debug, Clone, Copy)]
+pub struct Retention {
+    /// The number of newest backups.
+    pub keep: usize,
+    /// The number of days whose last backup is kept too. Days without a backup do not count.
+    pub keep_daily: usize,
+    /// Whether the backups of all clusters count together.
+    pub all_clusters: bool,
+}
 
 /// The source of a backup.
 pub struct Origin {
@@ -8,13 +21,15 @@ pub struct Origin {
     pub cluster: Option<ClusterId>,
     /// `None` for a full-cluster backup.
     pub namespace: Option<String>,
+    /// The number of its day, in UTC.
+    pub day: u64,
 }
 
 /// For each backup, oldest first, whether it has expired. With `only`, just the backups of that namespace can expire.
 ///
 /// Where a cluster has full backups, only these count towards `keep`, so that a backup of one namespace never displaces
 /// a backup that can restore everything.
-pub fn expired(backups: &[Origin], keep: usize, only: Option<&str>) -> Vec<bool> {
+pub fn expired(backups: &[Origin], retention: Retention, only: Option<&str>) -> Vec<bool> {
     let has_expired = |(index, backup): (usize, &Origin)| {
         let same_cluster =
             |other: &&Origin| backup.cluster.is_none() || other.cluster == backup.cluster;
@@ -28,10 +43,12 @@ pub fn expired(backups: &[Origin], keep: usize, only: Option<&str>) -> Vec<bool>
             _ => backup.namespace.as_deref(),
         };
         let newer = backups.iter().skip(index + 1).filter(same_cluster);
-        newer
-            .filter(|other| other.namespace.as_deref() == counted_namespace)
-            .count()
-            >= keep
+        let newer = newer.filter(|other| other.namespace.as_deref() == counted_namespace);
+        let newer_days = BTreeSet::from_iter(newer.clone().map(|other| other.day));
+        let is_daily = backup.namespace.as_deref() == counted_namespace
+            && !newer_days.contains(&backup.day)
+            && newer_days.len() < retention.keep_daily;
+        !is_daily && newer.count() >= retention.keep
     };
     backups.iter().enumerate().map(has_expired).collect()
 }
@@ -45,10 +62,39 @@ mod tests {
         let origin = |text: &str| Origin {
             cluster: Some([text.as_bytes()[0]; 32]).filter(|_| text != "0"),
             namespace: Some(text[1..].to_owned()).filter(|name| !name.is_empty()),
+            day: 0,
         };
         let backups: Vec<Origin> = backups.split_whitespace().map(origin).collect();
-        let expired = expired(&backups, keep, only);
+        let retention = Retention {
+            keep,
+            keep_daily: 0,
+            all_clusters: false,
+        };
+        let expired = expired(&backups, retention, only);
         (0..backups.len()).filter(|index| expired[*index]).collect()
+    }
+
+    #[test]
+    fn pruning_after_every_backup_leaves_the_last_one_of_each_day() {
+        let retention = Retention {
+            keep: 2,
+            keep_daily: 3,
+            all_clusters: false,
+        };
+        let mut kept = Vec::new();
+        for day in [1, 2, 5, 6] {
+            for hour in 0..24 {
+                kept.push((day, hour));
+                let origins = kept.iter().map(|(day, _)| Origin {
+                    cluster: Some([1; 32]),
+                    namespace: None,
+                    day: *day,
+                });
+                let mut verdicts = expired(&Vec::from_iter(origins), retention, None).into_iter();
+                kept.retain(|_| verdicts.next() == Some(false));
+            }
+        }
+        assert_eq!(kept, [(2, 23), (5, 23), (6, 22), (6, 23)]);
     }
 
     #[test]

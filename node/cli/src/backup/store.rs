@@ -5,17 +5,19 @@
 //! |---|---|
 //! | `orama-backup` | a known text, which only the right key decrypts |
 //! | `pieces/ab/abcd…` | a chunk. Its name follows from its content, so that an existing chunk is not written again |
+//! | `details/TIME` | the [`Details`] of a backup, since release 0.3.4 |
 //! | `backups/TIME` | a manifest, written after everything that it names |
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use orama_proto::backup::{BACKUP_VERSION, ChunkId, Manifest, NamespaceBackup};
-use orama_proto::record::{self, RecordError};
+use orama_proto::record;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::backend::Backend;
+use super::details::Details;
 use super::key::BackupKey;
 use super::{BACKUPS_DIR, KEY_CHECK_FILE};
 use crate::error::{CliError, Result};
@@ -24,6 +26,7 @@ use crate::output::short_time;
 /// The size of a chunk before encryption. An object's last chunk may be shorter.
 pub const CHUNK_BYTES: usize = 4 << 20;
 const KEY_CHECK_TEXT: &[u8] = b"a backup of Orama";
+const DETAILS_DIR: &str = "details";
 const CHUNKS_DIR: &str = "pieces";
 /// Files that may be in a directory before its first backup.
 const OTHER_FILES: [&str; 2] = ["lock", "orama-backup.part"];
@@ -94,11 +97,29 @@ impl Store {
         self.backend.has(&chunk_path(id))
     }
 
+    pub fn has_all(&self, ids: &[ChunkId]) -> Result<bool> {
+        for id in ids {
+            if !self.has(*id)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The full name of a chunk's file, for messages.
+    pub fn show(&self, id: ChunkId) -> String {
+        self.backend.show(&chunk_path(id))
+    }
+
     /// Writes a chunk unless it exists. Returns the number of bytes that were written.
     pub fn put(&self, id: ChunkId, bytes: &[u8]) -> Result<u64> {
         if self.has(id)? {
             return Ok(0);
         }
+        self.replace(id, bytes)
+    }
+
+    fn replace(&self, id: ChunkId, bytes: &[u8]) -> Result<u64> {
         let name = chunk_path(id);
         let sealed = self.key.seal(&name, bytes)?;
         let written = sealed.len() as u64;
@@ -119,7 +140,7 @@ impl Store {
     pub fn get(&self, id: ChunkId, owner: &str) -> Result<Vec<u8>> {
         let name = chunk_path(id);
         let failed = |problem: &str| {
-            CliError::Failed(format!(
+            CliError::Damaged(format!(
                 "{} is {problem}; it belongs to {owner}",
                 self.backend.show(&name)
             ))
@@ -137,6 +158,10 @@ impl Store {
         let mut written = 0;
         for part in bytes.chunks(CHUNK_BYTES) {
             let (id, new_bytes) = self.put_data(part)?;
+            // A damaged record would hide the chunks that it names, also from pruning.
+            if new_bytes == 0 && matches!(self.get(id, "a record"), Err(CliError::Damaged(_))) {
+                written += self.replace(id, part)?;
+            }
             ids.push(id);
             written += new_bytes;
         }
@@ -153,7 +178,7 @@ impl Store {
     }
 
     /// Writes the manifest, which completes a backup. Returns the backup's name.
-    pub fn publish(&self, manifest: &Manifest) -> Result<String> {
+    pub fn publish(&self, manifest: &Manifest, details: &Details) -> Result<String> {
         let time = short_time(manifest.begun_at).replace(':', "-");
         let existing = self.backups()?;
         let numbered_names = (2..).map(|n| format!("{time}-{n}"));
@@ -161,6 +186,7 @@ impl Store {
         // The name must sort after the other backups of this second, even if the first of them was pruned.
         let last = existing.iter().rfind(|name| name.starts_with(&time));
         let name = names.find(|name| Some(name) > last).unwrap_or(time);
+        self.write_details(&name, details)?;
         self.write_manifest(&name, manifest)?;
         Ok(name)
     }
@@ -171,6 +197,28 @@ impl Store {
         let bytes = manifest.encode().map_err(unwritable)?;
         let sealed = self.key.seal(&file, &bytes)?;
         self.backend.write(&file, sealed)
+    }
+
+    /// Writes or atomically replaces the details of a backup.
+    pub fn write_details(&self, name: &str, details: &Details) -> Result<()> {
+        let file = format!("{DETAILS_DIR}/{name}");
+        let bytes = serde_json::to_vec(details).map_err(unwritable)?;
+        self.backend.write(&file, self.key.seal(&file, &bytes)?)
+    }
+
+    /// Reads the details of a backup. They are empty for a backup of an older release.
+    pub fn details(&self, name: &str) -> Result<Details> {
+        let file = format!("{DETAILS_DIR}/{name}");
+        let Some(sealed) = self.backend.read(&file)? else {
+            return Ok(Details::default());
+        };
+        let shown = self.backend.show(&file);
+        let bytes = self.key.open(&file, &sealed).ok_or_else(|| {
+            CliError::Damaged(format!(
+                "{shown} is damaged, so it is unknown whether that backup lacks anything"
+            ))
+        })?;
+        serde_json::from_slice(&bytes).map_err(|error| unreadable(&shown, &error))
     }
 
     /// The names of all complete backups, oldest first.
@@ -195,30 +243,26 @@ impl Store {
     pub fn manifest(&self, name: &str) -> Result<Manifest> {
         let file = format!("{BACKUPS_DIR}/{name}");
         let Some(sealed) = self.backend.read(&file)? else {
-            return Err(CliError::NotFound(format!(
-                "there is no backup {name:?} here; `orama backup list` shows them"
-            )));
+            return Err(no_such_backup(name));
         };
         let owner = format!("the backup {name}");
         match self.key.open(&file, &sealed) {
             Some(bytes) => Manifest::decode(&bytes).map_err(|error| unreadable(&owner, &error)),
-            None => Err(CliError::Failed(format!(
+            None => Err(CliError::Damaged(format!(
                 "{} is damaged: {owner} cannot be read",
                 self.backend.show(&file)
             ))),
         }
     }
 
-    /// The cluster that a backup was taken from; `None` if the backup has no complete namespace record.
+    /// The cluster that a backup was taken from; `None` if the backup has no intact namespace record.
     pub fn cluster_of(&self, manifest: &Manifest) -> Result<Option<ClusterId>> {
-        'namespaces: for (name, chunks) in &manifest.namespaces {
-            for id in chunks {
-                if !self.has(*id)? {
-                    continue 'namespaces;
-                }
+        for (name, chunks) in &manifest.namespaces {
+            match self.get_record::<NamespaceBackup>(chunks, &format!("namespace {name}")) {
+                Ok(backup) => return Ok(Some(backup.record.key_issuer)),
+                Err(CliError::Damaged(_)) => {}
+                Err(error) => return Err(error),
             }
-            let backup: NamespaceBackup = self.get_record(chunks, &format!("namespace {name}"))?;
-            return Ok(Some(backup.record.key_issuer));
         }
         Ok(None)
     }
@@ -228,7 +272,8 @@ impl Store {
         self.backend.delete(&format!("{BACKUPS_DIR}/{name}"))
     }
 
-    /// Deletes unfinished files and all chunks that are not `needed`. Returns their count and total size.
+    /// Deletes unfinished files, the details of deleted backups, and all chunks that are not `needed`. Returns the
+    /// count and total size of the chunks.
     ///
     /// # Errors
     /// When there is a backup that is not `known`. A bucket has no lock, so one may have been added meanwhile.
@@ -238,13 +283,20 @@ impl Store {
         let needed: BTreeSet<String> = needed.iter().map(|id| chunk_path(*id)).collect();
         let mut unused = self.backend.list(CHUNKS_DIR)?;
         unused.retain(|(name, _)| !needed.contains(name));
-        if let Some(new) = self.backups()?.iter().find(|name| !known.contains(name)) {
+        let details = self.backend.list(DETAILS_DIR)?;
+        let backups = self.backups()?;
+        if let Some(new) = backups.iter().find(|name| !known.contains(name)) {
             return Err(CliError::Failed(format!(
                 "the backup {new} was added meanwhile, so no piece was deleted; run the command again"
             )));
         }
         let mut dirs = BTreeSet::new();
-        for (name, _) in &unused {
+        let is_orphan = |(file, _): &&(String, u64)| {
+            !backups
+                .iter()
+                .any(|name| *file == format!("{DETAILS_DIR}/{name}"))
+        };
+        for (name, _) in unused.iter().chain(details.iter().filter(is_orphan)) {
             self.backend.delete(name)?;
             dirs.extend(name.rsplit_once('/').map(|(dir, _)| dir));
         }
@@ -256,11 +308,17 @@ impl Store {
     }
 }
 
-fn unwritable(error: RecordError) -> CliError {
+pub fn no_such_backup(name: &str) -> CliError {
+    CliError::NotFound(format!(
+        "there is no backup {name:?} here; `orama backup list` shows them"
+    ))
+}
+
+fn unwritable(error: impl std::error::Error) -> CliError {
     CliError::Failed(format!("the backup cannot be written: {error}"))
 }
 
-fn unreadable(owner: &str, error: &RecordError) -> CliError {
+fn unreadable(owner: &str, error: &impl std::error::Error) -> CliError {
     CliError::Failed(format!("this release cannot read {owner}: {error}"))
 }
 

@@ -3,7 +3,7 @@
 use orama_tests::{Node, Orama};
 use serde_json::json;
 
-use super::operator;
+use super::{PARTIAL, operator};
 
 /// Runs `orama backup` and returns the name of the backup.
 async fn backup(orama: &Orama, args: &[&str]) -> String {
@@ -75,7 +75,13 @@ async fn pruning_on_a_new_cluster_keeps_the_lost_clusters_backup() {
     );
     orama.ok(&[&restore[..], &["-n", "blog"]].concat()).await;
     orama.ok(&["namespace", "delete", "shop", "--force"]).await;
-    orama.run(&["backup", dir]).await.expect_code(1);
+    orama.run(&["backup", dir]).await.expect_code(PARTIAL);
+    let listed = orama.json(&["backup", "list", dir]).await;
+    let [original, .., partial] = &listed["backups"].as_array().unwrap()[..] else {
+        panic!("{listed}");
+    };
+    assert_eq!(partial["copies"]["blog"]["copied_at"], partial["begun_at"]);
+    assert_eq!(partial["copies"]["chat"]["copied_at"], original["begun_at"]);
 
     // Pruning now treats the backups of the restored cluster and of the lost cluster as one series.
     let pruned = orama.json(&prune).await;
@@ -84,8 +90,13 @@ async fn pruning_on_a_new_cluster_keeps_the_lost_clusters_backup() {
         .json(&[&prune[..], &["--all-clusters"]].concat())
         .await;
     assert_eq!(pruned["deleted"], json!([other]));
-    assert_eq!(
-        orama.json(&["restore", dir]).await["restored"],
-        json!(["chat", "shop"])
+    let output = orama.run(&["restore", dir]).await.expect_code(PARTIAL);
+    assert!(
+        output.stdout.contains("Restored 2 namespace(s)"),
+        "{output:?}"
+    );
+    assert!(
+        output.stderr.contains("shop is an older copy"),
+        "{output:?}"
     );
 }

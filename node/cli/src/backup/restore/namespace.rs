@@ -1,150 +1,203 @@
-//! Restores one namespace: modules, metadata, database, events, files.
+//! Restores one namespace: modules, metadata, database, files. Each step is repeated after a temporary error.
 
-use std::cell::RefCell;
-use std::collections::HashSet;
-use std::path::Path;
+use std::fs::File;
+use std::io::Read;
 use std::sync::Arc;
 
-use futures::stream;
+use futures::{StreamExt, stream};
 use orama_proto::Namespace;
-use orama_proto::api::RestoredNamespace;
 use orama_proto::api::objects::PART_FILE_NAME;
 use orama_proto::api::storage::Uploaded;
-use orama_proto::backup::{ChunkId, NamespaceBackup, PlatformRow, PlatformRows, StoredFile};
-use orama_proto::limits::SQL_OPS_MAX;
-use orama_proto::sql::SqlValue;
-use orama_sql::{DumpError, OBJECT_PARTS};
+use orama_proto::api::{NamespaceState, RestoredNamespace};
+use orama_proto::backup::{NamespaceBackup, StoredFile};
+use reqwest::header::CONTENT_LENGTH;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Body, Method};
 
+use super::super::catalog::Backup;
 use super::super::chunks::{Content, modules};
+use super::super::database_file::DatabaseFile;
+use super::super::retry::{has_status, retrying};
 use super::super::store::Store;
-use super::super::{TRANSFER_TIMEOUT, send};
-use super::database_file::{Batches, DatabaseFile, size};
+use super::super::{TRANSFER_TIMEOUT, namespace_states, send};
+use super::{files, replay};
 use crate::App;
 use crate::client::Client;
-use crate::db::import_through;
 use crate::error::{CliError, Result};
+
+/// Files that are uploaded at the same time.
+const UPLOADS: usize = 8;
+const READ_BYTES: usize = 1 << 20;
+
+/// A namespace whose restore is complete.
+pub(super) struct Restored {
+    /// A new API key, if the old ones are not valid in this cluster.
+    pub(super) api_key: Option<String>,
+    /// The modules and files that the backup lacks.
+    pub(super) lost: Vec<String>,
+}
 
 /// The namespace that is being restored.
 pub(super) struct Target<'a> {
-    client: &'a Client,
-    store: &'a Arc<Store>,
-    name: &'a Namespace,
-    /// The namespace in the backup, for errors.
-    owner: String,
+    pub(super) client: &'a Client,
+    pub(super) store: &'a Arc<Store>,
+    /// Its name in the backup.
+    pub(super) old_name: &'a Namespace,
+    pub(super) name: &'a Namespace,
+    pub(super) with_default_limits: bool,
 }
 
-impl<'a> Target<'a> {
-    pub(super) fn new(
-        client: &'a Client,
-        store: &'a Arc<Store>,
-        old_name: &Namespace,
-        name: &'a Namespace,
-    ) -> Self {
-        Self {
-            client,
-            store,
-            name,
-            owner: format!("namespace {old_name}"),
-        }
-    }
-
+impl Target<'_> {
     fn path<'b>(&'b self, last: &[&'b str]) -> Vec<&'b str> {
         let namespace = ["admin", "restore", "namespaces", self.name.as_str()];
         [&namespace[..], last].concat()
     }
 
-    /// Restores everything. Returns a new API key if the old ones are not valid in this cluster. `query` is sent with
-    /// the namespace's record.
-    ///
+    fn owner(&self, part: impl std::fmt::Display) -> String {
+        format!("{part} of namespace {}", self.old_name)
+    }
+
     /// # Errors
-    /// After an error the namespace stays in the state `restoring`.
-    pub(super) async fn restore(
+    /// After an error the namespace stays in the state `restoring`, or does not exist.
+    pub(super) async fn restore(&self, app: &mut App, backup: &Backup) -> Result<Restored> {
+        let chunks = backup.chunks_of(self.old_name).unwrap_or_default();
+        let copy: NamespaceBackup = self.store.get_record(chunks, &self.owner("the record"))?;
+        let mut lost = self.modules(app, &copy).await?;
+        let created = retrying(async || self.create(&copy, lost.len()).await).await?;
+
+        let owner = self.owner("the database");
+        let database = DatabaseFile::decrypt(self.store, &copy.database, &owner).await?;
+        let unread = backup.copy_of(self.old_name).lost;
+        let files = files::plan(self.store, &copy, unread, &database).await?;
+        if created.accepts_database_file {
+            retrying(async || self.install(&database).await).await?;
+        } else {
+            app.out.warn(format_args!(
+                "a node runs a release before 0.3.4, so the rows of {} are inserted again, and its files get new dates",
+                self.name
+            ));
+            replay::namespace_database(app, self.client, self.store, &database, &self.path(&[]))
+                .await?;
+        }
+        let lost_files = self.files(app, files).await?;
+        lost.extend(files::describe(&database, lost_files).await?);
+        retrying(async || self.finish().await).await?;
+        Ok(Restored {
+            api_key: created.api_key,
+            lost,
+        })
+    }
+
+    /// Sends the modules of all functions, which must exist before their versions. Returns the lost ones.
+    async fn modules(&self, app: &mut App, copy: &NamespaceBackup) -> Result<Vec<String>> {
+        let mut lost = Vec::new();
+        for module in modules(copy) {
+            let upload = async || {
+                let mut bytes = Vec::new();
+                for id in module.chunks(self.store.key()) {
+                    bytes.extend(self.store.get(id, &self.owner(&module))?);
+                }
+                let path = ["admin", "restore", "modules"];
+                let request = self.client.build_request(Method::POST, &path, &[])?;
+                let request = request.timeout(TRANSFER_TIMEOUT).body(bytes);
+                self.client.send(request).await
+            };
+            match retrying(upload).await {
+                Ok(_) => {}
+                Err(CliError::Damaged(damage)) => {
+                    app.out.warn(damage);
+                    lost.push(module.to_string());
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(lost)
+    }
+
+    async fn state(&self) -> Result<Option<NamespaceState>> {
+        Ok(namespace_states(self.client).await?.remove(self.name))
+    }
+
+    /// Creates the namespace with its metadata, in place of the leftovers of an earlier attempt.
+    async fn create(
         &self,
-        app: &mut App,
-        chunks: &[ChunkId],
-        query: &[(&str, &str)],
-    ) -> Result<Option<String>> {
-        let backup: NamespaceBackup = self.store.get_record(chunks, &self.owner)?;
-        self.modules(&backup).await?;
+        copy: &NamespaceBackup,
+        lost_modules: usize,
+    ) -> Result<RestoredNamespace> {
+        let lost_modules = lost_modules.to_string();
+        let mut query = vec![("lost_modules", lost_modules.as_str())];
+        if self.with_default_limits {
+            query.push(("default_limits", "1"));
+        }
         let path = self.path(&[]);
-        let response = send(self.client, self.store, &path, query, &backup.record).await?;
-        let restored: RestoredNamespace = response.parse()?;
-        let mut parts = self.database(app, &backup).await?;
-        for list in &backup.files {
-            let owner = format!("the files of {}", self.owner);
-            let files: Vec<StoredFile> = self.store.get_record(&[*list], &owner)?;
-            for mut file in files {
-                if file.name == PART_FILE_NAME {
-                    // Skip content that no key had when the database was copied.
-                    if !parts.remove(&file.cid) {
-                        continue;
-                    }
-                    file.name = String::new();
-                    file.pinned = true;
-                }
-                self.file(&file).await?;
+        let create = async || send(self.client, self.store, &path, &query, &copy.record).await;
+        match create().await {
+            Err(error)
+                if has_status(&error, 409)
+                    && self.state().await? == Some(NamespaceState::Restoring) =>
+            {
+                let namespace = ["admin", "namespaces", self.name.as_str()];
+                self.client.delete(&namespace).await?;
+                create().await?.parse()
             }
+            response => response?.parse(),
         }
-        // Only a slow backup by an older CLI can lack parts. The rest of the namespace is still worth restoring.
-        if !parts.is_empty() {
-            let count = parts.len();
-            let owner = &self.owner;
-            app.out.warn(format_args!("the backup lacks {count} file(s) of KV and R2 in {owner}: their keys cannot be read"));
-        }
-        let body = serde_json::json!({});
-        let done = self.path(&["done"]);
-        self.client.post(&done, &body).await?;
-        Ok(restored.api_key)
     }
 
-    /// Sends the modules of all functions, which must exist before their versions.
-    async fn modules(&self, backup: &NamespaceBackup) -> Result<()> {
-        for module in modules(backup) {
-            let owner = format!("{module} of {}", self.owner);
-            let mut bytes = Vec::new();
-            for id in module.chunks(self.store.key()) {
-                bytes.extend(self.store.get(id, &owner)?);
+    async fn install(&self, database: &DatabaseFile) -> Result<()> {
+        let file_path = database.path();
+        let unreadable = move |error| CliError::file("cannot read", &file_path)(error);
+        let mut file = File::open(database.path()).map_err(&unreadable)?;
+        let bytes = file.metadata().map_err(&unreadable)?.len();
+        let blocks = std::iter::from_fn(move || {
+            let mut block = Vec::with_capacity(READ_BYTES);
+            match (&mut file).take(READ_BYTES as u64).read_to_end(&mut block) {
+                Ok(0) => None,
+                Ok(_) => Some(Ok(block)),
+                Err(error) => Some(Err(unreadable(error))),
             }
-            let path = ["admin", "restore", "modules"];
-            let request = self.client.build_request(Method::POST, &path, &[])?;
-            let request = request.timeout(TRANSFER_TIMEOUT).body(bytes);
-            self.client.send(request).await?;
-        }
-        Ok(())
+        });
+        let path = self.path(&["database"]);
+        let request = self.client.build_request(Method::POST, &path, &[])?;
+        let request = request
+            .header(CONTENT_LENGTH, bytes)
+            .timeout(TRANSFER_TIMEOUT);
+        let body = Body::wrap_stream(stream::iter(blocks));
+        self.client.send(request.body(body)).await.map(drop)
     }
 
-    /// Decrypts the database into a temporary file, then sends the tenant's tables and the platform's internal tables.
-    /// Returns the content ids of the files that objects refer to.
-    async fn database(&self, app: &mut App, backup: &NamespaceBackup) -> Result<HashSet<String>> {
-        let owner = format!("the database of {}", self.owner);
-        let database = DatabaseFile::decrypt(self.store, &backup.database, &owner)?;
-        let path = self.path(&["transaction"]);
-        import_through(app, self.client, &database.file.0, &path).await?;
-        let path = self.path(&["rows"]);
-        let parts = RefCell::new(HashSet::new());
-        let write = async |rows: Vec<PlatformRow>| {
-            for row in rows.iter().filter(|row| row.table == OBJECT_PARTS) {
-                if let Some(SqlValue::Text(cid)) = row.values.first() {
-                    parts.borrow_mut().insert(cid.clone());
+    /// Uploads the files. Returns those whose chunks are missing or damaged.
+    async fn files(&self, app: &mut App, files: Vec<StoredFile>) -> Result<Vec<StoredFile>> {
+        let uploads = stream::iter(files).map(async |file| {
+            let uploaded = retrying(async || self.file(&file).await).await;
+            (file, uploaded)
+        });
+        let mut uploads = uploads.buffer_unordered(UPLOADS);
+        let mut lost = Vec::new();
+        while let Some((file, uploaded)) = uploads.next().await {
+            match uploaded {
+                Ok(()) => {}
+                Err(CliError::Damaged(damage)) => {
+                    app.out.warn(damage);
+                    lost.push(file);
                 }
+                Err(error) => return Err(error),
             }
-            let sent = send(self.client, self.store, &path, &[], &PlatformRows { rows }).await;
-            sent.map(drop)
-        };
-        database.in_batches(SQL_OPS_MAX, read_rows, write).await?;
-        Ok(parts.into_inner())
+        }
+        Ok(lost)
     }
 
     async fn file(&self, file: &StoredFile) -> Result<()> {
-        let ids = Content::file(file).chunks(self.store.key()).into_iter();
-        let owner = format!("file {} ({:?}) of {}", file.cid, file.name, self.owner);
+        let content = Content::file(file);
+        let ids = content.chunks(self.store.key()).into_iter();
+        let owner = self.owner(&content);
         let store = Arc::clone(self.store);
         let chunk_owner = owner.clone();
         let chunks = ids.map(move |id| store.get(id, &chunk_owner));
         let chunks = Body::wrap_stream(stream::iter(chunks));
-        let part = Part::stream_with_length(chunks, file.bytes).file_name(file.name.clone());
+        // The database knows which files are parts, and an upload cannot have their name.
+        let name = file.name.replace(PART_FILE_NAME, "");
+        let part = Part::stream_with_length(chunks, file.bytes).file_name(name);
         let form = Form::new().part("file", part);
         let form = form.text("pin", file.pinned.to_string());
         let path = self.path(&["files"]);
@@ -158,9 +211,13 @@ impl<'a> Target<'a> {
             )))
         }
     }
-}
 
-/// Reads the rows of the platform's own tables.
-fn read_rows(database: &Path, batches: &mut Batches<PlatformRow>) -> Result<(), DumpError> {
-    orama_sql::PlatformRows::open(database)?.each(|row| batches.push(size(&row.values), row))
+    async fn finish(&self) -> Result<()> {
+        let body = serde_json::json!({});
+        match self.client.post(&self.path(&["done"]), &body).await {
+            // An earlier attempt has succeeded.
+            Err(error) if has_status(&error, 409) && self.state().await?.is_some() => Ok(()),
+            response => response.map(drop),
+        }
+    }
 }

@@ -1,50 +1,31 @@
-//! Decrypts a database of a backup into a temporary file, and sends its contents in batches.
+//! Sends a database of a backup as batches of rows. The platform's database is merged this way, and so is a
+//! namespace's while a node is too old to install its file.
 
-use std::io::Write;
 use std::path::Path;
 
-use orama_proto::backup::ChunkId;
-use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
+use orama_proto::backup::{ChunkId, PlatformRow, PlatformRows};
+use orama_proto::limits::{SQL_OPS_MAX, SQL_TRANSACTION_OPS_MAX};
 use orama_proto::sql::{SqlOp, SqlValue};
 use orama_sql::{Dump, DumpError, DumpStatement};
 use tokio::sync::mpsc;
 
+use super::super::database_file::DatabaseFile;
+use super::super::retry::retrying;
 use super::super::store::Store;
 use super::super::{PLATFORM_DATABASE, send};
+use crate::App;
 use crate::client::Client;
+use crate::db::import_through;
 use crate::error::{CliError, Result};
-use crate::new_file::{PRIVATE_MODE, PartialFile};
 
 /// Bytes of rows in one request. A log entry has at most 1 MiB.
 const BATCH_BYTES: usize = 900 << 10;
 /// Batches that are prepared in advance.
 const PREFETCH_BATCHES: usize = 2;
 
-/// A decrypted database file that only its owner can read. It is deleted on drop.
-pub(super) struct DatabaseFile {
-    pub(super) file: PartialFile,
-    /// Names the database in errors.
-    owner: String,
-}
-
 impl DatabaseFile {
-    pub(super) fn decrypt(store: &Store, chunks: &[ChunkId], owner: &str) -> Result<Self> {
-        let name = format!("orama-restore-{}.db", uuid::Uuid::new_v4());
-        let path = std::env::temp_dir().join(name);
-        let failed = || CliError::file("cannot write", &path);
-        let (file, mut writer) =
-            PartialFile::create_at(path.clone(), PRIVATE_MODE).map_err(failed())?;
-        for id in chunks {
-            writer
-                .write_all(&store.get(*id, owner)?)
-                .map_err(failed())?;
-        }
-        let owner = owner.to_owned();
-        Ok(Self { file, owner })
-    }
-
     /// Runs `read` on another thread, and passes its items to `send` in batches of at most `max`.
-    pub(super) async fn in_batches<T: Send + 'static>(
+    async fn in_batches<T: Send + 'static>(
         &self,
         max: usize,
         read: fn(&Path, &mut Batches<T>) -> Result<(), DumpError>,
@@ -57,7 +38,7 @@ impl DatabaseFile {
             items: Vec::new(),
             bytes: 0,
         };
-        let path = self.file.0.clone();
+        let path = self.path();
         let reader_task = tokio::task::spawn_blocking(move || {
             read(&path, &mut batches)?;
             batches.flush()
@@ -75,7 +56,7 @@ impl DatabaseFile {
 }
 
 /// Groups rows or statements into batches that fit into one transaction each.
-pub(super) struct Batches<T> {
+struct Batches<T> {
     sender: mpsc::Sender<Vec<T>>,
     max: usize,
     items: Vec<T>,
@@ -83,7 +64,7 @@ pub(super) struct Batches<T> {
 }
 
 impl<T> Batches<T> {
-    pub(super) fn push(&mut self, bytes: usize, item: T) -> Result<(), DumpError> {
+    fn push(&mut self, bytes: usize, item: T) -> Result<(), DumpError> {
         if self.items.len() == self.max || self.bytes + bytes > BATCH_BYTES {
             self.flush()?;
         }
@@ -103,7 +84,7 @@ impl<T> Batches<T> {
 }
 
 /// An upper bound on the size of these values in a log entry.
-pub(super) fn size(values: &[SqlValue]) -> usize {
+fn size(values: &[SqlValue]) -> usize {
     /// The encoding overhead per value.
     const FRAME_BYTES: usize = 16;
     let sizes = values.iter().map(|value| match value {
@@ -115,14 +96,16 @@ pub(super) fn size(values: &[SqlValue]) -> usize {
 }
 
 /// Merges the usage and the audit log of a backup into those of the cluster.
-pub(super) async fn restore_platform_database(
+pub(super) async fn platform_database(
     client: &Client,
     store: &Store,
     chunks: &[ChunkId],
 ) -> Result<()> {
-    let database = DatabaseFile::decrypt(store, chunks, PLATFORM_DATABASE)?;
+    let database = DatabaseFile::decrypt(store, chunks, PLATFORM_DATABASE).await?;
     let path = ["admin", "restore", "platform"];
-    let merge = async |ops: Vec<SqlOp>| send(client, store, &path, &[], &ops).await.map(drop);
+    let merge = async |ops: Vec<SqlOp>| {
+        retrying(async || send(client, store, &path, &[], &ops).await.map(drop)).await
+    };
     database
         .in_batches(SQL_TRANSACTION_OPS_MAX, read_dump, merge)
         .await
@@ -133,4 +116,26 @@ fn read_dump(path: &Path, batches: &mut Batches<SqlOp>) -> Result<(), DumpError>
         let op = statement.into_op();
         batches.push(op.sql.len() + size(&op.args), op)
     })
+}
+
+/// Sends the tenant's tables and then the platform's. `namespace` is the path of the namespace's restore routes.
+pub(super) async fn namespace_database(
+    app: &mut App,
+    client: &Client,
+    store: &Store,
+    database: &DatabaseFile,
+    namespace: &[&str],
+) -> Result<()> {
+    let path = [namespace, &["transaction"]].concat();
+    import_through(app, client, &database.path(), &path).await?;
+    let path = [namespace, &["rows"]].concat();
+    let write = async |rows: Vec<PlatformRow>| {
+        let sent = send(client, store, &path, &[], &PlatformRows { rows }).await;
+        sent.map(drop)
+    };
+    database.in_batches(SQL_OPS_MAX, read_rows, write).await
+}
+
+fn read_rows(database: &Path, batches: &mut Batches<PlatformRow>) -> Result<(), DumpError> {
+    orama_sql::PlatformRows::open(database)?.each(|row| batches.push(size(&row.values), row))
 }

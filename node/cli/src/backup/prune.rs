@@ -1,0 +1,178 @@
+//! `orama backup prune`: deletes old backups, and the chunks that only they refer to.
+
+use std::collections::BTreeSet;
+
+use serde::Serialize;
+
+use super::catalog::{Backup, Catalog};
+use super::references::{has_complete_copy, needed_chunks};
+use super::retention::{Origin, Retention, expired};
+use super::store::Store;
+use super::{format_size, namespace_names};
+use crate::App;
+use crate::error::{CliError, Result};
+
+const SECS_PER_DAY: u64 = 86_400;
+
+#[derive(Default, Serialize)]
+pub struct Pruned {
+    deleted: Vec<String>,
+    kept: Vec<String>,
+    bytes_freed: u64,
+    #[serde(skip)]
+    chunks_deleted: u64,
+    /// What damaged files have prevented.
+    #[serde(skip)]
+    pub shortfall: Option<String>,
+}
+
+impl std::fmt::Display for Pruned {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "Deleted {} backup(s) and {} piece(s), {}; {} backup(s) kept.",
+            self.deleted.len(),
+            self.chunks_deleted,
+            format_size(self.bytes_freed),
+            self.kept.len()
+        )
+    }
+}
+
+/// Runs the command.
+pub fn run(app: &mut App, store: &Store, retention: Retention) -> Result<()> {
+    let only = app.global.namespace.clone();
+    let pruned = prune(app, store, retention, only.as_deref())?;
+    app.out.value_or_line(&serde_json::json!(pruned), &pruned)?;
+    pruned.shortfall.map(CliError::Partial).map_or(Ok(()), Err)
+}
+
+/// With `only`, deletes just backups of that namespace.
+///
+/// # Errors
+/// Fails without deleting anything if a backup is unreadable for another reason than damage.
+pub fn prune(
+    app: &mut App,
+    store: &Store,
+    retention: Retention,
+    only: Option<&str>,
+) -> Result<Pruned> {
+    let nothing_deleted = |error: CliError| error.and("nothing was deleted");
+    let catalog = Catalog::load(store)?;
+    let origin = |backup| origin(store, backup, retention.all_clusters);
+    let origins: Result<Vec<Origin>> = catalog.backups.iter().map(origin).collect();
+    let origins = origins.map_err(nothing_deleted)?;
+    if let Some(name) = only
+        && !origins.iter().any(|it| it.namespace.as_deref() == only)
+    {
+        return Err(CliError::NotFound(format!(
+            "no backup here was taken with --namespace {name}; without the flag, prune deletes full-cluster backups"
+        )));
+    }
+    let clusters: BTreeSet<_> = origins.iter().filter_map(|origin| origin.cluster).collect();
+    if clusters.len() > 1 {
+        app.out.warn(format_args!(
+            "these backups come from {} clusters, and each cluster keeps its newest {}; run `orama backup prune` with \
+             --all-clusters once you no longer need the backups of earlier clusters",
+            clusters.len(),
+            retention.keep
+        ));
+    }
+    let mut is_expired = expired(&origins, retention, only);
+    keep_complete_copies(app, store, &catalog.backups, &origins, &mut is_expired)
+        .map_err(nothing_deleted)?;
+
+    let mut pruned = Pruned::default();
+    let mut may_sweep = true;
+    for (name, error) in catalog.unreadable {
+        if !matches!(error, CliError::Damaged(_)) {
+            return Err(nothing_deleted(error));
+        }
+        app.out.warn(&error);
+        let has_data = |it: &&Backup| it.name > name && !it.manifest.namespaces.is_empty();
+        let newer = catalog.backups.iter().filter(has_data).count();
+        if newer >= retention.keep {
+            pruned.deleted.push(name);
+        } else {
+            // Until a backup replaces it, its chunks may be the only copy of their data.
+            may_sweep &= newer > 0;
+            pruned.shortfall = Some(format!("the backup {name} is damaged, and was not counted"));
+        }
+    }
+    let mut retained = Vec::new();
+    for (backup, is_expired) in catalog.backups.into_iter().zip(is_expired) {
+        if is_expired {
+            pruned.deleted.push(backup.name);
+        } else {
+            pruned.kept.push(backup.name.clone());
+            retained.push(backup);
+        }
+    }
+    let needed = match needed_chunks(store, &retained) {
+        Ok(needed) => may_sweep.then_some(needed),
+        Err(CliError::Damaged(damage)) => {
+            pruned.shortfall = Some(format!(
+                "{damage}; no piece is deleted until its backup expires"
+            ));
+            None
+        }
+        Err(error) => return Err(nothing_deleted(error)),
+    };
+    for name in &pruned.deleted {
+        store.delete_backup(name)?;
+    }
+    if let Some(needed) = needed {
+        (pruned.chunks_deleted, pruned.bytes_freed) = store.sweep(&needed, &catalog.names)?;
+    }
+    Ok(pruned)
+}
+
+fn origin(store: &Store, backup: &Backup, all_clusters: bool) -> Result<Origin> {
+    let manifest = &backup.manifest;
+    let first_namespace = namespace_names(manifest).next().unwrap_or_default();
+    Ok(Origin {
+        cluster: if all_clusters {
+            None
+        } else {
+            store.cluster_of(manifest)?
+        },
+        namespace: (!backup.is_full()).then(|| first_namespace.to_owned()),
+        day: manifest.begun_at.secs() / SECS_PER_DAY,
+    })
+}
+
+/// Keeps the newest complete copy of each namespace that a kept backup has, or should have.
+fn keep_complete_copies(
+    app: &mut App,
+    store: &Store,
+    backups: &[Backup],
+    origins: &[Origin],
+    is_expired: &mut [bool],
+) -> Result<()> {
+    let mut namespaces = BTreeSet::new();
+    for (at, backup) in backups
+        .iter()
+        .enumerate()
+        .filter(|(at, _)| !is_expired[*at])
+    {
+        let copied = backup.manifest.namespaces.iter().map(|(name, _)| name);
+        let names = copied.chain(&backup.details.left_out);
+        namespaces.extend(names.map(|name| (origins[at].cluster, name)));
+    }
+    for (cluster, name) in namespaces {
+        for (at, backup) in backups.iter().enumerate().rev() {
+            let is_same_cluster = cluster.is_none() || origins[at].cluster == cluster;
+            if !is_same_cluster || !has_complete_copy(store, backup, name)? {
+                continue;
+            }
+            if std::mem::take(&mut is_expired[at]) {
+                app.out.warn(format_args!(
+                    "the backup {} is kept, because it has the last complete copy of {name}",
+                    backup.name
+                ));
+            }
+            break;
+        }
+    }
+    Ok(())
+}
