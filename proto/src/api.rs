@@ -36,14 +36,14 @@ pub use crate::function::settings::DeployMetadata;
 use crate::invocation::{InvocationRecord, LogLine};
 use crate::{Timestamp, Topic};
 pub use access::{
-    CreateNamespaceRequest, CreateNamespaceResponse, CreateTokenRequest, DatabaseVersion,
-    MasterKeyStatus, NamespaceInfo, NamespaceList, NamespaceState, NamespaceUsage, RestoredKeys,
-    RestoredModule, RestoredNamespace, Revocation, TokenResponse, UsageList, WhoAmI,
+    CreateNamespaceRequest, CreateNamespaceResponse, CreateTokenRequest, MasterKeyStatus,
+    NamespaceInfo, NamespaceList, NamespaceState, NamespaceUsage, RestoredKeys, RestoredModule,
+    RestoredNamespace, Revocation, TokenResponse, UsageList, WhoAmI,
 };
 pub use cluster::{
     ActorInfo, ActorList, ClusterGroup, ClusterNode, ClusterStatus, DataGroupsRequest,
-    DrainRequest, LeaveRequest, LeaveResponse, NetworkProblems, RegisterValue, ReplicaDefect,
-    TransferRequest, UnusableReplica,
+    DrainRequest, LeaveRequest, LeaveResponse, NetworkProblems, NodeFault, RegisterValue,
+    ReplicaDefect, TransferRequest, UnusableReplica,
 };
 pub use keys::{
     CreateKeyRequest, CreateKeyResponse, KeyInfo, KeyList, KeyRevocation, RevokeKeyRequest,

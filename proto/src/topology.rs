@@ -87,6 +87,8 @@ gates! {
     DURABLE_OBJECTS = (0, 3, 3);
     /// Restores a database by installing the backup's file.
     ADOPTION = (0, 3, 4);
+    /// Reports whether it makes progress, and whether it has a master key.
+    PROGRESS = (0, 3, 5);
 }
 
 impl Release {

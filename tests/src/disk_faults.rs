@@ -1,4 +1,4 @@
-//! Makes writes fail with EIO in chosen directories of running nodes.
+//! Makes writes fail with EIO, or hang, in chosen directories of running nodes.
 
 use std::fs::File;
 use std::os::unix::fs::FileExt;
@@ -11,9 +11,15 @@ use tempfile::TempDir;
 use crate::Node;
 use crate::cluster::Options;
 
-/// The table that `disk_faults.c` reads. A slot is one byte that turns it on, and a path that ends with a zero.
+/// The table that `disk_faults.c` reads. A slot is one byte with its [`Mode`], and a path that ends with a zero.
 const SLOTS: usize = 128;
 const SLOT_BYTES: usize = 512;
+
+enum Mode {
+    Healthy,
+    Failing,
+    Hanging,
+}
 
 /// A part of a node's data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -96,7 +102,12 @@ impl DiskFaults {
 
     /// Fails every write to this area from now on. The node need not have started yet.
     pub fn fail(&self, node: &Node, area: Area) {
-        self.switch(self.slot(node, area), true);
+        self.switch(self.slot(node, area), Mode::Failing);
+    }
+
+    /// Blocks every write to the node's data directory, until the fault is healed.
+    pub fn hang(&self, node: &Node) {
+        self.switch(self.slot(node, Area::Disk), Mode::Hanging);
     }
 
     /// Ends the faults of this area on every node.
@@ -104,7 +115,7 @@ impl DiskFaults {
         let prefixes = self.prefixes.lock();
         for (slot, prefix) in prefixes.iter().enumerate() {
             if prefix.ends_with(&area.prefix()) {
-                self.switch(slot, false);
+                self.switch(slot, Mode::Healthy);
             }
         }
     }
@@ -112,7 +123,7 @@ impl DiskFaults {
     /// Ends all faults.
     pub fn heal_all(&self) {
         for slot in 0..self.prefixes.lock().len() {
-            self.switch(slot, false);
+            self.switch(slot, Mode::Healthy);
         }
     }
 
@@ -130,8 +141,8 @@ impl DiskFaults {
         slot
     }
 
-    fn switch(&self, slot: usize, is_failing: bool) {
-        self.write(slot * SLOT_BYTES, &[u8::from(is_failing)]);
+    fn switch(&self, slot: usize, mode: Mode) {
+        self.write(slot * SLOT_BYTES, &[mode as u8]);
     }
 
     fn write(&self, at: usize, bytes: &[u8]) {

@@ -95,6 +95,7 @@ impl Admin {
             let text = "a rotation of the master key is running already";
             return Err(ApiError::new(ErrorCode::Conflict, text));
         };
+        self.check_active_master_key().await?;
         let masters = self.vaults.masters();
         let mut count = 0;
         if let Some(old) = self.meta.platform_keys() {

@@ -219,6 +219,7 @@ mod tests {
             free_bytes: None,
             clock_ahead_ms: None,
             metadata_differ: false,
+            fault: None,
             erasure_overdue: Vec::new(),
             waiting_for: Vec::new(),
             only_copy_of: Vec::new(),

@@ -7,6 +7,7 @@ mod database_file;
 mod domains;
 mod history;
 mod limits;
+mod master_key_check;
 pub(crate) mod master_keys;
 mod members;
 pub(crate) mod namespaces;

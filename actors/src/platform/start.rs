@@ -323,6 +323,7 @@ impl Platform {
             rotation: Semaphore::new(1),
             rewrapped_total,
         });
+        admin.serve_master_key_checks();
         let rate_limiter = RateLimiter::start(&cluster, registry)?;
         let audit = AuditLog::new(
             cluster.node_id(),

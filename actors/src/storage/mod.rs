@@ -205,7 +205,7 @@ impl Storage {
         let used = inner.used(caller).await?;
         let upload = Upload {
             storage: self.clone(),
-            writer: inner.files.write()?,
+            writer: inner.files.write().await?,
             room: Room {
                 quota: inner.quota(caller.namespace),
                 used,
@@ -397,7 +397,9 @@ impl Inner {
         let this_node = self.cluster.node_id();
         let linked = self.cluster.linked().into_iter();
         let members = linked.chain(topology.nodes.get(&this_node).cloned());
-        let staying = members.filter(|member| member.state != NodeState::Leaving);
+        let staying = members.filter(|member| {
+            member.state != NodeState::Leaving && !self.cluster.is_impaired(member.id)
+        });
         staying.map(|member| (member.id, member.state)).collect()
     }
 

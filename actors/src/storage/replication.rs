@@ -189,6 +189,7 @@ impl Inner {
         writable.retain(|node| {
             let member = topology.nodes.get(node);
             member.is_some_and(|member| member.state == NodeState::Active)
+                && !self.cluster.is_impaired(*node)
         });
         Nodes {
             staying: self.staying(),

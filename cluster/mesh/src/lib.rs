@@ -214,8 +214,29 @@ impl Mesh {
     pub fn is_responsive(&self, node: NodeId) -> bool {
         self.shared.health.route(node) != Some(Route::Stalled) && self.linked(node)
     }
-    /// Whether calls reach the node over links that neither flap nor lose packets. Prefer such a node.
+    /// Names the nodes that respond but make no progress, perhaps including this one. Calls still reach them.
+    pub fn set_impaired(&self, nodes: Vec<NodeId>) {
+        if *self.shared.impaired.borrow() != nodes {
+            self.shared.impaired.send_replace(nodes);
+        }
+    }
+    pub fn is_impaired(&self, node: NodeId) -> bool {
+        self.shared.impaired.borrow().contains(&node)
+    }
+    /// Waits until a node turns impaired. If it is so already, it has to recover first.
+    pub async fn turns_impaired(&self, node: NodeId) {
+        let mut impaired = self.shared.impaired.subscribe();
+        for state in [false, true] {
+            // This cannot fail, because `self` holds the sender.
+            let _ = impaired.wait_for(|all| all.contains(&node) == state).await;
+        }
+    }
+    /// Whether the node is not impaired, and calls reach it over links that neither flap nor lose packets. Prefer such
+    /// a node.
     pub fn is_healthy(&self, node: NodeId) -> bool {
+        if self.is_impaired(node) {
+            return false;
+        }
         match self.shared.health.route(node) {
             None => self.shared.links.is_linked(node),
             Some(Route::Relayed { is_healthy, .. }) => is_healthy,

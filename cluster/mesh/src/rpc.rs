@@ -135,12 +135,24 @@ where
         request: &Q,
         deadline: Instant,
     ) -> Result<R, CallError> {
+        self.call_on(Lane::Calls, mesh, node, request, deadline)
+            .await
+    }
+
+    pub async fn call_on(
+        self,
+        lane: Lane,
+        mesh: &Mesh,
+        node: NodeId,
+        request: &Q,
+        deadline: Instant,
+    ) -> Result<R, CallError> {
         let body = record::encode(self.version, request);
         let body = body.map_err(|error| CallError::Declined {
             node,
             why: error.to_string(),
         })?;
-        let response = mesh.call(node, Lane::Calls, self.service, body.into(), deadline);
+        let response = mesh.call(node, lane, self.service, body.into(), deadline);
         record::decode(self.version, &response.await?).map_err(|_| CallError::Undecodable(node))
     }
 }

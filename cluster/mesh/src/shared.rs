@@ -36,6 +36,8 @@ pub(super) struct Shared {
     services: RwLock<HashMap<Service, Arc<dyn Handler>>>,
     pub(super) links: LinkTable,
     pub(super) health: LinkHealth,
+    /// See [`super::Mesh::set_impaired`].
+    pub(super) impaired: watch::Sender<Vec<NodeId>>,
     pub(super) rediallers: Mutex<HashMap<NodeId, Redialler>>,
     /// The peers that were last rejected for their release, oldest first.
     pub(super) outdated: Mutex<VecDeque<Peer>>,
@@ -73,6 +75,7 @@ impl Shared {
             services: RwLock::default(),
             links: LinkTable::new(metrics.clone()),
             health: LinkHealth::new(),
+            impaired: watch::Sender::default(),
             rediallers: Mutex::default(),
             outdated: Mutex::default(),
             commands,

@@ -128,10 +128,12 @@ pub enum Service {
     Ports = 22,
     /// Batches of the [channel](crate::channel).
     Channel = 23,
+    /// Whether a node has a master key.
+    MasterKeys = 24,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 23] = [
+    pub(super) const ALL: [Self; 24] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -155,6 +157,7 @@ impl Service {
         Self::Relay,
         Self::Ports,
         Self::Channel,
+        Self::MasterKeys,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -186,6 +189,7 @@ impl Service {
             Self::Relay => "relay",
             Self::Ports => "ports",
             Self::Channel => "channel",
+            Self::MasterKeys => "master_keys",
         }
     }
 }

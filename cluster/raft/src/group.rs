@@ -94,6 +94,8 @@ pub(super) struct Shared {
     pub(super) pool: ApplyPool,
     /// Whether this node may vote and be elected where there are other voters.
     pub(super) votes: Arc<watch::Sender<bool>>,
+    /// See [`super::Groups::set_suspended`].
+    pub(super) is_suspended: Arc<AtomicBool>,
 }
 
 pub(super) struct Inner {

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
@@ -106,6 +107,7 @@ impl Groups {
             proposal_budget: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX)),
             pool: ApplyPool::default(),
             votes: Arc::new(watch::Sender::new(true)),
+            is_suspended: Arc::default(),
         };
         Ok(Self {
             inner: Arc::new(Inner {
@@ -174,6 +176,22 @@ impl Groups {
     pub fn set_votes(&self, allowed: bool) {
         let votes = &self.inner.shared.votes;
         votes.send_if_modified(|votes| std::mem::replace(votes, allowed) != allowed);
+    }
+
+    /// While suspended, this node sends no Raft messages and declines those of others, as if it were partitioned. Its
+    /// heartbeats would otherwise keep it the leader although it cannot write.
+    pub fn set_suspended(&self, is_suspended: bool) {
+        let flag = &self.inner.shared.is_suspended;
+        flag.store(is_suspended, Ordering::Relaxed);
+    }
+
+    pub fn is_suspended(&self) -> bool {
+        self.inner.shared.is_suspended.load(Ordering::Relaxed)
+    }
+
+    /// For how long the log's current write has been running.
+    pub fn log_commit_age(&self) -> Option<Duration> {
+        self.inner.storage.log.commit_age()
     }
 
     /// Whether a node has lost entries that it acknowledged to this leader, so its directory is an older copy.

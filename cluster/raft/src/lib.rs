@@ -78,3 +78,4 @@ pub use quorum_recovery::QuorumRecovery;
 pub use recover::Paths;
 pub use timing::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX};
 pub use types::{MembershipRecord, Position};
+pub use wire::APPEND_MAX_BYTES;

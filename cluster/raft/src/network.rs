@@ -6,6 +6,7 @@
 use std::future::Future;
 use std::iter;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use openraft::errors::{
@@ -43,6 +44,7 @@ pub(super) struct Network {
     pub(super) group: GroupId,
     pub(super) node: NodeId,
     pub(super) links: Links,
+    pub(super) is_suspended: Arc<AtomicBool>,
     pub(super) metrics: Metrics,
     /// Packs a disk machine's snapshots for sending.
     pub(super) driver: Option<Arc<DiskMachineDriver>>,
@@ -82,6 +84,9 @@ impl Peer {
             let reason = format!("this node has no link to node {target}");
             return Err(Unreachable::from_string(reason).into());
         };
+        if self.network.is_suspended.load(Ordering::Relaxed) {
+            return Err(Unreachable::from_string("this node cannot write to its disk").into());
+        }
         let body = wire::request(self.network.group, message)
             .map_err(|e| RPCError::from(NetworkError::from_string(e)))?;
         let deadline = Instant::now() + ttl;

@@ -35,7 +35,12 @@ pub(super) struct RaftService(pub(super) Weak<Inner>);
 pub(super) struct GroupService(pub(super) Weak<Inner>);
 
 fn find(groups: &Weak<Inner>, id: GroupId) -> Result<Group, Declined> {
-    running(groups, id).ok_or_else(|| Declined(format!("group {id} does not run here")))
+    let group =
+        running(groups, id).ok_or_else(|| Declined(format!("group {id} does not run here")))?;
+    if group.inner.shared.is_suspended.load(Ordering::Relaxed) {
+        return Err(declined("this node cannot write to its disk"));
+    }
+    Ok(group)
 }
 
 fn declined(why: impl ToString) -> Declined {

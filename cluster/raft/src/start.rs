@@ -147,6 +147,7 @@ impl Group {
             group: id,
             node,
             links: shared.links.clone(),
+            is_suspended: Arc::clone(&shared.is_suspended),
             metrics: shared.metrics.clone(),
             driver: driver.clone(),
             acks: Arc::clone(&acks),

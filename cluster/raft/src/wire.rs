@@ -18,7 +18,7 @@ const VERSION: u8 = 1;
 /// A chunk of a snapshot has at most this many bytes.
 pub(super) const CHUNK_MAX_BYTES: usize = 1 << 20;
 /// The approximate size limit of an append request, which has at least one entry.
-pub(super) const APPEND_MAX_BYTES: usize = 4 << 20;
+pub const APPEND_MAX_BYTES: usize = 4 << 20;
 
 /// A request and the group it is for.
 #[derive(Debug, Serialize, Deserialize)]

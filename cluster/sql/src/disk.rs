@@ -62,6 +62,17 @@ pub(crate) fn sidecar(path: &Path, suffix: &str) -> PathBuf {
     PathBuf::from(name)
 }
 
+/// Like [`make_dir`], but creates at most the directory and its parent. A running node must not recreate a data
+/// directory that has disappeared.
+pub fn make_subdir(path: &Path) -> io::Result<()> {
+    std::path::absolute(path)?
+        .ancestors()
+        .nth(2)
+        .map(Path::metadata)
+        .transpose()?;
+    make_dir(path)
+}
+
 /// Creates a directory and its parents with mode 0700. An existing directory keeps its mode, because it may be a
 /// mounted volume.
 pub fn make_dir(path: &Path) -> io::Result<()> {

@@ -17,7 +17,7 @@ use rustix::io::Errno;
 use super::layout::{Header, OpenBlob, Split};
 use super::metrics::Metrics;
 use super::{BLOB_MAX_BYTES, BlobError, CORRUPT_KEPT};
-use orama_sql::disk::{leaves_free, make_dir, remove_file, sync_dir};
+use orama_sql::disk::{leaves_free, make_dir, make_subdir, remove_file, sync_dir};
 
 /// The number of locks. It is large enough that two blobs in use at once seldom share a lock.
 const STRIPES: usize = 64;
@@ -185,7 +185,7 @@ impl Files {
 
     fn publish(&self, temp: &Path, path: &Path, shard: &Path) -> io::Result<()> {
         if !shard.is_dir() {
-            make_dir(shard)?;
+            make_subdir(shard)?;
             sync_dir(&self.dir)?;
         }
         fs::rename(temp, path)?;

@@ -196,7 +196,14 @@ impl DatabaseUpload {
         let target = (self.group, &self.database);
         let send =
             |node| restores.send_restore_file(node, target, file, &self.copy, bytes, deadline);
-        let peers = groups.peers_with_replica(self.group);
+        let mut peers = groups.peers_with_replica(self.group);
+        peers.retain(|node| {
+            groups
+                .0
+                .mesh
+                .as_ref()
+                .is_some_and(|it| !it.is_impaired(*node))
+        });
         let mut results = join_all(peers.into_iter().map(send)).await;
         // The local replica comes last, because it takes the file away.
         if let Some(replica) = groups.replica(self.group) {

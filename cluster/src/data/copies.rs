@@ -108,7 +108,7 @@ impl Copies {
 
     /// A path for a new file. Blocks.
     pub(super) fn new_file(&self, permit: Option<Permit>) -> io::Result<TempCopy> {
-        disk::make_dir(&self.dir)?;
+        disk::make_subdir(&self.dir)?;
         let number = self.next.fetch_add(1, Ordering::Relaxed);
         Ok(TempCopy {
             path: self.dir.join(format!("{number}.db")),

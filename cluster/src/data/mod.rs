@@ -362,13 +362,15 @@ impl DataGroups {
     }
 
     /// Like [`Self::replica`], for clients' requests. An outgoing replica serves them only while it leads, because it
-    /// may have been removed from its group without knowing.
+    /// may have been removed from its group without knowing. So does the replica of an impaired node.
     fn serving_replica(&self, group: GroupId) -> Option<Replica> {
         let topology = self.0.meta.topology();
         let placement = topology.groups.get(&group).filter(|it| it.formed)?;
         let replica = self.running_replica(group)?;
         let node = self.0.node;
-        let is_serving = placement.replicas.contains(&node) || replica.group.leader() == Some(node);
+        let is_impaired = self.0.mesh.as_ref().is_some_and(|it| it.is_impaired(node));
+        let leads = || replica.group.leader() == Some(node) && !self.0.groups.is_suspended();
+        let is_serving = (placement.replicas.contains(&node) && !is_impaired) || leads();
         is_serving.then_some(replica)
     }
 

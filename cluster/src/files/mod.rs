@@ -101,8 +101,10 @@ impl Files {
     }
 
     /// Starts writing a file.
-    pub fn write(&self) -> Result<Writer, FileError> {
-        Writer::begin(self)
+    pub async fn write(&self) -> Result<Writer, FileError> {
+        let files = self.clone();
+        let begun = tokio::task::spawn_blocking(move || Writer::begin(&files)).await;
+        begun.map_err(|error| FileError::Disk(error.to_string()))?
     }
 
     fn dir(&self) -> &Path {
@@ -208,7 +210,7 @@ impl Files {
         Ok(())
     }
 
-    /// Updates a file's mtime, so that it is not deleted before a new record refers to it.
+    /// Updates a file's mtime, so that it is not deleted before a new record refers to it. Blocks.
     fn refresh(&self, database: &DatabaseId, id: FileId) -> io::Result<()> {
         let _guard = self.0.change_lock.lock();
         let file = fs::OpenOptions::new()

@@ -49,7 +49,11 @@ impl Files {
         let deadline = Instant::now() + within;
         loop {
             let call = mesh.call(node, lane, Service::Files, body.clone(), deadline);
-            match call.await {
+            let result = tokio::select! {
+                result = call => result,
+                () = mesh.turns_impaired(node) => return Err(unreachable("it is impaired".into())),
+            };
+            match result {
                 Ok(response) => {
                     return match wire::decode(&response).map_err(unreachable)? {
                         Response::Missing => Err(FileError::Missing),
@@ -177,13 +181,14 @@ impl Files {
         id: FileId,
         from: NodeId,
     ) -> Result<(), FileError> {
-        if self.refresh(database, id).is_ok()
-            && self.has_intact_copy(database, id).await == Ok(true)
-        {
+        let files = self.clone();
+        let owner = database.clone();
+        let refreshed = tokio::task::spawn_blocking(move || files.refresh(&owner, id)).await;
+        if matches!(refreshed, Ok(Ok(()))) && self.has_intact_copy(database, id).await == Ok(true) {
             return Ok(());
         }
         let file = self.read(database, id, vec![from]).await?;
-        let mut writer: Writer = self.write()?;
+        let mut writer: Writer = self.write().await?;
         let chunks = file.range(0, file.bytes()).map(|(chunk, ..)| {
             let file = file.clone();
             async move { file.chunk(chunk).await }

@@ -19,7 +19,7 @@ struct OpenFileState {
     database: DatabaseId,
     id: FileId,
     index: Index,
-    /// The nodes that have the file; this node comes first if it is one of them.
+    /// The nodes that have the file; this node comes first if it is a healthy one of them.
     holders: Vec<NodeId>,
 }
 
@@ -44,7 +44,7 @@ impl Files {
                 holders,
             }))
         };
-        holders.sort_by_key(|node| (*node != local, !self.0.cluster.is_healthy(*node)));
+        holders.sort_by_key(|node| (!self.0.cluster.is_healthy(*node), *node != local));
         for node in &holders {
             let index = if *node == local {
                 self.stored(database, id)

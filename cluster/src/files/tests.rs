@@ -35,7 +35,7 @@ async fn single_node(dir: &Path) -> (Cluster, Files) {
 }
 
 async fn store(files: &Files, content: &[u8]) -> FileId {
-    let mut writer = files.write().unwrap();
+    let mut writer = files.write().await.unwrap();
     // The writes are unaligned, as they are from a network.
     for chunk in content.chunks(70_001) {
         writer.write(Bytes::copy_from_slice(chunk)).await.unwrap();
@@ -86,11 +86,18 @@ async fn interrupted_writes_and_deletions_leave_no_files() {
     let dir = tempfile::tempdir().unwrap();
     let (cluster, files) = single_node(dir.path()).await;
     let temporary = || fs::read_dir(files.dir().join(TEMPORARY)).unwrap().count();
-    let mut writer = files.write().unwrap();
+    let mut writer = files.write().await.unwrap();
     writer.write(vec![1; 3 * CHUNK_BYTES].into()).await.unwrap();
     assert_eq!(temporary(), 1);
     drop(writer);
-    assert_eq!(temporary(), 0);
+    let deleted = async {
+        while temporary() > 0 {
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(60), deleted)
+        .await
+        .unwrap();
     let id = store(&files, b"kept").await;
     assert!(files.list(Duration::from_secs(60)).unwrap()[0].1.is_empty());
     assert!(

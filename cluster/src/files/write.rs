@@ -12,7 +12,7 @@ use tokio::task::JoinHandle;
 
 use super::stored::Index;
 use super::{FileError, Files};
-use orama_sql::disk::{has_space_for_files, make_dir, sync_dir};
+use orama_sql::disk::{has_space_for_files, make_subdir, sync_dir};
 
 /// A file that is being written. Dropping the writer before [`Self::finish`] deletes the file.
 pub struct Writer {
@@ -34,8 +34,14 @@ struct TempFileGuard(PathBuf);
 
 impl Drop for TempFileGuard {
     fn drop(&mut self) {
+        let path = std::mem::take(&mut self.0);
         // A finished file has been renamed, so this may fail.
-        let _ = fs::remove_file(&self.0);
+        let delete = move || drop(fs::remove_file(path));
+        // A disk that hangs must not block an async thread.
+        match tokio::runtime::Handle::try_current() {
+            Ok(runtime) => drop(runtime.spawn_blocking(delete)),
+            Err(_) => delete(),
+        }
     }
 }
 
@@ -147,7 +153,7 @@ impl Writer {
             file.sync_all()?;
             let dir = path.parent().unwrap_or(self.files.dir());
             if !dir.is_dir() {
-                make_dir(dir)?;
+                make_subdir(dir)?;
                 sync_dir(self.files.dir())?;
             }
             let _guard = self.files.0.change_lock.lock();

@@ -19,6 +19,7 @@ use super::ClusterOptions;
 use super::handover::Handovers;
 use super::locations;
 use super::metrics::Metrics;
+use super::progress::NodeProgress;
 use super::quorum::round_down_to_odd;
 use super::starts::Starts;
 use super::wire::{self, NodeAddresses, Request, Response};
@@ -82,6 +83,7 @@ pub(super) struct Core {
     pub(super) must_rejoin: AtomicBool,
     /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
     pub(super) confirmed_at: Mutex<Instant>,
+    pub(super) progress: Arc<NodeProgress>,
     pub(super) handovers: Handovers,
     /// When each replica that does not run here last failed to start, or was deleted after it had stopped.
     pub(super) failed_replicas: Mutex<BTreeMap<GroupId, Instant>>,
@@ -153,6 +155,13 @@ impl Core {
             linked.extend(nodes.filter(|n| mesh.linked(*n) && !self.starts.is_stale(*n)));
         }
         linked
+    }
+
+    /// See [`super::Cluster::is_impaired`].
+    pub(super) fn is_impaired(&self, node: NodeId) -> bool {
+        self.mesh
+            .as_ref()
+            .is_some_and(|mesh| mesh.is_impaired(node))
     }
 
     /// The other members that can be reached now.

@@ -84,6 +84,7 @@ fn golden_membership_messages() {
             },
         ),
         ("handovers", Request::Handovers),
+        ("progress", Request::Progress),
         (
             "snapshot",
             Request::Snapshot {
@@ -176,6 +177,16 @@ fn golden_membership_messages() {
         (
             "handing-over",
             Response::Handovers(vec![(NodeId(3), vec!["why".into()])]),
+        ),
+        (
+            "progressing",
+            Response::Progress(super::progress::ProgressReport {
+                worst_delay: std::time::Duration::from_millis(3_500),
+                sync_time: std::time::Duration::from_millis(2),
+                cause: Some(super::progress::Cause::MetadataBehind),
+                is_impaired: true,
+                applied: 300,
+            }),
         ),
         ("done", Response::Done),
         ("joined", joined),

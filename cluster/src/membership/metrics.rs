@@ -24,6 +24,10 @@ orama_proto::metrics! {
         pub(super) unusable: IntGaugeVec("orama_cluster_replicas_unusable", &["defect"]),
         /// 1 while most of this node's links to members flap or lose packets.
         pub(super) unstable: IntGauge("orama_cluster_node_unstable"),
+        /// 1 while this node has made no progress for 3 s or is impaired, by cause.
+        pub(super) faults: IntGaugeVec("orama_cluster_node_fault", &["cause"]),
+        /// 1 while this node fails readiness and its peers avoid it, because most members do not share its fault.
+        pub(super) impaired: IntGauge("orama_cluster_node_impaired"),
         /// The link to each other node: 0 healthy, 1 degraded, 2 down.
         pub(super) link_states: IntGaugeVec("orama_cluster_link_state", &["peer"]),
         /// Members whose metadata has diverged from this node's. Reported by the metadata leader.

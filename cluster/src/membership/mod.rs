@@ -24,6 +24,7 @@ mod operations;
 mod placement;
 #[cfg(test)]
 mod placement_tests;
+mod progress;
 mod quorum;
 #[cfg(test)]
 mod quorum_tests;
@@ -65,6 +66,7 @@ use core::Core;
 pub use erased::Deletions;
 pub use locations::{Crowding, Locations, crowding};
 use orama_mesh::{ClusterSecrets, Mesh};
+pub use progress::NodeProgress;
 use server::MembershipServer;
 pub(crate) use start::random_cluster_id;
 use stored::{NodeData, NodeStore};
@@ -339,9 +341,12 @@ impl Cluster {
         let linked = topology.all_nodes().filter(|node| mesh.linked(node.id));
         linked.cloned().collect()
     }
-    /// Whether calls reach a node over links that neither flap nor lose packets. True for this node.
+    /// Whether a node is not impaired, and calls reach it over links that neither flap nor lose packets.
     pub fn is_healthy(&self, node: NodeId) -> bool {
-        node == self.core.node || self.mesh().is_some_and(|mesh| mesh.is_healthy(node))
+        if node == self.core.node {
+            return !self.is_impaired(node);
+        }
+        self.mesh().is_some_and(|mesh| mesh.is_healthy(node))
     }
     /// The zones and machines of the members. Without `refresh`, members are queried only if a location is missing.
     pub async fn locations(&self, refresh: bool) -> Locations {

@@ -93,8 +93,10 @@ pub(super) fn may_lead(core: &Core, topology: &Topology) -> BTreeSet<NodeId> {
     let members = topology.nodes.values();
     let active = members.filter(|m| m.state == NodeState::Active);
     let ids = active.map(|member| member.id);
-    ids.filter(|node| !wrong_clocks.contains(node) && !is_unstable(*node))
-        .collect()
+    ids.filter(|node| {
+        !wrong_clocks.contains(node) && !is_unstable(*node) && !core.is_impaired(*node)
+    })
+    .collect()
 }
 
 /// The members that leader balancing must skip. This is stricter than [`may_lead`]: one recent outage excludes a

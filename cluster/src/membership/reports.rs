@@ -35,7 +35,16 @@ pub(super) async fn own(
 }
 
 async fn report(core: &Core, id: GroupId, group: &Group, patience: Duration) -> ReplicaReport {
-    let mut report = ReplicaReport::new(progress(id, group, patience).await);
+    if core.groups.is_suspended() {
+        // Anything more could wait for the disk.
+        return ReplicaReport::new(Progress::Behind);
+    }
+    let progress = if core.is_impaired(core.node) && !group.is_stopped() {
+        Progress::Behind
+    } else {
+        progress(id, group, patience).await
+    };
+    let mut report = ReplicaReport::new(progress);
     let view = group.view();
     report.is_leader = view.leader == Some(core.node) && !view.stopped;
     report.is_disk_full = !group.has_disk_space();

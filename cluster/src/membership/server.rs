@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
-use super::{handover, join, network_health, replicas, reports, status, workers};
+use super::{handover, join, network_health, progress, replicas, reports, status, workers};
 use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
 
@@ -131,6 +131,7 @@ impl MembershipServer {
                 tokio::spawn(work).await.map_err(|e| e.to_string())
             }
             (Request::Views, Some(core)) => Ok(Response::Views(status::local_views(&core))),
+            (Request::Progress, Some(core)) => Ok(Response::Progress(progress::own(&core))),
             (Request::Location, Some(core)) => {
                 Ok(Response::Location(core.options.location.clone()))
             }

@@ -27,18 +27,21 @@ impl Cluster {
         Some(*self.core.confirmed_at.lock() + limit)
     }
 
-    /// Whether this node may lack a change of the metadata that is older than `max_staleness`.
+    /// Whether this node may have missed a revocation: it does not apply what its peers have, or no quorum has
+    /// confirmed its metadata for `max_staleness`.
     pub fn is_stale(&self) -> bool {
-        self.stale_at().is_some_and(|at| at <= Instant::now())
+        self.core.progress.is_metadata_behind()
+            || self.stale_at().is_some_and(|at| at <= Instant::now())
     }
 
     /// Waits until [`Self::is_stale`].
     pub async fn wait_until_stale(&self) {
         while !self.is_stale() {
+            let behind = self.core.progress.wait_until_metadata_is_behind();
             match self.stale_at() {
                 // Boxed, because every WebSocket holds this future.
-                Some(at) => Box::pin(tokio::time::sleep_until(at.into())).await,
-                None => std::future::pending().await,
+                Some(at) => drop(Box::pin(tokio::time::timeout_at(at.into(), behind)).await),
+                None => behind.await,
             }
         }
     }

@@ -133,6 +133,7 @@ impl StartingNode {
             was_member: AtomicBool::new(false),
             must_rejoin: AtomicBool::new(false),
             confirmed_at: Mutex::new(Instant::now()),
+            progress: Arc::default(),
             handovers: Handovers::default(),
             failed_replicas: Mutex::default(),
             tasks: Mutex::default(),
@@ -221,6 +222,7 @@ pub(super) async fn start_in(
         backup_age::register(&cluster.core, registry).map_err(metrics_error)?;
         let core = &cluster.core;
         core.erasure.register(registry).map_err(metrics_error)?;
+        super::progress::start(core, data_dir.clone()).map_err(storage)?;
         core.spawn(erasure::run(Arc::clone(core), data_dir));
         Ok(cluster)
     });

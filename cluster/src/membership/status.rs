@@ -10,7 +10,7 @@ use orama_proto::{GroupId, NodeId};
 use super::core::Core;
 use super::survey::Survey;
 use super::wire::{Request, Response};
-use super::{erasure, handover, health, locations, network_health, reports};
+use super::{erasure, handover, health, locations, network_health, progress, reports};
 use orama_raft::GroupView;
 
 /// How long members may take to report their groups.
@@ -174,12 +174,13 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let within = deadline.saturating_duration_since(Instant::now());
     let within = within.min(REQUEST_TIMEOUT);
     let initial_topology = core.meta.topology();
-    let (groups, mut handovers, mut healths, mut locations, mut overdue, network) = tokio::join!(
+    let (groups, mut handovers, mut healths, mut locations, mut overdue, mut faults, network) = tokio::join!(
         survey_groups(core, within),
         handover::gather(core, &initial_topology, within),
         health::gather(core, within),
         locations::gather(core, &initial_topology, within),
         erasure::gather(core, &initial_topology, within),
+        progress::gather(core, &initial_topology, within),
         network_health::problems(core, &initial_topology, within)
     );
     let (best, surveys, silent) = groups;
@@ -224,6 +225,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
             free_bytes: health.free_bytes,
             clock_ahead_ms: health.clock_ahead_ms,
             metadata_differ: health.metadata_differ,
+            fault: faults.remove(&m.id),
             erasure_overdue: overdue.remove(&m.id).unwrap_or_default(),
             waiting_for,
             only_copy_of: Vec::new(),

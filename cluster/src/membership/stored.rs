@@ -85,6 +85,7 @@ pub const DATA_DIRECTORY: &[(&str, Fate)] = &[
     ("FORMAT", Fate::Local),
     ("node-key", Fate::Local),
     ("log-begun", Fate::Local),
+    ("disk-probe", Fate::Local),
     ("starts", Fate::Local),
     ("erased", Fate::Local),
     ("erased-raft", Fate::Local),

@@ -33,7 +33,7 @@ pub(super) enum Progress {
     Applied,
     /// It has received those entries, and is applying them.
     Received,
-    /// It lacks entries, or cannot reach the leader.
+    /// It lacks entries or cannot reach the leader, or its node is impaired.
     Behind,
     /// It has stopped or cannot start.
     Stopped,

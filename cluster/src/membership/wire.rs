@@ -9,6 +9,7 @@ use orama_proto::topology::{ClusterId, Location, Member};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
+use super::progress::ProgressReport;
 use super::starts::Start;
 use super::survey::ReplicaReport;
 use orama_mesh::LinkStates;
@@ -105,6 +106,8 @@ pub(super) enum Request {
     Handovers,
     /// Requests a snapshot of the node's replica that includes this entry. It is taken in the background.
     Snapshot { group: GroupId, through: u64 },
+    /// Requests whether the node makes progress. Since release 0.3.5.
+    Progress,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -143,6 +146,7 @@ pub(super) enum Response {
     },
     Replicas(Vec<(GroupId, ReplicaReport)>),
     Handovers(Vec<(NodeId, Vec<String>)>),
+    Progress(ProgressReport),
 }
 
 #[cfg(test)]

@@ -93,7 +93,7 @@ pub(super) async fn start(
             "--data-groups applies only to a new cluster; `orama cluster data-groups N` adds groups"
         );
     }
-    health.watch_quorum(cluster.meta().clone());
+    health.watch_cluster(&cluster);
     let node_id = cluster.node_id();
     let removed = cluster.removed();
     let mesh = cluster.mesh().map(|mesh| mesh.addresses());

@@ -3,7 +3,8 @@
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
-use orama_cluster::MetaStore;
+use orama_cluster::membership::NodeProgress;
+use orama_cluster::{Cluster, MetaStore};
 use orama_proto::Timestamp;
 use parking_lot::RwLock;
 
@@ -23,6 +24,7 @@ pub struct Health(Arc<Inner>);
 
 struct Inner {
     meta: OnceLock<MetaStore>,
+    progress: OnceLock<Arc<NodeProgress>>,
     state: RwLock<State>,
     started_at: Timestamp,
     since: Instant,
@@ -32,6 +34,7 @@ impl Health {
     pub fn starting() -> Self {
         Self(Arc::new(Inner {
             meta: OnceLock::new(),
+            progress: OnceLock::new(),
             state: RwLock::new(State::Starting("it is opening its storage")),
             started_at: Timestamp::now(),
             since: Instant::now(),
@@ -73,10 +76,16 @@ impl Health {
     }
     /// Whether requests should be sent here.
     pub fn is_ready(&self) -> bool {
-        self.state() == State::Ready
+        self.state() == State::Ready && self.impairment().is_none()
     }
-    pub fn watch_quorum(&self, meta: MetaStore) {
-        self.0.meta.get_or_init(|| meta);
+    fn impairment(&self) -> Option<&'static str> {
+        self.0.progress.get()?.unready_reason()
+    }
+    pub fn watch_cluster(&self, cluster: &Cluster) {
+        self.0.meta.get_or_init(|| cluster.meta().clone());
+        self.0
+            .progress
+            .get_or_init(|| Arc::clone(cluster.progress()));
     }
     /// `None` until the node has joined its cluster.
     pub fn meta(&self) -> Option<&MetaStore> {
@@ -97,6 +106,7 @@ impl Health {
     pub fn label(&self) -> &'static str {
         match self.state() {
             State::Starting(_) => "starting",
+            State::Ready if self.impairment().is_some() => "impaired",
             State::Ready => "ok",
             State::Draining => "draining",
             State::Removed => "removed",
@@ -105,6 +115,9 @@ impl Health {
     }
     /// The state as a sentence, for probes that get a 503.
     pub fn description(&self) -> String {
+        if let (State::Ready, Some(cause)) = (self.state(), self.impairment()) {
+            return format!("the node is impaired: {cause}");
+        }
         match self.state() {
             State::Starting(reason) => format!("the node is starting: {reason}"),
             State::Removed => "the node was removed from its cluster and is shutting down".into(),

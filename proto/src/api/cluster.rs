@@ -98,6 +98,9 @@ pub struct ClusterNode {
     /// Whether the node's metadata has diverged from the responding node's. This should never happen.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub metadata_differ: bool,
+    /// Why the node makes no progress although it responds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fault: Option<NodeFault>,
     /// The node's stores that still hold deleted data after the erasure deadline.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub erasure_overdue: Vec<String>,
@@ -107,6 +110,17 @@ pub struct ClusterNode {
     /// The data of which no other reachable member has a usable copy. Only for the member that `without` names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub only_copy_of: Vec<String>,
+}
+
+/// Why a node makes no progress although it responds.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct NodeFault {
+    /// A stable name, such as `disk_hung` or `disk_full`.
+    pub cause: String,
+    /// The cause in words.
+    pub description: String,
+    /// Whether the node fails readiness, and the others avoid it. False if most members share the fault.
+    pub impaired: bool,
 }
 
 /// A Raft group.

@@ -43,6 +43,7 @@ enum Cause {
     Network,
     Timing,
     Disk,
+    NoProgress,
     MetadataDiffers,
     Clocks,
     Erasure,
@@ -86,6 +87,7 @@ impl Verdict {
         let full = nodes.iter().filter(|n| !has_disk_space(n));
         let full = full.map(|n| format!("{} is out of disk space and rejects writes", n.name));
         problems.extend(full.map(|text| (text, Cause::Disk)));
+        problems.extend(faults(status).map(|text| (text, Cause::NoProgress)));
         problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
         problems.extend(network(status).map(|text| (text, Cause::Network)));
         let diverged = nodes.iter().filter(|n| n.metadata_differ);
@@ -197,6 +199,25 @@ fn fenced(status: &ClusterStatus) -> impl Iterator<Item = String> {
     })
 }
 
+/// The members and workers that respond, but make no progress.
+fn faults(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    status
+        .nodes
+        .iter()
+        .chain(&status.workers)
+        .filter_map(|node| {
+            let fault = node.fault.as_ref()?;
+            let name = &node.name;
+            let cause = &fault.description;
+            if fault.impaired {
+                Some(format!("{name} is impaired and fails readiness: {cause}"))
+            } else {
+                // A full disk has its own line.
+                has_disk_space(node).then(|| format!("{name} makes no progress: {cause}"))
+            }
+        })
+}
+
 /// Unstable nodes, and the bad links between other nodes.
 fn network(status: &ClusterStatus) -> impl Iterator<Item = String> {
     let unstable = &status.network.unstable;
@@ -296,8 +317,9 @@ pub fn groups_losing_quorum_without<'a>(
 ) -> Vec<&'a str> {
     let can_write = |group: &ClusterGroup, id: &String| {
         let found = status.nodes.iter().find(|n| n.id == *id);
-        found.is_some_and(|n| n.id != node.id && !is_unreachable(status, n) && has_disk_space(n))
-            && defect(group, id).is_none()
+        found.is_some_and(|n| {
+            n.id != node.id && !is_unreachable(status, n) && has_disk_space(n) && n.fault.is_none()
+        }) && defect(group, id).is_none()
     };
     groups_where(status, |g| {
         let usable = g.voters.iter().filter(|id| can_write(g, id)).count();
@@ -326,7 +348,7 @@ fn indispensable(status: &ClusterStatus, node: &ClusterNode) -> Option<String> {
 fn at_risk(status: &ClusterStatus) -> Option<String> {
     let is_alive = |group: &ClusterGroup, id: &String| {
         let node = status.nodes.iter().find(|n| n.id == *id);
-        node.is_some_and(|n| !is_unreachable(status, n))
+        node.is_some_and(|n| !is_unreachable(status, n) && n.fault.is_none())
             && !defect(group, id).is_some_and(ReplicaDefect::is_fault)
     };
     let vulnerable = groups_where(status, |g| {

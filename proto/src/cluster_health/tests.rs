@@ -20,6 +20,7 @@ fn node(n: u8, state: &str) -> ClusterNode {
         free_bytes: None,
         clock_ahead_ms: None,
         metadata_differ: false,
+        fault: None,
         erasure_overdue: Vec::new(),
         waiting_for: Vec::new(),
         only_copy_of: Vec::new(),

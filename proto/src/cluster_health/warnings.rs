@@ -97,6 +97,7 @@ fn code(cause: &Cause) -> &'static str {
         Cause::AtRisk => "QUORUM_AT_RISK",
         Cause::Network => "NETWORK",
         Cause::Timing => "HEARTBEAT_MISMATCH",
+        Cause::NoProgress => "NODE_FAULT",
         Cause::Disk => "DISK_SPACE",
         Cause::MetadataDiffers => "METADATA_DIVERGED",
         Cause::Clocks => "CLOCK_SKEW",
@@ -143,6 +144,10 @@ fn remedy(cause: &Cause) -> (&'static str, Option<String>) {
         Cause::Timing => (
             "Give all members the same value, and restart them one at a time.",
             None,
+        ),
+        Cause::NoProgress => (
+            "Repair the cause, and the node returns by itself. This waits for it.",
+            orama("cluster status --wait"),
         ),
         Cause::Disk => (
             "Expand the disk, or delete data. This lists the disk usage of each namespace.",

@@ -4,6 +4,7 @@
 //! CI injects each fault once, which takes about a minute. `tests/chaos` runs for ten minutes or more, with several
 //! seeds. `ORAMA_CHAOS_SECS` sets the length of one run, and `ORAMA_TEST_SEED` replays it.
 
+mod disks;
 mod durable_objects;
 mod rooms;
 

@@ -262,6 +262,9 @@ impl Ownership {
         let placement = group.and_then(|group| topology.groups.get(&group));
         let nodes = placement.into_iter().flat_map(|it| &it.replicas);
         let members = nodes.filter_map(|node| topology.nodes.get(node));
+        // Impaired replicas keep their shards if the others are no quorum, because then they still lead the group.
+        let impaired = members.clone().filter(|it| cluster.is_impaired(it.id));
+        let can_shed = 2 * impaired.count() < members.clone().count();
         let can_host = !self.is_stopped() && cluster.data().has_usable_replica(database);
         let now = Instant::now();
         let liveness = self.0.liveness.lock();
@@ -290,6 +293,9 @@ impl Ownership {
             };
             let link = if is_me {
                 policy::Link::OWN
+            } else if can_shed && cluster.is_impaired(member.id) {
+                // It has made no progress for that long already.
+                policy::Link::Down(policy::GONE_AFTER)
             } else {
                 liveness.link(member.id, now)
             };

@@ -77,7 +77,8 @@ impl Peers for Members {
         let topology = self.cluster.topology();
         let mut nodes = topology.all_nodes();
         let this_node = nodes.find(|node| node.id == self.cluster.node_id());
-        this_node.is_some_and(|node| node.state == NodeState::Active)
+        this_node
+            .is_some_and(|node| node.state == NodeState::Active && !self.mesh.is_impaired(node.id))
     }
 
     fn is_worker(&self) -> bool {

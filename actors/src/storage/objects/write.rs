@@ -263,7 +263,7 @@ impl ObjectWriter<'_> {
             used,
             replaced: space.replaced,
         };
-        let mut file = inner.files.write()?;
+        let mut file = inner.files.write().await?;
         file.write(std::mem::take(&mut self.inline).into()).await?;
         self.file = Some((file, room));
         Ok(())

@@ -89,6 +89,11 @@ impl RaftLog {
         })
     }
 
+    /// For how long the current write has been running.
+    pub fn commit_age(&self) -> Option<Duration> {
+        self.queue.committing_since.lock().map(|at| at.elapsed())
+    }
+
     /// Why writing has stopped, if it has.
     pub fn halt(&self) -> &HaltReason {
         &self.halt

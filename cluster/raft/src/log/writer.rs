@@ -72,6 +72,8 @@ pub(super) enum Request {
 pub(super) struct Queue {
     requests: mpsc::Sender<Request>,
     wake: mpsc::Sender<()>,
+    /// When the write that is running began.
+    pub(super) committing_since: Arc<Mutex<Option<Instant>>>,
 }
 
 impl Queue {
@@ -109,6 +111,7 @@ struct Writer {
     appender: Appender,
     halt: HaltReason,
     metrics: Metrics,
+    committing_since: Arc<Mutex<Option<Instant>>>,
     /// The first failure. Writing stops then, because the file's contents after the last acknowledged commit are
     /// unknown.
     failure: Option<io::Error>,
@@ -134,7 +137,9 @@ impl Writer {
             Some(error) => Err(clone_error(error)),
             None => {
                 let start = Instant::now();
+                *self.committing_since.lock() = Some(start);
                 let result = catch_panic(|| self.appender.commit(&self.ops));
+                *self.committing_since.lock() = None;
                 let metrics = &self.metrics;
                 metrics.sync_seconds.observe(start.elapsed().as_secs_f64());
                 metrics.batch_operations.observe(self.ops.len() as f64);
@@ -225,7 +230,9 @@ impl Writer {
 pub(super) fn start(appender: Appender, halt: HaltReason, metrics: Metrics) -> io::Result<Queue> {
     let (requests, queue) = mpsc::channel(QUEUE_LEN);
     let (wake, woken) = mpsc::channel(1);
+    let committing_since = Arc::default();
     let writer = Writer {
+        committing_since: Arc::clone(&committing_since),
         appender,
         halt,
         metrics,
@@ -238,7 +245,11 @@ pub(super) fn start(appender: Appender, halt: HaltReason, metrics: Metrics) -> i
     std::thread::Builder::new()
         .name("raft-log".into())
         .spawn(move || writer.run(queue, woken))?;
-    Ok(Queue { requests, wake })
+    Ok(Queue {
+        requests,
+        wake,
+        committing_since,
+    })
 }
 
 #[cfg(test)]
@@ -251,7 +262,11 @@ mod tests {
     async fn commit_marks_wake_the_writer_only_before_they_fill_the_queue() {
         let (requests, mut queued) = mpsc::channel(QUEUE_LEN);
         let (wake, mut woken) = mpsc::channel(1);
-        let queue = Queue { requests, wake };
+        let queue = Queue {
+            requests,
+            wake,
+            committing_since: Arc::default(),
+        };
         for count in 1..=QUEUE_LEN {
             let at = Position {
                 term: 1,

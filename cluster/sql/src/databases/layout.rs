@@ -11,7 +11,7 @@ use orama_proto::sql::DatabaseId;
 
 use super::files;
 use super::group_db::Saved;
-use crate::disk::{make_dir, remove_file, sync_dir};
+use crate::disk::{make_subdir, remove_file, sync_dir};
 use crate::file_swap;
 
 /// How many quarantined files are kept. The oldest are deleted first.
@@ -82,7 +82,7 @@ pub(super) fn serial(name: &str) -> Option<u64> {
 /// Makes the directories, durably.
 pub(super) fn make(dir: &Path) -> io::Result<()> {
     for sub in [live(dir), backups(dir)] {
-        make_dir(&sub)?;
+        make_subdir(&sub)?;
     }
     sync_dir(dir)?;
     dir.parent().map_or(Ok(()), sync_dir)
@@ -124,7 +124,7 @@ pub(super) fn sweep(dir: &Path, referenced: &BTreeSet<String>) -> io::Result<usi
 /// when no request is waiting, because deleting large files is slow.
 pub(super) fn move_to_quarantine(dir: &Path, file: &Path) -> io::Result<()> {
     let quarantine_dir = quarantine(dir);
-    make_dir(&quarantine_dir)?;
+    make_subdir(&quarantine_dir)?;
     for suffix in ["", "-wal"] {
         let from = files::sidecar(file, suffix);
         let Some(name) = from.file_name() else {

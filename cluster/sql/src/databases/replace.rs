@@ -18,7 +18,7 @@ use super::slot::{Info, Slot};
 use super::table::Registers;
 use super::{Databases, Floor, SaveFault, files, layout, points, remove_erased};
 use crate::disk;
-use crate::disk::{make_dir, remove_file, sync_dir};
+use crate::disk::{make_subdir, remove_file, sync_dir};
 
 /// The write-ahead log of a staged file is emptied at this length.
 const STAGED_LOG_BYTES: u64 = 8 << 20;
@@ -120,7 +120,7 @@ impl Databases {
     pub fn stage(&self, id: &DatabaseId, copy: Option<&Path>) -> Result<Staged, SaveFault> {
         self.check_open()?;
         let dir = layout::staged(&self.dir);
-        make_dir(&dir)?;
+        make_subdir(&dir)?;
         let mut staged = Staged {
             id: id.clone(),
             path: dir.join(layout::staged_name()),
@@ -303,7 +303,7 @@ impl Databases {
     /// Like [`Self::reset`] for a directory that cannot be opened. [`Self::open`] succeeds afterwards, but still fails
     /// if this was interrupted.
     pub fn reset_dir(dir: &Path, manifest: &[Pair], floor: Option<&Floor>) -> io::Result<()> {
-        make_dir(dir)?;
+        make_subdir(dir)?;
         remove_erased(dir)?;
         layout::make(dir)?;
         let manifest = Manifest::read(manifest)?;

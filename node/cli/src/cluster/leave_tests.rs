@@ -27,6 +27,7 @@ fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
         free_bytes: None,
         clock_ahead_ms: None,
         metadata_differ: false,
+        fault: None,
         erasure_overdue: Vec::new(),
         waiting_for: Vec::new(),
         only_copy_of: Vec::new(),

@@ -117,14 +117,23 @@ impl Api {
         credential::identify(credentials, |text| self.authenticate(text)).map(drop)
     }
 
-    /// Rejects a revocable credential if this node has been cut off for too long, since it may have missed a revocation.
+    /// Rejects a revocable credential if this node may have missed a revocation.
     fn unless_stale(&self, principal: Principal) -> Result<Principal, ApiError> {
         if !matches!(principal, Principal::Admin) && self.platform.cluster().is_stale() {
+            self.check_metadata_is_current()?;
             let text =
                 "this node is cut off from its cluster and cannot verify credentials; try again";
             return Err(ApiError::new(ErrorCode::ServiceUnavailable, text));
         }
         Ok(principal)
+    }
+
+    fn check_metadata_is_current(&self) -> Result<(), ApiError> {
+        if self.platform.cluster().progress().is_metadata_behind() {
+            let text = "this node is behind its cluster and cannot verify credentials; try again";
+            return Err(ApiError::new(ErrorCode::ServiceUnavailable, text));
+        }
+        Ok(())
     }
 }
 

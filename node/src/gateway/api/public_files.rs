@@ -46,6 +46,7 @@ impl Api {
             checked = check();
         }
         checked.map_err(storage::api_error)?;
+        self.check_metadata_is_current()?;
         let opened = storage.open(caller(call, &namespace), cid).await;
         let (record, file) = opened.map_err(storage::api_error)?;
         storage.record_read(&namespace, &record);

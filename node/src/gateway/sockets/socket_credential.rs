@@ -240,7 +240,7 @@ impl SocketCredential {
                 reason = self.until_revoked(&current, &check_access) => return reason,
                 reason = self.until_provider_rejects(&current) => return reason,
                 () = self.platform.cluster().wait_until_stale(), if is_revocable => {
-                    return close_reason(CloseCode::Again, "this node is cut off from its cluster; reconnect");
+                    return close_reason(CloseCode::Again, "this node is cut off from its cluster, or behind it; reconnect");
                 }
             }
         }

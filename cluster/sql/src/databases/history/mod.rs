@@ -244,7 +244,7 @@ impl Histories<'_> {
                 return Ok(());
             };
             let staged = layout::staged(&self.state.dir);
-            disk::make_dir(&staged)?;
+            disk::make_subdir(&staged)?;
             let temp_path = staged.join(layout::staged_name());
             let space = &self.state.space;
             let written = space.copy(&self.state.dir, pin.bytes, || pin.write(&temp_path));

@@ -339,7 +339,7 @@ impl Store {
     pub(super) fn add_base(&mut self, source: Source<'_>, now: Timestamp) -> io::Result<()> {
         if !self.is_recording() {
             self.clear()?;
-            disk::make_dir(&self.dir)?;
+            disk::make_subdir(&self.dir)?;
         }
         let mut base = Base {
             index: self.last,

@@ -1,0 +1,294 @@
+//! Health by progress: finds a node that is connected, but whose disk or metadata does not keep up.
+//!
+//! Each node judges itself from memory, and its peers ask for the result. Nothing goes through Raft, which the sick
+//! node could not apply.
+
+mod disk_probe;
+mod verdict;
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use orama_mesh::Lane;
+use orama_proto::api::NodeFault;
+use orama_proto::topology::{Member, Release, Topology};
+use orama_proto::{GroupId, NodeId};
+use parking_lot::Mutex;
+use tokio::sync::Notify;
+
+use super::Cluster;
+use super::core::Core;
+use super::wire::{RPC, Request, Response};
+use disk_probe::DiskProbe;
+pub(super) use verdict::{Cause, ProgressReport};
+use verdict::{DELAY_LIMIT, Delay, Judge};
+
+const JUDGE_INTERVAL: Duration = Duration::from_millis(200);
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// A member whose last report is older than this is silent.
+const REPORT_TTL: Duration = Duration::from_secs(2);
+/// The most indexes that are remembered as missing. The oldest decides the delay.
+const MISSING_MAX: usize = 64;
+
+/// This node's own verdict. It does not keep the cluster alive.
+#[derive(Default)]
+pub struct NodeProgress {
+    report: Mutex<ProgressReport>,
+    is_metadata_behind: AtomicBool,
+    metadata_fell_behind: Notify,
+}
+
+impl NodeProgress {
+    /// Why load balancers should avoid this node.
+    pub fn unready_reason(&self) -> Option<&'static str> {
+        let report = *self.report.lock();
+        let impairment = report.cause.filter(|_| report.is_impaired);
+        impairment.map(Cause::describe)
+    }
+
+    /// Whether a connected member has had a change of the metadata, perhaps a revocation, for three seconds, which this
+    /// node still lacks.
+    pub fn is_metadata_behind(&self) -> bool {
+        self.is_metadata_behind.load(Ordering::Relaxed)
+    }
+
+    pub(super) async fn wait_until_metadata_is_behind(&self) {
+        let notified = self.metadata_fell_behind.notified();
+        if !self.is_metadata_behind() {
+            notified.await;
+        }
+    }
+}
+
+impl Cluster {
+    pub fn progress(&self) -> &Arc<NodeProgress> {
+        &self.core.progress
+    }
+
+    /// Whether a member, or this node, has fallen behind the other members, which therefore avoid it.
+    pub fn is_impaired(&self, node: NodeId) -> bool {
+        self.core.is_impaired(node)
+    }
+}
+
+/// The last report of each other member, and when it arrived.
+type Reports = Arc<Mutex<BTreeMap<NodeId, (Instant, ProgressReport)>>>;
+
+pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> {
+    let reports = Reports::default();
+    let mut monitor = Monitor {
+        core: Arc::clone(core),
+        probe: DiskProbe::start(data_dir)?,
+        judge: Judge::default(),
+        reports: Arc::clone(&reports),
+        missing: BTreeMap::new(),
+    };
+    core.spawn(async move {
+        loop {
+            monitor.update();
+            tokio::time::sleep(JUDGE_INTERVAL).await;
+        }
+    });
+    if core.mesh.is_some() {
+        core.spawn(poll_members(Arc::clone(core), reports));
+    }
+    Ok(())
+}
+
+/// The response to [`Request::Progress`].
+pub(super) fn own(core: &Core) -> ProgressReport {
+    ProgressReport {
+        applied: core.meta_group.applied_index(),
+        ..*core.progress.report.lock()
+    }
+}
+
+/// An older release counts as healthy, and only tells its applied index.
+async fn ask(core: &Core, node: &Member, within: Duration) -> Option<ProgressReport> {
+    if node.id == core.node {
+        return Some(own(core));
+    }
+    let mesh = core.mesh.as_ref().filter(|mesh| mesh.linked(node.id))?;
+    let request = if node.release() >= Release::PROGRESS {
+        Request::Progress
+    } else {
+        Request::Views
+    };
+    let deadline = Instant::now() + within;
+    let response = RPC.call_on(Lane::Heartbeat, mesh, node.id, &request, deadline);
+    match response.await.ok()? {
+        Response::Progress(report) => Some(report),
+        Response::Views(views) => {
+            let (_, meta) = views.iter().find(|(group, _)| *group == GroupId::META)?;
+            Some(ProgressReport {
+                applied: meta.applied,
+                ..ProgressReport::default()
+            })
+        }
+        _ => None,
+    }
+}
+
+async fn poll_members(core: Arc<Core>, reports: Reports) {
+    // A task for each call, so that a silent member does not delay the next round.
+    let mut calls = tokio::task::JoinSet::new();
+    loop {
+        let topology = core.meta.topology();
+        for member in topology.nodes.values().filter(|it| it.id != core.node) {
+            let core = Arc::clone(&core);
+            let reports = Arc::clone(&reports);
+            let member = member.clone();
+            calls.spawn(async move {
+                if let Some(report) = ask(&core, &member, REPORT_TTL).await {
+                    reports.lock().insert(member.id, (Instant::now(), report));
+                }
+            });
+        }
+        tokio::time::sleep(POLL_INTERVAL).await;
+        while calls.try_join_next().is_some() {}
+    }
+}
+
+/// The faults of all members and workers that respond.
+pub(super) async fn gather(
+    core: &Core,
+    topology: &Topology,
+    within: Duration,
+) -> BTreeMap<NodeId, NodeFault> {
+    let faults = topology.all_nodes().map(|node| async move {
+        let report = ask(core, node, within).await?;
+        let cause = report.cause?;
+        let fault = NodeFault {
+            cause: cause.label().to_owned(),
+            description: cause.describe().to_owned(),
+            impaired: report.is_impaired,
+        };
+        Some((node.id, fault))
+    });
+    join_all(faults).await.into_iter().flatten().collect()
+}
+
+struct Monitor {
+    core: Arc<Core>,
+    probe: DiskProbe,
+    judge: Judge,
+    reports: Reports,
+    /// Indexes of the metadata that a member has applied and this node has not, and since when that is known.
+    missing: BTreeMap<u64, Instant>,
+}
+
+impl Monitor {
+    fn update(&mut self) {
+        let core = Arc::clone(&self.core);
+        let topology = core.meta.topology();
+        let linked = core.linked(&topology);
+        let mut reports = {
+            let mut reports = self.reports.lock();
+            reports.retain(|node, _| linked.contains(node));
+            reports.clone()
+        };
+        let metadata = self.metadata_delay(&reports);
+        let is_behind = metadata.is_some_and(|it| it.time > DELAY_LIMIT);
+        let disk = self.disk_delay();
+        // A bad disk also delays the metadata, so it is the cause to name.
+        let is_disk_at_fault = |it: &Delay| !is_behind || it.time > DELAY_LIMIT / 2;
+        let longest = disk.iter().chain(&metadata).map(|it| it.time).max();
+        let cause = disk
+            .filter(is_disk_at_fault)
+            .or(metadata)
+            .map(|it| it.cause);
+        let delay = longest
+            .zip(cause)
+            .map(|(time, cause)| Delay { time, cause });
+
+        let now = Instant::now();
+        let syncs = self.probe.sync_times();
+        // This node has no report here, so it counts itself among the slow members.
+        let members = Vec::from_iter(topology.nodes.keys().map(|node| {
+            let (at, report) = reports.get(node)?;
+            (now < *at + REPORT_TTL).then_some(*report)
+        }));
+        let report = self.judge.judge(now, delay, syncs, &members);
+        let previous = std::mem::replace(&mut *core.progress.report.lock(), report);
+
+        let progress = &core.progress;
+        progress
+            .is_metadata_behind
+            .store(is_behind, Ordering::Relaxed);
+        if is_behind {
+            progress.metadata_fell_behind.notify_waiters();
+        }
+        // Such a leader cannot hand over, so it falls silent and the others elect another.
+        let cannot_write = disk.is_some_and(|it| match it.cause {
+            Cause::DiskHung => it.time > DELAY_LIMIT,
+            cause => cause == Cause::DirectoryMissing,
+        });
+        core.groups
+            .set_suspended(report.is_impaired && cannot_write);
+        if let Some(mesh) = &core.mesh {
+            reports.insert(core.node, (now, report));
+            reports.retain(|_, (_, report)| report.is_impaired);
+            mesh.set_impaired(reports.into_keys().collect());
+        }
+        self.announce(previous, report);
+    }
+
+    fn disk_delay(&self) -> Option<Delay> {
+        let cause = Cause::DiskHung;
+        let commit = self.core.groups.log_commit_age();
+        let commit = commit.map(|time| Delay { time, cause });
+        let delays = commit.into_iter().chain(self.probe.delay());
+        delays.max_by_key(|it| it.time)
+    }
+
+    fn metadata_delay(
+        &mut self,
+        reports: &BTreeMap<NodeId, (Instant, ProgressReport)>,
+    ) -> Option<Delay> {
+        let mesh = self.core.mesh.as_ref()?;
+        let applied = self.core.meta_group.applied_index();
+        let mut can_catch_up = false;
+        for (node, (at, report)) in reports.iter().filter(|(_, (_, it))| it.applied > applied) {
+            can_catch_up |= mesh.is_responsive(*node);
+            if self.missing.len() < MISSING_MAX {
+                self.missing.entry(report.applied).or_insert(*at);
+            }
+        }
+        self.missing.retain(|index, _| *index > applied);
+        // `--max-credential-staleness` decides about a node that is cut off.
+        if !can_catch_up || self.core.meta_group.is_cut_off() {
+            return None;
+        }
+        Some(Delay {
+            time: self.missing.values().min()?.elapsed(),
+            cause: Cause::MetadataBehind,
+        })
+    }
+
+    fn announce(&self, previous: ProgressReport, report: ProgressReport) {
+        let metrics = &self.core.metrics;
+        metrics.impaired.set(report.is_impaired.into());
+        for cause in Cause::ALL {
+            let gauge = metrics.faults.with_label_values(&[cause.label()]);
+            gauge.set((report.cause == Some(cause)).into());
+        }
+        if (previous.cause, previous.is_impaired) == (report.cause, report.is_impaired) {
+            return;
+        }
+        // The log may be on the disk that hangs.
+        tokio::task::spawn_blocking(move || match report.cause.map(Cause::describe) {
+            Some(cause) if report.is_impaired => {
+                tracing::warn!(
+                    cause,
+                    "this node is impaired; it fails readiness, and the other members take over"
+                );
+            }
+            Some(cause) => tracing::warn!(cause, "this node makes no progress"),
+            None => tracing::info!("this node makes progress again"),
+        });
+    }
+}
