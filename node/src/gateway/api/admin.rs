@@ -32,7 +32,7 @@ impl Api {
 
     pub(super) async fn create_namespace(&self, mut call: Call) -> HttpResult {
         let request: CreateNamespaceRequest = call.json("namespace").await?;
-        self.reauthenticate(&call)?;
+        self.reauthenticate(&call).await?;
         let namespace = Namespace::parse(&request.name)?;
         let admin = self.platform.admin();
         let actor = self.actor(&call);
@@ -78,7 +78,7 @@ impl Api {
         let namespace = self.existing_namespace(&call).await?;
         let request: CreateTokenRequest = call.json("token").await?;
         super::audited::name_resource(&request.subject);
-        self.reauthenticate(&call)?;
+        self.reauthenticate(&call).await?;
         let token = self
             .platform
             .auth()

@@ -11,7 +11,7 @@ use orama_actors::admin::RestoreOptions;
 use orama_actors::database::SqlCaller;
 use orama_actors::invoke::Share;
 use orama_actors::secrets::MasterKeys;
-use orama_proto::api::{DatabaseVersion, RestoredKeys, RestoredModule, RestoredNamespace};
+use orama_proto::api::{RestoredKeys, RestoredModule, RestoredNamespace};
 use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord, PlatformRows};
 use orama_proto::durable_objects::CLASSES_FLAG;
 use orama_proto::invocation::Principal;
@@ -27,10 +27,10 @@ use super::database::database_file;
 use super::older_clis::is_cli_before;
 use super::{Api, HttpResult};
 use crate::gateway::credential::forbidden;
-use crate::gateway::headers::ORAMA_BACKUP_KEY;
+use crate::gateway::headers::{ORAMA_BACKUP_KEY, ORAMA_DATABASE_VERSION};
 use crate::gateway::pipeline::Call;
 use crate::gateway::routes::RouteKind;
-use crate::gateway::{body, path, respond};
+use crate::gateway::{body, download, path, respond};
 
 /// The key id and namespace name that represent the operator where a tenant is expected.
 const OPERATOR: &str = "operator";
@@ -74,15 +74,17 @@ impl Api {
     pub(super) async fn backup_database(&self, call: &Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
         let caller = SqlCaller::new(&namespace, &call.request_id);
-        let export = self.platform.admin().backup_database(caller).await?;
-        Ok(database_file(export, &namespace))
-    }
-
-    pub(super) async fn backup_database_version(&self, call: &Call) -> HttpResult {
-        let namespace = Namespace::parse(call.capture(0))?;
-        let caller = SqlCaller::new(&namespace, &call.request_id);
-        let version = self.platform.admin().database_version(caller).await?;
-        respond::ok(&DatabaseVersion { version })
+        let admin = self.platform.admin();
+        // The version comes first. If it is the same at the next backup, so was the database in between.
+        let version = admin.database_version(caller).await?;
+        let known = path::query(call.request.query_string(), "unless_version")?;
+        let mut response = if known.as_deref() == Some(&version) {
+            octets(Bytes::new())
+        } else {
+            database_file(admin.backup_database(caller).await?, &namespace)
+        };
+        download::set(&mut response, ORAMA_DATABASE_VERSION, &version);
+        Ok(response)
     }
 
     pub(super) async fn backup_platform(&self) -> HttpResult {
@@ -104,7 +106,7 @@ impl Api {
         let key = backup_key(&call)?;
         let body = call.read(BACKUP_RECORD_MAX_BYTES, "the record").await?;
         let wrapped: WrappedKey = decode(&body)?;
-        self.reauthenticate(&call)?;
+        self.reauthenticate(&call).await?;
         let request_id = &call.request_id;
         let admin = self.platform.admin();
         let valid = admin.restore_keys(request_id, &key, &wrapped).await?;
@@ -114,7 +116,7 @@ impl Api {
     pub(super) async fn restore_with_new_keys(&self, mut call: Call) -> HttpResult {
         let body = call.read(BACKUP_RECORD_MAX_BYTES, "the record").await?;
         let key_issuer: [u8; 32] = decode(&body)?;
-        self.reauthenticate(&call)?;
+        self.reauthenticate(&call).await?;
         let admin = self.platform.admin();
         admin
             .restore_with_new_keys(&call.request_id, key_issuer)
@@ -146,7 +148,7 @@ impl Api {
             with_default_limits: path::flag(query, "default_limits")?,
             lost_modules: path::number(query, "lost_modules")?.unwrap_or(0),
         };
-        self.reauthenticate(&call)?;
+        self.reauthenticate(&call).await?;
         let actor = self.actor(&call);
         let admin = self.platform.admin();
         let restored =

@@ -16,7 +16,7 @@ impl Api {
         let (body, _share) = self.counted_body(&mut call, BODY_MAX_BYTES).await?;
         let request = parse_json("host call", &body)?;
         drop(body);
-        self.reauthenticate(&call)?;
+        self.reauthenticate_signer(&call).await?;
         let host = self.platform.host_for_tests();
         let response = Box::pin(host.call(&call.request_id, &namespace, call.principal, request));
         respond::ok(&response.await?)

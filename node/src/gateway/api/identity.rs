@@ -84,7 +84,7 @@ impl Api {
         let namespace = call.namespace()?;
         let request: CreateTokenRequest = call.json("token").await?;
         super::audited::name_resource(&request.subject);
-        self.reauthenticate(&call)?;
+        self.reauthenticate_signer(&call).await?;
         let issuer = call.principal.key_id();
         let token = self
             .platform

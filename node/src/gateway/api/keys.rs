@@ -95,7 +95,7 @@ impl Api {
         }
         let namespace = self.namespace_of_keys(&call).await?;
         let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
-        self.reauthenticate(&call)?;
+        self.reauthenticate(&call).await?;
         // Every field has a default, so the body may be empty.
         let request = if body.is_empty() {
             CreateKeyRequest::default()
@@ -141,7 +141,7 @@ impl Api {
     /// Revokes the key that the body names.
     pub(super) async fn revoke_key(&self, mut call: Call) -> HttpResult {
         let body: RevokeKeyRequest = call.json("revocation").await?;
-        self.reauthenticate(&call)?;
+        self.reauthenticate(&call).await?;
         let key = match (&body.id, &body.api_key) {
             (Some(id), None) => KeySelector::Id(id),
             (None, Some(value)) => KeySelector::Value(value),

@@ -110,9 +110,26 @@ impl Api {
         }
     }
 
-    /// Checks the request's credential again. A handler that creates credentials calls this after reading the body,
-    /// because a client can delay the body until after its own credential is revoked.
-    fn reauthenticate(&self, call: &Call) -> Result<(), ApiError> {
+    /// Checks the request's credential again, with metadata that a quorum has confirmed. A handler that creates
+    /// credentials calls this after reading the body, because a client can delay the body until after its own credential
+    /// is revoked.
+    async fn reauthenticate(&self, call: &Call) -> Result<(), ApiError> {
+        // A standalone node misses nothing, even if a full disk has stopped its log.
+        if self.platform.cluster().mesh().is_some() {
+            self.platform.meta().catch_up().await?;
+        }
+        self.check_credential(call)
+    }
+
+    /// Like [`Self::reauthenticate`], for tokens and URLs, which a node also signs while it is cut off.
+    async fn reauthenticate_signer(&self, call: &Call) -> Result<(), ApiError> {
+        match self.reauthenticate(call).await {
+            Err(_) if self.platform.meta().is_cut_off() => self.check_credential(call),
+            result => result,
+        }
+    }
+
+    fn check_credential(&self, call: &Call) -> Result<(), ApiError> {
         let credentials = Credentials::find(call.request.headers())?;
         credential::identify(credentials, |text| self.authenticate(text)).map(drop)
     }

@@ -16,7 +16,7 @@ use crate::gateway::{path, respond};
 impl Api {
     pub(super) async fn create_operator(&self, mut call: Call) -> HttpResult {
         let request: CreateOperatorRequest = call.json("operator").await?;
-        self.reauthenticate(&call)?;
+        self.reauthenticate(&call).await?;
         let auth = self.platform.auth();
         let creation = auth.create_operator(&call.request_id, request, self.actor(&call));
         let (record, token) = creation.await?;

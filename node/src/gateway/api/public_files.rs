@@ -17,7 +17,7 @@ impl Api {
     pub(super) async fn file_url(&self, mut call: Call) -> HttpResult {
         let body = call.read(JSON_BODY_MAX_BYTES, "the request body").await?;
         let request: FileUrlRequest = parse_json("url", &body)?;
-        self.reauthenticate(&call)?;
+        self.reauthenticate_signer(&call).await?;
         super::audited::name_resource(&request.cid);
         let namespace = call.namespace()?;
         let storage = self.platform.storage();
