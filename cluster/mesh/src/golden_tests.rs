@@ -22,6 +22,7 @@ fn golden_greetings() {
         ("hello", ControlMessage::Hello(hello)),
         ("ping", ControlMessage::Ping),
         ("retire", ControlMessage::Retire),
+        ("expected-member", ControlMessage::ExpectedMember),
     ];
     has_every_variant(messages.iter().map(|(_, it)| it));
     for (sample, message) in messages {

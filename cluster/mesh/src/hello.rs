@@ -23,6 +23,9 @@ pub(super) enum ControlMessage {
     /// Tells the peer to start no more calls on this link, because there is a newer link. The response is one byte: 1
     /// if the peer has no call in flight on the link.
     Retire,
+    /// Tells a node of another cluster that the sender expected a member of its own at this address. The response is
+    /// empty. Releases before 0.3.5 cannot decode it and close the link, which is being closed anyway.
+    ExpectedMember,
 }
 
 /// A node's description of itself.

@@ -202,6 +202,10 @@ impl Mesh {
     pub fn outdated_peers(&self) -> Vec<Peer> {
         self.shared.outdated.lock().iter().cloned().collect()
     }
+    /// When a node of another cluster with the same secret last looked for one of its members at this node's address.
+    pub fn sought_by_other_cluster_at(&self) -> Option<Instant> {
+        *self.shared.sought_at.lock()
+    }
     /// Whether calls can be sent to the node now, on its own link or through a relay.
     pub fn linked(&self, node: NodeId) -> bool {
         match self.shared.health.route(node) {

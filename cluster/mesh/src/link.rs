@@ -134,6 +134,8 @@ pub(super) struct Link {
     /// When the probe that is in flight was sent.
     probe: Mutex<Option<Instant>>,
     has_passed_probe: AtomicBool,
+    /// Whether this node dialled the address to reach another node.
+    pub(super) is_unexpected: AtomicBool,
     /// The reason for an upcoming close. It takes precedence, whichever side closes the link first.
     pending_close: Mutex<Option<CloseReason>>,
 }
@@ -168,6 +170,7 @@ impl Link {
             retired: AtomicBool::new(false),
             probe: Mutex::default(),
             has_passed_probe: AtomicBool::new(false),
+            is_unexpected: AtomicBool::new(false),
             pending_close: Mutex::default(),
         })
     }

@@ -1,6 +1,7 @@
 //! The task of a link: starts its lanes, exchanges hellos, monitors the peer's liveness and cleans up.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -278,6 +279,10 @@ fn handle_control_message(
 ) -> BoxFuture<'static, Result<Bytes, Declined>> {
     let response = match ControlMessage::decode(&incoming.body) {
         Ok(ControlMessage::Ping) => Ok(Bytes::new()),
+        Ok(ControlMessage::ExpectedMember) => {
+            *shared.sought_at.lock() = Some(Instant::now());
+            Ok(Bytes::new())
+        }
         Ok(ControlMessage::Retire) => {
             // Retire the link only if calls can use another link.
             let best = shared.links.best(link.node);
@@ -377,6 +382,19 @@ fn reject_other_cluster(
             node = %link.node, address = %link.address, %ours, %theirs, suppressed,
             "a node of another cluster has the same secret; its link is closed"
         );
+    }
+    if link.is_unexpected.load(Ordering::Relaxed)
+        && let Ok(notice) = ControlMessage::ExpectedMember.encode()
+    {
+        let link = Arc::clone(link);
+        tokio::spawn(async move {
+            let deadline = Instant::now() + REJECTION_CLOSE_DELAY;
+            // A lost notice is repeated with the next dial.
+            let _ = link
+                .client(Lane::Heartbeat)
+                .call(Service::Hello, notice.into(), deadline)
+                .await;
+        });
     }
     close_soon(link, CloseReason::other_cluster());
     true

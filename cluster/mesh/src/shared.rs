@@ -38,6 +38,8 @@ pub(super) struct Shared {
     pub(super) health: LinkHealth,
     /// See [`super::Mesh::set_impaired`].
     pub(super) impaired: watch::Sender<Vec<NodeId>>,
+    /// See [`super::Mesh::sought_by_other_cluster_at`].
+    pub(super) sought_at: Mutex<Option<Instant>>,
     pub(super) rediallers: Mutex<HashMap<NodeId, Redialler>>,
     /// The peers that were last rejected for their release, oldest first.
     pub(super) outdated: Mutex<VecDeque<Peer>>,
@@ -76,6 +78,7 @@ impl Shared {
             links: LinkTable::new(metrics.clone()),
             health: LinkHealth::new(),
             impaired: watch::Sender::default(),
+            sought_at: Mutex::default(),
             rediallers: Mutex::default(),
             outdated: Mutex::default(),
             commands,

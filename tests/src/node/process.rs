@@ -90,6 +90,15 @@ impl Node {
 
     /// Waits until the node is ready, and returns its startup time.
     pub async fn await_ready(&mut self) -> Result<Duration, StartFailure> {
+        self.await_start(true).await
+    }
+
+    /// Waits until the node has printed its addresses.
+    pub async fn await_listening(&mut self) -> Result<Duration, StartFailure> {
+        self.await_start(false).await
+    }
+
+    async fn await_start(&mut self, until_ready: bool) -> Result<Duration, StartFailure> {
         loop {
             let exit_status = self
                 .child
@@ -112,7 +121,7 @@ impl Node {
             ) {
                 *self.base.lock() = gateway;
                 self.metrics = format!("http://{metrics}");
-                if self.is_ready().await {
+                if !until_ready || self.is_ready().await {
                     return Ok(self.began.elapsed());
                 }
             }

@@ -10,6 +10,7 @@ mod data_groups;
 mod data_keys;
 mod default_groups;
 mod deploys;
+mod disagreement;
 mod erasure;
 mod faults;
 mod handover;

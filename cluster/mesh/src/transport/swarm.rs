@@ -4,6 +4,7 @@
 use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::StreamExt;
@@ -307,6 +308,8 @@ impl Driver {
             endpoint.get_remote_address().clone(),
             &self.shared.metrics,
         );
+        let is_unexpected = matches!(&dial, Some((Some(expected), _)) if *expected != node);
+        link.is_unexpected.store(is_unexpected, Ordering::Relaxed);
         for old in links.insert(Arc::clone(&link), LINKS_PER_NODE) {
             old.end(CloseReason::surplus());
         }

@@ -4,12 +4,13 @@
 //! node could not apply.
 
 mod disk_probe;
+mod second_cluster;
 mod verdict;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -38,6 +39,9 @@ const MISSING_MAX: usize = 64;
 #[derive(Default)]
 pub struct NodeProgress {
     report: Mutex<ProgressReport>,
+    /// When the report was made, if there were enough other members to take over.
+    judged_at: Mutex<Option<Instant>>,
+    probe: OnceLock<Weak<DiskProbe>>,
     is_metadata_behind: AtomicBool,
     metadata_fell_behind: Notify,
 }
@@ -47,7 +51,21 @@ impl NodeProgress {
     pub fn unready_reason(&self) -> Option<&'static str> {
         let report = *self.report.lock();
         let impairment = report.cause.filter(|_| report.is_impaired);
-        impairment.map(Cause::describe)
+        impairment.or_else(|| self.blockage()).map(Cause::describe)
+    }
+
+    /// A disk that hangs can also block the async threads, through a log file on it for example. Then no report is made.
+    fn blockage(&self) -> Option<Cause> {
+        self.judged_at
+            .lock()
+            .filter(|at| at.elapsed() > DELAY_LIMIT)?;
+        let delay = self.probe.get()?.upgrade()?.delay()?;
+        (delay.time > DELAY_LIMIT).then_some(delay.cause)
+    }
+
+    /// Whether this node has founded a cluster by mistake, while its former cluster still runs.
+    pub fn is_second_cluster(&self) -> bool {
+        self.report.lock().cause == Some(Cause::SecondCluster)
     }
 
     /// Whether a connected member has had a change of the metadata, perhaps a revocation, for three seconds, which this
@@ -79,10 +97,12 @@ impl Cluster {
 type Reports = Arc<Mutex<BTreeMap<NodeId, (Instant, ProgressReport)>>>;
 
 pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> {
+    let probe = Arc::new(DiskProbe::start(data_dir)?);
+    core.progress.probe.get_or_init(|| Arc::downgrade(&probe));
     let reports = Reports::default();
     let mut monitor = Monitor {
         core: Arc::clone(core),
-        probe: DiskProbe::start(data_dir)?,
+        probe,
         judge: Judge::default(),
         reports: Arc::clone(&reports),
         missing: BTreeMap::new(),
@@ -174,7 +194,7 @@ pub(super) async fn gather(
 
 struct Monitor {
     core: Arc<Core>,
-    probe: DiskProbe,
+    probe: Arc<DiskProbe>,
     judge: Judge,
     reports: Reports,
     /// Indexes of the metadata that a member has applied and this node has not, and since when that is known.
@@ -212,10 +232,15 @@ impl Monitor {
             let (at, report) = reports.get(node)?;
             (now < *at + REPORT_TTL).then_some(*report)
         }));
-        let report = self.judge.judge(now, delay, syncs, &members);
+        let mut report = self.judge.judge(now, delay, syncs, &members);
+        if second_cluster::detect(&core, &topology, core.progress.is_second_cluster()) {
+            report.cause = Some(Cause::SecondCluster);
+            report.is_impaired = true;
+        }
         let previous = std::mem::replace(&mut *core.progress.report.lock(), report);
 
         let progress = &core.progress;
+        *progress.judged_at.lock() = (members.len() > 2).then_some(now);
         progress
             .is_metadata_behind
             .store(is_behind, Ordering::Relaxed);
@@ -282,10 +307,7 @@ impl Monitor {
         // The log may be on the disk that hangs.
         tokio::task::spawn_blocking(move || match report.cause.map(Cause::describe) {
             Some(cause) if report.is_impaired => {
-                tracing::warn!(
-                    cause,
-                    "this node is impaired; it fails readiness, and the other members take over"
-                );
+                tracing::warn!(cause, "this node is impaired, and fails readiness");
             }
             Some(cause) => tracing::warn!(cause, "this node makes no progress"),
             None => tracing::info!("this node makes progress again"),

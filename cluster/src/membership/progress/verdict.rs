@@ -28,16 +28,18 @@ pub(in crate::membership) enum Cause {
     DiskSlow,
     DirectoryMissing,
     MetadataBehind,
+    SecondCluster,
 }
 
 impl Cause {
-    pub(super) const ALL: [Self; 6] = [
+    pub(super) const ALL: [Self; 7] = [
         Self::DiskHung,
         Self::DiskFull,
         Self::DiskFailing,
         Self::DiskSlow,
         Self::DirectoryMissing,
         Self::MetadataBehind,
+        Self::SecondCluster,
     ];
 
     pub(super) fn label(self) -> &'static str {
@@ -48,6 +50,7 @@ impl Cause {
             Self::DiskSlow => "disk_slow",
             Self::DirectoryMissing => "directory_missing",
             Self::MetadataBehind => "metadata_behind",
+            Self::SecondCluster => "second_cluster",
         }
     }
 
@@ -59,6 +62,10 @@ impl Cause {
             Self::DiskSlow => "its disk is much slower than those of the other members",
             Self::DirectoryMissing => "its data directory is missing",
             Self::MetadataBehind => "it lacks changes of the metadata that other members have",
+            Self::SecondCluster => {
+                "it has founded a second cluster at the address of a member of another one. To rejoin that one, move its \
+                 data directory aside, and start it with --join and without --bootstrap-expect"
+            }
         }
     }
 }
