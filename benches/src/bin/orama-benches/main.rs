@@ -26,6 +26,7 @@ mod overhead;
 mod pages;
 mod pubsub;
 mod request;
+mod restore;
 mod scaling;
 mod shop;
 mod sql;
@@ -139,6 +140,7 @@ const BY_NAME: &[Benchmark] = &[
         Box::pin(scaling::connections::section())
     }),
     ("large/database", || Box::pin(large_database::section())),
+    ("restore", || Box::pin(restore::section())),
     ("long_responses", || Box::pin(long_responses::section())),
     ("log_engine", || Box::pin(log_engine::section())),
     (
