@@ -499,7 +499,10 @@ def commands() -> None:
     objects = render(*bucket, "backup.enabled=true", "metrics.rules.enabled=true", "backup.alertAfterHours=2")
     job = objects[f"CronJob/{name}-backup"]["spec"]
     found = steps(objects, job["jobTemplate"]["spec"]["template"])
-    check(found == ["backup s3://b/p", "backup prune s3://b/p --keep 14"], f"{found}")
+    check(found == ["backup s3://b/p --keep 14"], f"{found}")
+    daily = render(*bucket, "backup.enabled=true", "backup.keepDaily=7")[f"CronJob/{name}-backup"]["spec"]
+    found = steps(objects, daily["jobTemplate"]["spec"]["template"])
+    check(found == ["backup s3://b/p --keep 14 --keep-daily 7"], f"{found}")
     check(job["concurrencyPolicy"] == "Forbid", "backup jobs may overlap")
     groups = objects[f"PrometheusRule/{name}"]["spec"]["groups"]
     alerts = {rule.get("alert"): rule for group in groups for rule in group["rules"]}
@@ -526,7 +529,10 @@ def commands() -> None:
     for kind, job in [("CronJob", "backup"), ("Job", "restore")]:
         objects = render(*bucket, f"{job}.enabled=true", values={"backup": more})
         spec = objects[f"{kind}/{name}-{job}"]["spec"]
-        template = (spec["jobTemplate"]["spec"] if kind == "CronJob" else spec)["template"]
+        spec = spec["jobTemplate"]["spec"] if kind == "CronJob" else spec
+        rule = spec["podFailurePolicy"]["rules"][0]
+        check((rule["action"], rule["onExitCodes"]["values"]) == ("FailJob", [9]), f"a partial {job} is repeated")
+        template = spec["template"]
         metadata, pod = template["metadata"], template["spec"]
         account = objects[f"ServiceAccount/{pod['serviceAccountName']}"]["metadata"]
         check(account["annotations"] == {"role": "backup"}, f"{job}: {account}")

@@ -175,6 +175,8 @@ backup:
   timeZone: Etc/UTC
   # Number of backups to keep.
   keep: 14
+  # Also keeps the last backup of this many days, for schedules that run more than once a day.
+  keepDaily: 0
   # With metrics.rules, an alert fires when the last successful backup is older than this, or if there has been
   # none for this long.
   alertAfterHours: 26

@@ -22,6 +22,14 @@ spec:
   {{- include "orama.commandPod" (merge (dict "withBackup" true) .) | nindent 2 }}
 {{- end -}}
 
+{{- /* Exit code 9 is a partial success, which another attempt would only repeat, or hide. */}}
+{{- define "orama.partialSuccessPolicy" -}}
+podFailurePolicy:
+  rules:
+    - action: FailJob
+      onExitCodes: {operator: In, values: [9]}
+{{- end -}}
+
 {{- /* The pod spec. `steps` lists the name and arguments of each command. Each step is a container of its own,
 because the image has no shell. `withBackup` adds the backup's Secret, variables and volumes. `tokenSecret` names a
 Secret whose token replaces the admin token. */}}
@@ -38,6 +46,7 @@ securityContext:
 initContainers:
   {{- range initial .steps }}
   {{- include "orama.commandContainer" (merge (dict "step" .) $) | nindent 2 }}
+  {{- else }} []
   {{- end }}
 containers:
   {{- include "orama.commandContainer" (merge (dict "step" (last .steps)) .) | nindent 2 }}

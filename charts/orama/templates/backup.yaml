@@ -14,7 +14,11 @@
 {{- /* A subdirectory, because the volume's root may contain files of the file system. */}}
 {{- $place := $backup.bucket | default "/backup/orama" }}
 {{- if $backup.enabled }}
-{{- $steps := list (list "backup" "backup" $place) (list "prune" "backup" "prune" $place "--keep" (int $backup.keep | toString)) }}
+{{- $step := list "backup" "backup" $place "--keep" (int $backup.keep | toString) }}
+{{- with $backup.keepDaily }}
+{{- $step = concat $step (list "--keep-daily" (int . | toString)) }}
+{{- end }}
+{{- $steps := list $step }}
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -30,6 +34,7 @@ spec:
     spec:
       # Each attempt reuses the data that the previous attempt wrote.
       backoffLimit: 3
+      {{- include "orama.partialSuccessPolicy" . | nindent 6 }}
       template:
         {{- include "orama.backupPod" (merge (dict "steps" $steps "tokenSecret" $backup.tokenSecret) .) | nindent 8 }}
 {{- end }}
@@ -56,6 +61,7 @@ metadata:
     argocd.argoproj.io/hook-delete-policy: HookFailed
 spec:
   backoffLimit: 3
+  {{- include "orama.partialSuccessPolicy" . | nindent 2 }}
   template:
     {{- include "orama.backupPod" (merge (dict "steps" $steps) .) | nindent 4 }}
 {{- end }}
