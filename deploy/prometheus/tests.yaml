@@ -158,7 +158,7 @@ tests:
             exp_annotations:
               summary: "The last complete backup is 1d 2h 40m 0s old"
               description: >-
-                Later backups did not run, or failed for a namespace. Check the output of `orama backup`.
+                Later backups did not run, or were partial. Check the output of `orama backup`.
 
   # Errors add up over the nodes of a cluster. A low error rate does not alert, nor do the few failures of a function
   # that rarely runs.
@@ -414,3 +414,20 @@ tests:
               description: >-
                 `orama cluster status` names it and what it waits for. If it was stopped before it had handed its data
                 over, start it again. On Kubernetes, scale the StatefulSet up until its pod exists.
+  # The fault of the second node ends within a minute.
+  - interval: 30s
+    input_series:
+      - series: orama_cluster_node_fault{instance="1",cause="disk_hung"}
+        values: 1x6
+      - series: orama_cluster_node_fault{instance="2",cause="metadata_behind"}
+        values: 0x3 1 0
+    alert_rule_test:
+      - alertname: OramaNodeFault
+        eval_time: 2m
+        exp_alerts:
+          - exp_labels: {severity: page, instance: "1", cause: disk_hung}
+            exp_annotations:
+              summary: "1 has a fault: disk_hung"
+              description: >-
+                The node responds, but cannot do its work. `orama cluster status` describes the fault, and says whether
+                the other members have taken over.

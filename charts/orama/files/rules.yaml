@@ -187,6 +187,15 @@ groups:
           description: >-
             File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, including
             deletes. Expand the disk, or delete files and databases before then.
+      - alert: OramaNodeFault
+        expr: orama_cluster_node_fault == 1
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: "{{ $labels.instance }} has a fault: {{ $labels.cause }}"
+          description: >-
+            The node responds, but cannot do its work. `orama cluster status` describes the fault, and says whether
+            the other members have taken over.
       - alert: OramaCommitSlow
         expr: >-
           histogram_quantile(0.99, sum by (cluster_id, group, le) (rate(orama_raft_commit_seconds_bucket[5m])
@@ -496,7 +505,7 @@ groups:
         annotations:
           summary: "The last complete backup is {{ $value | humanizeDuration }} old"
           description: >-
-            Later backups did not run, or failed for a namespace. Check the output of `orama backup`.
+            Later backups did not run, or were partial. Check the output of `orama backup`.
       # The range keeps a restart from resetting the wait.
       - alert: OramaBackupMissing
         expr: max by (cluster_id) (max_over_time(orama_backup_age_seconds{cluster_id!=""}[1h])) < 0
