@@ -154,6 +154,9 @@ pub struct NamespaceList {
     pub namespaces: Vec<NamespaceInfo>,
     /// The number of namespaces.
     pub count: usize,
+    /// The cluster's id. Releases before 0.3.4 omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_id: Option<String>,
 }
 
 /// The body of `POST /v1/auth/tokens`, which issues a JWT for an end user. It is meant for backends that authenticate

@@ -21,6 +21,8 @@ pub struct Details {
 pub struct CopyDetails {
     /// The start of the backup that made the copy.
     pub copied_at: Timestamp,
+    /// The id of the cluster that it was copied from, if that reports one. A restored cluster has a new id.
+    pub cluster_id: Option<String>,
     /// The version of the database just before it was copied, if the cluster reports one.
     pub database_version: Option<String>,
     /// The modules and files that the cluster could not read: their content ids, and their descriptions.
@@ -31,6 +33,7 @@ impl CopyDetails {
     pub fn new(copied_at: Timestamp) -> Self {
         Self {
             copied_at,
+            cluster_id: None,
             database_version: None,
             lost: BTreeMap::new(),
         }

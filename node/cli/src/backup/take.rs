@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use orama_proto::api::node::Version;
-use orama_proto::api::{ClusterStatus, NamespaceState, RegisterValue, WhoAmI};
+use orama_proto::api::{ClusterStatus, NamespaceList, NamespaceState, RegisterValue, WhoAmI};
 use orama_proto::backup::{LAST_BACKUP, Manifest};
 use orama_proto::topology::Release;
 use orama_proto::{Namespace, Timestamp};
@@ -33,7 +33,9 @@ pub async fn run(
 ) -> Result<()> {
     let (target, client) = admin_client(app)?;
     let only = target.named_namespace();
+    let list: NamespaceList = client.get(&["admin", "namespaces"], &[]).await?.parse()?;
     let mut copier = Copier {
+        cluster_id: list.cluster_id,
         client: &client,
         store,
         begun_at: Timestamp::now(),
@@ -92,10 +94,11 @@ pub async fn run(
     )))
 }
 
-/// The newest readable backup that covers what is to be backed up.
+/// The newest readable backup with data that covers what is to be backed up.
 fn previous(store: &Store, only: Option<&str>) -> Result<Option<Backup>> {
     let names = store.backups()?.into_iter().rev();
-    let mut backups = names.filter_map(|name| Backup::load(store, &name).ok());
+    let backups = names.filter_map(|name| Backup::load(store, &name).ok());
+    let mut backups = backups.filter(|backup| !backup.manifest.namespaces.is_empty());
     Ok(backups.find(|backup| backup.is_full() || only.is_some_and(|only| backup.contains(only))))
 }
 
@@ -180,7 +183,36 @@ async fn copy_all(
         let earlier = Catalog::load(copier.store)?.backups;
         reuse_earlier_copies(&mut backup, &earlier, &failed, &states);
     }
+    reuse_unrestored_copies(&mut backup, copier)?;
+    for (name, _) in &backup.manifest.namespaces {
+        if !states.contains_key(name) {
+            app.out.warn(format_args!(
+                "this cluster was restored, but lacks {name}, so its last copy is kept: restore it, or remove it with \
+                 `orama backup forget --namespace {name}`"
+            ));
+        }
+    }
     Ok((backup, failed))
+}
+
+/// A namespace that only the cluster's predecessor has copied may not have been restored. Unlike a deleted one, it must
+/// not expire with the old backups.
+fn reuse_unrestored_copies(backup: &mut Backup, copier: &Copier<'_>) -> Result<()> {
+    let (Some(previous), Some(cluster_id)) = (&copier.previous, &copier.cluster_id) else {
+        return Ok(());
+    };
+    let store = copier.store;
+    for (name, _) in &previous.manifest.namespaces {
+        let source = previous.copy_of(name).cluster_id;
+        if backup.is_full()
+            && source.is_some_and(|id| id != *cluster_id)
+            && !backup.contains(name.as_str())
+            && store.cluster_of(&previous.manifest)? == store.cluster_of(&backup.manifest)?
+        {
+            reuse(backup, previous, name);
+        }
+    }
+    Ok(())
 }
 
 /// Whether the backup storage or the whole cluster has failed. A response is also cut off when its source fails.

@@ -15,7 +15,9 @@ impl Api {
     pub(super) async fn list_namespaces(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         let namespaces = self.platform.meta().namespaces();
+        let topology = self.platform.meta().topology();
         respond::ok(&NamespaceList {
+            cluster_id: topology.cluster.as_ref().map(ToString::to_string),
             count: namespaces.len(),
             namespaces,
         })

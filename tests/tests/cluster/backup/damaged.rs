@@ -146,3 +146,31 @@ async fn a_damaged_manifest_costs_only_its_backup() {
     assert_eq!(pruned["deleted"], json!([damaged, intact["backup"]]));
     assert_eq!(orama.json(&["backup", "verify", dir]).await["backups"], 1);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_namespace_that_was_not_restored_stays_in_the_backups_but_a_deleted_one_expires() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path().to_str().unwrap();
+    let source = Node::start().await;
+    source.tenant("blog").await;
+    source.tenant("zoo").await;
+    operator(&source).ok(&["backup", dir]).await;
+    let node = Node::start().await;
+    let orama = operator(&node);
+    orama.ok(&["restore", dir]).await;
+    source.tenant("shop").await;
+    operator(&source).ok(&["backup", dir]).await;
+
+    let backup = ["backup", dir, "--keep", "1"];
+    let output = orama.run(&backup).await.expect_code(PARTIAL);
+    assert!(output.stderr.contains("lacks shop"), "{output:?}");
+    orama.ok(&["namespace", "delete", "zoo", "--force"]).await;
+    orama.run(&backup).await.expect_code(PARTIAL);
+    let listed = orama.json(&["backup", "list", dir]).await;
+    assert_eq!(listed["backups"][0]["namespaces"], json!(["blog", "shop"]));
+    orama
+        .run(&["restore", dir, "-n", "shop"])
+        .await
+        .expect_code(PARTIAL);
+    assert_eq!(orama.json(&backup).await["namespaces"], 2);
+}

@@ -55,6 +55,7 @@ enum Attempt {
 pub(super) struct Copier<'a> {
     pub(super) client: &'a Client,
     pub(super) store: &'a Store,
+    pub(super) cluster_id: Option<String>,
     /// The start of this backup.
     pub(super) begun_at: Timestamp,
     /// The backup whose databases are reused if they have not changed.
@@ -165,6 +166,7 @@ impl Copier<'_> {
         let path = [&base_path[..], &["database"]].concat();
         let database = self.database(&path, self.previous_database(name)).await?;
         let database_bytes = database.bytes;
+        details.cluster_id.clone_from(&self.cluster_id);
         details.database_version = database.version;
         let backup = NamespaceBackup {
             record: self.record::<NamespaceRecord>(&base_path).await?,
