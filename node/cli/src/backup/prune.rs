@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde::Serialize;
 
 use super::catalog::{Backup, Catalog};
-use super::references::{has_complete_copy, needed_chunks};
+use super::references::{chunks_of_copy, has_complete_copy, needed_chunks};
 use super::retention::{Origin, Retention, expired};
 use super::store::Store;
 use super::{format_size, namespace_names};
@@ -79,24 +79,31 @@ pub fn prune(
         ));
     }
     let mut is_expired = expired(&origins, retention, only);
-    keep_complete_copies(app, store, &catalog.backups, &origins, &mut is_expired)
+    let shortfall = keep_complete_copies(app, store, &catalog.backups, &origins, &mut is_expired)
         .map_err(nothing_deleted)?;
 
-    let mut pruned = Pruned::default();
+    let mut pruned = Pruned {
+        shortfall,
+        ..Pruned::default()
+    };
     let mut may_sweep = true;
     for (name, error) in catalog.unreadable {
         if !matches!(error, CliError::Damaged(_)) {
             return Err(nothing_deleted(error));
         }
         app.out.warn(&error);
-        let has_data = |it: &&Backup| it.name > name && !it.manifest.namespaces.is_empty();
-        let newer = catalog.backups.iter().filter(has_data).count();
-        if newer >= retention.keep {
+        // It may be a full backup, which only full backups replace.
+        let replaces =
+            |it: &&Backup| it.name > name && it.is_full() && !it.manifest.namespaces.is_empty();
+        let newer = catalog.backups.iter().filter(replaces).count();
+        if only.is_none() && newer >= retention.keep {
             pruned.deleted.push(name);
         } else {
             // Until a backup replaces it, its chunks may be the only copy of their data.
             may_sweep &= newer > 0;
-            pruned.shortfall = Some(format!("the backup {name} is damaged, and was not counted"));
+            pruned.shortfall = Some(format!(
+                "the backup {name} is damaged, and was not counted; delete its manifest to give it up"
+            ));
         }
     }
     let mut retained = Vec::new();
@@ -141,14 +148,15 @@ fn origin(store: &Store, backup: &Backup, all_clusters: bool) -> Result<Origin> 
     })
 }
 
-/// Keeps the newest complete copy of each namespace that a kept backup has, or should have.
+/// Keeps the newest complete copy of each namespace that a kept backup has, or should have. Returns the damage that it
+/// found.
 fn keep_complete_copies(
     app: &mut App,
     store: &Store,
     backups: &[Backup],
     origins: &[Origin],
     is_expired: &mut [bool],
-) -> Result<()> {
+) -> Result<Option<String>> {
     let mut namespaces = BTreeSet::new();
     for (at, backup) in backups
         .iter()
@@ -159,11 +167,27 @@ fn keep_complete_copies(
         let names = copied.chain(&backup.details.left_out);
         namespaces.extend(names.map(|name| (origins[at].cluster, name)));
     }
+    let mut damage = None;
     for (cluster, name) in namespaces {
-        for (at, backup) in backups.iter().enumerate().rev() {
-            let is_same_cluster = cluster.is_none() || origins[at].cluster == cluster;
-            if !is_same_cluster || !has_complete_copy(store, backup, name)? {
-                continue;
+        let copies = backups.iter().enumerate().filter(|(at, backup)| {
+            (cluster.is_none() || origins[*at].cluster == cluster) && backup.contains(name.as_str())
+        });
+        let oldest = |expired| copies.clone().find(|(at, _)| is_expired[*at] == expired);
+        let Some((_, oldest_expired)) = oldest(true) else {
+            continue;
+        };
+        // All kept copies may share a chunk. It is read once, when the last copy that does without it expires.
+        let kept = oldest(false).map(|(_, backup)| chunks_of_copy(store, backup, name));
+        let to_read = &kept.unwrap_or_default() - &chunks_of_copy(store, oldest_expired, name);
+        for (at, backup) in copies.rev() {
+            match has_complete_copy(store, backup, name, &to_read) {
+                Ok(true) => {}
+                Ok(false) => continue,
+                Err(CliError::Damaged(found)) => {
+                    damage = Some(format!("{found}; run `orama backup verify`"));
+                    continue;
+                }
+                Err(error) => return Err(error),
             }
             if std::mem::take(&mut is_expired[at]) {
                 app.out.warn(format_args!(
@@ -174,5 +198,5 @@ fn keep_complete_copies(
             break;
         }
     }
-    Ok(())
+    Ok(damage)
 }

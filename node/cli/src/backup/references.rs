@@ -110,8 +110,29 @@ pub fn needed_chunks(store: &Store, backups: &[Backup]) -> Result<BTreeSet<Chunk
     result.map(|()| needed)
 }
 
-/// Whether a backup has a copy of a namespace that lacks nothing. Only records are read; other chunks must exist.
-pub fn has_complete_copy(store: &Store, backup: &Backup, name: &Namespace) -> Result<bool> {
+/// The chunks of a namespace's copy, as far as its records can be read.
+pub fn chunks_of_copy(store: &Store, backup: &Backup, name: &Namespace) -> BTreeSet<ChunkId> {
+    let mut found = BTreeSet::new();
+    let mut walk = Walk::new(store, |reference| {
+        if let Reference::Chunk(id, _) = reference {
+            found.insert(id);
+        }
+    });
+    walk.namespace(backup, name, backup.chunks_of(name).unwrap_or_default());
+    found
+}
+
+/// Whether a backup has a copy of a namespace that lacks nothing. Records and the chunks `to_read` are read; other chunks
+/// must exist.
+///
+/// # Errors
+/// [`CliError::Damaged`] for a chunk of `to_read`.
+pub fn has_complete_copy(
+    store: &Store,
+    backup: &Backup,
+    name: &Namespace,
+    to_read: &BTreeSet<ChunkId>,
+) -> Result<bool> {
     let Some(chunks) = backup.chunks_of(name) else {
         return Ok(false);
     };
@@ -122,6 +143,9 @@ pub fn has_complete_copy(store: &Store, backup: &Backup, name: &Namespace) -> Re
     let mut walk = Walk::new(store, |reference| {
         if matches!(is_complete, Ok(true)) {
             is_complete = match reference {
+                Reference::Chunk(id, owner) if to_read.contains(&id) => {
+                    store.get(id, owner).map(|_| true)
+                }
                 Reference::Chunk(id, _) => store.has(id),
                 Reference::Database(..) => Ok(true),
                 Reference::Unreadable(CliError::Damaged(_)) => Ok(false),

@@ -137,13 +137,15 @@ async fn a_damaged_manifest_costs_only_its_backup() {
         &["backup", "list", dir][..],
         &["backup", "prune", dir, "--keep", "1"],
         &["restore", dir, "-n", "shop", "--as", "copy"],
+        &["backup", dir, "-n", "shop", "--keep", "1"],
     ] {
         let output = orama.run(args).await.expect_code(PARTIAL);
         assert!(output.stderr.contains(damaged), "{output:?}");
     }
     assert_eq!(state(&node, "copy").await, "paused");
     let pruned = &orama.json(&["backup", dir, "--keep", "1"]).await["pruned"];
-    assert_eq!(pruned["deleted"], json!([damaged, intact["backup"]]));
+    assert_eq!(pruned["deleted"][0], damaged);
+    assert_eq!(pruned["deleted"][1], intact["backup"]);
     assert_eq!(orama.json(&["backup", "verify", dir]).await["backups"], 1);
 }
 
@@ -173,4 +175,31 @@ async fn a_namespace_that_was_not_restored_stays_in_the_backups_but_a_deleted_on
         .await
         .expect_code(PARTIAL);
     assert_eq!(orama.json(&backup).await["namespaces"], 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_backup_without_a_damaged_piece_is_not_pruned() {
+    let home = tempfile::tempdir().unwrap();
+    let dir = home.path().to_str().unwrap();
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let orama = operator(&node);
+    let backup = ["backup", dir, "--keep", "2"];
+    let intact = orama.json(&backup).await;
+    upload(&shop, "photo.jpg", vec![7; 900_000]).await;
+    orama.ok(&backup).await;
+    let chunks = chunk_files(home.path()).into_iter();
+    let chunk = chunks
+        .max_by_key(|file| file.metadata().unwrap().len())
+        .unwrap();
+    flip_a_bit(&chunk);
+    for _ in 0..2 {
+        let output = orama.run(&backup).await.expect_code(PARTIAL);
+        assert!(output.stderr.contains("photo.jpg"), "{output:?}");
+    }
+    let intact = intact["backup"].as_str().unwrap();
+    orama.ok(&["backup", "verify", dir, "--from", intact]).await;
+
+    fs::remove_file(chunk).unwrap();
+    assert_eq!(orama.json(&backup).await["pruned"]["deleted"][0], intact);
 }
