@@ -45,7 +45,7 @@ Environment:
 
 Exit codes:
   0 success, 1 error, 2 usage error, 3 not authorised, 4 not found, 5 unavailable,
-  6 build failed, 7 deploy rejected, 8 deploy conflict, 130 interrupted";
+  6 build failed, 7 deploy rejected, 8 deploy conflict, 9 partial backup or restore, 130 interrupted";
 
 /// Self-hosted serverless functions in WebAssembly.
 #[derive(Debug, Parser)]

@@ -23,7 +23,7 @@ pub struct Backup {
 impl Backup {
     pub fn load(store: &Store, name: &str) -> Result<Self> {
         let manifest = store.manifest(name)?;
-        let (details, details_damage) = match store.details(name) {
+        let (details, details_damage) = match store.details(name, &manifest) {
             Ok(details) => (details, None),
             Err(CliError::Damaged(damage)) => (Details::default(), Some(damage)),
             Err(error) => return Err(error),

@@ -27,6 +27,15 @@ pub async fn run(
     let missing = || CliError::Usage("name the namespace to extract with --namespace".into());
     let name = app.global.namespace.as_deref().ok_or_else(missing)?;
     let name = Namespace::parse(name).map_err(|error| CliError::Usage(error.to_string()))?;
+    if file
+        .extension()
+        .is_some_and(|it| it.eq_ignore_ascii_case("sql"))
+    {
+        return Err(CliError::Usage(
+            "this command writes an SQLite file, not an SQL dump: choose a name such as shop.db"
+                .into(),
+        ));
+    }
     let target = Target::check(file, force, "shop.db")?.private();
     let (backup, _) = choose(app, store, from, Some(name.as_str()))?;
     app.out.progress(format_args!(

@@ -72,7 +72,9 @@ pub async fn run(app: &mut App, store: &Store, force: bool) -> Result<()> {
 
     for backup in retained.iter().filter(|it| changed.contains(&it.name)) {
         store.write_manifest(&backup.name, &backup.manifest)?;
-        store.write_details(&backup.name, &backup.details)?;
+        if backup.details_damage.is_none() {
+            store.write_details(&backup.name, &backup.details)?;
+        }
     }
     for name in &deleted {
         store.delete_backup(name)?;

@@ -141,6 +141,12 @@ impl Restore {
             let name = new_name.as_ref().unwrap_or(old_name);
             let state = existing.get(name);
             if !self.ensure_name_available(app, name, state).await? {
+                // The run that restored it may have been interrupted before its report.
+                for item in backup.copy_of(old_name).lost.into_values() {
+                    app.out
+                        .warn(format_args!("in this backup, {name} lacks {item}"));
+                    self.lost.entry(name.clone()).or_default().push(item);
+                }
                 continue;
             }
             app.out.progress(format_args!("{name}"));

@@ -13,6 +13,7 @@ use std::path::Path;
 
 use orama_proto::backup::{BACKUP_VERSION, ChunkId, Manifest, NamespaceBackup};
 use orama_proto::record;
+use orama_proto::topology::Release;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -207,15 +208,17 @@ impl Store {
     }
 
     /// Reads the details of a backup. They are empty for a backup of an older release.
-    pub fn details(&self, name: &str) -> Result<Details> {
+    pub fn details(&self, name: &str, manifest: &Manifest) -> Result<Details> {
         let file = format!("{DETAILS_DIR}/{name}");
-        let Some(sealed) = self.backend.read(&file)? else {
+        let sealed = self.backend.read(&file)?;
+        if sealed.is_none() && Release::from_version(&manifest.release) < Release::ADOPTION {
             return Ok(Details::default());
-        };
+        }
         let shown = self.backend.show(&file);
-        let bytes = self.key.open(&file, &sealed).ok_or_else(|| {
+        let bytes = sealed.and_then(|sealed| self.key.open(&file, &sealed));
+        let bytes = bytes.ok_or_else(|| {
             CliError::Damaged(format!(
-                "{shown} is damaged, so it is unknown whether that backup lacks anything"
+                "{shown} is missing or damaged, so it is unknown whether that backup lacks anything"
             ))
         })?;
         serde_json::from_slice(&bytes).map_err(|error| unreadable(&shown, &error))

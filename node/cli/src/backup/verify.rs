@@ -41,12 +41,15 @@ pub async fn run(app: &mut App, store: &Store, from: Option<String>) -> Result<(
     let checked = interrupt.run_with_note(checks, "nothing was changed").await;
 
     let mut is_newest_partial = false;
+    let newest_full = backups.iter().rfind(|backup| backup.is_full());
+    let newest = [newest_full, backups.last()];
     for backup in &backups {
         let gaps = [backup.outdated_parts(), backup.lost_items()].concat();
         for gap in &gaps {
             app.out.warn(format_args!("backup {}: {gap}", backup.name));
         }
-        is_newest_partial = !gaps.is_empty();
+        is_newest_partial |=
+            !gaps.is_empty() && newest.iter().flatten().any(|it| it.name == backup.name);
         findings.damage.extend(backup.details_damage.clone());
     }
     for damage in &findings.damage {

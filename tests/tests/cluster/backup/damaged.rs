@@ -98,6 +98,7 @@ async fn what_the_cluster_cannot_read_is_named_and_the_last_complete_copy_is_kep
         (&source, &["backup", dir, "--keep", "1"][..]),
         (&source, &["backup", "verify", dir]),
         (&node, &["restore", dir]),
+        (&node, &["restore", dir]),
     ] {
         let output = operator(through).run(args).await.expect_code(PARTIAL);
         for name in ["damaged.jpg", "missing.jpg", "\"gone\""] {
@@ -118,6 +119,11 @@ async fn what_the_cluster_cannot_read_is_named_and_the_last_complete_copy_is_kep
             .await
             .expect_error(ErrorCode::Internal, &["lost"]);
     }
+
+    fs::remove_dir_all(home.path().join("details")).unwrap();
+    let copy = ["restore", dir, "-n", "shop", "--as", "copy"];
+    let output = operator(&node).run(&copy).await.expect_code(PARTIAL);
+    assert!(output.stderr.contains("missing.jpg"), "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

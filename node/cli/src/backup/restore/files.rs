@@ -17,11 +17,11 @@ use crate::error::{CliError, Result};
 const KEYS_NAMED_MAX: usize = 100;
 
 /// Deletes the records of files that were not to be backed up, and returns the files that the namespace should have.
-/// `lost` has the content ids that the cluster could not read.
+/// `lost` has the content ids that the cluster could not read, if they are known.
 pub(super) async fn plan(
     store: &Store,
     backup: &NamespaceBackup,
-    lost: BTreeMap<String, String>,
+    lost: Option<BTreeMap<String, String>>,
     database: &DatabaseFile,
 ) -> Result<Vec<StoredFile>> {
     let owner = format!("the files of namespace {}", backup.record.name);
@@ -42,7 +42,11 @@ pub(super) async fn plan(
                     // A part with an expiry belongs to no key any more.
                     return file.is_pinned;
                 }
-                is_list_damaged || listed.contains_key(&file.cid) || lost.contains_key(&file.cid)
+                is_list_damaged
+                    || listed.contains_key(&file.cid)
+                    || lost
+                        .as_ref()
+                        .is_none_or(|lost| lost.contains_key(&file.cid))
             };
             let recorded = BackupDatabase::open(path)?.retain_files(is_wanted)?;
             listed.retain(|_, file| file.name != PART_FILE_NAME);

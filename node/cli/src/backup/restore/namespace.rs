@@ -1,5 +1,6 @@
 //! Restores one namespace: modules, metadata, database, files. Each step is repeated after a temporary error.
 
+use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::sync::Arc;
@@ -28,6 +29,9 @@ use crate::error::{CliError, Result};
 /// Files that are uploaded at the same time.
 const UPLOADS: usize = 8;
 const READ_BYTES: usize = 1 << 20;
+
+/// What the former cluster could not read, by content id. Its chunks are missing although the backup is intact.
+type Unread = BTreeMap<String, String>;
 
 /// A namespace whose restore is complete.
 pub(super) struct Restored {
@@ -62,13 +66,14 @@ impl Target<'_> {
     pub(super) async fn restore(&self, app: &mut App, backup: &Backup) -> Result<Restored> {
         let chunks = backup.chunks_of(self.old_name).unwrap_or_default();
         let copy: NamespaceBackup = self.store.get_record(chunks, &self.owner("the record"))?;
-        let mut lost = self.modules(app, &copy).await?;
+        let unread = backup.copy_of(self.old_name).lost;
+        let mut lost = self.modules(app, &copy, &unread).await?;
         let created = retrying(async || self.create(&copy, lost.len()).await).await?;
 
         let owner = self.owner("the database");
         let database = DatabaseFile::decrypt(self.store, &copy.database, &owner).await?;
-        let unread = backup.copy_of(self.old_name).lost;
-        let files = files::plan(self.store, &copy, unread, &database).await?;
+        let known = backup.details_damage.is_none().then(|| unread.clone());
+        let files = files::plan(self.store, &copy, known, &database).await?;
         if created.accepts_database_file {
             retrying(async || self.install(&database).await).await?;
         } else {
@@ -79,7 +84,7 @@ impl Target<'_> {
             replay::namespace_database(app, self.client, self.store, &database, &self.path(&[]))
                 .await?;
         }
-        let lost_files = self.files(app, files).await?;
+        let lost_files = self.files(app, files, &unread).await?;
         lost.extend(files::describe(&database, lost_files).await?);
         retrying(async || self.finish().await).await?;
         Ok(Restored {
@@ -89,7 +94,12 @@ impl Target<'_> {
     }
 
     /// Sends the modules of all functions, which must exist before their versions. Returns the lost ones.
-    async fn modules(&self, app: &mut App, copy: &NamespaceBackup) -> Result<Vec<String>> {
+    async fn modules(
+        &self,
+        app: &mut App,
+        copy: &NamespaceBackup,
+        unread: &Unread,
+    ) -> Result<Vec<String>> {
         let mut lost = Vec::new();
         for module in modules(copy) {
             let upload = async || {
@@ -105,7 +115,9 @@ impl Target<'_> {
             match retrying(upload).await {
                 Ok(_) => {}
                 Err(CliError::Damaged(damage)) => {
-                    app.out.warn(damage);
+                    if !unread.contains_key(module.cid()) {
+                        app.out.warn(damage);
+                    }
                     lost.push(module.to_string());
                 }
                 Err(error) => return Err(error),
@@ -167,7 +179,12 @@ impl Target<'_> {
     }
 
     /// Uploads the files. Returns those whose chunks are missing or damaged.
-    async fn files(&self, app: &mut App, files: Vec<StoredFile>) -> Result<Vec<StoredFile>> {
+    async fn files(
+        &self,
+        app: &mut App,
+        files: Vec<StoredFile>,
+        unread: &Unread,
+    ) -> Result<Vec<StoredFile>> {
         let uploads = stream::iter(files).map(async |file| {
             let uploaded = retrying(async || self.file(&file).await).await;
             (file, uploaded)
@@ -178,7 +195,9 @@ impl Target<'_> {
             match uploaded {
                 Ok(()) => {}
                 Err(CliError::Damaged(damage)) => {
-                    app.out.warn(damage);
+                    if !unread.contains_key(&file.cid) {
+                        app.out.warn(damage);
+                    }
                     lost.push(file);
                 }
                 Err(error) => return Err(error),
