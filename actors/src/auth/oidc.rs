@@ -38,11 +38,13 @@ impl Auth {
     }
 
     /// Adds an issuer, or replaces the issuer with the same name. Its keys are fetched once, to detect mistakes early.
+    /// `authorize` runs after that, because the caller decides how long it takes.
     pub async fn put_issuer(
         &self,
         request_id: &RequestId,
         namespace: &Namespace,
         mut issuer: Issuer,
+        authorize: impl Future<Output = Result<(), ApiError>>,
     ) -> Result<(), ApiError> {
         let is_allowed = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || c == '-';
         if !(1..=NAME_MAX_BYTES).contains(&issuer.name.len())
@@ -73,6 +75,7 @@ impl Auth {
             ApiError::validation(format!("the issuer's keys cannot be used: {reason}"))
         })?;
         issuer.jwks_uri = Some(address);
+        authorize.await?;
         self.put_rule(request_id, namespace, &issuer).await
     }
 

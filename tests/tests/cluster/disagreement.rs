@@ -4,6 +4,8 @@ use orama_tests::cluster::{Cluster, Convergence, Options, SmallDisk};
 use orama_tests::{Node, Orama, Socket, eventually, master_key};
 use reqwest::Method;
 use serde_json::json;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpListener;
 
 const BACKUP_KEY: &str = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
 const THREE_NODES: Convergence = Convergence {
@@ -58,6 +60,10 @@ async fn a_member_with_a_full_disk_accepts_no_revoked_credential() {
     orama
         .run(&["key", "revoke", id, "-n", "shop", "--leaked", "--force"])
         .await;
+    leaked
+        .call(Method::POST, "/v1/auth/token", "")
+        .await
+        .expect(503);
     let await_status = async |expected: u16| {
         for (client, path) in [(&leaked, "/v1/functions"), (&former, "/v1/admin/operators")] {
             eventually(async || {
@@ -78,6 +84,44 @@ async fn a_member_with_a_full_disk_accepts_no_revoked_credential() {
     cluster.disk(2).free();
     await_status(401).await;
     assert!(!orama.ok(&["operator", "list"]).await.contains("successor"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_key_that_is_revoked_during_the_fetch_adds_no_oidc_provider() {
+    let node = Node::builder()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
+        .start()
+        .await;
+    let shop = node.tenant("shop").await;
+    let orama = operator(&node);
+    let key = orama.json(&["key", "create", "-n", "shop"]).await;
+    let leaked = node.client("shop", key["api_key"].as_str().unwrap());
+    let keys = shop.get("/.well-known/jwks.json").await.expect(200);
+    let keys = keys.text();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let url = format!("http://{}", listener.local_addr().unwrap());
+    let provider = json!({"name": "late", "issuer": url, "audience": "shop", "jwks_uri": url});
+    let revoke_and_respond = async {
+        let (mut stream, _) = listener.accept().await.unwrap();
+        assert_ne!(stream.read(&mut [0; 4096]).await.unwrap(), 0);
+        let path = format!(
+            "/v1/admin/namespaces/shop/keys/{}",
+            key["id"].as_str().unwrap()
+        );
+        node.admin(Method::DELETE, &path, None).await.expect(200);
+        let response = format!(
+            "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{keys}",
+            keys.len()
+        );
+        stream.write_all(response.as_bytes()).await.unwrap();
+    };
+    let add = async {
+        leaked
+            .json(Method::PUT, "/v1/auth/issuers", &provider)
+            .await
+            .expect(401)
+    };
+    tokio::join!(add, revoke_and_respond);
 }
 
 async fn restart_with_keys(cluster: &mut Cluster, i: usize, keys: &str) {

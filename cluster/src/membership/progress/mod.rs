@@ -44,6 +44,7 @@ pub struct NodeProgress {
     probe: OnceLock<Weak<DiskProbe>>,
     is_metadata_behind: AtomicBool,
     metadata_fell_behind: Notify,
+    is_quorum_faulty: AtomicBool,
 }
 
 impl NodeProgress {
@@ -72,6 +73,11 @@ impl NodeProgress {
     /// node still lacks.
     pub fn is_metadata_behind(&self) -> bool {
         self.is_metadata_behind.load(Ordering::Relaxed)
+    }
+
+    /// Whether faults, such as full disks, leave too few working members for a quorum.
+    pub fn is_quorum_faulty(&self) -> bool {
+        self.is_quorum_faulty.load(Ordering::Relaxed)
     }
 
     pub(super) async fn wait_until_metadata_is_behind(&self) {
@@ -211,9 +217,9 @@ impl Monitor {
             reports.retain(|node, _| linked.contains(node));
             reports.clone()
         };
-        let metadata = self.metadata_delay(&reports);
-        let is_behind = metadata.is_some_and(|it| it.time > DELAY_LIMIT);
         let disk = self.disk_delay();
+        let metadata = self.metadata_delay(&reports, disk);
+        let is_behind = metadata.is_some_and(|it| it.time > DELAY_LIMIT);
         // A bad disk also delays the metadata, so it is the cause to name.
         let is_disk_at_fault = |it: &Delay| !is_behind || it.time > DELAY_LIMIT / 2;
         let longest = disk.iter().chain(&metadata).map(|it| it.time).max();
@@ -247,6 +253,14 @@ impl Monitor {
         if is_behind {
             progress.metadata_fell_behind.notify_waiters();
         }
+        let own = topology.nodes.contains_key(&core.node).then_some(&report);
+        let known = members.iter().flatten().chain(own);
+        let faulty = known.clone().filter(|it| it.cause.is_some()).count();
+        let working = known.count() - faulty;
+        progress.is_quorum_faulty.store(
+            faulty > 0 && 2 * working <= members.len(),
+            Ordering::Relaxed,
+        );
         // Such a leader cannot hand over, so it falls silent and the others elect another.
         let cannot_write = disk.is_some_and(|it| match it.cause {
             Cause::DiskHung => it.time > DELAY_LIMIT,
@@ -273,6 +287,7 @@ impl Monitor {
     fn metadata_delay(
         &mut self,
         reports: &BTreeMap<NodeId, (Instant, ProgressReport)>,
+        disk: Option<Delay>,
     ) -> Option<Delay> {
         let mesh = self.core.mesh.as_ref()?;
         let applied = self.core.meta_group.applied_index();
@@ -284,8 +299,9 @@ impl Monitor {
             }
         }
         self.missing.retain(|index, _| *index > applied);
-        // `--max-credential-staleness` decides about a node that is cut off.
-        if !can_catch_up || self.core.meta_group.is_cut_off() {
+        // `--max-credential-staleness` decides about a node that is only cut off.
+        let is_cut_off = !can_catch_up || self.core.meta_group.is_cut_off();
+        if is_cut_off && disk.is_none_or(|it| it.time <= DELAY_LIMIT) {
             return None;
         }
         Some(Delay {

@@ -54,6 +54,7 @@ impl Api {
     pub(super) async fn set_wallet_settings(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let settings: WalletSettings = read(&mut call, "wallets").await?;
+        self.reauthenticate(&call).await?;
         let auth = self.platform.auth();
         auth.set_wallet_settings(&call.request_id, &namespace, &settings)
             .await?;
@@ -70,8 +71,13 @@ impl Api {
         let issuer: Issuer = read(&mut call, "issuer").await?;
         super::audited::name_resource(&issuer.name);
         let auth = self.platform.auth();
-        auth.put_issuer(&call.request_id, &namespace, issuer)
-            .await?;
+        auth.put_issuer(
+            &call.request_id,
+            &namespace,
+            issuer,
+            self.reauthenticate(&call),
+        )
+        .await?;
         self.issuers(&namespace)
     }
 

@@ -58,13 +58,14 @@ impl Api {
     }
 
     /// Issues a token for the API key itself. Its subject is the namespace, and it has the limits of the key.
-    pub(super) fn issue_token(&self, call: &Call) -> HttpResult {
+    pub(super) async fn issue_token(&self, call: &Call) -> HttpResult {
         let Principal::ApiKey { key_id, .. } = &*call.principal else {
             return Err(forbidden(
                 "a token is issued for an API key, not for a token",
             ));
         };
         let namespace = call.namespace()?;
+        self.reauthenticate_signer(call).await?;
         let expiry = KeyLimits::from_id(key_id).expires_at();
         let remaining = expiry.map_or(u64::MAX, |expiry| {
             expiry.secs().saturating_sub(Timestamp::now().secs())

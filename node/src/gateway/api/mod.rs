@@ -121,10 +121,17 @@ impl Api {
         self.check_credential(call)
     }
 
-    /// Like [`Self::reauthenticate`], for tokens and URLs, which a node also signs while it is cut off.
+    /// Like [`Self::reauthenticate`], for tokens and URLs, which a node also signs while no quorum is available.
     async fn reauthenticate_signer(&self, call: &Call) -> Result<(), ApiError> {
+        let lacks_quorum = || {
+            self.platform.meta().is_cut_off()
+                || self.platform.cluster().progress().is_quorum_faulty()
+        };
+        if lacks_quorum() {
+            return self.check_credential(call);
+        }
         match self.reauthenticate(call).await {
-            Err(_) if self.platform.meta().is_cut_off() => self.check_credential(call),
+            Err(_) if lacks_quorum() => self.check_credential(call),
             result => result,
         }
     }

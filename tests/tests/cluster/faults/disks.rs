@@ -184,6 +184,22 @@ async fn one_bad_disk_harms_nobody_and_a_shared_fault_sheds_nobody() {
                     .ok_or("the upload failed".into())
             })
             .await;
+        } else if matches!(fault, Full) {
+            // A member that missed the last change of the metadata signs nothing.
+            eventually(async || {
+                for tenant in &tenants {
+                    if tenant
+                        .call(reqwest::Method::POST, "/v1/auth/token", "")
+                        .await
+                        .status
+                        == 200
+                    {
+                        return Ok(());
+                    }
+                }
+                Err("no member signs tokens".into())
+            })
+            .await;
         }
         victims
             .iter()

@@ -23,7 +23,7 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("WhoAmI", handler!(|api, call| api.who_am_i(&call)))
         .returns("Returns the identity behind the request's credential.", &[(200, json::<WhoAmI>)]),
     on(POST, "/v1/auth/token", ANY_KEY, Audit::Sampled("token.exchange"), LimitClass::Standard)
-        .calls("IssueToken", handler!(|api, call| api.issue_token(&call)))
+        .calls("IssueToken", handler!(|api, call| api.issue_token(&call).await))
         .returns("Exchanges an API key for a JWT that expires after 15 minutes.", &[(200, json::<TokenResponse>)]),
     on(POST, "/v1/auth/tokens", Owner, Audit::Sampled("token.issue"), LimitClass::Standard)
         .calls("IssueUsersToken", handler!(|api, call| api.issue_users_token(call).await))
