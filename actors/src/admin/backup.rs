@@ -24,11 +24,7 @@ const FINGERPRINT_INPUT: &str = "\0issuer of API keys";
 impl Admin {
     /// The keys that hash the cluster's API keys and sign its URLs, wrapped by the backup's key.
     pub async fn backup_keys(&self, backup: &MasterKeys) -> Result<Vec<u8>, ApiError> {
-        if self.cluster.progress().is_second_cluster() {
-            return Err(errors::unavailable(
-                "this node has founded a second cluster, which lacks the data of its former one: see `orama cluster status`",
-            ));
-        }
+        self.reject_second_cluster()?;
         self.meta.catch_up().await?;
         let wrapped = self.stored_keys()?;
         let keys = PlatformKeys::unwrap(self.vaults.masters(), &wrapped);

@@ -29,6 +29,16 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
 const REGISTER_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Admin {
+    /// Fails if this node has founded a cluster by mistake, while its former cluster still runs.
+    pub fn reject_second_cluster(&self) -> Result<(), ApiError> {
+        if self.cluster.progress().is_second_cluster() {
+            return Err(errors::unavailable(
+                "this node has founded a second cluster, which lacks the data of its former one: see `orama cluster status`",
+            ));
+        }
+        Ok(())
+    }
+
     /// The status of members and groups, with the members' recent load reports.
     pub async fn cluster_status(&self) -> ClusterStatus {
         let status = self.cluster.status(Instant::now() + STATUS_TIMEOUT).await;

@@ -178,10 +178,14 @@ async fn a_founder_with_a_new_disk_turns_unready_until_it_joins() {
     })
     .await;
     assert!(!founder.is_ready().await);
-    operator(founder)
-        .run(&["backup", "backup"])
+    for args in [&["backup", "backup"][..], &["namespace", "create", "stray"]] {
+        operator(founder).run(args).await.expect_code(5);
+    }
+    founder
+        .client_for(&shop)
+        .get("/v1/functions")
         .await
-        .expect_code(5);
+        .expect(503);
     assert!(cluster.node(1).is_ready().await && cluster.node(2).is_ready().await);
 
     cluster.kill(0);

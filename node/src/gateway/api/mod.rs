@@ -114,6 +114,7 @@ impl Api {
     /// credentials calls this after reading the body, because a client can delay the body until after its own credential
     /// is revoked.
     async fn reauthenticate(&self, call: &Call) -> Result<(), ApiError> {
+        self.platform.admin().reject_second_cluster()?;
         // A standalone node misses nothing, even if a full disk has stopped its log.
         if self.platform.cluster().mesh().is_some() {
             self.platform.meta().catch_up().await?;
@@ -141,6 +142,15 @@ impl Api {
         credential::identify(credentials, |text| self.authenticate(text)).map(drop)
     }
 
+    /// A second cluster does not know the valid credentials of the first. After a 401, clients would discard them.
+    fn rejection(&self, error: ApiError) -> ApiError {
+        self.platform
+            .admin()
+            .reject_second_cluster()
+            .err()
+            .unwrap_or(error)
+    }
+
     /// Rejects a revocable credential if this node may have missed a revocation.
     fn unless_stale(&self, principal: Principal) -> Result<Principal, ApiError> {
         if !matches!(principal, Principal::Admin) && self.platform.cluster().is_stale() {
@@ -163,7 +173,8 @@ impl Api {
 
 impl Backend for Api {
     fn authenticate(&self, credential: &str) -> Result<Principal, ApiError> {
-        self.unless_stale(self.platform.auth().authenticate(credential)?)
+        let principal = self.platform.auth().authenticate(credential);
+        self.unless_stale(principal.map_err(|error| self.rejection(error))?)
     }
 
     async fn authenticate_confirmed(
@@ -172,7 +183,7 @@ impl Backend for Api {
         namespace: Option<&Namespace>,
     ) -> Result<Principal, ApiError> {
         let principal = self.platform.auth().authenticate_in(namespace, credential);
-        self.unless_stale(principal.await?)
+        self.unless_stale(principal.await.map_err(|error| self.rejection(error))?)
     }
 
     fn domain(&self, name: &str) -> Option<Namespace> {
