@@ -116,8 +116,10 @@ impl Api {
     async fn reauthenticate(&self, call: &Call) -> Result<(), ApiError> {
         self.platform.admin().reject_second_cluster()?;
         // A standalone node misses nothing, even if a full disk has stopped its log.
-        if self.platform.cluster().mesh().is_some() {
-            self.platform.meta().catch_up().await?;
+        let meta = self.platform.meta();
+        if self.platform.cluster().mesh().is_some() && meta.catch_up().await.is_err() {
+            // One attempt can be shorter than an election, which other changes wait for.
+            meta.catch_up().await?;
         }
         self.check_credential(call)
     }
