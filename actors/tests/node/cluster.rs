@@ -56,7 +56,13 @@ fn blobs(dir: &TempDir) -> BTreeSet<String> {
 /// Catches up all nodes, because a change waits only briefly for the other nodes.
 async fn all_up_to_date(nodes: &[Node]) {
     for node in nodes {
-        node.platform.meta().catch_up().await.unwrap();
+        let caught_up = async {
+            while node.platform.meta().catch_up().await.is_err() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let waited = tokio::time::timeout(Duration::from_secs(240), caught_up);
+        assert!(waited.await.is_ok(), "the node catches up");
     }
 }
 
