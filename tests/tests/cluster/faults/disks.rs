@@ -119,6 +119,7 @@ async fn one_bad_disk_harms_nobody_and_a_shared_fault_sheds_nobody() {
             "its file is missing",
             "No such file",
             "unable to open",
+            "journal: no space left",
         ]
         .map(String::from),
     );
