@@ -66,6 +66,7 @@ scenarios! {
     large::a_deploy_compares_the_snapshot_with_the_memory_limit(tenant),
     lifetime::triggers_reach_their_handlers_or_are_reported(tenant),
     fetch::fetch_requests_run_concurrently_and_stream(node, tenant),
+    like_node::closures_in_generated_programs_see_the_same_values_as_in_node(tenant),
     like_node::programs_give_the_same_results_as_in_node(tenant),
     npm::a_worker_in_a_monorepo_is_bundled(tenant),
     web_apis::web_apis_survive_snapshots_and_bad_input(tenant),

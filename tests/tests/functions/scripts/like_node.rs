@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use orama_js::{Files, Script};
-use orama_tests::{Orama, Tenant};
+use orama_tests::{Deploy, Orama, Tenant, seed, size};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
@@ -35,6 +35,23 @@ fn node(dir: &Path, args: &[&str]) -> String {
         String::from_utf8_lossy(&output.stderr)
     );
     String::from_utf8(output.stdout).unwrap()
+}
+
+pub async fn closures_in_generated_programs_see_the_same_values_as_in_node(tenant: &Tenant) {
+    let count: usize = size(300, 2_000);
+    let args = ["closures.mjs", &seed().to_string(), &count.to_string()];
+    let cases: Vec<(String, String)> = serde_json::from_str(&node(&guests(), &args)).unwrap();
+    let programs = Vec::from_iter(cases.iter().map(|(source, _)| source.as_str())).join(",\n");
+    let script = format!(
+        "export default {{ fetch: () => Response.json([{programs}].map((run) => run())) }};"
+    );
+    let module = orama_tests::guests::script(&script);
+    tenant.deploy(Deploy::new("closures", &module)).await;
+    let results = tenant.invoke("closures", "").await.expect(200).json();
+    assert_eq!(cases.len(), count);
+    for (at, (source, expected)) in cases.iter().enumerate() {
+        assert_eq!(results[at], *expected, "{source}");
+    }
 }
 
 #[derive(Deserialize)]
