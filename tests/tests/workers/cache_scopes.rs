@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use orama_tests::{Node, Orama, PATIENCE, Tenant, http_client};
 use reqwest::Method;
-use serde_json::json;
+use serde_json::{Value, json};
 
 const PUBLIC: &str = "control=public,max-age=3600";
 const EXPLICIT: &str = "key=https://cache.example";
@@ -20,14 +20,21 @@ fn guests(path: &str) -> PathBuf {
 
 /// Deploys `worker.js` with more lines for `function.yaml`.
 async fn deploy(tenant: &Tenant, name: &str, settings: &str, flags: &[&str]) {
+    let config = json!({"name": name, "main": "worker.js"});
+    deploy_config(tenant, &config, settings, flags).await;
+}
+
+async fn deploy_config(tenant: &Tenant, config: &Value, settings: &str, flags: &[&str]) {
     let orama = Orama::for_tenant(tenant);
     let dir = orama.home();
-    let config = json!({"name": name, "main": "worker.js"});
+    let name = config["name"].as_str().unwrap();
     fs::write(dir.join("wrangler.json"), config.to_string()).unwrap();
     let timeout = PATIENCE.as_secs();
     let manifest = format!("name: {name}\nwrangler: true\ntimeout: {timeout}\n{settings}");
     fs::write(dir.join("function.yaml"), manifest).unwrap();
-    fs::copy(guests("worker.js"), dir.join("worker.js")).unwrap();
+    for file in ["worker.js", "object.js"] {
+        fs::copy(guests(file), dir.join(file)).unwrap();
+    }
     let packages = guests("../../../../.build/npm/node_modules");
     std::os::unix::fs::symlink(packages, dir.join("node_modules")).unwrap();
     let args = [&["function", "deploy"][..], flags].concat();
@@ -166,4 +173,32 @@ async fn functions_and_versions_keep_their_own_pages() {
     orama.ok(&["function", "promote", "app"]).await;
     assert_eq!(get(&url("app@1", &rates), "old", &[key]).await, "old");
     assert_eq!(get(&stable, "miss", &[]).await, "shared");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_object_caches_only_what_everybody_may_get() {
+    let node = Node::builder().start().await;
+    let shop = node.tenant("shop").await;
+    let config = json!({
+        "name": "app",
+        "main": "object.js",
+        "durable_objects": {"bindings": [{"name": "PAGES", "class_name": "Pages"}]},
+        "migrations": [{"tag": "v1", "new_sqlite_classes": ["Pages"]}],
+    });
+    deploy_config(&shop, &config, "", &[]).await;
+    let ann = format!("Bearer {}", user_token(&shop, "ann").await);
+    let bob = format!("Bearer {}", user_token(&shop, "bob").await);
+    let uncached = "a1 b1 n1 a2 b2 n2";
+    for (path, expected) in [
+        ("/page".to_owned(), uncached),
+        ("/hono".to_owned(), uncached),
+        ("/hono-vary".to_owned(), uncached),
+        (format!("/?{EXPLICIT}/page"), uncached),
+        (format!("/?{PUBLIC}&vary=Cookie"), uncached),
+        (format!("/?{PUBLIC}"), "a1 a1 a1 a1 a1 a1"),
+    ] {
+        let url = format!("{}/v1/invoke/shop/app{path}", shop.url());
+        let pages = visits(&url, ("authorization", &ann), ("authorization", &bob)).await;
+        assert_eq!(pages, expected, "{path}");
+    }
 }

@@ -89,6 +89,8 @@ pub(super) struct Scope<'a> {
     /// False for a canary and for an old version.
     pub(super) is_stable: bool,
     pub(super) principal: &'a Principal,
+    /// A Durable Object serves many callers, and knows none of them.
+    pub(super) is_object: bool,
     pub(super) request: Option<Request>,
 }
 
@@ -99,6 +101,13 @@ impl Scope<'_> {
             return Some(Audience::Everyone);
         }
         let is_public = lists(&head.headers.cache_control, &SHARING_DIRECTIVES);
+        if self.is_object {
+            let is_personal = lists(
+                &head.headers.vary,
+                &["cookie", "authorization", "x-api-key"],
+            );
+            return (is_public && !is_personal).then_some(Audience::Everyone);
+        }
         let is_authenticated = self.is_authenticated();
         let may_be_own_url = self.may_be_own_url(head);
         if is_authenticated && !is_public && may_be_own_url && head.host.is_some() {

@@ -9,6 +9,7 @@ fn scope<'a>(function: &'a FunctionVersion, principal: &'a Principal, host: &str
         function,
         is_stable: true,
         principal,
+        is_object: false,
         request: Some(serde_json::from_value(request).unwrap()),
     }
 }
