@@ -89,6 +89,8 @@ gates! {
     ADOPTION = (0, 3, 4);
     /// Reports whether it makes progress, and whether it has a master key.
     PROGRESS = (0, 3, 5);
+    /// Publishes a token key before it signs, and reports that a request body did not fit into a Durable Object.
+    ANNOUNCED_KEYS = (0, 3, 6);
 }
 
 impl Release {

@@ -27,17 +27,21 @@ impl Auth {
     }
 
     /// Adds a signing key for each kind, in one change. The key that was signing retires after `retire_after`.
-    /// Zero retires all earlier keys.
+    /// Zero retires all earlier keys. For tokens, the switch and that period begin after `sign_after`.
     pub async fn rotate_signing_keys(
         &self,
         request_id: &RequestId,
         kinds: &[Signed],
+        sign_after: Duration,
         retire_after: Duration,
     ) -> Result<(), ApiError> {
+        if !sign_after.is_zero() {
+            self.meta.require_everywhere(Release::ANNOUNCED_KEYS)?;
+        }
         self.meta.require_everywhere(Release::KEY_ROTATION)?;
         for _ in 0..ATTEMPTS {
             self.meta.catch_up().await?;
-            let command = self.rotation(kinds, retire_after)?;
+            let command = self.rotation(kinds, sign_after, retire_after)?;
             match self.meta.propose_everywhere(request_id, command).await {
                 Ok(_) => {
                     tracing::info!(%request_id, ?kinds, ?retire_after, "signing keys rotated");
@@ -51,7 +55,12 @@ impl Auth {
         Err(ApiError::new(ErrorCode::Conflict, text))
     }
 
-    fn rotation(&self, kinds: &[Signed], retire_after: Duration) -> Result<MetaCommand, ApiError> {
+    fn rotation(
+        &self,
+        kinds: &[Signed],
+        sign_after: Duration,
+        retire_after: Duration,
+    ) -> Result<MetaCommand, ApiError> {
         let Some(record) = self.meta.platform_keys() else {
             return Err(errors::unexpected("the cluster has no keys"));
         };
@@ -60,7 +69,12 @@ impl Auth {
         let mut keys = keys.map_err(|error| secrets::api_error(&error))?;
         let now = Timestamp::now();
         for kind in kinds {
-            let rotated = keys.rotate(*kind, now, retire_after);
+            let sign_after = match kind {
+                Signed::Tokens => sign_after,
+                // Only the cluster verifies them.
+                Signed::Urls => Duration::ZERO,
+            };
+            let rotated = keys.rotate_later(*kind, now, sign_after, retire_after);
             rotated.map_err(|error| ApiError::new(ErrorCode::Conflict, error.to_string()))?;
         }
         let sealed = keys.wrap(masters);

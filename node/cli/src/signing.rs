@@ -27,6 +27,9 @@ pub struct RotateArgs {
     /// Retire all earlier keys at once, after a leak: what they signed is rejected, and its WebSockets close
     #[arg(long, conflicts_with = "retire_after")]
     retire_now: bool,
+    /// Publish a new token key in the JWKS this long before it signs, such as 15m; --retire-after counts from then
+    #[arg(long, value_name = "TIME", value_parser = whole_seconds, conflicts_with = "retire_now")]
+    sign_after: Option<u64>,
 }
 
 fn kind(text: &str) -> Result<Signed, &'static str> {
@@ -42,6 +45,7 @@ pub(super) async fn rotate(app: &mut App, args: RotateArgs) -> Result<()> {
     let request = RotateSigningRequest {
         kind: args.kind,
         retire_after: args.retire_now.then_some(0).or(args.retire_after),
+        sign_after: args.sign_after,
     };
     let path = ["admin", "signing-keys", "rotate"];
     let response = client.post(&path, &request).await;
@@ -64,17 +68,26 @@ pub(super) async fn status(app: &mut App) -> Result<()> {
 
 fn table(keys: &[SigningKeyInfo]) -> Table {
     let mut table = Table::new(&["KIND", "ID", "CREATED", "STATE"]);
+    let active = keys
+        .iter()
+        .find(|key| key.kind == Signed::Tokens && !key.is_pending());
     for key in keys {
-        table.row([
-            key.kind.to_string(),
-            key.id.clone(),
-            key.created_at
-                .map_or_else(|| "with the cluster".to_owned(), short_time),
-            match key.retires_at {
-                Some(at) => format!("verifies until {}", short_time(at)),
-                None => "active".to_owned(),
-            },
-        ]);
+        let is_pending = key.is_pending() && active.is_some();
+        let begins = key
+            .created_at
+            .map_or_else(|| "with the cluster".to_owned(), short_time);
+        let created = if is_pending {
+            "-".to_owned()
+        } else {
+            begins.clone()
+        };
+        let state = match key.retires_at.map(short_time) {
+            None if is_pending => format!("signs from {begins}"),
+            None => "active".to_owned(),
+            Some(at) if active == Some(key) => format!("active, and verifies until {at}"),
+            Some(at) => format!("verifies until {at}"),
+        };
+        table.row([key.kind.to_string(), key.id.clone(), created, state]);
     }
     table
 }

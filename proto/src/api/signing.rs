@@ -17,6 +17,10 @@ pub struct RotateSigningRequest {
     /// all of them at once. Default: 30 days.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub retire_after: Option<u64>,
+    /// The seconds for which a new token key is in the JWKS before it signs. `retire_after` counts from then.
+    /// Default: 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub sign_after: Option<u64>,
 }
 
 /// The response to `POST /v1/admin/signing-keys/rotate`.
@@ -45,15 +49,21 @@ pub struct SigningKeyInfo {
     pub kind: Signed,
     /// Its public id. For tokens, this is the `kid` in the JWKS.
     pub id: String,
-    /// When a rotation or a restore created it. Null for the cluster's original key.
+    /// When a rotation or a restore created it, or with `sign_after` when it begins to sign.
+    /// Null for the cluster's original key.
     pub created_at: Option<Timestamp>,
-    /// When it stops verifying. Null for the key that signs.
+    /// When it stops verifying. Null for the newest key.
     pub retires_at: Option<Timestamp>,
 }
 
 impl SigningKeyInfo {
     pub fn is_original(&self) -> bool {
         self.created_at.is_none()
+    }
+
+    /// Whether it is published, and does not sign yet.
+    pub fn is_pending(&self) -> bool {
+        self.kind == Signed::Tokens && self.created_at.is_some_and(|at| at > Timestamp::now())
     }
 
     pub fn is_retired(&self) -> bool {

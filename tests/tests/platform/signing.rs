@@ -268,3 +268,77 @@ async fn tenant_revokes_all_its_tokens_or_urls() {
     );
     other_user.get("/v1/auth/whoami").await.expect(200);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn token_key_is_published_before_it_signs() {
+    let shop = Shop::start().await;
+    let operator = shop.operator();
+    let header = async || {
+        shop.issue(&shop.owner)
+            .await
+            .token
+            .split('.')
+            .next()
+            .map(str::to_owned)
+    };
+    let rotate = async |delay| {
+        let args = [
+            "key",
+            "rotate-signing",
+            "tokens",
+            "--sign-after",
+            delay,
+            "--retire-after",
+            "1h",
+        ];
+        serde_json::from_value::<SigningRotation>(operator.json(&args).await)
+            .unwrap()
+            .keys
+    };
+    let issued = shop.issue(&shop.owner).await;
+    let first = header().await;
+
+    let keys = rotate("2h").await;
+    assert!(shop.published_keys().await.contains(&keys[0].id));
+    assert_eq!(header().await, first);
+    assert_eq!(
+        keys[1].retires_at.unwrap().secs(),
+        keys[0].created_at.unwrap().secs() + 3600
+    );
+    assert!(
+        operator
+            .ok(&["key", "signing-status"])
+            .await
+            .contains("signs from")
+    );
+
+    // A second rotation overtakes the first.
+    let keys = rotate("1s").await;
+    assert_eq!(
+        keys[2].retires_at.unwrap().secs(),
+        keys[0].created_at.unwrap().secs() + 3600
+    );
+    eventually(async || {
+        (header().await != first)
+            .then_some(())
+            .ok_or("the old key signs".to_owned())
+    })
+    .await;
+    assert_eq!(shop.statuses(&issued).await, ACCEPTED);
+    assert_eq!(
+        shop.statuses(&shop.issue(&shop.owner).await).await,
+        ACCEPTED
+    );
+
+    for invalid in [
+        json!({"sign_after": 60, "retire_after": 0}),
+        json!({"sign_after": 60, "kind": "urls"}),
+    ] {
+        let reply = shop
+            .node
+            .admin(Method::POST, "/v1/admin/signing-keys/rotate", Some(invalid));
+        reply
+            .await
+            .expect_error(ErrorCode::ValidationFailed, &["sign_after"]);
+    }
+}

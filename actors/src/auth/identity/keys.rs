@@ -26,9 +26,9 @@ type Secret = Zeroizing<[u8; KEY_BYTES]>;
 #[derive(Clone)]
 pub(crate) struct SigningKey {
     pub(crate) secret: Secret,
-    /// `None` for the key with which the cluster began.
+    /// When it begins to sign. `None` for the key with which the cluster began.
     pub(crate) created_at: Option<Timestamp>,
-    /// `None` for the key that signs.
+    /// `None` for the newest key.
     pub(crate) retires_at: Option<Timestamp>,
 }
 
@@ -99,7 +99,7 @@ impl PlatformKeys {
         self.pepper.as_slice()
     }
 
-    /// The keys of a kind, newest first. The first one signs.
+    /// The keys of a kind, newest first.
     pub(crate) fn signing_keys(&self, kind: Signed) -> &[SigningKey] {
         match kind {
             Signed::Tokens => &self.tokens,
@@ -124,12 +124,24 @@ impl PlatformKeys {
         created_at(self) > created_at(other)
     }
 
-    /// Adds a key that signs from now on. The key that was signing retires after `retire_after`, and earlier keys keep
-    /// their time. With zero, all keys of the kind are dropped, so that their retirement depends on no node's clock.
+    #[cfg(test)]
     pub(crate) fn rotate(
         &mut self,
         kind: Signed,
         now: Timestamp,
+        retire_after: Duration,
+    ) -> Result<(), TooManyKeys> {
+        self.rotate_later(kind, now, Duration::ZERO, retire_after)
+    }
+
+    /// Adds a key that begins to sign after `sign_after`. The key that signs now, and any that waits to sign, retire
+    /// `retire_after` later. Earlier keys keep their time. With zero, all keys of the kind are dropped, so that their
+    /// retirement depends on no node's clock.
+    pub(crate) fn rotate_later(
+        &mut self,
+        kind: Signed,
+        now: Timestamp,
+        sign_after: Duration,
         retire_after: Duration,
     ) -> Result<(), TooManyKeys> {
         self.drop_retired(now);
@@ -143,11 +155,18 @@ impl PlatformKeys {
         if keys.len() >= SIGNING_KEYS_MAX {
             return Err(TooManyKeys(kind));
         }
-        let micros = u64::try_from(retire_after.as_micros()).unwrap_or(u64::MAX);
-        if let Some(signing) = keys.first_mut() {
-            signing.retires_at = Some(Timestamp(now.0.saturating_add(micros)));
+        let after = |delay: Duration| {
+            let micros = u64::try_from(delay.as_micros()).unwrap_or(u64::MAX);
+            Some(Timestamp(now.0.saturating_add(micros)))
+        };
+        let retires_at = after(sign_after.saturating_add(retire_after));
+        for key in keys.iter_mut() {
+            key.retires_at = key.retires_at.into_iter().chain(retires_at).min();
+            if kind == Signed::Urls || key.created_at <= Some(now) {
+                break;
+            }
         }
-        keys.insert(0, SigningKey::generate(Some(now)));
+        keys.insert(0, SigningKey::generate(after(sign_after)));
         Ok(())
     }
 

@@ -44,7 +44,9 @@ impl TokenKeys {
 
     /// The key that signs.
     pub(super) fn active(&self) -> Result<&TokenKey, ApiError> {
-        self.0.first().ok_or_else(errors::no_signing_key)
+        let begun = self.verifying().find(|key| !key.info.is_pending());
+        // This node's clock may be behind that of the node that retired all other keys.
+        begun.or(self.0.first()).ok_or_else(errors::no_signing_key)
     }
 
     /// The keys that have not retired.

@@ -17,6 +17,27 @@ const DAY_SECS: u64 = 24 * 60 * 60;
 /// As long as a wallet session lasts without a refresh, so that a routine rotation ends none.
 const DEFAULT_RETIRE_AFTER_SECS: u64 = 30 * DAY_SECS;
 const RETIRE_AFTER_MAX_SECS: u64 = 3650 * DAY_SECS;
+const SIGN_AFTER_MAX_SECS: u64 = 30 * DAY_SECS;
+
+fn sign_after(request: &RotateSigningRequest) -> Result<Duration, ApiError> {
+    let seconds = request.sign_after.unwrap_or(0);
+    if seconds > SIGN_AFTER_MAX_SECS {
+        return Err(ApiError::validation(format!(
+            "sign_after must be at most {SIGN_AFTER_MAX_SECS} seconds (got {seconds})"
+        )));
+    }
+    if seconds > 0 && request.kind == Some(Signed::Urls) {
+        return Err(ApiError::validation(
+            "sign_after applies only to the key for tokens",
+        ));
+    }
+    if seconds > 0 && request.retire_after == Some(0) {
+        return Err(ApiError::validation(
+            "with sign_after, the earlier keys cannot retire at once",
+        ));
+    }
+    Ok(Duration::from_secs(seconds))
+}
 
 impl Api {
     pub(super) async fn signing_keys(&self, call: &Call) -> HttpResult {
@@ -39,15 +60,24 @@ impl Api {
                 "retire_after must be at most {RETIRE_AFTER_MAX_SECS} seconds (got {seconds})"
             )));
         }
+        let sign_after = sign_after(&request)?;
         let (kinds, resource) = match request.kind {
             Some(kind) => (vec![kind], kind.to_string()),
             None => (vec![Signed::Tokens, Signed::Urls], "tokens,urls".to_owned()),
         };
         super::audited::name_resource(&resource);
         AuditScope::describe(|record| record.detail("retire_after", seconds));
+        if let Some(seconds) = request.sign_after {
+            AuditScope::describe(|record| record.detail("sign_after", seconds));
+        }
         let auth = self.platform.auth();
-        auth.rotate_signing_keys(&call.request_id, &kinds, Duration::from_secs(seconds))
-            .await?;
+        auth.rotate_signing_keys(
+            &call.request_id,
+            &kinds,
+            sign_after,
+            Duration::from_secs(seconds),
+        )
+        .await?;
         let revocation = self.revocation("Signing keys rotated").await;
         respond::ok(&SigningRotation {
             message: revocation.message,
