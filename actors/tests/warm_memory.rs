@@ -13,6 +13,7 @@ use orama_actors::runtime::{
 };
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
 
 const MIB: usize = 1 << 20;
@@ -63,8 +64,9 @@ async fn run(runtime: &Runtime, module: &Arc<PreparedModule>) {
         request_id: RequestId::random(),
         function: Arc::new(function),
         principal: Arc::new(Principal::Anonymous),
+        kind: InvocationKind::Request,
         trigger: Trigger::Http,
-        lineage: Lineage::default(),
+        lineage: Lineage::ROOT,
         http_request: None,
         input: Bytes::new(),
         memory: None,

@@ -12,6 +12,7 @@ use orama_actors::runtime::{
 use orama_proto::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::gather::Program;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
 use tempfile::TempDir;
 
@@ -103,8 +104,9 @@ impl Engine {
             request_id: self.request_id.clone(),
             function: Arc::clone(&guest.function),
             principal: Arc::clone(&self.principal),
+            kind: InvocationKind::Request,
             trigger: Trigger::Http,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             http_request: None,
             input,
             memory: None,

@@ -44,6 +44,10 @@ pub const FORWARD_INPUT_MAX: usize = (16 << 20) - (64 << 10);
 /// The size of the length prefix in bytes.
 const LENGTH_PREFIX_BYTES: usize = 4;
 
+fn root_lineage() -> Lineage {
+    Lineage::ROOT
+}
+
 /// Everything that the other node needs to run the invocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ForwardedInvoke {
@@ -65,7 +69,7 @@ pub struct ForwardedInvoke {
     pub hops: u8,
     /// The chain of messages and calls that led to the invocation. An empty lineage is not encoded, so that older nodes
     /// can still decode such invocations.
-    #[serde(skip)]
+    #[serde(skip, default = "root_lineage")]
     pub lineage: Lineage,
     /// The HTTP request that started it, if the function may read that (see [`crate::http::RequestHead`]).
     #[serde(skip)]
@@ -98,7 +102,7 @@ impl ForwardedInvoke {
         }
         match lineage.client {
             Some(client) => encode(FORWARD_VERSION_CLIENT, &(self, lineage, client), input),
-            None if lineage == Lineage::default() => encode(FORWARD_VERSION, self, input),
+            None if lineage == Lineage::ROOT => encode(FORWARD_VERSION, self, input),
             None => encode(FORWARD_VERSION_LINEAGE, &(self, lineage), input),
         }
     }
@@ -289,7 +293,7 @@ mod tests {
             },
             trigger: Trigger::Http,
             hops: 1,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             http_request: None,
             http_summary: None,
         }

@@ -68,7 +68,7 @@ impl Trigger {
 }
 
 /// The chain of messages and calls that led to an invocation. It prevents endless loops between functions.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lineage {
     /// The number of messages in the chain, each published by the function that the previous message invoked.
     pub trigger_depth: u8,
@@ -87,6 +87,18 @@ pub struct Lineage {
     /// The Durable Objects that take no event until this invocation ends, if any. It is not stored or sent.
     #[serde(skip)]
     pub chain: Option<ChainId>,
+}
+
+impl Lineage {
+    /// The lineage of an invocation that no function has caused.
+    pub const ROOT: Self = Self {
+        trigger_depth: 0,
+        call_depth: 0,
+        attempt: 0,
+        client: None,
+        fence: None,
+        chain: None,
+    };
 }
 
 /// Names a chain of waiting Durable Objects, on one node and while the event that has the chain runs.

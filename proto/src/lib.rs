@@ -38,6 +38,7 @@ mod golden_tests;
 pub mod http;
 pub mod id;
 pub mod invocation;
+pub mod invocation_kind;
 pub mod journal;
 pub mod key_limits;
 pub mod limits;

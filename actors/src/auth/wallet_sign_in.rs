@@ -12,6 +12,7 @@ use orama_proto::api::auth::{
     Challenge, ChallengeRequest, LogoutRequest, VerifyRequest, WalletSession, WalletSettings,
 };
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
@@ -342,8 +343,9 @@ impl Auth {
             version: None,
             canary: None,
             principal: Arc::new(Principal::System),
+            kind: InvocationKind::Request,
             trigger: Trigger::Http,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             http_request: None,
             http_summary: None,
             input: input.into(),

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
 use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{FunctionName, Namespace, RequestId};
 
 pub use response::{declared_length, stream_length};
@@ -28,6 +29,7 @@ pub struct Invoke {
     pub canary: Option<Arc<FunctionVersion>>,
     /// The caller.
     pub principal: Arc<Principal>,
+    pub kind: InvocationKind,
     /// The source of the invocation.
     pub trigger: Trigger,
     /// The chain of messages and calls that led to it.

@@ -59,7 +59,7 @@ impl HostForTests {
             request_id: request_id.clone(),
             function: Arc::new(placeholder_function(namespace)?),
             principal,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             deadline: Instant::now() + CALL_TIMEOUT,
         };
         let call = NativeCall {

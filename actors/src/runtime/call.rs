@@ -8,6 +8,7 @@ pub use futures::future::BoxFuture;
 use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{InvocationStatus, Lineage, LogLine, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::timing::Timing;
 use orama_proto::{RequestId, Timestamp};
 
@@ -22,6 +23,7 @@ pub struct Call {
     pub function: Arc<FunctionVersion>,
     /// The caller.
     pub principal: Arc<Principal>,
+    pub kind: InvocationKind,
     /// The source of the invocation.
     pub trigger: Trigger,
     /// The chain of messages and calls that led to it.

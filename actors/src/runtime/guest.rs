@@ -13,6 +13,7 @@ use orama_proto::Timestamp;
 use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use wasmtime::{Memory, ModuleExport, TypedFunc};
 
 use super::call::Call;
@@ -122,6 +123,7 @@ pub(crate) struct Guest {
     pub(crate) request_id: RequestId,
     pub(crate) function: Arc<FunctionVersion>,
     pub(crate) principal: Arc<Principal>,
+    pub(crate) kind: InvocationKind,
     pub(crate) trigger: Trigger,
     /// The chain of messages and calls that led to this call. Whatever the guest publishes or calls continues
     /// it.
@@ -258,6 +260,7 @@ impl Guest {
             request_id: call.request_id,
             function: call.function,
             principal: call.principal,
+            kind: call.kind,
             trigger: call.trigger,
             lineage: call.lineage,
             http_request: call.http_request,

@@ -52,7 +52,7 @@ use orama_cluster::MetaStore;
 use orama_proto::ContentId;
 use orama_proto::function::FunctionVersion;
 use orama_proto::gather::Program;
-use orama_proto::invocation::Trigger;
+use orama_proto::invocation_kind::Timeout;
 use orama_proto::limits::MIB;
 use orama_proto::topology::Release;
 use parking_lot::Mutex;
@@ -264,7 +264,7 @@ impl Runtime {
         let start = snapshot.as_ref().unwrap_or(module);
         // Workflows never reuse instances: a suspended run leaves pending promises, and global state would leak between
         // runs.
-        let is_reusable = module.is_reusable && call.trigger != Trigger::Workflow;
+        let is_reusable = module.is_reusable && call.kind.timeout() != Timeout::Step;
         let outcome = if call.function.spec.options.reuse && is_reusable {
             reuse::run(&self.inner.idle, module, start, call, partial).await
         } else {

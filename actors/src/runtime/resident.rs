@@ -7,7 +7,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::RequestId;
-use orama_proto::invocation::{LogLevel, LogLine, Trigger};
+use orama_proto::invocation::{LogLevel, LogLine};
+use orama_proto::invocation_kind::InvocationKind;
 use wasmtime::Store;
 
 use super::call::{Call, Outcome};
@@ -29,7 +30,7 @@ pub(crate) struct Resident {
 }
 
 impl Runtime {
-    /// Prepares an instance for a call with [`Trigger::Object`].
+    /// Prepares the instance of an object.
     pub(crate) fn resident(&self, module: &Arc<PreparedModule>, call: Call) -> Resident {
         let snapshot = self.snapshot_for(module, &call.function);
         let module = snapshot.unwrap_or_else(|| Arc::clone(module));
@@ -79,20 +80,21 @@ impl Resident {
 impl Guest {
     /// Stops the clock of an object that is about to wait. Does nothing for other guests.
     pub(crate) fn suspend_deadline(&mut self) {
-        if self.trigger == Trigger::Object {
+        if self.kind.is_in_object() {
             self.move_deadline(Instant::now() + SUSPENDED_FOR);
         }
     }
 
     /// Gives an object its whole timeout again. Does nothing for other guests.
     pub(crate) fn renew_deadline(&mut self) {
-        if self.trigger == Trigger::Object {
+        if self.kind.is_in_object() {
             self.move_deadline(Instant::now() + self.deadline.after);
         }
     }
 
     /// Starts an object's next event. Whatever the guest calls or publishes from now on belongs to that request.
-    pub(crate) fn begin_event(&mut self, request_id: RequestId) {
+    pub(crate) fn begin_event(&mut self, request_id: RequestId, kind: InvocationKind) {
+        self.kind = kind;
         self.request_id = request_id;
         self.account.hit_limit = false;
         self.restarts_read_session = true;

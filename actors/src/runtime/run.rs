@@ -3,7 +3,8 @@
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use orama_proto::invocation::{LogLevel, Trigger};
+use orama_proto::invocation::LogLevel;
+use orama_proto::invocation_kind::Timeout;
 use orama_proto::limits::OUTPUT_MAX_BYTES;
 use tokio::time::timeout;
 use wasmtime::{
@@ -40,7 +41,7 @@ pub(super) async fn run(
         partial: Some(partial),
         warm_memory,
     };
-    if running.store.data().trigger == Trigger::Workflow {
+    if running.store.data().kind.timeout() == Timeout::Step {
         return Box::pin(run_extensible(module, &mut running)).await;
     }
     let run_result = {

@@ -8,6 +8,7 @@ use futures::StreamExt;
 use orama_proto::function::FunctionVersion;
 use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::INVOKE_BODY_MAX_BYTES;
 use orama_proto::{ApiError, FunctionName, RequestId};
 use tokio::sync::{Semaphore, oneshot};
@@ -202,6 +203,7 @@ impl ServiceCall {
             memory: invoker.runtime.memory_needed(&function.wasm_cid),
             function,
             principal: Arc::clone(&self.principal),
+            kind: InvocationKind::ServiceCall,
             trigger: Trigger::Function,
             lineage: self.lineage,
             http_request: Some(Arc::clone(http)),

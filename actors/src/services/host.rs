@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use orama_proto::invocation::{Lineage, Trigger};
+use orama_proto::invocation::Lineage;
+use orama_proto::invocation_kind::Recipient;
 use orama_proto::limits::{CALL_DEPTH_MAX, DURABLE_MESSAGE_MAX_BYTES, KIB};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName};
@@ -130,7 +131,7 @@ fn read_call(
     let head_size = json.len() + message::head_size(&message)?;
     let head_memory = operations::hold(guest, HEAD_COPIES * head_size)?;
     let (fetch, input) = message::read(message)?;
-    let is_object = guest.trigger == Trigger::Object;
+    let is_object = guest.kind.is_in_object();
     let is_fetch = fetch.is_some();
     let call = ServiceCall {
         calls: Arc::clone(calls),
@@ -164,7 +165,7 @@ fn read_call(
 /// Has no effect once the response has begun. After an exception, the guest fails as usual, so that its record shows it.
 fn service_reply(caller: &mut Caller<'_, Guest>, outcome: u32, message: Slice) -> u32 {
     let guest = caller.data();
-    let is_callee = guest.trigger == Trigger::Function;
+    let is_callee = guest.kind.recipient() == Recipient::ServiceCaller;
     let http = guest.http_request.clone();
     let Some(http) = http.filter(|http| is_callee && !http.has_begun()) else {
         return 0;

@@ -19,6 +19,7 @@ use orama_cluster::{BlobStore, Cluster, ClusterOptions, DataDir, JournalStore, L
 use orama_proto::api::LogsPage;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::{InvocationRecord, Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::journal::JournalQuery;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId};
 use zeroize::Zeroizing;
@@ -221,8 +222,9 @@ impl Node {
             version: None,
             canary: None,
             principal: Arc::new(principal),
+            kind: InvocationKind::Request,
             trigger: Trigger::Http,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             http_request: None,
             http_summary: None,
             input: Bytes::copy_from_slice(input),

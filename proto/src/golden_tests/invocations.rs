@@ -40,12 +40,12 @@ fn golden_forwarded_invocations() {
         trigger_depth: 2,
         call_depth: 3,
         attempt: 4,
-        ..Lineage::default()
+        ..Lineage::ROOT
     };
     let by_event = ("by-event", Principal::System, Trigger::Pubsub, by_event);
     let by_client = Lineage {
         client: Some(client()),
-        ..Lineage::default()
+        ..Lineage::ROOT
     };
     let by_client = (
         "by-client",
@@ -64,7 +64,7 @@ fn golden_forwarded_invocations() {
         due: 6,
         epoch: 7,
     });
-    let by_request = Lineage::default();
+    let by_request = Lineage::ROOT;
     let by_request = (
         "by-request",
         Principal::Anonymous,
@@ -84,7 +84,7 @@ fn golden_forwarded_invocations() {
         by_request.3,
     );
     let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
-    let invokes = invokes.map(|(sample, by, trigger)| (sample, by, trigger, Lineage::default()));
+    let invokes = invokes.map(|(sample, by, trigger)| (sample, by, trigger, Lineage::ROOT));
     for (sample, principal, trigger, lineage) in invokes
         .into_iter()
         .chain([by_event, by_client, by_request, traced, fenced, summarized])

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use bytes::Bytes;
 use orama_proto::FunctionName;
 use orama_proto::durable_objects::ObjectId;
-use orama_proto::invocation::Trigger;
 use orama_proto::limits::{DURABLE_CLASS_NAME_MAX_BYTES, DURABLE_MESSAGE_MAX_BYTES, KIB, MIB};
 use orama_proto::topology::Release;
 use serde::Deserialize;
@@ -207,7 +206,7 @@ fn read_call(
     let label = &request.label[..request.label.floor_char_boundary(LABEL_MAX_BYTES)];
     let guest = caller.data_mut();
     // Only an object that takes one event at a time has a chain of its own. Nothing else would end its wait.
-    let blocks_object = guest.trigger == Trigger::Object && guest.lineage.chain.is_some();
+    let blocks_object = guest.kind.is_in_object() && guest.lineage.chain.is_some();
     let call = OutgoingCall {
         calls: Arc::clone(calls),
         binding,

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::RequestId;
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::DURABLE_RUNNING_EVENTS_MAX;
 use parking_lot::Mutex;
 use serde_json::json;
@@ -189,7 +190,12 @@ impl Instance {
                 (encoded, begun.record, origin, Depth::default())
             }
         };
-        guest.begin_event(record.guest_request_id());
+        let kind = match origin {
+            Origin::Call { .. } => InvocationKind::ObjectCall,
+            Origin::Alarm { .. } => InvocationKind::Alarm,
+            Origin::Socket(_) => InvocationKind::ObjectMessage,
+        };
+        guest.begin_event(record.guest_request_id(), kind);
         depth.apply_to(&mut guest.lineage);
         let chain = self.begin_chain(waiting, &mut encoded, guest);
         pubsub::reset_count(guest);

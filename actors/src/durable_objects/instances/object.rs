@@ -8,6 +8,7 @@ use bytes::Bytes;
 use orama_proto::RequestId;
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::sql::DatabaseId;
 use parking_lot::Mutex;
 use prometheus::IntGauge;
@@ -248,8 +249,9 @@ impl ObjectTask {
             function,
             // An object serves many callers, and has the rights of none.
             principal: Arc::new(Principal::Anonymous),
+            kind: InvocationKind::ObjectCall,
             trigger: Trigger::Object,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             http_request: None,
             input: Bytes::new(),
             memory: Some(Arc::clone(&memory)),

@@ -12,6 +12,7 @@ use orama_cluster::pubsub::Message;
 use orama_proto::api::events::{InvocationAccepted, InvokeOptions};
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::sql::{SqlCode, SqlError, SqlOp};
 use orama_proto::{ApiError, FunctionName, Topic};
 use tokio::sync::Semaphore;
@@ -48,6 +49,7 @@ fn nested(context: &CallerContext, name: FunctionName, input: Bytes) -> Invoke {
         version: None,
         canary: None,
         principal: context.principal.clone(),
+        kind: InvocationKind::NestedCall,
         trigger: Trigger::Function,
         lineage: callee_lineage(context),
         http_request: None,

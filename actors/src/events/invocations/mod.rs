@@ -106,7 +106,7 @@ impl AsyncInvocations {
             } else {
                 &principal
             },
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             input: invoke.input,
             options,
         });

@@ -7,6 +7,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_proto::invocation::{Fence, Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -145,6 +146,7 @@ impl Event {
             version: self.version(),
             canary: None,
             principal: Arc::new(principal),
+            kind: InvocationKind::of_queued(self.kind),
             trigger: self.kind,
             lineage: Lineage {
                 trigger_depth: self.depth,
@@ -337,7 +339,7 @@ pub(crate) mod tests {
             trigger_depth: 2,
             call_depth: 1,
             attempt: 3,
-            ..Lineage::default()
+            ..Lineage::ROOT
         };
         assert_eq!(invoke.lineage, expected);
     }

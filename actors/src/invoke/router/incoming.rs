@@ -11,6 +11,7 @@ use bytes::Bytes;
 use orama_cluster::mesh::BoxFuture;
 use orama_cluster::{Declined, Handler, Incoming};
 use orama_proto::forward::{FORWARD_HOPS_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::load::LoadReport;
 use orama_proto::{ContentId, NodeId, RequestId};
 use parking_lot::Mutex;
@@ -182,6 +183,7 @@ impl Shared {
             id: invoker.telemetry.resume(head.request_id),
             function,
             principal: Arc::new(head.principal),
+            kind: InvocationKind::of_forwarded(head.trigger, head.lineage.attempt, token.is_some()),
             trigger: head.trigger,
             lineage: head.lineage,
             http_request: match token {

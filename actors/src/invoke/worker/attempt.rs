@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{InvocationRecord, InvocationStatus};
+use orama_proto::invocation_kind::Retries;
 use orama_proto::limits::MIB;
 use orama_proto::timing::Timing;
 use orama_proto::{ApiError, RequestId, Timestamp};
@@ -74,10 +75,10 @@ impl Attempts<'_> {
         let Request {
             function, memory, ..
         } = self.request;
-        let (first, retries) = match self.request.lineage.attempt {
-            0 => (1, function.spec.retry_count),
-            // No retries here, because the event queue schedules them.
-            number => (number, 0),
+        let (first, retries) = match self.request.kind.retries() {
+            Retries::Node => (1, function.spec.retry_count),
+            Retries::Queue => (self.request.lineage.attempt, 0),
+            Retries::Never => (1, 0),
         };
         let last = first.saturating_add(retries);
         let mut last_error = None;

@@ -4,6 +4,7 @@ use std::sync::OnceLock;
 
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ContentId, ErrorCode, FunctionName, Namespace};
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -56,8 +57,9 @@ impl Fixture {
                 id: RequestId::random(),
                 function: Arc::new(function),
                 principal: Arc::new(Principal::Anonymous),
+                kind: InvocationKind::Request,
                 trigger: Trigger::Http,
-                lineage: Lineage::default(),
+                lineage: Lineage::ROOT,
                 http_request: None,
                 http_summary: None,
                 input_size: 7,

@@ -6,6 +6,7 @@
 use orama_proto::error::ErrorEnvelope;
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Principal, Trigger};
+use orama_proto::invocation_kind::Recipient;
 use orama_proto::{ApiError, ErrorCode, Scope};
 
 use super::request::Request;
@@ -21,9 +22,11 @@ const EXIT_NO_RETRY: i32 = 1000;
 /// `function_invoke`, which treat it as an ordinary failure.
 pub(super) fn expected(error: &GuestError, request: &Request) -> Option<(u16, ApiError)> {
     let (status, message) = error.expected()?;
-    let is_client =
-        matches!(request.trigger, Trigger::Http | Trigger::Websocket) || request.is_service_call();
-    if !is_client || request.lineage.attempt > 0 || request.response_started() {
+    let is_client = match request.kind.recipient() {
+        Recipient::HttpClient | Recipient::SocketClient | Recipient::ServiceCaller => true,
+        Recipient::Function | Recipient::Platform => false,
+    };
+    if !is_client || request.response_started() {
         return None;
     }
     let message = match message {
@@ -51,7 +54,7 @@ pub(super) fn unexpected(error: &GuestError, request: &Request) -> ApiError {
 pub(super) fn for_record(error: &GuestError, request: &Request) -> String {
     match error {
         GuestError::Exit { code, detail }
-            if request.is_service_call()
+            if request.kind.recipient() == Recipient::ServiceCaller
                 && (*code == EXIT_EXCEPTION || error.expected().is_some())
                 && !detail.is_empty() =>
         {
@@ -65,7 +68,10 @@ pub(super) fn for_record(error: &GuestError, request: &Request) -> String {
 /// nodes as other responses do, and does not count as an error of the function.
 pub(super) fn respond_to_expected(outcome: &mut Outcome, request: &Request) {
     let failure = outcome.result.as_ref().err();
-    let failure = failure.filter(|_| request.trigger == Trigger::Http || request.is_service_call());
+    let failure = failure.filter(|_| match request.kind.recipient() {
+        Recipient::HttpClient | Recipient::ServiceCaller => true,
+        Recipient::SocketClient | Recipient::Function | Recipient::Platform => false,
+    });
     let Some((status, mut error)) = failure.and_then(|error| expected(error, request)) else {
         return;
     };
@@ -85,7 +91,7 @@ pub(super) fn for_caller(mut error: ApiError, request: &Request) -> ApiError {
     let principal = &*request.principal;
     // Errors of events are not redacted, because only the owner sees them. A caller from another namespace is anonymous
     // here.
-    let reads_log = request.lineage.attempt > 0
+    let reads_log = request.kind.recipient() == Recipient::Platform
         || matches!(principal, Principal::Admin | Principal::System)
         || principal.has_scope(Scope::Read);
     if error.code == ErrorCode::FunctionExecutionFailed && !reads_log {

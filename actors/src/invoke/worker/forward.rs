@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_proto::invocation::Trigger;
+use orama_proto::invocation_kind::Timeout;
 use orama_proto::{ApiError, Timestamp};
 
 use super::invoke::Invoker;
@@ -100,10 +100,10 @@ impl Invoker {
             input,
             bodies: &self.bodies,
             repeatable,
-            time_limit: match request.trigger {
+            time_limit: match request.kind.timeout() {
                 // Allow twice the time, because a step that starts late still gets the function's full timeout.
-                Trigger::Workflow => 2 * max_duration,
-                _ => max_duration,
+                Timeout::Step => 2 * max_duration,
+                Timeout::Run | Timeout::Request | Timeout::Event | Timeout::Turn => max_duration,
             },
             reason,
         };

@@ -9,6 +9,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{InvocationRecord, Principal};
+use orama_proto::invocation_kind::Retries;
 use orama_proto::load::LoadReport;
 use orama_proto::{ApiError, FunctionName, Namespace};
 
@@ -132,10 +133,12 @@ impl Invoker {
         let namespace = &invoke.namespace;
         let name = &invoke.name;
         let version = invoke.version;
-        let function = match invoke.lineage.attempt {
-            0 => self.target(principal, namespace, name, version).await?,
+        let function = match invoke.kind.retries() {
+            Retries::Node | Retries::Never => {
+                self.target(principal, namespace, name, version).await?
+            }
             // Permission was checked before it was queued.
-            _ => self.find_version(namespace, name, version).await?,
+            Retries::Queue => self.find_version(namespace, name, version).await?,
         };
         let function = invoke.canary.unwrap_or(function);
         // This node counts the invocation against the concurrency quota, even if a peer runs it.
@@ -148,6 +151,7 @@ impl Invoker {
             id: invoke.request_id,
             memory: self.runtime.memory_needed(&function.wasm_cid),
             function,
+            kind: invoke.kind,
             trigger: invoke.trigger,
             lineage: invoke.lineage,
             http_request: invoke.http_request,
@@ -216,6 +220,7 @@ impl Invoker {
             memory: self.runtime.memory_needed(&function.wasm_cid),
             function,
             principal: invoke.principal,
+            kind: invoke.kind,
             trigger: invoke.trigger,
             lineage: invoke.lineage,
             http_request: None,
@@ -284,6 +289,7 @@ impl Invoker {
                 request_id,
                 function: Arc::clone(function),
                 principal: Arc::clone(&request.principal),
+                kind: request.kind,
                 trigger: request.trigger,
                 lineage: request.lineage,
                 http_request: request

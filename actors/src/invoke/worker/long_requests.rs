@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use orama_cluster::MetaStore;
 use orama_proto::function::FunctionVersion;
-use orama_proto::invocation::Trigger;
+use orama_proto::invocation_kind::Timeout;
 use prometheus::Registry;
 
 use super::admission::Limits;
@@ -44,13 +44,11 @@ impl Invoker {
         let http = request.http_request.as_deref();
         let has_streamed_body = || http.and_then(HttpExchange::body_progress).is_some();
         let is_long = options.long_requests || (options.stream_request && has_streamed_body());
-        // An asynchronous invocation has the same trigger, but no client.
-        let has_client = || {
-            request.trigger == Trigger::Http && request.lineage.attempt == 0
-                || request.is_service_call()
-        };
         let is_upgrade = http.is_some_and(HttpExchange::is_upgrade);
-        (is_upgrade || is_long && has_client()).then_some(&self.long_requests)
+        match request.kind.timeout() {
+            Timeout::Request => (is_upgrade || is_long).then_some(&self.long_requests),
+            Timeout::Run | Timeout::Step | Timeout::Event | Timeout::Turn => None,
+        }
     }
 
     /// The longest wall time of one attempt of the request.

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::ApiError;
-use orama_proto::invocation::Trigger;
+use orama_proto::invocation_kind::Recipient;
 use orama_proto::log_limiter::LogLimiter;
 
 use super::invoke::Invoker;
@@ -193,5 +193,5 @@ impl Invoker {
 
 /// Whether an HTTP client waits for the invocation, here or at the node that forwarded it.
 fn has_http_client(request: &Request) -> bool {
-    request.trigger == Trigger::Http && request.lineage.attempt == 0
+    request.kind.recipient() == Recipient::HttpClient
 }

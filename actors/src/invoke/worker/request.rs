@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use orama_proto::function::FunctionVersion;
 use orama_proto::http::HttpSummary;
 use orama_proto::invocation::{InvocationRecord, InvocationStatus, Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{RequestId, Timestamp};
 
 use crate::errors;
@@ -21,6 +22,7 @@ pub(crate) struct Request {
     pub(crate) function: Arc<FunctionVersion>,
     /// The caller as the guest sees it.
     pub(crate) principal: Arc<Principal>,
+    pub(crate) kind: InvocationKind,
     pub(crate) trigger: Trigger,
     pub(crate) lineage: Lineage,
     pub(crate) http_request: Option<Arc<HttpExchange>>,
@@ -45,11 +47,6 @@ impl Request {
         let stream = self.function.spec.options.stream;
         let client = self.streaming_client();
         client.is_some_and(|http| stream || http.is_upgrade()) || self.streamed_bytes().is_some()
-    }
-
-    /// Whether it comes through a service binding. Its caller is then like an HTTP client.
-    pub(super) fn is_service_call(&self) -> bool {
-        self.trigger == Trigger::Function && self.http_request.is_some()
     }
 
     /// How much of a streamed body the guest has read.

@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ApiError, ClientId, RequestId};
 use serde_json::json;
 use tokio::sync::Mutex;
@@ -142,12 +143,11 @@ fn request(
         id: invoker.telemetry.resume(RequestId::random()),
         function: Arc::clone(function),
         principal: seen_by_guest(principal, &function.namespace),
+        kind: InvocationKind::PersistentSocket,
         trigger: Trigger::Websocket,
         lineage: Lineage {
-            // Frames are not retried, because the instance keeps its state from a failed call.
-            attempt: 1,
             client: Some(client),
-            ..Lineage::default()
+            ..Lineage::ROOT
         },
         http_request: None,
         http_summary: None,
@@ -163,6 +163,7 @@ fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Byt
         request_id,
         function: Arc::clone(&request.function),
         principal: Arc::clone(&request.principal),
+        kind: request.kind,
         trigger: request.trigger,
         lineage: request.lineage,
         http_request: None,

@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::MEMORY_MAX_MB;
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
 use parking_lot::Mutex;
@@ -467,8 +468,9 @@ pub(crate) fn anonymous_call(name: &FunctionName) -> Result<Call, String> {
             rolled_back_from: None,
         }),
         principal: Arc::new(Principal::Anonymous),
+        kind: InvocationKind::Request,
         trigger: Trigger::Http,
-        lineage: Lineage::default(),
+        lineage: Lineage::ROOT,
         http_request: None,
         input: INPUT.into(),
         memory: None,

@@ -17,6 +17,7 @@ use bytes::Bytes;
 use orama_proto::api::push::{DeviceResult, Notification, Provider, PushReport};
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, SecretName, Timestamp};
 use zeroize::Zeroizing;
 
@@ -142,8 +143,9 @@ pub(crate) fn call(input: &[u8], lane: Arc<SlowLane>) -> Call {
             subject: "0xabc".into(),
             claims: [("role".to_owned(), "admin".to_owned())].into(),
         }),
+        kind: InvocationKind::Request,
         trigger: Trigger::Http,
-        lineage: Lineage::default(),
+        lineage: Lineage::ROOT,
         http_request: None,
         input: Bytes::copy_from_slice(input),
         memory: None,

@@ -3,42 +3,31 @@
 
 use std::sync::Arc;
 
-use actix_web::HttpResponse;
-use actix_web::body::{BoxBody, SizedStream};
-use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue};
+use actix_web::http::header::{HeaderMap, HeaderName};
 use actix_web::http::{Method, StatusCode};
-use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use bytes::Bytes;
-use futures::stream;
 use orama_actors::admission::rate_limit::ClientRequest;
-use orama_actors::invoke::{Invoke, InvokeOutput, UNCOUNTED_BYTES, declared_length};
-use orama_actors::outbound::is_hop_by_hop;
+use orama_actors::invoke::{Invoke, UNCOUNTED_BYTES};
 use orama_actors::runtime::HttpExchange;
-use orama_proto::api::InvokeText;
 use orama_proto::api::events::InvokeOptions;
 use orama_proto::function::{Compatibility, FunctionVersion};
-use orama_proto::http::{HttpHead, HttpSummary};
+use orama_proto::http::HttpSummary;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
-use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Timestamp};
-use serde::de::IgnoredAny;
+use orama_proto::invocation_kind::InvocationKind;
+use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
 
+use super::function_response::completed;
 use super::outcome::Tracker;
 use super::{Api, HttpResult, canary, static_assets};
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::credential::{forbidden, strip_from_query};
 use crate::gateway::headers::{
-    IDEMPOTENCY_KEY, ORAMA_AT, ORAMA_DELAY, ORAMA_INVOCATION_ID, ORAMA_KEY, X_DURATION_MS,
-    X_ORAMA_NODE,
+    IDEMPOTENCY_KEY, ORAMA_AT, ORAMA_DELAY, ORAMA_INVOCATION_ID, ORAMA_KEY,
 };
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::routes::RouteKind;
 use crate::gateway::upload::{self, Held};
 use crate::gateway::{body, request_head, respond};
-
-/// Response headers that the platform sets and functions cannot override.
-const PLATFORM_HEADERS: &[&str] = &["x-request-id", "x-duration-ms", "x-orama-node"];
 
 /// Whether the client gave an idempotency key. The platform does not cache responses by it, but it may run the
 /// request a second time when the node that ran it is lost.
@@ -237,6 +226,14 @@ impl Api {
         } else {
             None
         };
+        let compatibility = resolved.map(|resolved| resolved.spec.options.compatibility);
+        let responds_early = is_streaming || compatibility == Some(Compatibility::Workers);
+        let kind = match held {
+            Held::Upload(_) => InvocationKind::StreamedUpload,
+            Held::Memory(_) if queue_options.is_some() => InvocationKind::Event,
+            Held::Memory(_) if responds_early => InvocationKind::StreamedResponse,
+            Held::Memory(_) => InvocationKind::Request,
+        };
         let mut invoke = Invoke {
             request_id: call.request_id.clone(),
             namespace,
@@ -244,8 +241,9 @@ impl Api {
             version: function.version,
             canary: pinned.clone(),
             principal: Arc::clone(&call.principal),
+            kind,
             trigger: Trigger::Http,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             http_request: None,
             http_summary: None,
             input,
@@ -260,14 +258,13 @@ impl Api {
         let path = request_head::own_path(call.request.uri().path(), call.route.kind);
         invoke.http_summary = Some(HttpSummary::new(call.request.method().as_str(), path));
         let is_head = call.request.method() == Method::HEAD;
-        let compatibility = resolved.map(|resolved| resolved.spec.options.compatibility);
         if let Some(tracker) = tracker {
             tracker.invoked();
             if let Held::Upload(upload) = &held {
                 tracker.body = Some(Arc::clone(&upload.body));
             }
         }
-        if is_streaming || compatibility == Some(Compatibility::Workers) {
+        if responds_early {
             let keeps_length = resolved.is_some_and(|resolved| resolved.spec.options.wrangler);
             return self
                 .invoke_streaming(invoke, request, held, is_head, keeps_length, tracker)
@@ -413,87 +410,19 @@ pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> 
     }
 }
 
-/// The response of an invocation that has ended.
-pub(super) fn completed(
-    completed: InvokeOutput,
-    request_id: &RequestId,
-    is_head: bool,
-) -> HttpResult {
-    let mut response = match completed.http {
-        Some(head) => custom_response(head, completed.output, is_head),
-        None => output_response(completed.output, completed.duration_ms, request_id)?,
-    };
-    response
-        .headers_mut()
-        .insert(X_DURATION_MS, HeaderValue::from(completed.duration_ms));
-    set_node_header(&mut response, &completed.node);
-    Ok(response)
-}
-
-/// Adds the header that names the node that ran the function.
-pub(super) fn set_node_header(response: &mut HttpResponse, node: &str) {
-    // A name that is not a valid header value is omitted, so that the response can still be sent.
-    if let Ok(node) = HeaderValue::from_bytes(node.as_bytes()) {
-        response.headers_mut().insert(X_ORAMA_NODE, node);
-    }
-}
-
-/// Builds a response from the status and headers that the function set, except the platform's own headers.
-pub(super) fn custom_response(head: HttpHead, body: Bytes, is_head: bool) -> HttpResponse {
-    let status = StatusCode::from_u16(head.status).unwrap_or(StatusCode::OK);
-    // These statuses allow no body. A client would read one as the start of the next response.
-    let has_body = !matches!(status, StatusCode::NO_CONTENT | StatusCode::NOT_MODIFIED);
-    let body = if !has_body {
-        BoxBody::new(Bytes::new())
-    } else if is_head && body.is_empty() {
-        omitted_body(&head)
-    } else {
-        BoxBody::new(body)
-    };
-    let mut response = HttpResponse::with_body(status, body);
-    for (name, value) in head.headers {
-        let name = name.to_ascii_lowercase();
-        if is_hop_by_hop(&name) || PLATFORM_HEADERS.contains(&&*name) {
-            continue;
-        }
-        // Names and values were validated when the function set them.
-        if let Ok(name) = HeaderName::try_from(name)
-            && let Ok(value) = HeaderValue::from_bytes(value.as_bytes())
-        {
-            response.headers_mut().append(name, value);
-        }
-    }
-    response
-}
-
-/// A placeholder for the body of a response to HEAD. Only the function knows its length.
-fn omitted_body(head: &HttpHead) -> BoxBody {
-    match declared_length(head) {
-        Some(length) => BoxBody::new(SizedStream::new(
-            length,
-            stream::empty::<Result<Bytes, ApiError>>(),
-        )),
-        None => BoxBody::new(actix_web::body::None::new()),
-    }
-}
-
-/// Returns JSON unchanged, and anything else in an envelope.
-fn output_response(output: Bytes, duration_ms: u64, request_id: &RequestId) -> HttpResult {
-    let text = std::str::from_utf8(&output);
-    if let Ok(text) = text
-        && serde_json::from_str::<IgnoredAny>(text).is_ok()
-    {
-        return Ok(respond::bytes("application/json", output));
-    }
-    respond::ok(&InvokeText {
-        request_id: request_id.to_string(),
-        output_base64: text.is_err().then(|| STANDARD.encode(&output)),
-        output: String::from_utf8_lossy(&output).into_owned(),
-        status: "success".into(),
-        duration_ms,
-    })
-}
-
 #[cfg(test)]
-#[path = "invoke_tests.rs"]
-mod tests;
+mod tests {
+    use actix_web::http::header::HeaderValue;
+
+    use super::*;
+
+    #[test]
+    fn an_idempotency_key_makes_a_request_repeatable() {
+        let mut headers = HeaderMap::new();
+        assert!(!is_repeatable(&headers));
+        headers.insert(IDEMPOTENCY_KEY, HeaderValue::from_static(""));
+        assert!(!is_repeatable(&headers));
+        headers.insert(IDEMPOTENCY_KEY, HeaderValue::from_static("order-17"));
+        assert!(is_repeatable(&headers));
+    }
+}

@@ -13,6 +13,7 @@ mod domains;
 mod durable_objects;
 mod end_user_auth;
 mod events;
+mod function_response;
 mod function_socket;
 mod function_urls;
 mod functions;

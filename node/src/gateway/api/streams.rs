@@ -19,7 +19,7 @@ use orama_actors::runtime::{HttpExchange, ResponsePart, StreamEnd};
 use orama_proto::invocation::Principal;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 
-use super::invoke::{completed, custom_response, set_node_header};
+use super::function_response::{completed, custom_response, set_node_header};
 use super::outcome::Tracker;
 use super::{Api, HttpResult};
 use crate::gateway::background;

@@ -15,6 +15,7 @@ use orama_proto::Namespace;
 use orama_proto::function::FunctionVersion;
 use orama_proto::http::HttpSummary;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 
 use super::function_socket::until_access_revoked;
 use super::outcome::Tracker;
@@ -100,8 +101,9 @@ impl Api {
             version: requested.version,
             canary: Some(Arc::clone(&function)),
             principal: Arc::clone(&call.principal),
+            kind: InvocationKind::SocketPair,
             trigger: Trigger::Http,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             http_request: Some(Arc::clone(&http)),
             http_summary: Some(HttpSummary::new(call.request.method().as_str(), path)),
             input: Bytes::new(),
@@ -153,7 +155,7 @@ fn add_headers(handshake: &mut HttpResponse, response: &HttpResponse) {
 mod tests {
     use orama_proto::http::HttpHead;
 
-    use super::super::invoke::custom_response;
+    use super::super::function_response::custom_response;
     use super::*;
 
     #[test]

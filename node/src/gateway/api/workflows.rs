@@ -9,6 +9,7 @@ use orama_actors::reports::audit::AuditScope;
 use orama_proto::ApiError;
 use orama_proto::api::workflows::RetryRunRequest;
 use orama_proto::invocation::{Lineage, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
 
 use super::{Api, HttpResult};
@@ -33,8 +34,9 @@ impl Api {
             version: function.version,
             canary: None,
             principal: Arc::clone(&call.principal),
+            kind: InvocationKind::WorkflowStep,
             trigger: Trigger::Workflow,
-            lineage: Lineage::default(),
+            lineage: Lineage::ROOT,
             http_request: None,
             http_summary: None,
             input,

@@ -28,7 +28,7 @@ fn head(function: &FunctionVersion) -> ForwardedInvoke {
         wasm_cid: function.wasm_cid,
         principal: Principal::Admin,
         trigger: Trigger::Http,
-        lineage: Lineage::default(),
+        lineage: Lineage::ROOT,
         http_request: None,
         http_summary: None,
         hops: 1,

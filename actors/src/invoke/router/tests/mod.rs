@@ -17,6 +17,7 @@ use self::node::Node;
 use bytes::Bytes;
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
 
 use crate::invoke::Invoke;
@@ -87,8 +88,9 @@ fn invoke(function: &FunctionVersion) -> Invoke {
             subject: "0xabc".into(),
             claims: [("role".to_owned(), "admin".to_owned())].into(),
         }),
+        kind: InvocationKind::Request,
         trigger: Trigger::Http,
-        lineage: Lineage::default(),
+        lineage: Lineage::ROOT,
         http_request: None,
         http_summary: None,
         input: Bytes::from_static(b"input"),

@@ -18,6 +18,7 @@ use orama_actors::invoke::{Invoke, Share, SocketSession};
 use orama_actors::sockets::ClientConnection;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
 use tokio::sync::mpsc;
 use tokio::time::{sleep, timeout};
@@ -291,10 +292,11 @@ impl Session {
                 version: self.requested.version,
                 canary: canary::still_running(&self.platform, &self.function),
                 principal: self.credential.principal(),
+                kind: InvocationKind::SocketFrame,
                 trigger: Trigger::Websocket,
                 lineage: Lineage {
                     client: Some(self.client.id()),
-                    ..Lineage::default()
+                    ..Lineage::ROOT
                 },
                 http_request: None,
                 http_summary: None,

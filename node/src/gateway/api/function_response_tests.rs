@@ -66,16 +66,6 @@ async fn function_sets_status_and_headers_except_platform_headers() {
     assert_eq!(to_bytes(response.into_body()).await.unwrap(), "moved");
 }
 
-#[test]
-fn an_idempotency_key_makes_a_request_repeatable() {
-    let mut headers = HeaderMap::new();
-    assert!(!is_repeatable(&headers));
-    headers.insert(IDEMPOTENCY_KEY, HeaderValue::from_static(""));
-    assert!(!is_repeatable(&headers));
-    headers.insert(IDEMPOTENCY_KEY, HeaderValue::from_static("order-17"));
-    assert!(is_repeatable(&headers));
-}
-
 #[actix_web::test]
 async fn deep_json_does_not_overflow_the_stack() {
     let deep = format!("{}{}", "[".repeat(1_000_000), "]".repeat(1_000_000));
