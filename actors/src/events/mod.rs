@@ -53,7 +53,6 @@ struct Inner {
     dispatcher: Arc<Dispatcher>,
     // The host functions use the remaining fields.
     meta: Metadata,
-    router: Router,
     quotas: Quotas,
 }
 
@@ -113,7 +112,6 @@ impl Events {
             queue,
             sources,
             meta: meta.clone(),
-            router: router.clone(),
             quotas: quotas.clone(),
         })))
     }

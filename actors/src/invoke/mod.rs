@@ -1,6 +1,7 @@
-//! Runs invocations: `worker/` on this node, and `router/` on a peer.
+//! Runs invocations: `worker/` on this node, and `router/` on a peer. `nested/` has the calls between functions.
 
 pub(crate) mod lifetime;
+pub(crate) mod nested;
 pub(crate) mod response;
 pub(crate) mod router;
 pub(crate) mod worker;

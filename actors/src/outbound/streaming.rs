@@ -19,15 +19,12 @@ use super::metrics::Running;
 use super::{Failure, Mode, OpenResponse, Outbound, Request};
 use crate::hostfn::bytes::{bytes, text};
 use crate::instrumentation::telemetry::Span;
+use crate::runtime::frames::{CHUNK, HEAD};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
 use crate::runtime::operations::{self, BufferReservation, Failed, Frames, Input};
 use crate::runtime::waits::WaitKind;
-
-/// The kinds of frames.
-pub(super) const HEAD: u8 = 1;
-const CHUNK: u8 = 2;
 
 /// The JSON of a request.
 #[derive(Deserialize)]

@@ -17,20 +17,15 @@ use tokio_tungstenite::tungstenite::protocol::{CloseFrame, Role, WebSocketConfig
 use tokio_tungstenite::tungstenite::{Error, Message};
 use wasmtime::Caller;
 
-use super::streaming::{HEAD, Pending, head};
+use super::streaming::{Pending, head};
 use super::{Mode, Outbound};
 use crate::hostfn::bytes::{bytes, or_warn};
+use crate::runtime::frames::{BINARY, CLOSE, HEAD, TEXT};
 use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
 use crate::runtime::memory::Slice;
 use crate::runtime::operations::{self, BufferReservation, Failed, Frames};
-
-/// The kinds of frames after the head, in both directions.
-const TEXT: u8 = 2;
-const BINARY: u8 = 3;
-/// The payload is that of a WebSocket Close frame: empty, or a big-endian code and a reason.
-const CLOSE: u8 = 4;
 
 const MESSAGE_MAX_BYTES: usize = MIB;
 /// The memory of a queued message besides its data.

@@ -9,6 +9,7 @@ use crate::database::{self, SqlStore};
 use crate::durable_objects::{self, DurableObjects};
 use crate::events::Events;
 use crate::events::host::{calls, durable, pubsub, transaction};
+use crate::invoke::router::Router;
 use crate::outbound::{self, Outbound};
 use crate::push::{self, PushSender};
 use crate::runtime::ImportTable;
@@ -34,6 +35,7 @@ pub struct HostServices {
     pub clients: Arc<Clients>,
     pub durable_objects: DurableObjects,
     pub service_calls: Arc<ServiceCalls>,
+    pub(crate) router: Router,
 }
 
 /// All families of host functions. A deploy rejects a module that imports any other function.
@@ -77,6 +79,7 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with(hostfn::trigger::FAMILY, ())
         .with_for_top_level(hostfn::web::FAMILY)
         .with(invoke::lifetime::FAMILY, ())
+        .with_optional(invoke::nested::host::FAMILY, node.map(|n| n.router.clone()))
         .with(invoke::response::FAMILY, ())
         .with(outbound::host::FAMILY, outbound)
         .with_optional(outbound::tcp::FAMILY, node.map(|n| n.tcp.clone()))

@@ -196,6 +196,7 @@ impl Platform {
             registry,
         )?;
         let services = HostServices {
+            router: router.clone(),
             service_calls: Arc::new(service_calls),
             assets: Arc::clone(&assets),
             clients: Arc::new(clients.clone()),

@@ -12,6 +12,7 @@ mod error;
 mod exchange;
 mod extensible;
 mod failure;
+pub(crate) mod frames;
 pub(crate) mod gate;
 pub(crate) mod guest;
 mod headroom;

@@ -24,6 +24,7 @@ use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
+use super::frames::FAILURE;
 use super::gate::{self, GateBroken, Ticket};
 use super::guest::Guest;
 use super::waits::WaitKind;
@@ -44,8 +45,6 @@ pub(crate) const RUNNING_MAX: usize = 32;
 const UNREAD_MAX_BYTES: usize = 128 * KIB;
 /// The memory of a frame besides its data.
 const FRAME_OVERHEAD: usize = 128;
-/// The kind of the last frame of an operation that failed. Its data is the message.
-const FAILURE: u8 = 0;
 /// Descriptors 0 to 2 are the standard streams.
 const FIRST_DESCRIPTOR: u32 = 3;
 

@@ -18,9 +18,10 @@ use super::callee::{Response, RunCallee};
 use super::error::ServiceError;
 use super::message::{self, Entrypoint, Fetch};
 use super::reply::{self, Body};
-use super::slots::CalleeSlot;
 use crate::assets::ServiceRequest;
 use crate::errors;
+use crate::invoke::nested::reply::send_failure;
+use crate::invoke::nested::{CalleeSlot, Demand, Fallback};
 use crate::invoke::stream_length;
 use crate::invoke::worker::{Invoker, Request, check_invocable_by};
 use crate::runtime::operations::{BufferReservation, Failed, Frames, Input};
@@ -73,7 +74,7 @@ impl ServiceCall {
             return Ok(());
         };
         self.calls.metrics.count_failure(&error);
-        reply::send_failure(frames, error.for_caller(Some(&self.function))).await
+        send_failure(frames, error.for_caller(Some(&self.function))).await
     }
 
     async fn call(
@@ -232,7 +233,8 @@ impl ServiceCall {
         };
         let callers_slot = self.callers_slot.clone().filter(|_| !is_uploading);
         let spare_slots = &self.calls.spare_slots;
-        let slot = CalleeSlot::acquire(&invoker, &request, callers_slot, spare_slots);
+        let fallback = callers_slot.map_or(Fallback::Spare(spare_slots), Fallback::Caller);
+        let slot = CalleeSlot::acquire(&invoker, Demand::of(&request), fallback);
         let timeout = Duration::from_secs(u64::from(self.caller.spec.timeout_seconds));
         let slot = tokio::time::timeout(timeout, slot).await;
         let slot = slot.map_err(|_| ServiceError::NoSlot)?;

@@ -9,11 +9,10 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::error::ServiceError;
-use super::slots::{CalleeSlot, SpareSlots};
 use crate::invoke::InvokeOutput;
+use crate::invoke::nested::{CalleeSlot, Demand, FREE_SLOT_INTERVAL, SpareSlots};
 use crate::invoke::worker::{
-    Assignment, FREE_SLOT_INTERVAL, InFlight, Invoker, NamespaceMemory, Request, Undelivered,
-    WorkerMessage,
+    Assignment, InFlight, Invoker, NamespaceMemory, Request, Undelivered, WorkerMessage,
 };
 use crate::runtime::HttpExchange;
 
@@ -124,7 +123,11 @@ impl Supervisor<'_> {
         while self.slot.is_borrowed() {
             let caller_has_left = self.reply.as_ref().is_none_or(Reply::is_closed);
             // The invocation has its memory already.
-            match CalleeSlot::try_acquire(self.invoker, self.request, 0, Some(self.spare_slots)) {
+            let demand = Demand {
+                memory: 0,
+                ..Demand::of(self.request)
+            };
+            match CalleeSlot::try_acquire(self.invoker, demand, Some(self.spare_slots)) {
                 Some(slot) => self.slot = slot,
                 None if caller_has_left || Instant::now() >= deadline => {
                     return ServiceError::NoSlotToContinue;

@@ -1,12 +1,10 @@
 //! The failures of a service call. An exception that the callee sends as its reply is not among them.
 
-use orama_proto::limits::{
-    CALL_DEPTH_MAX, DURABLE_MESSAGE_MAX_BYTES, INVOKE_BODY_MAX_BYTES, KIB, MIB,
-};
+use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, INVOKE_BODY_MAX_BYTES, KIB, MIB};
 use orama_proto::{ApiError, ErrorCode, FunctionName};
 
 use super::message::HEAD_MAX_BYTES;
-use crate::durable_objects::instances::CallFailure;
+use crate::invoke::nested::{CallFailure, TooDeep};
 use crate::runtime::operations::Failed;
 
 #[derive(Debug, thiserror::Error)]
@@ -22,8 +20,8 @@ pub(super) enum ServiceError {
     MessageTooLarge(usize),
     #[error("the URL and headers have {0} bytes, the limit is {limit} KiB", limit = HEAD_MAX_BYTES / KIB)]
     HeadTooLarge(usize),
-    #[error("functions may call each other {CALL_DEPTH_MAX} deep")]
-    TooDeep,
+    #[error(transparent)]
+    TooDeep(#[from] TooDeep),
     #[error(
         "it has no RPC methods or named entrypoints. These need a JavaScript function that uses `WorkerEntrypoint`, \
          deployed with Orama 0.3.3 or later. The call has not run"

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use orama_proto::invocation::Lineage;
 use orama_proto::invocation_kind::Recipient;
-use orama_proto::limits::{CALL_DEPTH_MAX, DURABLE_MESSAGE_MAX_BYTES, KIB};
+use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, KIB};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName};
 use serde::Deserialize;
@@ -16,11 +16,9 @@ use super::call::ServiceCall;
 use super::error::ServiceError;
 use super::message::{self, Entrypoint};
 use super::reply;
-use crate::durable_objects::instances::host::chain_of;
-use crate::events::host::callee_lineage;
-use crate::events::host::calls::callers_slot;
 use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{bytes, or_warn, text};
+use crate::invoke::nested::{self, CalleeId, callee_lineage, callers_slot, chain_of, check_depth};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -79,7 +77,7 @@ async fn service_call_start(
         Err(error) => {
             calls.metrics.count_failure(&error);
             let failure = error.for_caller(None);
-            operations::start_ungated(guest, |frames| reply::send_failure(frames, failure))
+            nested::reply::reject(guest, failure)
         }
     })
 }
@@ -122,9 +120,7 @@ fn read_call(
         Some(name) => FunctionName::parse(name).map_err(ApiError::from)?,
         None => context.function.name.clone(),
     };
-    if context.lineage.call_depth >= CALL_DEPTH_MAX {
-        return Err(ServiceError::TooDeep);
-    }
+    check_depth(&context)?;
     let memory = operations::hold(caller.data_mut(), size)?;
     let message = memory.attach(bytes(caller, message, size).map_err(Failed)?);
     let guest = caller.data_mut();
@@ -143,8 +139,7 @@ fn read_call(
         },
         is_loopback: request.loopback,
         label: request.label,
-        // An id of its own shows a trace who called it, although it may outlive its caller.
-        request_id: context.request_id.cause(Some(&context.function.name)),
+        request_id: CalleeId::Own.derive(&context.request_id, &context.function.name),
         lineage: Lineage {
             chain: chain_of(guest, request.event),
             ..callee_lineage(&context)

@@ -7,16 +7,15 @@ pub(crate) mod host;
 mod message;
 mod metrics;
 mod reply;
-mod slots;
 
 use std::sync::Arc;
 
 use prometheus::Registry;
 
 use crate::assets::AssetCache;
+use crate::invoke::nested::SpareSlots;
 use crate::invoke::router::Router;
 use metrics::Metrics;
-use slots::SpareSlots;
 
 /// The service behind the host functions of service bindings.
 pub struct ServiceCalls {

@@ -8,16 +8,10 @@ use serde_json::json;
 
 use super::error::ServiceError;
 use super::message::Headers;
-use crate::durable_objects::instances::CallFailure;
-use crate::runtime::operations::{Failed, Frames};
+use crate::invoke::nested::reply::{self, Sender};
+use crate::runtime::operations::Frames;
 use crate::runtime::{HttpExchange, ResponsePart};
 
-// The kinds of frames.
-const REPLY: u8 = 1;
-const CHUNK: u8 = 2;
-const FAILURE: u8 = 3;
-/// An object's reply begins with its instance, and whether that was reset. A service has neither.
-const NO_INSTANCE: [u8; 9] = [0; 9];
 /// A larger body is sent in chunks of this size, so that it need not fit into the caller's memory.
 const INLINE_MAX_BYTES: usize = 64 * KIB;
 /// Marks a response whose body is a message from `service_reply`. No function can set a header with this name.
@@ -81,8 +75,7 @@ fn response_message(head: HttpHead, body: Body<'_>) -> Vec<u8> {
 }
 
 pub(super) async fn send_message(frames: &Frames, message: &[u8]) -> Result<(), ServiceError> {
-    let frame = [&NO_INSTANCE[..], message].concat();
-    Ok(frames.send(REPLY, frame).await?)
+    Ok(reply::send_message(frames, Sender::SERVICE, message).await?)
 }
 
 pub(super) async fn send_head(
@@ -104,7 +97,7 @@ pub(super) async fn send_whole(
     send_head(frames, head, Body::Stream(Some(body.len() as u64))).await?;
     while !body.is_empty() {
         let chunk = body.split_to(body.len().min(INLINE_MAX_BYTES));
-        frames.send(CHUNK, chunk).await?;
+        reply::send_chunk(frames, chunk).await?;
     }
     Ok(())
 }
@@ -125,7 +118,7 @@ pub(super) async fn send_stream(
                 if length.is_some_and(|length| sent > length) {
                     return Err(ServiceError::BrokenResponse);
                 }
-                frames.send(CHUNK, chunk).await?;
+                reply::send_chunk(frames, chunk).await?;
             }
             ResponsePart::End { is_complete: true } if length.is_none_or(|it| sent == it) => {
                 return Ok(());
@@ -133,13 +126,6 @@ pub(super) async fn send_stream(
             _ => return Err(ServiceError::BrokenResponse),
         }
     }
-}
-
-/// Ends a call's operation with a failure.
-pub(super) async fn send_failure(frames: Frames, failure: CallFailure) -> Result<(), Failed> {
-    // This type can always be serialized.
-    let json = serde_json::to_vec(&failure).unwrap_or_default();
-    frames.send(FAILURE, json).await
 }
 
 #[cfg(test)]

@@ -126,7 +126,7 @@ const ACTORS: &str = "
     auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets storage
     events: admission database errors hostfn instrumentation invoke metadata runtime
     durable_objects: admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime socket_pairs
-    services: admission assets durable_objects errors events hostfn invoke runtime socket_pairs
+    services: assets errors hostfn invoke runtime socket_pairs
     reports: database instrumentation invoke metadata storage
     admin: admission auth database durable_objects errors instrumentation invoke metadata reports runtime secrets storage
     deploy: auth database durable_objects errors events invoke keyed_semaphore metadata runtime secrets

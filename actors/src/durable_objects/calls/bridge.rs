@@ -19,8 +19,8 @@ use tokio::runtime::Handle;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 
 use crate::budget::with_guard;
-use crate::durable_objects::instances::CallFailure;
 use crate::invoke::BodyMemory;
+use crate::invoke::nested::CallFailure;
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::runtime::{CloseFrame, SocketEnd, SocketMessage, SocketReceiver, SocketSender};
 

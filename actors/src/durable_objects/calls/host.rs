@@ -14,11 +14,11 @@ use wasmtime::Caller;
 
 use super::Calls;
 use super::order::CallOrder;
-use super::outgoing::{OutgoingCall, send_failure};
+use super::outgoing::OutgoingCall;
 use crate::durable_objects::classes::{Binding, BoundClass};
-use crate::durable_objects::instances::host::chain_of;
-use crate::durable_objects::instances::{CallFailure, Chain, Depth};
+use crate::durable_objects::instances::{Chain, Depth};
 use crate::hostfn::bytes::{bytes, return_bytes, text};
+use crate::invoke::nested::{CallFailure, CalleeId, chain_of, reply};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -166,7 +166,7 @@ async fn durable_call_start(
         Err(Failed(message)) => {
             let failure = CallFailure::permanent(message);
             calls.metrics.count_failure(&failure);
-            operations::start_ungated(guest, |frames| send_failure(frames, failure))
+            reply::reject(guest, failure)
         }
     };
     if let Some(offer) = offer {
@@ -213,7 +213,7 @@ fn read_call(
         id,
         name: request.name,
         label: label.to_owned(),
-        request_id: guest.request_id.cause(Some(&guest.function.name)),
+        request_id: CalleeId::Own.derive(&guest.request_id, &guest.function.name),
         depth: Depth::of(&guest.lineage),
         chain,
         timeout: blocks_object.then_some(guest.deadline.after),

@@ -12,10 +12,9 @@ use super::bridge::{Bridge, Bridges, Side};
 use super::remote::StreamSlots;
 use super::upload::QUEUED_PARTS;
 use super::wire::{Action, CallHead, Request, Response, decode, encode};
-use crate::durable_objects::instances::{
-    BodyPart, CallFailure, Generation, Instances, ObjectCall, ReplyPart,
-};
+use crate::durable_objects::instances::{BodyPart, Generation, Instances, ObjectCall, ReplyPart};
 use crate::invoke::BodyMemory;
+use crate::invoke::nested::CallFailure;
 use crate::runtime::SocketEnd;
 
 /// How long a receipt that nobody waits for yet is held back. Its batch would delay a quick reply by a round trip.

@@ -1,9 +1,8 @@
 //! Metrics of the callers of Durable Objects.
 
+use crate::invoke::nested::CallFailure;
 use orama_proto::metrics::Counters;
 use prometheus::IntCounter;
-
-use crate::durable_objects::instances::CallFailure;
 
 orama_proto::metrics! {
     pub(super) struct Metrics {

@@ -23,9 +23,10 @@ use orama_proto::sql::DatabaseId;
 use prometheus::Registry;
 
 use super::classes::Classes;
-use super::instances::{CallFailure, Instances, Rejected};
+use super::instances::{Instances, Rejected};
 use super::ownership::{Ownership, RouteError};
 use crate::invoke::BodyMemory;
+use crate::invoke::nested::CallFailure;
 use metrics::Metrics;
 use remote::Remote;
 use retry::{Miss, Retries};

@@ -16,16 +16,11 @@ use super::retry::{Miss, Retries};
 use super::upload::{QUEUED_PARTS, Upload};
 use super::{Calls, unknown_outcome};
 use crate::durable_objects::classes::{Binding, ClassError};
-use crate::durable_objects::instances::{
-    CallFailure, Chain, Depth, ObjectCall, Rejected, ReplyPart,
-};
+use crate::durable_objects::instances::{Chain, Depth, ObjectCall, Rejected, ReplyPart};
+use crate::invoke::nested::CallFailure;
+use crate::invoke::nested::reply::{Sender, send_chunk, send_failure, send_message};
 use crate::runtime::operations::{BufferReservation, Failed, Frames, Input};
 use crate::socket_pairs::SocketOffer;
-
-// The kinds of frames.
-const REPLY: u8 = 1;
-const CHUNK: u8 = 2;
-const FAILURE: u8 = 3;
 
 type Body = Upload<Input, BufferReservation>;
 
@@ -227,15 +222,18 @@ impl OutgoingCall {
                         offer.put(socket);
                         self.received.set(Received::Socket);
                     }
-                    let was_reset = [u8::from(was_reset)];
-                    let frame = [&instance.to_le_bytes()[..], &was_reset, &message].concat();
-                    drop(message);
-                    frames.send(REPLY, frame).await.map_err(no_memory)?;
+                    let sender = Sender {
+                        instance,
+                        was_reset,
+                    };
+                    send_message(frames, sender, message)
+                        .await
+                        .map_err(no_memory)?;
                     if !has_body {
                         return Ok(());
                     }
                 }
-                ReplyPart::Data(bytes) => frames.send(CHUNK, bytes).await.map_err(no_memory)?,
+                ReplyPart::Data(bytes) => send_chunk(frames, bytes).await.map_err(no_memory)?,
                 ReplyPart::End => return Ok(()),
                 ReplyPart::NotStarted => return Err(Rejected::NotOwner),
                 ReplyPart::Failed(failure) => return Err(failure.into()),
@@ -243,11 +241,4 @@ impl OutgoingCall {
         }
         Err(unknown_outcome().into())
     }
-}
-
-/// Ends a call's operation with a failure.
-pub(super) async fn send_failure(frames: Frames, failure: CallFailure) -> Result<(), Failed> {
-    // This type can always be serialized.
-    let json = serde_json::to_vec(&failure).unwrap_or_default();
-    frames.send(FAILURE, json).await
 }

@@ -17,10 +17,9 @@ use super::bridge::{Bridges, Side};
 use super::incoming::Incoming;
 use super::order::Position;
 use super::wire::{Action, CallHead, Request, Response, decode, encode};
-use crate::durable_objects::instances::{
-    BodyPart, CallFailure, Instances, ObjectCall, Rejected, ReplyPart,
-};
+use crate::durable_objects::instances::{BodyPart, Instances, ObjectCall, Rejected, ReplyPart};
 use crate::invoke::BodyMemory;
+use crate::invoke::nested::CallFailure;
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::runtime::operations::{Failed, Frames};
 use crate::runtime::{SocketEnd, socket_pair};

@@ -1,11 +1,10 @@
 //! The pauses between the attempts of a call that has not started.
 
+use crate::invoke::nested::CallFailure;
 use std::time::Duration;
 
 use orama_proto::NodeId;
 use tokio::time::Instant;
-
-use crate::durable_objects::instances::CallFailure;
 
 /// How long a call looks for a node that starts it. Several failovers fit.
 const START_TIMEOUT: Duration = Duration::from_secs(30);

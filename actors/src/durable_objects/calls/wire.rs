@@ -14,7 +14,8 @@ use orama_proto::traceparent::TraceParent;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::durable_objects::instances::{CallFailure, Chain, Depth, Generation, Rejected};
+use crate::durable_objects::instances::{Chain, Depth, Generation, Rejected};
+use crate::invoke::nested::CallFailure;
 
 const VERSION: u8 = 1;
 

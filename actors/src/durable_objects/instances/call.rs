@@ -4,10 +4,10 @@ use bytes::Bytes;
 use orama_proto::RequestId;
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::DatabaseId;
-use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 
 use super::{Chain, Depth, Generation};
+use crate::invoke::nested::CallFailure;
 use crate::runtime::SocketEnd;
 
 /// A call to an object of this node.
@@ -55,52 +55,6 @@ pub(crate) enum ReplyPart {
     /// The call has not run and none of its body was read, because the shard moved. The caller sends it again.
     NotStarted,
     Failed(CallFailure),
-}
-
-/// A failure of the platform, as the calling JavaScript sees it.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-#[error("{message}")]
-pub(crate) struct CallFailure {
-    pub(crate) message: String,
-    /// Whether another try may succeed. It does not say that the call had no effect.
-    pub(crate) retryable: bool,
-    pub(crate) overloaded: bool,
-    /// Whether the object was reset, which breaks the stub.
-    pub(crate) reset: bool,
-}
-
-impl CallFailure {
-    /// A failure that another try would repeat.
-    pub(crate) fn permanent(message: impl Into<String>) -> Self {
-        Self {
-            message: message.into(),
-            retryable: false,
-            overloaded: false,
-            reset: false,
-        }
-    }
-
-    pub(crate) fn retryable(message: impl Into<String>) -> Self {
-        Self {
-            retryable: true,
-            ..Self::permanent(message)
-        }
-    }
-
-    pub(crate) fn overloaded(reason: &str) -> Self {
-        Self {
-            overloaded: true,
-            ..Self::permanent(format!("Durable Object is overloaded: {reason}"))
-        }
-    }
-
-    /// The same failure, which also breaks the stub.
-    pub(super) fn with_reset(self) -> Self {
-        Self {
-            reset: true,
-            ..self
-        }
-    }
 }
 
 /// Why a call did not enter the object's mailbox. It has not run.

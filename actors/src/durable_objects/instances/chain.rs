@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::event;
 use super::instance::Instance;
+use crate::invoke::nested::EventChains;
 use crate::runtime::guest::Guest;
 
 /// A longer chain forgets its first objects. A call back into those times out like any other deadlock.
@@ -101,9 +102,11 @@ impl Instance {
         guest.lineage.chain = chain.as_ref().map(|chain| chain.id);
         chain
     }
+}
 
+impl EventChains for Instance {
     /// The chain of a running event whose caller still waits.
-    pub(super) fn chain_of(&self, number: u32) -> Option<ChainId> {
+    fn chain_of(&self, number: u32) -> Option<ChainId> {
         let events = self.events.lock();
         let event = events.running.get(&number)?;
         let chain = event.chain.as_ref()?;

@@ -6,14 +6,15 @@ use orama_proto::RequestId;
 use orama_proto::invocation::InvocationStatus;
 use orama_proto::limits::{DURABLE_ALARM_MAX_SECONDS, DURABLE_BACKGROUND_MAX_SECONDS};
 
+use super::ReplyPart;
 use super::event::{self, Event, Origin};
 use super::instance::Instance;
 use super::lifetime::StopReason;
 use super::mailbox::{AlarmJob, QueuedCall};
 use super::metrics::EventResult;
 use super::records::{OpenRecord, RecordedError};
-use super::{CallFailure, ReplyPart};
 use crate::durable_objects::state::Broken;
+use crate::invoke::nested::CallFailure;
 use crate::runtime::{GuestError, Outcome, gate};
 
 /// Why an instance has stopped.

@@ -17,11 +17,6 @@ use super::{BodyPart, Depth, ReplyPart};
 use crate::durable_objects::state::AlarmRun;
 use crate::runtime::SocketEnd;
 
-/// The kinds of events in the result of `durable_next_event`.
-pub(super) const CALL: u8 = 1;
-pub(super) const ALARM: u8 = 2;
-pub(super) const SOCKET: u8 = 3;
-
 pub(super) struct Event {
     pub(super) record: OpenRecord,
     pub(super) origin: Origin,

@@ -4,7 +4,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_proto::invocation::ChainId;
 use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, KIB};
 use orama_proto::topology::Release;
 use serde_json::json;
@@ -14,6 +13,7 @@ use super::instance::Instance;
 use crate::admission::quotas::Quotas;
 use crate::budget::with_guard;
 use crate::hostfn::bytes::{bytes, return_bytes};
+use crate::invoke::nested::EventChains;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -75,19 +75,13 @@ struct Attached {
 
 /// Makes the guest the instance of an object.
 pub(super) fn attach(guest: &mut Guest, instance: &Arc<Instance>, quotas: Quotas) {
+    let chains: Arc<dyn EventChains> = instance.clone();
+    *guest.host_state.get_or_default() = Some(chains);
     *guest.host_state.get_or_default::<Option<Attached>>() = Some(Attached {
         instance: Arc::clone(instance),
         quotas,
         next_quota_check: Instant::now(),
     });
-}
-
-/// The chain that a guest's call continues. A script that is an object names the `event` from which the call descends.
-pub(crate) fn chain_of(guest: &mut Guest, event: Option<u32>) -> Option<ChainId> {
-    guest.lineage.chain.or_else(|| {
-        let event = event?;
-        attached(guest).ok()?.instance.chain_of(event)
-    })
 }
 
 fn attached(guest: &mut Guest) -> Result<&mut Attached, HostError> {

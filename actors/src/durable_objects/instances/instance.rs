@@ -26,6 +26,7 @@ use crate::database::host::DatabaseUse;
 use crate::durable_objects::ownership::ShardLease;
 use crate::durable_objects::state::{AlarmRun, ObjectState};
 use crate::events::host::pubsub;
+use crate::runtime::frames::{ALARM_EVENT, CALL_EVENT, SOCKET_EVENT};
 use crate::runtime::guest::Guest;
 
 /// The shortest time between two records of a busy instance for lines that it logs outside any event.
@@ -157,8 +158,7 @@ impl Instance {
             Job::Call(call) => {
                 let size = call.message.len();
                 let record = self.recorder.begin(call.request_id, &call.label, size);
-                let encoded =
-                    event::encode(number, event::CALL, call.body.is_some(), &call.message);
+                let encoded = event::encode(number, CALL_EVENT, call.body.is_some(), &call.message);
                 let origin = Origin::Call {
                     reply: call.reply,
                     body: call.body,
@@ -178,13 +178,13 @@ impl Instance {
                 let message =
                     json!({"scheduledTime": run.scheduled_time, "retryCount": run.retry_count});
                 let encoded =
-                    event::encode(number, event::ALARM, false, message.to_string().as_bytes());
+                    event::encode(number, ALARM_EVENT, false, message.to_string().as_bytes());
                 let origin = Origin::Alarm { job, run };
                 (encoded, record, origin, Depth::default())
             }
             Job::Socket(message) => {
                 let begun = self.begin_socket_event(events, message);
-                let mut encoded = event::encode(number, event::SOCKET, false, &begun.header);
+                let mut encoded = event::encode(number, SOCKET_EVENT, false, &begun.header);
                 encoded.extend_from_slice(&begun.payload);
                 let origin = Origin::Socket(begun.run);
                 (encoded, begun.record, origin, Depth::default())

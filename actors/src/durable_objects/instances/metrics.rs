@@ -3,9 +3,10 @@
 use orama_proto::metrics::Counters;
 use prometheus::{IntCounter, IntGauge};
 
+use super::Rejected;
 use super::lifetime::StopReason;
 use super::sockets::CloseCause;
-use super::{CallFailure, Rejected};
+use crate::invoke::nested::CallFailure;
 
 const KINDS: [&str; 3] = ["call", "alarm", "socket"];
 const RESULTS: [&str; 3] = ["success", "exception", "reset"];

@@ -24,13 +24,14 @@ use super::program::Environment;
 use super::records::Recorder;
 use super::replies::Outgoing;
 use super::sockets::{CloseCause, Table};
-use super::{CallFailure, Inner, Rejected, ReplyPart, host};
+use super::{Inner, Rejected, ReplyPart, host};
 use crate::admission::cpu::bill_polls;
 use crate::budget::Reservation;
 use crate::durable_objects::ownership::ShardLease;
 use crate::durable_objects::state::ObjectState;
 use crate::errors;
 use crate::invoke::Invoker;
+use crate::invoke::nested::CallFailure;
 use crate::invoke::worker::{Assignment, NamespaceMemory, Undelivered, WorkerMessage};
 use crate::runtime::{Call, GUEST_BYTES, PreparedModule, Resident};
 

@@ -11,8 +11,9 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::sql::DatabaseId;
 use parking_lot::Mutex;
 
-use super::{CallFailure, Rejected};
+use super::Rejected;
 use crate::durable_objects::store::{Class, Store};
+use crate::invoke::nested::CallFailure;
 use crate::metadata::Metadata;
 
 /// A class is read again after this time, because a deploy may delete it and then fail to publish its version.

@@ -9,12 +9,13 @@ use orama_proto::invocation::InvocationStatus;
 use orama_proto::limits::DURABLE_RUNNING_EVENTS_MAX;
 use tokio::sync::{mpsc, oneshot};
 
+use super::ReplyPart;
 use super::event::{self, Event, Origin};
 use super::instance::Instance;
 use super::lifetime::StopReason;
 use super::mailbox::AlarmJob;
 use super::metrics::{EventKind, EventResult};
-use super::{CallFailure, ReplyPart};
+use crate::invoke::nested::CallFailure;
 use crate::runtime::SocketEnd;
 use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;

@@ -10,13 +10,12 @@ use tokio::sync::{mpsc, oneshot};
 use super::event::Origin;
 use super::instance::Instance;
 use super::replies::{NotRunning, Outgoing, Output};
-use super::{BodyPart, CallFailure, ReplyPart};
+use super::{BodyPart, ReplyPart};
+use crate::invoke::nested::CallFailure;
+use crate::runtime::frames::{CHUNK, DOORBELL};
 use crate::runtime::guest::Guest;
 use crate::runtime::operations::{self, Failed, Input};
 
-/// The kinds of frames.
-const DOORBELL: u8 = 1;
-const CHUNK: u8 = 2;
 /// The pause before the doorbell rings again, if the guest's other operations have taken all its buffers.
 const RING_RETRY_DELAY: Duration = Duration::from_millis(10);
 

@@ -11,15 +11,12 @@ use bytes::Bytes;
 use orama_cluster::pubsub::Message;
 use orama_proto::api::events::{InvocationAccepted, InvokeOptions};
 use orama_proto::function::FunctionVersion;
-use orama_proto::invocation::{Lineage, Trigger};
-use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::sql::{SqlCode, SqlError, SqlOp};
 use orama_proto::{ApiError, FunctionName, Topic};
-use tokio::sync::Semaphore;
 
 use super::{AsyncCall, Events, Published, Publisher, SendOps};
 use crate::hostfn::CallerContext;
-use crate::invoke::Invoke;
+use crate::invoke::nested::{CalleeId, callee_lineage};
 use crate::invoke::worker::check_invocable_by;
 
 fn publisher(context: &CallerContext) -> Publisher<'_> {
@@ -29,33 +26,6 @@ fn publisher(context: &CallerContext) -> Publisher<'_> {
         function: Some(&context.function.name),
         end_user: None,
         trigger_depth: context.lineage.trigger_depth,
-    }
-}
-
-/// The lineage of a function that the caller starts.
-pub(crate) fn callee_lineage(context: &CallerContext) -> Lineage {
-    Lineage {
-        call_depth: context.lineage.call_depth + 1,
-        attempt: 0,
-        ..context.lineage
-    }
-}
-
-fn nested(context: &CallerContext, name: FunctionName, input: Bytes) -> Invoke {
-    Invoke {
-        request_id: context.request_id.clone(),
-        namespace: context.namespace().clone(),
-        name,
-        version: None,
-        canary: None,
-        principal: context.principal.clone(),
-        kind: InvocationKind::NestedCall,
-        trigger: Trigger::Function,
-        lineage: callee_lineage(context),
-        http_request: None,
-        http_summary: None,
-        input,
-        repeatable: false,
     }
 }
 
@@ -84,7 +54,7 @@ impl Events {
     ) -> Result<InvocationAccepted, ApiError> {
         self.callee(context, name)?;
         let call = self.invocations().enqueue(AsyncCall {
-            id: context.request_id.cause(Some(&context.function.name)),
+            id: CalleeId::Own.derive(&context.request_id, &context.function.name),
             namespace: context.namespace(),
             function: name,
             version: None,
@@ -143,32 +113,5 @@ impl Events {
         self.topics()
             .execute_and_publish(sender, ops, topic, template, sql)
             .await
-    }
-
-    /// Runs a function and returns its output. The function is stopped when the future is dropped.
-    async fn invoke_for_guest(
-        &self,
-        context: &CallerContext,
-        name: FunctionName,
-        input: Bytes,
-    ) -> Result<Bytes, ApiError> {
-        let invoke = nested(context, name, input);
-        let parent = context.function.name.clone();
-        Ok(self.0.router.run_for_guest(parent, invoke).await?.output)
-    }
-
-    /// Like [`Self::invoke_for_guest`], but the guest keeps running. The callee borrows `callers_slot` or takes its own
-    /// concurrency slot.
-    async fn invoke_in_parallel(
-        &self,
-        context: &CallerContext,
-        name: FunctionName,
-        input: Bytes,
-        callers_slot: &Semaphore,
-    ) -> Result<Bytes, ApiError> {
-        let invoke = nested(context, name, input);
-        let parent = context.function.name.clone();
-        let run = self.0.router.run_in_parallel(parent, invoke, callers_slot);
-        Ok(run.await?.output)
     }
 }

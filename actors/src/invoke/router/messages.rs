@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_proto::forward::NotStarted;
-use orama_proto::{ApiError, FunctionName, NodeId};
+use orama_proto::{ApiError, NodeId};
 use tokio::sync::oneshot;
 
 use super::Shared;
@@ -13,7 +13,6 @@ use super::incoming::Loading;
 use super::metrics::ReceivedResult;
 use super::relay::Token;
 use crate::admission::cpu::{FunctionCost, Work};
-use crate::admission::quotas::Running;
 use crate::invoke::worker::{
     Assignment, InFlight, Invoker, Modules, Request, Slot, Undelivered, WorkerMessage,
 };
@@ -105,41 +104,6 @@ where
     fn reject(self, reason: Undelivered) {
         let error = self.invoker.undelivered(reason, &self.invoke.namespace);
         (self.on_result)(Err(error));
-    }
-}
-
-/// Runs a function that a guest calls in parallel with others, in a slot of its own.
-pub(super) struct RunNested {
-    pub(super) invoker: Arc<Invoker>,
-    pub(super) parent: FunctionName,
-    pub(super) invoke: Invoke,
-    pub(super) slot: Slot,
-    /// Counts the call against the namespace's concurrency quota.
-    pub(super) quota: Option<Running>,
-    /// Dropping the receiver stops the guest.
-    pub(super) reply: oneshot::Sender<Result<InvokeOutput, ApiError>>,
-}
-
-impl WorkerMessage for RunNested {
-    async fn run(mut self, assignment: Assignment) {
-        let invoker = &self.invoker;
-        let run = invoker.invoke_for_guest(&self.parent, self.invoke, Some(self.slot));
-        let result = tokio::select! {
-            biased;
-            () = self.reply.closed() => return,
-            result = run => result,
-        };
-        // Released before the reply, so that the caller's next call can use this thread and this quota.
-        drop(assignment);
-        drop(self.quota);
-        let _ = self.reply.send(result);
-    }
-
-    fn reject(self, reason: Undelivered) {
-        drop(self.slot);
-        drop(self.quota);
-        let error = self.invoker.undelivered(reason, &self.invoke.namespace);
-        let _ = self.reply.send(Err(error));
     }
 }
 

@@ -9,7 +9,6 @@ mod incoming;
 mod messages;
 mod metrics;
 mod offer;
-mod parallel;
 mod peer_load;
 mod peers;
 mod rebalance;
@@ -25,14 +24,13 @@ use std::time::Instant;
 use orama_cluster::{Cluster, Service};
 use orama_proto::api::ActorInfo;
 use orama_proto::load::LoadReport;
-use orama_proto::{ApiError, ErrorCode, FunctionName, NodeId};
+use orama_proto::{ApiError, ErrorCode, NodeId};
 use parking_lot::Mutex;
 use prometheus::Registry;
 
 use super::worker::{Invoker, Undelivered, WorkerMessage};
 use super::{Invoke, InvokeOutput};
 use crate::admission::cpu::Cpu;
-use crate::errors;
 use incoming::{Invocations, LoadingSet, Loads};
 use messages::RunEvent;
 use metrics::Metrics;
@@ -182,23 +180,6 @@ impl Router {
         self.0.shared.send(job);
     }
 
-    /// Runs a function that a guest calls, on the guest's own thread and in its slot. The function is stopped
-    /// when the future is dropped.
-    pub(crate) async fn run_for_guest(
-        &self,
-        parent: FunctionName,
-        invoke: Invoke,
-    ) -> Result<InvokeOutput, ApiError> {
-        let invoker = self.0.shared.invoker();
-        let invoker = invoker.ok_or_else(|| errors::unexpected("a guest runs without a node"))?;
-        // A separate task keeps the callee off the caller's stack.
-        let task =
-            actix::spawn(async move { invoker.invoke_for_guest(&parent, invoke, None).await });
-        let mut task = StopOnDrop(task);
-        let aborted = |_| Err(errors::unexpected("a nested function call was aborted"));
-        (&mut task.0).await.unwrap_or_else(aborted)
-    }
-
     pub(crate) fn has_peers(&self) -> bool {
         self.0.shared.peers.is_some()
     }
@@ -257,15 +238,6 @@ impl Router {
     /// Ends the actor and the threads, and stops what still runs on them.
     pub(crate) fn stop(&self) {
         self.0.stop();
-    }
-}
-
-/// Aborts a task when dropped.
-struct StopOnDrop<T>(tokio::task::JoinHandle<T>);
-
-impl<T> Drop for StopOnDrop<T> {
-    fn drop(&mut self) {
-        self.0.abort();
     }
 }
 

@@ -2,9 +2,8 @@
 
 use bytes::Bytes;
 
-const TEXT: u8 = 2;
-const BINARY: u8 = 3;
-const CLOSE: u8 = 4;
+use crate::runtime::frames::{BINARY, CLOSE, TEXT};
+
 /// A Close frame has at most 125 bytes, of which the code takes two.
 const REASON_MAX_BYTES: usize = 123;
 

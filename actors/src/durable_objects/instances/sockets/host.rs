@@ -9,6 +9,7 @@ use super::CloseCause;
 use super::configuration::Configuration;
 use super::table::{Socket, SocketError, parse_tags};
 use crate::hostfn::bytes::{bytes, or_warn};
+use crate::runtime::frames::CLOSE;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -16,8 +17,6 @@ use crate::socket_pairs;
 
 /// No valid argument is longer, even with JSON's escapes. A message has its own limit.
 const ARGUMENT_MAX_BYTES: usize = 64 * KIB;
-/// The kind of a Close message.
-const CLOSE: u32 = 4;
 /// The status of a message that is queued, or dropped because its socket is closed.
 const QUEUED: u32 = 0;
 
@@ -79,7 +78,7 @@ fn send(caller: &mut Caller<'_, Guest>, id: u32, kind: u32, data: Slice) -> Host
         return Ok(QUEUED);
     };
     let status = socket_pairs::send(caller, sender, kind, data);
-    if kind == CLOSE && status == QUEUED {
+    if kind == u32::from(CLOSE) && status == QUEUED {
         let mut table = instance.object.sockets.lock();
         if let Some(socket) = table.sockets.get_mut(&id) {
             socket.is_closing = true;

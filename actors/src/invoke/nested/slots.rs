@@ -1,7 +1,8 @@
-//! The concurrency slots of callees. `OVERVIEW.md` has the rules.
+//! The concurrency slots of callees. Callers may hold all slots of a namespace, so no callee depends on a free one.
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use orama_proto::Namespace;
 use orama_proto::invocation::Principal;
@@ -10,13 +11,56 @@ use prometheus::IntGauge;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::admission::quotas::Running;
-use crate::invoke::worker::{FREE_SLOT_INTERVAL, Invoker, Request, Slot};
+use crate::invoke::worker::{Invoker, Request, Slot};
+use crate::runtime::guest::Guest;
 
 /// Even a node with a few slots has this many spare ones.
 const SPARE_MIN: usize = 16;
+/// How often a waiting call looks for a free slot. It stays out of the admission queue, which is for clients.
+pub(crate) const FREE_SLOT_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The caller's concurrency slot, which its nested calls can borrow one at a time.
+struct CallersSlot(Arc<Semaphore>);
+
+impl Default for CallersSlot {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(1)))
+    }
+}
+
+/// Has one permit, which a nested call holds while it runs in the guest's slot.
+pub(crate) fn callers_slot(guest: &mut Guest) -> Arc<Semaphore> {
+    Arc::clone(&guest.host_state.get_or_default::<CallersSlot>().0)
+}
+
+/// What a callee needs a slot for.
+#[derive(Clone, Copy)]
+pub(crate) struct Demand<'a> {
+    pub(crate) namespace: &'a Namespace,
+    pub(crate) principal: &'a Principal,
+    pub(crate) memory: usize,
+}
+
+impl<'a> Demand<'a> {
+    pub(crate) fn of(request: &'a Request) -> Self {
+        Self {
+            namespace: &request.function.namespace,
+            principal: &request.principal,
+            memory: request.memory,
+        }
+    }
+}
+
+/// Where a callee can run besides in a free slot.
+pub(crate) enum Fallback<'a> {
+    /// In its [caller's slot](callers_slot), which it prefers.
+    Caller(Arc<Semaphore>),
+    /// In a spare slot, unless the namespace is over its CPU time or SQL time.
+    Spare(&'a Arc<SpareSlots>),
+}
 
 /// The right of a callee to run, until dropped.
-pub(super) enum CalleeSlot {
+pub(crate) enum CalleeSlot {
     /// The caller's slot.
     Borrowed {
         _permit: OwnedSemaphorePermit,
@@ -32,16 +76,16 @@ pub(super) enum CalleeSlot {
 }
 
 impl CalleeSlot {
-    /// Waits for `callers_slot` or a free slot. Without `callers_slot`, a spare one will do, but not while the
-    /// namespace is over its CPU time or SQL time.
-    pub(super) async fn acquire(
+    pub(crate) async fn acquire(
         invoker: &Invoker,
-        request: &Request,
-        callers_slot: Option<Arc<Semaphore>>,
-        spare_slots: &Arc<SpareSlots>,
+        demand: Demand<'_>,
+        fallback: Fallback<'_>,
     ) -> Self {
-        let namespace = request.function.namespace.as_str();
-        let spare_slots = callers_slot.is_none().then_some(spare_slots);
+        let namespace = demand.namespace.as_str();
+        let (callers_slot, spare_slots) = match fallback {
+            Fallback::Caller(slot) => (Some(slot), None),
+            Fallback::Spare(slots) => (None, Some(slots)),
+        };
         let borrow = async {
             match callers_slot {
                 Some(slot) => slot.acquire_owned().await.ok(),
@@ -50,10 +94,10 @@ impl CalleeSlot {
         };
         let find = async {
             loop {
-                let is_out_of_time = *request.principal != Principal::Admin
+                let is_out_of_time = *demand.principal != Principal::Admin
                     && invoker.quotas.is_out_of_time(namespace);
                 let spare_slots = spare_slots.filter(|_| !is_out_of_time);
-                match Self::try_acquire(invoker, request, request.memory, spare_slots) {
+                match Self::try_acquire(invoker, demand, spare_slots) {
                     Some(slot) => return slot,
                     None => tokio::time::sleep(FREE_SLOT_INTERVAL).await,
                 }
@@ -66,22 +110,35 @@ impl CalleeSlot {
         }
     }
 
-    /// A free slot with `memory` bytes, or else one of `spare_slots`.
-    pub(super) fn try_acquire(
+    /// A slot of this node, and of the cluster if the namespace has a concurrency quota.
+    fn free(invoker: &Invoker, demand: Demand<'_>) -> Option<Self> {
+        let slot = invoker
+            .admission
+            .try_acquire_slot(demand.namespace, demand.memory)?;
+        let quota = match demand.principal {
+            Principal::Admin => None,
+            _ => invoker
+                .quotas
+                .try_start_invocation(demand.namespace.as_str())?,
+        };
+        Some(Self::Own {
+            slot: Some(slot),
+            _quota: quota,
+        })
+    }
+
+    /// A free slot, or else one of `spare_slots`.
+    pub(crate) fn try_acquire(
         invoker: &Invoker,
-        request: &Request,
-        memory: usize,
+        demand: Demand<'_>,
         spare_slots: Option<&Arc<SpareSlots>>,
     ) -> Option<Self> {
-        let namespace = &request.function.namespace;
-        if let Some((slot, quota)) = invoker.free_slot(namespace, &request.principal, memory) {
-            return Some(Self::Own {
-                slot: Some(slot),
-                _quota: quota,
-            });
+        if let Some(slot) = Self::free(invoker, demand) {
+            return Some(slot);
         }
+        let namespace = demand.namespace;
         let spare_slots = spare_slots?;
-        let quota = match *request.principal {
+        let quota = match *demand.principal {
             Principal::Admin => usize::MAX,
             _ => invoker.quotas.concurrency(namespace.as_str()),
         };
@@ -89,12 +146,12 @@ impl CalleeSlot {
         Some(Self::Spare { _spare: spare })
     }
 
-    pub(super) fn is_borrowed(&self) -> bool {
+    pub(crate) fn is_borrowed(&self) -> bool {
         matches!(self, Self::Borrowed { .. })
     }
 
     /// The slot for the invocation, with its memory. Without one, the invocation reserves its memory itself.
-    pub(super) fn take_own(&mut self) -> Option<Slot> {
+    pub(crate) fn take_own(&mut self) -> Option<Slot> {
         match self {
             Self::Own { slot, .. } => slot.take(),
             Self::Borrowed { .. } | Self::Spare { .. } => None,
@@ -104,7 +161,7 @@ impl CalleeSlot {
 
 /// Slots beyond the concurrency limits, for callees that cannot use their caller's slot. Waiting for a regular slot
 /// could deadlock, because callers may hold all of them.
-pub(super) struct SpareSlots {
+pub(crate) struct SpareSlots {
     node_max: usize,
     namespace_max: usize,
     used: Mutex<Used>,
@@ -118,14 +175,14 @@ struct Used {
     namespaces: HashMap<Namespace, usize>,
 }
 
-pub(super) struct Spare {
+pub(crate) struct Spare {
     slots: Arc<SpareSlots>,
     namespace: Namespace,
 }
 
 impl SpareSlots {
     /// The node has as many as its pool has instances for nested calls, and a namespace up to half of its own limit.
-    pub(super) fn new(node_slots: usize, namespace_slots: usize, gauge: IntGauge) -> Self {
+    pub(crate) fn new(node_slots: usize, namespace_slots: usize, gauge: IntGauge) -> Self {
         Self {
             node_max: (node_slots / 2).max(SPARE_MIN),
             namespace_max: (namespace_slots / 2).max(SPARE_MIN),
