@@ -87,6 +87,10 @@ pub struct Lineage {
     /// The Durable Objects that take no event until this invocation ends, if any. It is not stored or sent.
     #[serde(skip)]
     pub chain: Option<ChainId>,
+    /// Whether the chain may serve somebody whom its principal does not name: it has passed through a Durable Object, or
+    /// a function that checks credentials itself. It is not stored or sent.
+    #[serde(skip)]
+    pub hides_caller: bool,
 }
 
 impl Lineage {
@@ -98,7 +102,17 @@ impl Lineage {
         client: None,
         fence: None,
         chain: None,
+        hides_caller: false,
     };
+
+    /// Completes a lineage that was stored or sent. Any call on its way may have hidden the caller.
+    #[must_use]
+    pub fn restored(self) -> Self {
+        Self {
+            hides_caller: self.call_depth > 0,
+            ..self
+        }
+    }
 }
 
 /// Names a chain of waiting Durable Objects, on one node and while the event that has the chain runs.

@@ -31,7 +31,10 @@ impl CallerContext {
             request_id: guest.request_id.clone(),
             function: Arc::clone(&guest.function),
             principal: Arc::clone(&guest.principal),
-            lineage: guest.lineage,
+            lineage: Lineage {
+                hides_caller: guest.lineage.hides_caller || has_own_credential(guest),
+                ..guest.lineage
+            },
             deadline: guest.deadline.at,
             sql_session: None,
         })
@@ -40,4 +43,15 @@ impl CallerContext {
     pub fn namespace(&self) -> &Namespace {
         &self.function.namespace
     }
+}
+
+/// Whether the request may have a credential that only the function can check. A wrong "yes" costs a cache entry.
+fn has_own_credential(guest: &Guest) -> bool {
+    let http = guest.http_request.as_ref();
+    let head = http.and_then(|http| http.request.as_deref());
+    let may_see_one = guest.function.spec.options.own_auth || guest.lineage.call_depth > 0;
+    may_see_one
+        && head.is_some_and(|head| {
+            head.contains(r#""Authorization":"#) || head.contains(r#""X-Api-Key":"#)
+        })
 }

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::Namespace;
+use orama_proto::invocation_kind::Recipient;
 use orama_proto::limits::{CACHE_KEY_MAX_BYTES, CACHE_VALUE_MAX_BYTES};
 use orama_proto::topology::Release;
 use wasmtime::Caller;
@@ -82,7 +83,8 @@ fn scope_of<'a>(cache: &Cache, guest: &'a Guest) -> Result<Scope<'a>, Failed> {
         function,
         is_stable: stable.is_some_and(|stable| stable.version == function.version),
         principal: &guest.principal,
-        is_object: guest.kind.is_in_object(),
+        is_from_client: guest.kind.recipient() == Recipient::HttpClient,
+        hides_caller: guest.lineage.hides_caller,
         request: request.map_err(|error| Failed(format!("unreadable request: {error}")))?,
     })
 }

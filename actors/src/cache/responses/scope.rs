@@ -50,11 +50,11 @@ fn lists(values: &[String], names: &[&str]) -> bool {
         .any(|item| names.iter().any(|it| it.eq_ignore_ascii_case(item.trim())))
 }
 
-/// The relevant fields of [`orama_proto::http::RequestHead`].
+/// The relevant fields of [`orama_proto::http::RequestHead`]. The head of an RPC has none of them.
 #[derive(Default, Deserialize)]
+#[serde(default)]
 pub(super) struct Request {
     host: String,
-    #[serde(default)]
     prefix: String,
     headers: RequestHeaders,
 }
@@ -89,8 +89,10 @@ pub(super) struct Scope<'a> {
     /// False for a canary and for an old version.
     pub(super) is_stable: bool,
     pub(super) principal: &'a Principal,
-    /// A Durable Object serves many callers, and knows none of them.
-    pub(super) is_object: bool,
+    /// See [`orama_proto::invocation::Lineage::hides_caller`].
+    pub(super) hides_caller: bool,
+    /// Whether `request` is the client's own, so that no cookie has been left out.
+    pub(super) is_from_client: bool,
     pub(super) request: Option<Request>,
 }
 
@@ -101,7 +103,7 @@ impl Scope<'_> {
             return Some(Audience::Everyone);
         }
         let is_public = lists(&head.headers.cache_control, &SHARING_DIRECTIVES);
-        if self.is_object {
+        if self.is_caller_unknown() {
             let is_personal = lists(
                 &head.headers.vary,
                 &["cookie", "authorization", "x-api-key"],
@@ -114,7 +116,10 @@ impl Scope<'_> {
             return None;
         }
         if lists(&head.headers.vary, &["cookie"]) {
-            return Some(Audience::SameCookies);
+            let has_cookies = |it: &Request| !it.headers.cookie.is_empty();
+            let knows_cookies =
+                self.is_from_client || self.request.as_ref().is_some_and(has_cookies);
+            return knows_cookies.then_some(Audience::SameCookies);
         }
         if lists(&head.headers.vary, &["authorization", "x-api-key"]) {
             return Some(Audience::SameCaller);
@@ -142,11 +147,21 @@ impl Scope<'_> {
         let no_headers = RequestHeaders::default();
         let headers = request.map_or(&no_headers, |request| &request.headers);
         let credentials = (self.principal, &headers.authorization, &headers.api_key);
+        // An unknown caller must not find the entries of anonymous ones.
+        let credentials = if self.is_caller_unknown() {
+            json!("unknown")
+        } else {
+            json!(credentials)
+        };
         let caller = (audience != Audience::Everyone).then_some(credentials);
         let cookies = (audience == Audience::SameCookies).then_some(&headers.cookie);
 
         let parts = json!([script_key, owner, version, caller, cookies]);
         BASE64_NOPAD.encode(digest(&SHA256, parts.to_string().as_bytes()).as_ref())
+    }
+
+    fn is_caller_unknown(&self) -> bool {
+        self.hides_caller && *self.principal == Principal::Anonymous && !self.is_authenticated()
     }
 
     fn is_authenticated(&self) -> bool {

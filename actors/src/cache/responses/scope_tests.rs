@@ -9,7 +9,8 @@ fn scope<'a>(function: &'a FunctionVersion, principal: &'a Principal, host: &str
         function,
         is_stable: true,
         principal,
-        is_object: false,
+        hides_caller: false,
+        is_from_client: true,
         request: Some(serde_json::from_value(request).unwrap()),
     }
 }
@@ -68,4 +69,14 @@ fn the_spelling_of_the_host_does_not_make_a_url_explicit() {
         let is_own = scope.may_be_own_url(&head(&json!({"host": in_key})));
         assert_eq!(is_own, expected, "{host}");
     }
+}
+
+#[test]
+fn page_that_varies_by_cookie_is_not_stored_where_cookies_may_be_missing() {
+    let function = version(FunctionSpec::default());
+    let head = Head::parse(br#"{"host":"cache.example","headers":{"vary":["Cookie"]}}"#);
+    let mut scope = scope(&function, &Principal::Anonymous, "shop.example");
+    assert_eq!(scope.audience(&head), Some(Audience::SameCookies));
+    scope.is_from_client = false;
+    assert_eq!(scope.audience(&head), None);
 }

@@ -252,7 +252,10 @@ impl ObjectTask {
             principal: Arc::new(Principal::Anonymous),
             kind: InvocationKind::ObjectCall,
             trigger: Trigger::Object,
-            lineage: Lineage::ROOT,
+            lineage: Lineage {
+                hides_caller: true,
+                ..Lineage::ROOT
+            },
             http_request: None,
             input: Bytes::new(),
             memory: Some(Arc::clone(&memory)),

@@ -152,14 +152,15 @@ impl Event {
                 trigger_depth: self.depth,
                 call_depth: self.calls,
                 attempt: self.attempts.saturating_add(1),
-                client: None,
-                chain: None,
+
                 fence: self.epoch.map(|epoch| Fence {
                     row: self.id,
                     due: self.due,
                     epoch,
                 }),
-            },
+                ..Lineage::ROOT
+            }
+            .restored(),
             http_request: None,
             http_summary: None,
             input,
@@ -339,6 +340,7 @@ pub(crate) mod tests {
             trigger_depth: 2,
             call_depth: 1,
             attempt: 3,
+            hides_caller: true,
             ..Lineage::ROOT
         };
         assert_eq!(invoke.lineage, expected);

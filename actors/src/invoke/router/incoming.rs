@@ -185,7 +185,7 @@ impl Shared {
             principal: Arc::new(head.principal),
             kind: InvocationKind::of_forwarded(head.trigger, head.lineage.attempt, token.is_some()),
             trigger: head.trigger,
-            lineage: head.lineage,
+            lineage: head.lineage.restored(),
             http_request: match token {
                 Some(_) => Some(HttpExchange::streaming(head.http_request)),
                 None => head.http_request.map(HttpExchange::new),
