@@ -52,6 +52,8 @@ pub struct BuildSettings {
     pub command: Option<String>,
     /// Further arguments for the compiler.
     pub flags: Vec<String>,
+    /// Whether a script gets the extended engine, whatever its code shows.
+    pub has_extended_engine: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -210,11 +212,23 @@ impl Manifest {
         let mut build = BuildSettings::default();
         if let Some(value) = present(map, "build") {
             let settings = mapping("build", value)?;
-            check_keys(settings.keys(), &["language", "command", "flags"], "build.")?;
+            check_keys(
+                settings.keys(),
+                &["language", "command", "flags", "engine"],
+                "build.",
+            )?;
             build.language = text_of(settings, "language", "build.")?.map(str::to_owned);
             build.command = text_of(settings, "command", "build.")?.map(str::to_owned);
             let flags = text_of(settings, "flags", "build.")?.unwrap_or_default();
             build.flags = flags.split_whitespace().map(str::to_owned).collect();
+            build.has_extended_engine = match text_of(settings, "engine", "build.")? {
+                None => false,
+                Some("extended") => true,
+                Some(other) => {
+                    let problem = format!("must be 'extended' (got {other:?})");
+                    return Err(invalid("build.engine", problem));
+                }
+            };
             if build.command.is_some() && !build.flags.is_empty() {
                 let problem = "is for compilers that the CLI runs; put the flags in build.command";
                 return Err(invalid("build.flags", problem.into()));

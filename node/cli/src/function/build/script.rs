@@ -191,6 +191,7 @@ fn write(
     source_map: Option<&str>,
     module: &Path,
 ) -> Result<()> {
+    script.is_extended |= project.manifest.build.has_extended_engine;
     script.declare_classes(&project.manifest.spec.options.durable_objects);
     if let Some(config) = &project.wrangler {
         bindings::declare(config, &mut script)?;
