@@ -23,10 +23,11 @@ type Cache = Arc<AssetCache>;
 pub(crate) const FAMILY: &[Import<Cache>] = &[
     // Looks up a path and query in the version's [static assets](../guides/web-apps.md). Returns JSON with `status`,
     // `headers`, and the `file` and `size` of the body.
-    import!(bytes assets_fetch(method: Slice, target: Slice) = fetch(cache))
+    import!([no_effect: js] bytes assets_fetch(method: Slice, target: Slice) = fetch(cache))
         .since(Release::BINDINGS),
     // Up to 256 KiB of a `file` that `assets_fetch` has named.
-    import!(bytes assets_read(file: Slice, from: i64) = read(cache)).since(Release::BINDINGS),
+    import!([no_effect: js] bytes assets_read(file: Slice, from: i64) = read(cache))
+        .since(Release::BINDINGS),
 ];
 
 async fn load(caller: &mut Caller<'_, Guest>, cache: &AssetCache, path: &str) -> Option<Assets> {

@@ -24,15 +24,15 @@ type SlowHash = Box<dyn FnOnce() -> Result<Vec<u8>, String> + Send>;
 pub(crate) const FAMILY: &[Import<Arc<EndUsers>>] = &[
     // Issues a JWT. Takes `{"subject","custom","expires_in"}` and returns `{"access_token",…}`, as in the [HTTP
     // API](http-api.md), or `{"error"}`.
-    import!(bytes issue_token(request: Slice) = issue(end_users)),
+    import!([waits: go rust js] bytes issue_token(request: Slice) = issue(end_users)),
     // A [password hash](../guides/authentication.md) to store. Empty if the password is empty or longer than 1 KiB.
-    import!(bytes hash_password(password: Slice) = hash(end_users)),
+    import!([no_effect: go rust js] bytes hash_password(password: Slice) = hash(end_users)),
     // 1 if the password matches the hash, in Unicode form NFC or NFD. An empty hash takes as long, and gives 0.
-    import!(async check_password(password: Slice, hash: Slice) -> u32 = check(end_users)),
+    import!([no_effect: go rust js] async check_password(password: Slice, hash: Slice) -> u32 = check(end_users)),
     // The byte 0 and a hash, or the byte 1 and an error message. `options` is
     // `{"pbkdf2":{"hash":"SHA-256","iterations":…,"length":…}}`, `{"scrypt":{"n":…,"r":…,"p":…,"length":…}}` or
     // `{"bcrypt":{"cost":…}}`, within [limits](web-apis.md#password-hashes).
-    import!(bytes derive_from_password(options: Slice, password: Slice, salt: Slice) = derive(end_users)),
+    import!([no_effect: js] bytes derive_from_password(options: Slice, password: Slice, salt: Slice) = derive(end_users)),
 ];
 
 /// Returns the same JSON as `POST /v1/auth/tokens`, or `{"error": …}`.

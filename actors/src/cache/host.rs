@@ -51,21 +51,21 @@ type Caches = Arc<dyn CacheStore>;
 
 pub(crate) const FAMILY: &[Import<Caches>] = &[
     // A [cache](../guides/cache.md) value, as text.
-    import!(bytes cache_get(key: Slice) = get(caches)),
+    import!([waits: go rust js] bytes cache_get(key: Slice) = get(caches)),
     // Like `cache_put`, without a result.
-    import!(async cache_set(key: Slice, value: Slice, ttl: i64) = set(caches)),
+    import!([waits] async cache_set(key: Slice, value: Slice, ttl: i64) = set(caches)),
     // Sets a value with a TTL in seconds. 0 means no expiry.
-    import!(async cache_put(key: Slice, value: Slice, ttl: i64) -> u32 = put(caches)),
+    import!([waits: go rust js] async cache_put(key: Slice, value: Slice, ttl: i64) -> u32 = put(caches)),
     // 1 if the value was set. 2 if the key exists; its value is kept.
-    import!(async cache_put_if_absent(key: Slice, value: Slice, ttl: i64) -> u32 = put_if_absent(caches)),
+    import!([waits: go rust js] async cache_put_if_absent(key: Slice, value: Slice, ttl: i64) -> u32 = put_if_absent(caches)),
     // Deletes a key. 1 if the key no longer exists.
-    import!(async cache_delete(key: Slice) -> u32 = delete(caches)),
+    import!([waits: go rust js] async cache_delete(key: Slice) -> u32 = delete(caches)),
     // Increments a counter and returns the new value. Returns 0 if the stored value is not a number.
-    import!(async cache_incr(key: Slice) -> i64 = increment(caches)),
+    import!([waits] async cache_incr(key: Slice) -> i64 = increment(caches)),
     // Increments a counter and returns the new value. Returns 0 if the stored value is not a number.
-    import!(async cache_incr_by(key: Slice, by: i64) -> i64 = add(caches)),
+    import!([waits: go rust js] async cache_incr_by(key: Slice, by: i64) -> i64 = add(caches)),
     // Like `cache_incr_by`. If the call creates the counter, it expires after `ttl` seconds.
-    import!(async cache_incr_ttl(key: Slice, by: i64, ttl: i64) -> i64 = add_with_ttl(caches)),
+    import!([waits: go rust js] async cache_incr_ttl(key: Slice, by: i64, ttl: i64) -> i64 = add_with_ttl(caches)),
 ];
 
 /// Returns the caller's namespace and the key, or `None` if the key is invalid or the module is initialising.

@@ -13,9 +13,9 @@ const WARNING: u8 = 0xff;
 
 pub(crate) const FAMILY: &[Import] = &[
     // Writes a line to the invocation's log.
-    import!(log_info(message: Slice) = info),
+    import!([no_effect: go rust js] log_info(message: Slice) = info),
     // Writes a line to the invocation's log. A first byte of 0xFF makes an error a warning.
-    import!(log_error(message: Slice) = error),
+    import!([no_effect: go rust js] log_error(message: Slice) = error),
 ];
 
 fn info(caller: &mut Caller<'_, Guest>, message: Slice) {

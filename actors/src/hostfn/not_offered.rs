@@ -17,7 +17,7 @@ macro_rules! not_offered {
                 0
             }
         )*
-        pub(crate) const FAMILY: &[Import] = &[$(import!($name($($arg: $ty),*) -> $result = $name)),*];
+        pub(crate) const FAMILY: &[Import] = &[$(import!([no_effect] $name($($arg: $ty),*) -> $result = $name)),*];
     };
 }
 

@@ -9,7 +9,7 @@ use crate::runtime::import::{Import, import};
 pub(crate) const FAMILY: &[Import] = &[
     // The source of the invocation: 0 HTTP, 1 WebSocket frame, 2 message, 3 schedule, 4 another function, 5 a [workflow
     // run](#workflow-steps), 6 a batch from a queue, 7 the start of a Durable Object.
-    import!(get_trigger() -> u32 = trigger),
+    import!([no_effect: go rust js] get_trigger() -> u32 = trigger),
 ];
 
 fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {

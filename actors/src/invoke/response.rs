@@ -25,9 +25,9 @@ const CALLER_LEFT: &str = "the caller has disconnected";
 
 pub(crate) const FAMILY: &[Import] = &[
     // Sets the [HTTP response](#http-responses).
-    import!(set_http_response(status: u32, headers: Slice, body: Slice) -> u32 = set),
+    import!([no_effect: go rust js] set_http_response(status: u32, headers: Slice, body: Slice) -> u32 = set),
     // Appends to the response body, for [streaming](../guides/web-apps.md#streaming-responses). 1 on success.
-    import!(async stream_http_response(data: Slice) -> u32 = stream),
+    import!([waits: go rust js_blocking] async stream_http_response(data: Slice) -> u32 = stream),
 ];
 
 /// The `Content-Length` that the function set.

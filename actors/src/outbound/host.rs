@@ -31,17 +31,17 @@ pub(super) const NOT_IN_CALL: &str = "requests cannot be sent while the module i
 
 pub(crate) const FAMILY: &[Import<Arc<Outbound>>] = &[
     // Sends an [outbound HTTP request](#outbound-http-requests).
-    import!(bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
+    import!([waits: go rust js_blocking] bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
     // Starts a [streaming request](#streaming-requests-and-websockets), and returns its descriptor.
-    import!(async fetch_start(request: Slice, body: Slice) -> u32 = fetch_start(outbound)),
+    import!([ticket: rust js] async fetch_start(request: Slice, body: Slice) -> u32 = fetch_start(outbound)),
     // Opens a [WebSocket to a server](#streaming-requests-and-websockets), and returns its descriptor.
-    import!(async websocket_start(request: Slice) -> u32 = websocket_start(outbound)),
+    import!([ticket: js] async websocket_start(request: Slice) -> u32 = websocket_start(outbound)),
     // Queues a message of up to 1 MiB on a WebSocket of `websocket_start`. 1 on success.
-    import!(websocket_send(descriptor: u32, kind: u32, data: Slice) -> u32 = websocket_send),
+    import!([ticket: js] websocket_send(descriptor: u32, kind: u32, data: Slice) -> u32 = websocket_send),
     // Always returns an error. Exists for compatibility with Orama Network.
-    import!(bytes anon_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
+    import!([no_effect] bytes anon_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
     // Always returns an error. Exists for compatibility with Orama Network.
-    import!(bytes anyone_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
+    import!([no_effect] bytes anyone_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
 ];
 
 /// The JSON for the guest when there was a response.

@@ -42,9 +42,10 @@ const SOCKET_BYTES: usize = 5 * CHUNK_MAX_BYTES;
 
 pub(crate) const FAMILY: &[Import<Arc<Tcp>>] = &[
     // Opens a [TCP socket](../guides/outbound-http.md#tcp-sockets) to `HOST:PORT` as an [operation](#operations). Frame 1 means connected.
-    import!(async tcp_start(address: Slice) -> u32 = start(tcp)).since(Release::BINDINGS),
+    import!([ticket: js] async tcp_start(address: Slice) -> u32 = start(tcp))
+        .since(Release::BINDINGS),
     // Queues a command, which a frame of its kind acknowledges: 2 reads, 3 writes up to 64 KiB, 4 ends writing, 5 starts TLS with a server name. One read and one other command may be pending. 1 on success.
-    import!(tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send)
+    import!([ticket: js] tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send)
         .since(Release::BINDINGS),
 ];
 

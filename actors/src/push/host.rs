@@ -31,9 +31,9 @@ pub trait PushSender: Send + Sync + 'static {
 
 pub(crate) const FAMILY: &[Import<Arc<dyn PushSender>>] = &[
     // Sends a [push notification](../guides/push-notifications.md) to a user's devices.
-    import!(async push_send(user: Slice, message: Slice) -> u32 = send(sender)),
+    import!([waits] async push_send(user: Slice, message: Slice) -> u32 = send(sender)),
     // Like `push_send`, and returns a delivery report.
-    import!(bytes push_send_v2(user: Slice, message: Slice) = send_and_report(sender)),
+    import!([waits: go rust js] bytes push_send_v2(user: Slice, message: Slice) = send_and_report(sender)),
 ];
 
 /// Returns 1 when no device failed, also when there is none or push is not set up.

@@ -4,9 +4,7 @@
 //! |---|---|
 //! | An operation | It takes a ticket when it starts, and its task waits for it. The guest continues |
 //! | Data for a running operation | Each write carries a ticket, which the task awaits before it sends the data |
-//! | Any other host function | `import!` blocks the guest in [`pass`], unless the function [is exempt](is_exempt) |
-
-mod exempt;
+//! | Any other host function | `import!` blocks the guest in [`pass`], if its row says `waits` |
 
 use futures::future::BoxFuture;
 use wasmtime::Caller;
@@ -14,7 +12,6 @@ use wasmtime::Caller;
 use super::guest::Guest;
 use super::import::HostResult;
 use super::slices;
-pub(crate) use exempt::is_exempt;
 
 /// Resolves once the writes before its creation are committed, and the object is known to have had no other owner at
 /// its creation. It is never ready before an earlier ticket of the same object.

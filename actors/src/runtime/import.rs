@@ -105,21 +105,41 @@ impl<S> Import<S> {
 ///
 /// An argument is a number or a [`Slice`](super::memory::Slice), which the guest passes as a pointer and a length.
 ///
-/// In a Durable Object, a function first waits at the [output gate](super::gate), unless it is listed as exempt. A
-/// function of the first form cannot wait, so it compiles only if it is listed.
+/// Each form begins with `[GATE: SDKS]`, such as `[waits: go rust js]`. `GATE` is its behaviour at the
+/// [output gate](super::gate) of a Durable Object:
+///
+/// | `GATE` | The function |
+/// |---|---|
+/// | `waits` | first waits until the object's writes are committed, so it must be async. Choose this if in doubt |
+/// | `ticket` | only starts an operation or gives it data, which takes a ticket |
+/// | `own_state` | uses only the object's own storage, mailbox or sockets |
+/// | `no_effect` | changes and reveals nothing outside an object, apart from its log |
+///
+/// | In `SDKS` | Gets a binding |
+/// |---|---|
+/// | `go`, `rust` | that SDK |
+/// | `js` | both engines. If it `waits`, an object calls it after the turn, and gets a promise |
+/// | `js_extended` | the same, in the extended engine only |
+/// | `js_deferred` | both engines. An object calls it after the turn although it does not wait, to keep its order |
+/// | `js_blocking` | both engines. It waits, and the runtime itself never calls it during an object's turn |
 ///
 /// `tests/tests/repository/host_functions.rs` generates the SDK bindings from these entries, and the rows of the
 /// reference from the comments above them.
 macro_rules! import {
-    ($name:ident($($params:tt)*) $(-> $result:ident)? = $function:expr) => {
-        import!(@params [$($params)*] [] [] $name [$($result)?] false, sync $function)
+    ([$gate:ident $(: $($sdk:ident)+)?] $name:ident($($params:tt)*) $(-> $result:ident)? = $function:expr) => {
+        import!(@params [$($params)*] [] [] $name [$($result)?] false, $gate sync $function)
     };
-    (async $name:ident($($params:tt)*) $(-> $result:ident)? = $($function:tt)+) => {
-        import!(@params [$($params)*] [] [] $name [$($result)?] false, async $($function)+)
+    ([$gate:ident $(: $($sdk:ident)+)?] async $name:ident($($params:tt)*) $(-> $result:ident)? = $($function:tt)+) => {
+        import!(@params [$($params)*] [] [] $name [$($result)?] false, $gate async $($function)+)
     };
-    (bytes $name:ident($($params:tt)*) = $($function:tt)+) => {
-        import!(@params [$($params)*] [] [] $name [u64] true, async $($function)+)
+    ([$gate:ident $(: $($sdk:ident)+)?] bytes $name:ident($($params:tt)*) = $($function:tt)+) => {
+        import!(@params [$($params)*] [] [] $name [u64] true, $gate async $($function)+)
     };
+
+    (@waits waits) => { true };
+    (@waits ticket) => { false };
+    (@waits own_state) => { false };
+    (@waits no_effect) => { false };
 
     // Moves one parameter at a time to two lists: the WebAssembly parameters, and the Rust function's arguments.
     (@params [$arg:ident: Slice $(, $($more:tt)*)?] [$($wasm:tt)*] [$($rust:tt)*] $($rest:tt)*) => {
@@ -146,11 +166,11 @@ macro_rules! import {
         }
     };
 
-    (@link $name:ident [$($wasm:tt)*] [$($rust:tt)*] $bytes:tt sync $function:expr) => {
+    (@link $name:ident [$($wasm:tt)*] [$($rust:tt)*] $bytes:tt $gate:ident sync $function:expr) => {
         |linker, module, _| {
             const _: () = assert!(
-                $crate::runtime::gate::is_exempt(module_path!(), stringify!($name)),
-                concat!(stringify!($name), " must be async, or listed in runtime/gate/exempt.rs"),
+                !import!(@waits $gate),
+                concat!(stringify!($name), " waits at the output gate, so it must be async"),
             );
             let call = |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, $($wasm)*| {
                 $function(&mut caller, $($rust)*)
@@ -158,9 +178,9 @@ macro_rules! import {
             linker.func_wrap(module, stringify!($name), call).map(drop)
         }
     };
-    (@link $name:ident [$($arg:ident: $ty:ident,)*] [$($rust:tt)*] $bytes:tt async $function:ident $(($service:ident))?) => {
+    (@link $name:ident [$($arg:ident: $ty:ident,)*] [$($rust:tt)*] $bytes:tt $gate:ident async $function:ident $(($service:ident))?) => {
         |linker, module, _service| {
-            const IS_GATED: bool = !$crate::runtime::gate::is_exempt(module_path!(), stringify!($name));
+            const IS_GATED: bool = import!(@waits $gate);
             $(let $service = Clone::clone(_service);)?
             linker
                 .func_wrap_async(

@@ -40,10 +40,10 @@ pub trait SecretStore: Send + Sync + 'static {
 
 pub(crate) const FAMILY: &[Import<Arc<dyn SecretStore>>] = &[
     // The plaintext of a [secret](../guides/secrets.md) of the namespace.
-    import!(bytes get_secret(name: Slice) = secret(secrets)),
+    import!([no_effect: go rust js] bytes get_secret(name: Slice) = secret(secrets)),
     // A JSON object that maps each name that is set to `"variable"` or `"secret"`, or 0 if none is. `names` are
     // separated by zero bytes, and an empty list means all names.
-    import!(bytes find_env(names: Slice) = find(secrets)),
+    import!([no_effect: js] bytes find_env(names: Slice) = find(secrets)),
 ];
 
 /// Returns a JSON object that maps each of the names that is set to "variable" or "secret", or nothing if none is

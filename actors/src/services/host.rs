@@ -34,9 +34,9 @@ const SUCCEEDED: u32 = 0;
 
 pub(crate) const FAMILY: &[Import<Arc<ServiceCalls>>] = &[
     // Starts a call through a service binding, and returns its descriptor.
-    import!(async service_call_start(request: Slice, message: Slice) -> u32 = service_call_start(calls)).since(Release::DURABLE_OBJECTS),
+    import!([ticket: js_extended] async service_call_start(request: Slice, message: Slice) -> u32 = service_call_start(calls)).since(Release::DURABLE_OBJECTS),
     // Replies to a call through a service binding with a result (`outcome` 0) or an exception (1). 1 on success.
-    import!(service_reply(outcome: u32, message: Slice) -> u32 = service_reply).since(Release::DURABLE_OBJECTS),
+    import!([no_effect: js_extended] service_reply(outcome: u32, message: Slice) -> u32 = service_reply).since(Release::DURABLE_OBJECTS),
 ];
 
 #[derive(Deserialize)]

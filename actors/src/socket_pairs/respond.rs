@@ -13,7 +13,7 @@ use crate::runtime::memory::Slice;
 pub(crate) const FAMILY: &[Import] = &[
     // Responds to a WebSocket upgrade with status 101, and gives the client an end that is not accepted. `headers` is as
     // in `set_http_response`. 1 on success, or else 0 with the reason in the log.
-    import!(websocket_respond(handle: u32, headers: Slice) -> u32 = respond)
+    import!([no_effect: go rust js_extended] websocket_respond(handle: u32, headers: Slice) -> u32 = respond)
         .since(Release::DURABLE_OBJECTS),
 ];
 

@@ -27,23 +27,23 @@ type Store = Arc<Clients>;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
     // The ID of the [WebSocket client](../guides/websockets.md) that sent the current frame.
-    import!(bytes get_ws_client_id() = client_id),
+    import!([no_effect: go rust js] bytes get_ws_client_id() = client_id),
     // Sends a frame to a client. An empty ID means the current client. 1 on success.
-    import!(async ws_send(client: Slice, data: Slice) -> u32 = send(clients)),
+    import!([waits: go rust] async ws_send(client: Slice, data: Slice) -> u32 = send(clients)),
     // Sends a text frame (`binary` is 0) or a binary frame (`binary` is 1). 1 on success.
-    import!(async ws_send_as(client: Slice, data: Slice, binary: u32) -> u32 = send_as(clients)),
+    import!([waits: go rust js] async ws_send_as(client: Slice, data: Slice, binary: u32) -> u32 = send_as(clients)),
     // Sends a frame to the clients that are subscribed to the topic. 1 on success.
-    import!(async ws_broadcast(topic: Slice, data: Slice) -> u32 = broadcast(clients)),
+    import!([waits: go rust js] async ws_broadcast(topic: Slice, data: Slice) -> u32 = broadcast(clients)),
     // Subscribes a client to a topic. 1 on success.
-    import!(async ws_pubsub_bridge(client: Slice, topic: Slice) -> u32 = bridge(clients)),
+    import!([waits: go rust js] async ws_pubsub_bridge(client: Slice, topic: Slice) -> u32 = bridge(clients)),
     // Unsubscribes a client from a topic. 1 on success.
-    import!(async ws_pubsub_unbridge(client: Slice, topic: Slice) -> u32 = unbridge(clients)),
+    import!([waits: go rust js] async ws_pubsub_unbridge(client: Slice, topic: Slice) -> u32 = unbridge(clients)),
     // Sets presence state that other clients can see. A TTL of 0 means one minute. 1 on success.
-    import!(async ephemeral_state_set(topic: Slice, key: Slice, payload: Slice, ttl_ms: i64) -> u32 = set(clients)),
+    import!([waits: go rust js] async ephemeral_state_set(topic: Slice, key: Slice, payload: Slice, ttl_ms: i64) -> u32 = set(clients)),
     // Removes an entry of the current client. 1 if the entry no longer exists.
-    import!(async ephemeral_state_clear(topic: Slice, key: Slice) -> u32 = clear(clients)),
+    import!([waits: go rust js] async ephemeral_state_clear(topic: Slice, key: Slice) -> u32 = clear(clients)),
     // The topic's presence state: `{"entries":[{"key","client_id","payload","expires_in_ms"}]}`.
-    import!(bytes ephemeral_state_list(topic: Slice) = list(clients)),
+    import!([waits: go rust js] bytes ephemeral_state_list(topic: Slice) = list(clients)),
 ];
 
 async fn client_id(mut caller: Caller<'_, Guest>) -> HostResult {

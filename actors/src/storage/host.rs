@@ -23,19 +23,19 @@ type Store = Arc<Storage>;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
     // Stores a [file](../guides/file-storage.md) and returns its content ID.
-    import!(bytes storage_put(name: Slice, content: Slice) = put(files)),
+    import!([waits: go rust js] bytes storage_put(name: Slice, content: Slice) = put(files)),
     // A byte range of a file. Length 0 reads to the end.
-    import!(bytes storage_get(cid: Slice, from: i64, length: i64) = get(files)),
+    import!([waits: go rust js] bytes storage_get(cid: Slice, from: i64, length: i64) = get(files)),
     // The size of a file, or -1 if it does not exist.
-    import!(async storage_size(cid: Slice) -> i64 = size(files)),
+    import!([waits: go rust js] async storage_size(cid: Slice) -> i64 = size(files)),
     // A [public URL](../guides/file-storage.md) for a file, without the host. `kind` is its content type; if empty, it
     // is inferred from the file name. 0 seconds means no expiry.
-    import!(bytes storage_url(cid: Slice, kind: Slice, seconds: i64) = url(files)),
+    import!([waits: go rust js] bytes storage_url(cid: Slice, kind: Slice, seconds: i64) = url(files)),
     // Deletes a file. 1 if the file no longer exists.
-    import!(async storage_delete(cid: Slice) -> u32 = delete(files)),
+    import!([waits: go rust js] async storage_delete(cid: Slice) -> u32 = delete(files)),
     // Starts a request of the [KV and R2 bindings](../guides/kv-and-r2.md) as an operation, or
     // [stores a file from a stream](#streaming-a-file). Since 0.2.18.
-    import!(async object_start(request: Slice, data: Slice) -> u32 = object_start(files))
+    import!([ticket: go rust js] async object_start(request: Slice, data: Slice) -> u32 = object_start(files))
         .since(Release::BINDINGS),
 ];
 

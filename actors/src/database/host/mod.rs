@@ -78,23 +78,23 @@ type Store = Arc<dyn SqlStore>;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
     // Runs one [SQL statement](../guides/database.md).
-    import!(bytes db_query(sql: Slice, args: Slice) = query(store)),
+    import!([waits] bytes db_query(sql: Slice, args: Slice) = query(store)),
     // Runs one SQL statement.
-    import!(async db_execute(sql: Slice, args: Slice) -> u32 = execute(store)),
+    import!([waits] async db_execute(sql: Slice, args: Slice) -> u32 = execute(store)),
     // Runs one [SQL statement](../guides/database.md).
-    import!(bytes db_query_v2(sql: Slice, args: Slice) = query_v2(store)),
+    import!([waits: go rust js_blocking] bytes db_query_v2(sql: Slice, args: Slice) = query_v2(store)),
     // Runs one [SQL statement](../guides/database.md).
-    import!(bytes db_execute_v2(sql: Slice, args: Slice) = execute_v2(store)),
+    import!([waits: go rust js_blocking] bytes db_execute_v2(sql: Slice, args: Slice) = execute_v2(store)),
     // Runs [several SQL statements](../guides/database.md).
-    import!(bytes db_transaction(ops: Slice) = transaction(store)),
+    import!([waits: go rust js_blocking] bytes db_transaction(ops: Slice) = transaction(store)),
     // Runs [several SQL statements](../guides/database.md).
-    import!(bytes db_query_batch(ops: Slice) = query_batch(store)),
+    import!([waits: go rust js_blocking] bytes db_query_batch(ops: Slice) = query_batch(store)),
     // Runs [statements of any kind](database-api.md#db_statements), and returns rows as arrays.
-    import!(bytes db_statements(ops: Slice) = statements(store)),
+    import!([waits: js_blocking] bytes db_statements(ops: Slice) = statements(store)),
     // Starts [SQL as an operation](database-api.md#db_start-and-db_finish).
-    import!(async db_start(kind: u32, ops: Slice) -> u32 = start(store)),
+    import!([ticket: js] async db_start(kind: u32, ops: Slice) -> u32 = start(store)),
     // The result of the operation of `db_start`.
-    import!(bytes db_finish() = finish),
+    import!([ticket: js] bytes db_finish() = finish),
 ];
 
 async fn query(mut caller: Caller<'_, Guest>, store: Store, sql: Slice, args: Slice) -> HostResult {

@@ -27,29 +27,29 @@ const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(crate) const FAMILY: &[Import] = &[
     // The Durable Object that this instance runs, as `{"class":"Counter","id":"…","name":"…"}`. The name may be null.
-    import!(bytes durable_self() = describe).since(Release::DURABLE_OBJECTS),
+    import!([own_state: go rust js_extended] bytes durable_self() = describe).since(Release::DURABLE_OBJECTS),
     // An operation that never ends, and sends an empty frame of kind 1 when the object's mailbox may have events.
-    import!(durable_mailbox_start() -> u32 = start_mailbox).since(Release::DURABLE_OBJECTS),
+    import!([own_state: go rust js_extended] durable_mailbox_start() -> u32 = start_mailbox).since(Release::DURABLE_OBJECTS),
     // Starts the object's next event, if there is one: its number as a `u32`, a byte for its kind (1 call, 2 alarm,
     // 3 socket), a byte of flags (1 a streamed body, 2 a script's event has a call chain), and its message. That of a
     // socket is its id as a `u32`, a byte for the kind as in `websocket_accept_start`, and the payload.
-    import!(bytes durable_next_event() = next_event).since(Release::DURABLE_OBJECTS),
+    import!([own_state: go rust js_extended] bytes durable_next_event() = next_event).since(Release::DURABLE_OBJECTS),
     // An operation that sends the streamed body of an event's request, in frames of kind 2.
-    import!(durable_body_start(event: u32) -> u32 = start_body).since(Release::DURABLE_OBJECTS),
+    import!([ticket: go rust js_extended] durable_body_start(event: u32) -> u32 = start_body).since(Release::DURABLE_OBJECTS),
     // Ends an event. The caller gets the message once the object's writes are committed. The outcome is 0, or 1 if the
     // handler threw.
-    import!(durable_reply(event: u32, outcome: u32, message: Slice) = reply)
+    import!([ticket: go rust js_extended] durable_reply(event: u32, outcome: u32, message: Slice) = reply)
         .since(Release::DURABLE_OBJECTS),
     // Like `durable_reply`, and gives the caller an end of a WebSocket that the object holds and has not accepted.
-    import!(durable_reply_socket(event: u32, message: Slice, handle: u32) = reply_with_socket)
+    import!([ticket: go rust js_extended] durable_reply_socket(event: u32, message: Slice, handle: u32) = reply_with_socket)
         .since(Release::DURABLE_OBJECTS),
     // Like `durable_reply`, as an operation whose input is the body of the reply. The event ends with the operation.
-    import!(durable_reply_start(event: u32, message: Slice) -> u32 = start_reply)
+    import!([ticket: js_extended] durable_reply_start(event: u32, message: Slice) -> u32 = start_reply)
         .since(Release::DURABLE_OBJECTS),
     // Ends the object's turn, whose writes commit together. `idle` is 1 if the object has nothing left to do.
-    import!(async durable_seal(idle: u32) = seal).since(Release::DURABLE_OBJECTS),
+    import!([own_state: go rust js_extended] async durable_seal(idle: u32) = seal).since(Release::DURABLE_OBJECTS),
     // Resets the object, and discards its unconfirmed writes. All running and queued calls get the message.
-    import!(durable_abort(message: Slice) = abort).since(Release::DURABLE_OBJECTS),
+    import!([ticket: go rust js_extended] durable_abort(message: Slice) = abort).since(Release::DURABLE_OBJECTS),
 ];
 
 #[derive(Debug, thiserror::Error)]

@@ -29,7 +29,7 @@ const MESSAGES: u32 = 1;
 pub(crate) const FAMILY: &[Import<Arc<Events>>] = &[
     // Adds work to the commit of a Durable Object's turn. Kind 0 is statements for the namespace's database,
     // `[{"sql","args"}]`. Kind 1 is messages, `{"queue","messages":[[body, delay]]}`. Empty on success, else an error.
-    import!(bytes durable_commit_with(kind: u32, json: Slice) = commit_with(events))
+    import!([own_state: go rust js_extended] bytes durable_commit_with(kind: u32, json: Slice) = commit_with(events))
         .since(Release::DURABLE_OBJECTS),
 ];
 

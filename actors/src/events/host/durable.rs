@@ -28,9 +28,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) const FAMILY: &[Import<Arc<Events>>] = &[
     // [Schedules an invocation or controls a workflow run](#scheduling-invocations-and-controlling-runs).
-    import!(bytes durable_request(request: Slice, payload: Slice) = durable(events)),
+    import!([waits: go rust js] bytes durable_request(request: Slice, payload: Slice) = durable(events)),
     // Runs or replays a [step of a workflow](#workflow-steps).
-    import!(bytes workflow_step(request: Slice, payload: Slice) = step(events)),
+    import!([waits: go rust js_blocking] bytes workflow_step(request: Slice, payload: Slice) = step(events)),
 ];
 
 #[derive(Deserialize)]

@@ -25,9 +25,9 @@ type Topics = Arc<Events>;
 
 pub(crate) const FAMILY: &[Import<Topics>] = &[
     // Publishes a message. 1 on success.
-    import!(async pubsub_publish(topic: Slice, data: Slice) -> u32 = publish(topics)),
+    import!([waits: go rust js] async pubsub_publish(topic: Slice, data: Slice) -> u32 = publish(topics)),
     // Publishes up to 100 messages, given as `[{"topic":"…","data_base64":"…"}]`. 1 if all were published.
-    import!(async pubsub_publish_batch(messages: Slice) -> u32 = publish_batch(topics)),
+    import!([waits: go rust js] async pubsub_publish_batch(messages: Slice) -> u32 = publish_batch(topics)),
 ];
 
 /// How many messages an invocation has published.

@@ -23,12 +23,12 @@ const ERROR: u8 = 2;
 
 pub(crate) const FAMILY: &[Import<Router>] = &[
     // Invokes another function and returns its output.
-    import!(bytes function_invoke(name: Slice, input: Slice) = invoke(router)),
+    import!([waits: go rust js_blocking] bytes function_invoke(name: Slice, input: Slice) = invoke(router)),
     // [Why the latest `function_invoke` or `function_invoke_async` failed](#invocation-errors). Empty if it succeeded.
-    import!(bytes function_invoke_last_error() = last_error),
+    import!([no_effect: go rust js] bytes function_invoke_last_error() = last_error),
     // Invokes another function as an operation. Its only frame is the output (kind 1) or an [error](#invocation-errors)
     // (kind 2).
-    import!(async function_invoke_start(name: Slice, input: Slice) -> u32 = start(router)),
+    import!([ticket: js_deferred] async function_invoke_start(name: Slice, input: Slice) -> u32 = start(router)),
 ];
 
 /// The JSON that describes why the invocation's latest call failed; empty if it succeeded.

@@ -16,7 +16,7 @@ use super::super::warm_memory;
 use crate::keyed_semaphore::KeyedSemaphore;
 
 pub(crate) const FAMILY: &[Import] =
-    &[import!(async call_on_new_stack(argument: u32) -> u32 = call)];
+    &[import!([no_effect] async call_on_new_stack(argument: u32) -> u32 = call)];
 
 /// The export that runs on the new stack.
 const CONTINUE: &str = "orama_continue";

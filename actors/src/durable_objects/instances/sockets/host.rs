@@ -23,27 +23,27 @@ const QUEUED: u32 = 0;
 pub(crate) const FAMILY: &[Import] = &[
     // Moves an end of a WebSocket into the object, whose events its messages become. Returns its id, or 0 with a logged
     // reason. With `hibernates` 0 it keeps the instance alive. `tags` is a JSON array of strings.
-    import!(durable_socket_accept(handle: u32, hibernates: u32, tags: Slice) -> u32 = accept)
+    import!([own_state: go rust js_extended] durable_socket_accept(handle: u32, hibernates: u32, tags: Slice) -> u32 = accept)
         .since(Release::DURABLE_OBJECTS),
     // Like `websocket_pair_send`, for a socket of the object.
-    import!(durable_socket_send(id: u32, kind: u32, data: Slice) -> u32 = send)
+    import!([ticket: go rust js_extended] durable_socket_send(id: u32, kind: u32, data: Slice) -> u32 = send)
         .since(Release::DURABLE_OBJECTS),
     // The ids of the object's hibernatable sockets, each a `u32`, the oldest first. With `has_tag` 1, only those with
     // the tag.
-    import!(bytes durable_socket_list(tag: Slice, has_tag: u32) = list)
+    import!([own_state: go rust js_extended] bytes durable_socket_list(tag: Slice, has_tag: u32) = list)
         .since(Release::DURABLE_OBJECTS),
     // A line of JSON with a socket's `tags`, `closing` and `autoResponseAt`, and then its attachment. Nothing after
     // its Close event has ended.
-    import!(bytes durable_socket_describe(id: u32) = describe).since(Release::DURABLE_OBJECTS),
+    import!([own_state: go rust js_extended] bytes durable_socket_describe(id: u32) = describe).since(Release::DURABLE_OBJECTS),
     // Keeps an attachment of up to 16 KiB with a socket. Returns 1, or 0 with a logged reason.
-    import!(durable_socket_attach(id: u32, data: Slice) -> u32 = attach)
+    import!([own_state: go rust js_extended] durable_socket_attach(id: u32, data: Slice) -> u32 = attach)
         .since(Release::DURABLE_OBJECTS),
     // Sets `{"autoResponse":{"request":"…","response":"…"},"eventTimeout":1000}` for the hibernatable sockets. Both may
     // be null. Returns 1, or 0 with a logged reason.
-    import!(durable_socket_configure(configuration: Slice) -> u32 = configure)
+    import!([own_state: go rust js_extended] durable_socket_configure(configuration: Slice) -> u32 = configure)
         .since(Release::DURABLE_OBJECTS),
     // The JSON that `durable_socket_configure` has set.
-    import!(bytes durable_socket_configuration() = configuration).since(Release::DURABLE_OBJECTS),
+    import!([own_state: js_extended] bytes durable_socket_configuration() = configuration).since(Release::DURABLE_OBJECTS),
 ];
 
 /// Runs `action` with a copy of the argument. An error goes to the guest's log, and returns 0.
