@@ -4,6 +4,8 @@ import (
 	"encoding/json"
 	"errors"
 	"strconv"
+
+	"orama/fn/internal/kinds"
 )
 
 // Class is a class of Durable Objects whose instances have the type T. List its name under `durable_objects` in
@@ -131,16 +133,16 @@ func (c Class[T]) construct(object *Object) (eventHandler, error) {
 
 func (c Class[T]) handle(instance T, event objectEvent) (objectReply, error) {
 	switch event.kind {
-	case callEvent:
+	case kinds.CallEvent:
 		return c.handleCall(instance, event)
-	case alarmEvent:
+	case kinds.AlarmEvent:
 		if c.Alarm == nil {
 			// A retry would not help.
 			LogError("an alarm is dropped, because the class", c.Name, "has no Alarm handler")
 			return objectReply{}, nil
 		}
 		return objectReply{}, c.Alarm(instance, parseAlarm(event.message))
-	case socketEvent:
+	case kinds.SocketEvent:
 		return objectReply{}, c.handleSocket(instance, event.message)
 	}
 	return objectReply{}, errUnknownMessage()
@@ -193,10 +195,10 @@ func (c Class[T]) handleSocket(instance T, event []byte) error {
 	switch {
 	case err != nil:
 		return err
-	case kind != closeFrame && c.Message == nil:
+	case kind != kinds.Close && c.Message == nil:
 		return typeError("the class " + c.Name + " has no Message handler")
-	case kind != closeFrame:
-		return c.Message(instance, socket, SocketMessage{Data: payload, Binary: kind == binaryFrame})
+	case kind != kinds.Close:
+		return c.Message(instance, socket, SocketMessage{Data: payload, Binary: kind == kinds.Binary})
 	case c.Close == nil:
 		return nil
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"os"
 
+	"orama/fn/internal/kinds"
 	"orama/fn/internal/turn"
 )
 
@@ -72,7 +73,7 @@ func runEvent(handle eventHandler, event objectEvent) {
 	if err != nil {
 		LogError("the handler failed:", err)
 		outcome, reply = 1, objectReply{}
-		if event.kind == callEvent {
+		if event.kind == kinds.CallEvent {
 			reply.message = errorMessage(err)
 		}
 	}

@@ -12,24 +12,13 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"orama/fn/internal/kinds"
 )
 
 const (
 	objectMessageMax = 32 << 20
 	errorTextMax     = 8192
-
-	// The kinds of events.
-	callEvent   = 1
-	alarmEvent  = 2
-	socketEvent = 3
-
-	// The kind of frame that says why the platform could not complete a call.
-	callFailureFrame = 3
-
-	// The kinds of a socket's messages.
-	textFrame   = 2
-	binaryFrame = 3
-	closeFrame  = 4
 )
 
 type objectEvent struct {
@@ -82,7 +71,7 @@ func parseAlarm(data []byte) (alarm Alarm) {
 }
 
 func parseSocketEvent(data []byte) (socket ObjectSocket, kind byte, payload []byte, err error) {
-	if len(data) < 5 || data[4] < textFrame || data[4] > closeFrame {
+	if len(data) < 5 || data[4] < kinds.Text || data[4] > kinds.Close {
 		return socket, 0, nil, errUnknownMessage()
 	}
 	return ObjectSocket{binary.LittleEndian.Uint32(data)}, data[4], data[5:], nil
@@ -279,7 +268,7 @@ func readFrame(frames io.Reader) (kind byte, data []byte, err error) {
 	switch header[0] {
 	case 0:
 		return 0, nil, errors.New(string(data))
-	case callFailureFrame:
+	case kinds.CallFailure:
 		return 0, nil, parseCallFailure(data)
 	}
 	return header[0], data, nil

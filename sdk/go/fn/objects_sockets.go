@@ -3,6 +3,8 @@ package fn
 import (
 	"bytes"
 	"encoding/binary"
+
+	"orama/fn/internal/kinds"
 )
 
 // ObjectSocket is a WebSocket that an object has accepted. It stays open while the object hibernates, so keep what
@@ -52,9 +54,9 @@ func (s ObjectSocket) Send(message any) error {
 		return invalid("send", err)
 	}
 	if _, isBinary := message.([]byte); isBinary {
-		return s.send("send", binaryFrame, data)
+		return s.send("send", kinds.Binary, data)
 	}
-	return s.send("send", textFrame, data)
+	return s.send("send", kinds.Text, data)
 }
 
 // Close closes the socket after the messages sent so far. The reason has up to 123 bytes.
@@ -62,7 +64,7 @@ func (s ObjectSocket) Close(code int, reason string) error {
 	if code < 1000 || code > 4999 {
 		return &Error{Call: "close", Message: "the code must be from 1000 to 4999"}
 	}
-	return s.send("close", closeFrame, append([]byte{byte(code >> 8), byte(code)}, reason...))
+	return s.send("close", kinds.Close, append([]byte{byte(code >> 8), byte(code)}, reason...))
 }
 
 func (s ObjectSocket) send(call string, kind uint32, payload []byte) error {

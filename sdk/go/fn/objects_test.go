@@ -9,6 +9,8 @@ import (
 	"sort"
 	"strings"
 	"testing"
+
+	"orama/fn/internal/kinds"
 )
 
 func frame(kind byte, data string) string {
@@ -106,7 +108,7 @@ func TestMethodsGetTypedArguments(t *testing.T) {
 		"repeat\"]}\n\x01[]":          "an argument is not JSON",
 		"other\"]}\n\x00[]":           `the class Text has no method "other"`,
 	} {
-		reply, err := class.handle(0, objectEvent{kind: callEvent, message: []byte(`{"type":"call","path":["` + message)})
+		reply, err := class.handle(0, objectEvent{kind: kinds.CallEvent, message: []byte(`{"type":"call","path":["` + message)})
 		if err != nil {
 			reply.message = []byte(err.Error())
 		}

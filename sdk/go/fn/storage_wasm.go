@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"unsafe"
 
+	"orama/fn/internal/kinds"
 	"orama/fn/internal/turn"
 )
 
@@ -33,8 +34,6 @@ const (
 	eventRead     = 1
 	eventWrite    = 2
 	shutdownWrite = 2
-	// The kind of frame that holds the message of a failure.
-	failureFrame = 0
 	// A frame starts with its kind and its length.
 	frameHeaderLen = 5
 )
@@ -64,7 +63,7 @@ func (o operation) complete(input io.Reader) ([]byte, error) {
 	if len(frame) < frameHeaderLen {
 		return nil, errors.New("the platform returned no result")
 	}
-	if frame[0] == failureFrame {
+	if frame[0] == kinds.Failure {
 		return nil, errors.New(string(frame[frameHeaderLen:]))
 	}
 	return frame[frameHeaderLen:], nil

@@ -1,10 +1,9 @@
 // The host's asynchronous operations. Each is a descriptor from which frames are read. Some also have an input.
 import { system } from "orama:native";
+import { FAILURE } from "./frames.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
 const { Promise } = globalThis;
-/** The kind of frame that holds the message of a failure. */
-const FAILURE = 0;
 
 /** @typedef {{ kind: number, data: Uint8Array<ArrayBuffer> }} Frame */
 

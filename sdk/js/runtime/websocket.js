@@ -3,14 +3,13 @@ import { host } from "orama:native";
 import { Blob, contentOf } from "./blob.js";
 import { bytesOf, concat, decode, encode, isBinary, tag } from "./bytes.js";
 import { CloseEvent, ErrorEvent, Event, EventTarget, MessageEvent, defineHandlers, fire } from "./events.js";
+import { BINARY, CLOSE, HEAD, TEXT } from "./frames.js";
 import { Headers, lowerToken } from "./headers.js";
 import { isWorkers } from "./loop.js";
 import { Operation } from "./operations.js";
 import { URL } from "./url.js";
 
 const [CONNECTING, OPEN, CLOSING, CLOSED] = [0, 1, 2, 3];
-/** The kinds of frames. */
-const [HEAD, TEXT, BINARY, CLOSE] = [1, 2, 3, 4];
 /** The close codes for a Close frame without a code, and for no Close frame. */
 const [NO_STATUS, ABNORMAL] = [1005, 1006];
 

@@ -359,10 +359,35 @@ fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 6] {
     ]
 }
 
+/// The path and the content of each SDK's copy of the kinds of frames.
+fn frame_kinds() -> [(&'static str, String); 3] {
+    let mut go = format!("{HEADER}\n\npackage kinds\n\n");
+    let mut js = format!("{HEADER}\n");
+    let mut rust = HEADER.replacen("//", "//!", 1) + "\n#![allow(dead_code)]\n\n";
+    for line in read("actors/src/runtime/frames.rs").lines() {
+        let Some(constant) = line.strip_prefix("pub(crate) const ") else {
+            continue;
+        };
+        let (name, value) = constant
+            .trim_end_matches(';')
+            .split_once(": u8 = ")
+            .unwrap();
+        let exported = go_name(&format!("_{}", name.to_lowercase()));
+        go += &format!("const {exported} = {value}\n");
+        js += &format!("export const {name} = {value};\n");
+        rust += &format!("{line}\n");
+    }
+    [
+        ("sdk/go/fn/internal/kinds/kinds.go", go),
+        ("sdk/js/runtime/frames.js", js),
+        ("sdk/rust/orama-fn/src/frames.rs", rust),
+    ]
+}
+
 #[test]
 fn sdk_bindings_and_reference_are_up_to_date() {
     let mut stale = Vec::new();
-    for (path, content) in bindings(&host_functions()) {
+    for (path, content) in bindings(&host_functions()).into_iter().chain(frame_kinds()) {
         let file = root().join(path);
         if std::fs::read_to_string(&file).unwrap_or_default() != content {
             std::fs::write(file, content).unwrap();

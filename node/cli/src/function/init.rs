@@ -121,7 +121,7 @@ const GO: Template = Template {
     sdk: sdk_files!("go/fn":
         "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
-        "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go"
+        "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go" "internal/kinds/kinds.go"
         "internal/input/stream_wasip1.go" "internal/turn/turn.go" "invoke.go" "json.go" "memory.go" "memory_go.go"
         "memory_tinygo.go" "messages.go" "objects_class.go" "objects_http.go" "objects_loop.go" "objects_messages.go"
         "objects_sockets.go" "objects_storage.go" "objects_stub.go" "payload.go" "people.go" "prepare.go" "push.go"
@@ -144,7 +144,8 @@ const RUST: Template = Template {
     ],
     sdk: sdk_files!("rust/orama-fn":
         "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/descriptor.rs"
-        "src/durable.rs" "src/error.rs" "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/lib.rs"
+        "src/durable.rs" "src/error.rs" "src/frames.rs"
+        "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/lib.rs"
         "src/messages.rs" "src/node.rs" "src/objects/class.rs" "src/objects/event_loop.rs" "src/objects/http.rs"
         "src/objects/messages.rs" "src/objects/mod.rs" "src/objects/sockets.rs" "src/objects/storage.rs"
         "src/objects/stub.rs" "src/objects/tests.rs" "src/objects/values.rs" "src/request.rs" "src/sockets.rs"

@@ -19,13 +19,11 @@ import (
 	"sync/atomic"
 
 	"orama/fn/internal/input"
+	"orama/fn/internal/kinds"
 )
 
 // Transport sends requests through the platform. Use it where a library would create its own http.Transport.
 type Transport struct{}
-
-// The kind of frame that holds the message of a failure.
-const failure = 0
 
 // operation is a request in progress. Writes send the rest of its body, reads yield its frames, and Close cancels it.
 type operation interface {
@@ -158,7 +156,7 @@ func (b *body) nextFrame() error {
 		return err
 	}
 	b.remaining = int(binary.LittleEndian.Uint32(header[1:]))
-	if header[0] != failure {
+	if header[0] != kinds.Failure {
 		return nil
 	}
 	message := make([]byte, b.remaining)

@@ -6,9 +6,6 @@ use std::io::{self, ErrorKind, Read};
 
 const CHUNK_BYTES: usize = 64 * 1024;
 
-/// The kind of frame that holds the message of a failure.
-pub(crate) const FAILURE: u8 = 0;
-
 type Seal = fn() -> io::Result<()>;
 
 thread_local! {

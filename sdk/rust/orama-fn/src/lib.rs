@@ -29,6 +29,7 @@ pub mod db;
 mod descriptor;
 mod durable;
 mod error;
+mod frames;
 mod host;
 mod http;
 pub mod json;

@@ -2,7 +2,8 @@ use std::io::{self, Read};
 use std::time::Duration;
 
 use crate::cache::seconds;
-use crate::descriptor::{Operation, FAILURE};
+use crate::descriptor::Operation;
+use crate::frames::FAILURE;
 use crate::host::{call, check_success, take_result};
 use crate::streaming::length_field;
 use crate::{Error, Json, Result};

@@ -2,7 +2,8 @@
 
 use std::io::{self, Read};
 
-use crate::descriptor::{seal_turn, Operation, FAILURE};
+use crate::descriptor::{seal_turn, Operation};
+use crate::frames::FAILURE;
 use crate::host::call;
 use crate::{Error, Json, Request, Result};
 

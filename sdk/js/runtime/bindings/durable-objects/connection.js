@@ -1,13 +1,12 @@
 // The calls of one stub. A stub is broken once its object has been reset, and then fails every call.
 import { host } from "orama:native";
 import { decode } from "../../bytes.js";
+import { CALL_FAILURE } from "../../frames.js";
 import { Operation } from "../../operations.js";
 import { afterWrites } from "../../sql-queue.js";
 import { chainField } from "./call-chain.js";
 import { errorOf, readMessage } from "./messages.js";
 
-/** The kind of frame that says why the platform could not complete a call. */
-const FAILURE = 3;
 /** A reply is the id of the object's instance, whether it was reset, and then a message. */
 const [RESET_OFFSET, MESSAGE_OFFSET] = [8, 9];
 const LABEL_MAX = 64;
@@ -58,7 +57,7 @@ export class Connection {
    * @param {import("../../operations.js").Frame} frame
    */
   dataOf({ kind, data }) {
-    if (kind !== FAILURE) return data;
+    if (kind !== CALL_FAILURE) return data;
     const { message, retryable, overloaded, reset } = JSON.parse(decode(data));
     const error = Object.assign(new Error(message), retryable && { retryable }, overloaded && { overloaded });
     throw reset ? this.#break(error) : error;

@@ -3,6 +3,7 @@ import { host } from "orama:native";
 import { isStream, setContent, takeContent } from "../../body.js";
 import { decode } from "../../bytes.js";
 import { environment } from "../../environment.js";
+import { ALARM_EVENT, CALL_EVENT, SOCKET_EVENT } from "../../frames.js";
 import { listsOf } from "../../headers.js";
 import { Operation } from "../../operations.js";
 import { incomingRequest } from "../../request.js";
@@ -22,7 +23,6 @@ import { deserialize } from "./values.js";
 /** An event is a u32 id, its kind, its flags, and then its message. */
 const [KIND_OFFSET, FLAGS_OFFSET, MESSAGE_OFFSET] = [4, 5, 6];
 const HAS_CHAIN = 2;
-const [CALL, ALARM, SOCKET] = [1, 2, 3];
 /** The outcomes of `durable_reply`. */
 const [SUCCEEDED, THREW] = [0, 1];
 
@@ -71,20 +71,20 @@ function start(event) {
 async function handle(id, event) {
   let label = "an event";
   try {
-    if (event[KIND_OFFSET] === ALARM) {
+    if (event[KIND_OFFSET] === ALARM_EVENT) {
       label = "alarm";
       await runAlarm(JSON.parse(decode(event.subarray(MESSAGE_OFFSET))));
       host.durable_reply(id, SUCCEEDED, "");
       return;
     }
-    if (event[KIND_OFFSET] === SOCKET) {
+    if (event[KIND_OFFSET] === SOCKET_EVENT) {
       const frame = event.subarray(MESSAGE_OFFSET);
       label = socketEventLabel(frame);
       await runSocketEvent(instance, frame);
       host.durable_reply(id, SUCCEEDED, "");
       return;
     }
-    const message = event[KIND_OFFSET] === CALL ? readMessage(event, MESSAGE_OFFSET) : undefined;
+    const message = event[KIND_OFFSET] === CALL_EVENT ? readMessage(event, MESSAGE_OFFSET) : undefined;
     const type = message?.head.type;
     if (message && type === "request") {
       label = "fetch";

@@ -4,10 +4,10 @@
 // a socket that the script has abandoned at once, and its handle can be released.
 import { host } from "orama:native";
 import { concat, decode, encode } from "../../bytes.js";
+import { BINARY, CLOSE, TEXT } from "../../frames.js";
 import { Operation } from "../../operations.js";
 
-/** The kinds of messages. The payload of a Close is that of a WebSocket Close frame. */
-export const [TEXT, BINARY, CLOSE] = [2, 3, 4];
+export { BINARY, CLOSE, TEXT };
 /** The close codes for a Close frame without a code, and for no Close frame. */
 export const [NO_STATUS, ABNORMAL] = [1005, 1006];
 /** The states of an end. It is stale if an earlier invocation of a reused instance has left it open. */

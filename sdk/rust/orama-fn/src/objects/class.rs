@@ -8,6 +8,7 @@ use super::sockets::SocketEvent;
 use super::values::{pack, unpack};
 use super::{http, FromJson, Object, ObjectRequest, ObjectSocket, SocketMessage};
 use crate::durable::text;
+use crate::frames;
 use crate::{log_error, object, Json, Response};
 
 type Outcome<T = ()> = Result<T, String>;
@@ -147,9 +148,9 @@ impl<T> Class<T> {
 
     pub(super) fn handle(&self, instance: &mut T, event: &Event<'_>) -> Outcome<Reply> {
         match event.kind {
-            messages::CALL => return self.handle_call(instance, event),
-            messages::ALARM => self.handle_alarm(instance, event.message)?,
-            messages::SOCKET => self.handle_socket(instance, event.message)?,
+            frames::CALL_EVENT => return self.handle_call(instance, event),
+            frames::ALARM_EVENT => self.handle_alarm(instance, event.message)?,
+            frames::SOCKET_EVENT => self.handle_socket(instance, event.message)?,
             _ => return Err(UNKNOWN_MESSAGE.into()),
         }
         Ok(Reply::default())

@@ -7,6 +7,7 @@ use super::messages::{self, Event, Reply};
 use super::storage::{self, Object};
 use crate::descriptor::{Operation, SEAL_TURN};
 use crate::durable::text;
+use crate::frames;
 use crate::host::{self, call, take_result};
 use crate::{log_error, Json};
 
@@ -58,7 +59,7 @@ fn run(handler: &mut EventHandler<'_>, event: &Event<'_>) {
     let Reply { message, socket } = result.unwrap_or_else(|problem| {
         log_error(&format!("the handler failed: {problem}"));
         let mut reply = Reply::default();
-        if event.kind == messages::CALL {
+        if event.kind == frames::CALL_EVENT {
             reply.message = messages::write_error(&problem);
         }
         reply

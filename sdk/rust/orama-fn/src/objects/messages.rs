@@ -3,19 +3,12 @@
 use std::io::Read;
 
 use super::CallError;
-use crate::descriptor::FAILURE;
 use crate::durable::text;
+use crate::frames::{CALL_FAILURE, FAILURE};
 use crate::{object, Json};
 
 const MESSAGE_MAX_BYTES: usize = 32 * 1024 * 1024;
 const ERROR_MAX_CHARACTERS: usize = 8192;
-/// The kind of frame that says why the platform could not complete a call.
-const CALL_FAILURE: u8 = 3;
-
-// The kinds of events.
-pub(super) const CALL: u8 = 1;
-pub(super) const ALARM: u8 = 2;
-pub(super) const SOCKET: u8 = 3;
 
 pub(super) const UNKNOWN_MESSAGE: &str =
     "the Durable Object message is not valid, or needs a newer SDK";

@@ -4,13 +4,9 @@ use super::messages::{split_u32, Message};
 use super::values::{pack, unpack, FromJson};
 use super::Object;
 use crate::durable::text;
+use crate::frames::{BINARY, CLOSE, TEXT};
 use crate::host::{self, call, take_result};
 use crate::{object, Error, Json, Result};
-
-// The kinds of messages.
-const TEXT: u8 = 2;
-const BINARY: u8 = 3;
-const CLOSE: u8 = 4;
 
 const NO_STATUS: u16 = 1005;
 
