@@ -45,8 +45,8 @@ void forget_random_seed(void);
 
 // Takes ownership of the list of a script's files, which was allocated with `malloc`.
 void read_files(uint8_t *list, size_t length);
-// Whether one of the script's own files contains the text. Call it before they are compiled.
-bool script_mentions(const char *text);
+// Whether the script needs the global `process`.
+bool uses_process(void);
 // Whether the script has event listeners in place of a default export.
 bool is_service_worker(void);
 // Installs the module loader for these files.

@@ -37,7 +37,7 @@ JSValue throw_not_defined(JSContext *js, const char *name) {
         {"Buffer", ": import it from node:buffer"},
         {"HTMLRewriter", ": on Orama, use an HTML parser from npm, such as htmlparser2"},
         {"WebAssembly", ": on Orama, deploy the code as a Rust or Go function, and call it with invoke"},
-        {"WebSocketPair", ": on Orama, it exists only if the source has `new WebSocketPair()`"},
+        {"WebSocketPair", ": write `new WebSocketPair()`, or set `build.engine` to `extended` in function.yaml"},
     };
     const char *hint = "";
     for (size_t i = 0; i < COUNT(hints); i++)

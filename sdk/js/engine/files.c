@@ -137,15 +137,11 @@ static void copy_files(const uint8_t *at, const uint8_t *end, bool of_node) {
 
 void read_files(uint8_t *list, size_t length) {
     copy_files(list, list + length, false);
-    if (script_mentions("node:")) copy_files(list, list + length, true);
+    if (find(RUNTIME "uses-node")) copy_files(list, list + length, true);
     free(list);
 }
 
-bool script_mentions(const char *text) {
-    for (File *file = files; file; file = file->next)
-        if (!after(file->name, RUNTIME) && memmem(file->text, file->length, text, strlen(text))) return true;
-    return false;
-}
+bool uses_process(void) { return find(RUNTIME "uses-process"); }
 
 bool is_service_worker(void) { return find(RUNTIME "sloppy"); }
 

@@ -110,7 +110,7 @@ EXPORT("orama_compile") void orama_compile(uint8_t *files, size_t length) {
     needs_top_level = JS_GetPropertyStr(js, exports, "needsTopLevel");
     report_reads = JS_GetPropertyStr(js, exports, "reportReads");
     // Install `process` only if it is needed, because scripts use its presence to detect Node.js.
-    if (script_mentions("process.env")) enter(JS_GetPropertyStr(js, exports, "installProcess"), JS_UNDEFINED);
+    if (uses_process()) enter(JS_GetPropertyStr(js, exports, "installProcess"), JS_UNDEFINED);
     if (is_service_worker()) import_runtime("./service-worker.js");
     compile_script(js);
     collect_garbage();

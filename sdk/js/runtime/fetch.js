@@ -4,6 +4,7 @@
 import { host } from "orama:native";
 import { asBytes, isStream, takeContent } from "./body.js";
 import { concat, decode, encode } from "./bytes.js";
+import { console } from "./console.js";
 import { afterDueTimers, isWorkers } from "./loop.js";
 import { Operation, readAhead } from "./operations.js";
 import { ReadableStream } from "./streams/readable.js";
@@ -35,8 +36,10 @@ export async function fetch(input, init) {
   if (isStream(body) || body.length > BUFFERED_MAX_BYTES / 3) body = await bufferedIfSmall(asBytes(body), signal);
   signal?.throwIfAborted();
   const headers = [...request.headers].filter(([name]) => !DROPPED_HEADERS.includes(name));
-  if (webSockets && method === "GET" && request.headers.get("upgrade")?.toLowerCase() === "websocket")
-    return webSockets.fetch(url, headers, signal);
+  if (method === "GET" && request.headers.get("upgrade")?.toLowerCase() === "websocket") {
+    if (webSockets) return webSockets.fetch(url, headers, signal);
+    console.warn("fetch ignores `Upgrade: websocket`: set `build.engine` to `extended` in function.yaml");
+  }
   const head = { method, url, headers, redirect };
   if (body instanceof Upload)
     return streamed(start({ ...head, stream: true, length: body.length }, ""), method, signal, body);

@@ -19,10 +19,7 @@ export const ownExports = {};
 export const context = () => ({ waitUntil, passThroughOnException, props: props ?? {}, exports: ownExports });
 
 function lacksEngine() {
-  throw new Error(
-    "ctx.exports needs the extended engine: export a class that extends WorkerEntrypoint, or write `ctx.exports` " +
-      "literally and do not minify",
-  );
+  throw new Error("ctx.exports needs the extended engine: set `build.engine` to `extended` in function.yaml");
 }
 
 /**

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt::Write as _;
 
 use crate::builtin_modules;
-use crate::engine_choice::EngineChoice;
-use crate::syntax::{self, Dialect, Import, SyntaxError};
+use crate::syntax::{self, Dialect, Features, Import, SyntaxError};
 
 /// The specifier of the SDK's module.
 const SDK: &str = "orama";
@@ -67,6 +66,7 @@ pub struct Script {
     /// Whether the script needs the extended engine, which has Durable Objects, `WebSocketPair` and service bindings.
     /// [`Self::read`] sets it if the source uses them.
     pub is_extended: bool,
+    pub features: Features,
 }
 
 impl Script {
@@ -83,8 +83,8 @@ impl Script {
             declared: None,
             object_classes: Vec::new(),
             is_extended: false,
+            features: Features::default(),
         };
-        let mut engine = EngineChoice::default();
         let mut pending = vec![entry.to_owned()];
         let mut bytes = 0;
         while let Some(name) = pending.pop() {
@@ -108,7 +108,8 @@ impl Script {
             let text = text.replace("\r\n", "\n");
             let (source, imports) = as_javascript(&name, &text)?;
             if !is_data(&name) {
-                engine.read(&source, imports.iter().any(|it| it.specifier == SDK));
+                syntax::find_features(&source, &mut script.features)
+                    .map_err(|error| with_location(&name, &text, &error))?;
             }
             for import in imports {
                 match resolve(files, &name, &import) {
@@ -128,7 +129,7 @@ impl Script {
             }
             script.sources.insert(name, source);
         }
-        script.is_extended = engine.is_extended();
+        script.is_extended = script.features.uses_extended_engine();
         Ok(script)
     }
 

@@ -1,7 +1,6 @@
 //! Builds a JavaScript or TypeScript function into a module that holds the engine and the script's files. See
 //! OVERVIEW.md.
 
-mod engine_choice;
 mod imports;
 mod module;
 mod syntax;
@@ -9,6 +8,7 @@ mod vitest;
 
 pub use imports::{Files, Script, ScriptError};
 pub use module::{NoEngine, builtin_modules};
+pub use syntax::Features;
 pub use vitest::{VITEST_PLUGIN, vitest_files};
 
 /// The declarations of the module `orama`, for editors.

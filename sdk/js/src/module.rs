@@ -87,9 +87,13 @@ impl Script {
         for ((importer, specifier), name) in &self.imports {
             add(&format!("{importer}\n{specifier}"), name);
         }
-        let listens = self
-            .sources()
-            .any(|(_, text)| text.contains("addEventListener"));
+        if self.features.uses_process() {
+            add("orama:uses-process", "");
+        }
+        if self.features.uses_node_modules() {
+            add("orama:uses-node", "");
+        }
+        let listens = self.features.adds_listeners();
         for (name, source) in &self.sources {
             add(name, source);
             if listens && *name == self.entry && !crate::syntax::has_default_export(source) {

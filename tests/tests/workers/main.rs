@@ -5,6 +5,7 @@ mod cache_scopes;
 mod caches;
 mod declarations;
 mod durable_objects;
+mod features;
 mod frameworks;
 mod kv_and_r2;
 mod migrations;

@@ -82,7 +82,7 @@ pub fn write_plugin(app: &mut App, dir: &Path) -> Result<()> {
         let project = Project::open_for_tests(&dir)?;
         vars = json!(project.manifest.spec.env_vars);
         if let Some(config) = &project.wrangler {
-            declared = Some(bindings::declared(config, |_| false)?);
+            declared = Some(bindings::declared(config, &orama_js::Features::default())?);
             migrations = d1::migrations(&project)?.map_or(migrations, |source| source.dir);
         }
     }

@@ -1,5 +1,6 @@
 //! Parses JavaScript and TypeScript with oxc: reports syntax errors, lists imports, and replaces types with spaces.
 
+mod features;
 mod names;
 mod strip;
 #[cfg(test)]
@@ -9,6 +10,8 @@ use oxc_allocator::Allocator;
 use oxc_parser::Parser;
 use oxc_parser::config::TokensParserConfig;
 use oxc_span::SourceType;
+
+pub use features::Features;
 
 /// The nesting limit of brackets. Those in strings count too, so it is far above what the engine can parse.
 const DEPTH_MAX: usize = 20_000;
@@ -52,6 +55,19 @@ impl SyntaxError {
 pub(crate) fn read(text: &str, dialect: Dialect) -> Result<(String, Vec<Import>), SyntaxError> {
     check_depth(text)?;
     on_large_stack(|| parse(text, dialect))
+}
+
+/// Adds what a result of [`read`] uses. Its types are gone, so an import of a type does not count.
+pub(crate) fn find_features(text: &str, features: &mut Features) -> Result<(), SyntaxError> {
+    on_large_stack(|| {
+        let allocator = Allocator::default();
+        features.read(
+            &Parser::new(&allocator, text, SourceType::mjs())
+                .parse()
+                .program,
+        );
+        Ok(())
+    })
 }
 
 /// Whether a result of [`read`] has a default export.

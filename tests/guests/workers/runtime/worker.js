@@ -37,9 +37,10 @@ const cases = (request, context) => [
     "undefined,undefined,undefined",
   ],
   [() => new HTMLRewriter(), "HTMLRewriter is not defined: on Orama, use an HTML parser"],
-  [() => Reflect.construct(WebSocketPair, []), "it exists only if the source has"],
-  [() => context.exports.default, "needs the extended engine"],
-  [() => typeof context.exports.Absent, "undefined"],
+  // The CLI cannot see these uses, so the script has the plain engine.
+  [() => new Function("return WebSocketPair")(), "set `build.engine`"],
+  [() => Reflect.get(context, "exports").default, "needs the extended engine"],
+  [() => typeof Reflect.get(context, "exports").Absent, "undefined"],
   [() => WebAssembly.instantiate(font), "Rust or Go function"],
   [() => import("./absent.wasm"), "Rust or Go function"],
   [() => new EmailMessage(), "HTTP API"],

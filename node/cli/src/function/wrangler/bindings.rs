@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 
-use orama_js::Script;
+use orama_js::{Features, Script};
 use orama_proto::Timestamp;
 use serde_json::{Value, json};
 
@@ -187,14 +187,13 @@ fn bindings(config: &Config) -> Result<BTreeMap<String, String>> {
 pub fn declare(config: &Config, script: &mut Script) -> Result<()> {
     script.is_extended |= !config.settings.durable_objects.bindings.is_empty();
     script.is_extended |= !config.settings.services.is_empty();
-    let mentions = |name: &str| script.sources().any(|(_, text)| text.contains(name));
-    script.declared = Some(declared(config, mentions)?);
+    script.declared = Some(declared(config, &script.features)?);
     Ok(())
 }
 
 /// The configuration's part of `declared.js`. [`Script::module`] adds the part that depends on the engine, which
-/// imports `durableObjects` and `service`. `mentions` tells whether the script's source has a text.
-pub fn declared(config: &Config, mentions: impl Fn(&str) -> bool) -> Result<String> {
+/// imports `durableObjects` and `service`.
+pub fn declared(config: &Config, features: &Features) -> Result<String> {
     let bindings = bindings(config)?;
     let mut source = format!(
         "import {{ d1 }} from \"./d1.js\";\n\
@@ -214,12 +213,10 @@ pub fn declared(config: &Config, mentions: impl Fn(&str) -> bool) -> Result<Stri
     for (name, value) in bindings {
         source += &format!("bindings[{}] = {value};\n", json!(name));
     }
-    if mentions("caches") {
+    if features.uses_caches() {
         source += "import caches from \"./bindings/caches.js\";\nglobalThis.caches = caches({});\n";
     }
-    let statics =
-        ["$", "lastMatch", "leftContext", "rightContext"].map(|it| format!("RegExp.{it}"));
-    if statics.iter().any(|name| mentions(name)) {
+    if features.uses_regexp_statics() {
         source += "import \"./bindings/regexp-statics.js\";\n";
     }
     source += if config.settings.queues.consumers.is_empty() {
