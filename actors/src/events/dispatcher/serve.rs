@@ -9,9 +9,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::future::{BoxFuture, FutureExt};
+use orama_proto::Timestamp;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::DatabaseId;
-use orama_proto::{ApiError, ErrorCode, Timestamp};
 use tokio::sync::mpsc;
 
 use super::Dispatcher;
@@ -149,12 +149,9 @@ pub(super) async fn run(
                     handled.push(another);
                 }
                 let now = Timestamp::now();
-                for ended in &mut handled[first_new..] {
+                for ended in &handled[first_new..] {
                     running.ended(&ended.event.function);
-                    if !throttles.ended(&ended.event, ended.result.as_ref(), now) {
-                        let reason = "the function keeps failing";
-                        ended.result = Some(Err(ApiError::new(ErrorCode::ServiceUnavailable, reason)));
-                    }
+                    throttles.ended(&ended.event, ended.result.as_ref(), now);
                 }
             }
             recorded_ids = recorded(&mut recording) => {

@@ -4,7 +4,6 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
-use orama_proto::invocation::Trigger;
 use orama_proto::limits::EVENTS_RETURNING_PER_SEC;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Timestamp};
 
@@ -131,14 +130,13 @@ impl Throttles {
         is_allowed
     }
 
-    /// Records an event's result, and returns whether it counts as an attempt. A failure does not count if concurrent
-    /// events have already shown that the function is failing, except for a named queue, whose `max_retries` is exact.
+    /// Records an event's result.
     pub(super) fn ended(
         &mut self,
         event: &Event,
         result: Option<&Result<InvokeOutput, ApiError>>,
         now: Timestamp,
-    ) -> bool {
+    ) {
         if let Some(throttle) = self.0.get_mut(&event.function) {
             throttle.probing = throttle.probing.filter(|id| *id != event.id);
         }
@@ -146,12 +144,11 @@ impl Throttles {
         match result {
             Some(Ok(_)) => self.succeeded(&event.function, now),
             Some(Err(error)) if failure_codes.contains(&error.code) => {
-                return self.failed(event, now) || event.kind == Trigger::Queue;
+                self.failed(event, now);
             }
             // The function did not run.
             _ => {}
         }
-        true
     }
 
     fn succeeded(&mut self, function: &FunctionName, now: Timestamp) {
@@ -166,11 +163,11 @@ impl Throttles {
         throttle.pause = Duration::ZERO;
     }
 
-    fn failed(&mut self, event: &Event, now: Timestamp) -> bool {
+    fn failed(&mut self, event: &Event, now: Timestamp) {
         let throttle = self.0.entry(event.function.clone()).or_default();
         throttle.updated_at = now;
         if throttle.is_failing() && throttle.paused_until > now {
-            return false;
+            return;
         }
         if !throttle.is_failing() {
             throttle.failed.insert(event.event.clone());
@@ -179,12 +176,13 @@ impl Throttles {
             throttle.pause = (throttle.pause * 2).clamp(PAUSE_RANGE.0, PAUSE_RANGE.1);
             throttle.paused_until = after(now, throttle.pause);
         }
-        true
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use orama_proto::invocation::Trigger;
+
     use super::*;
     use crate::events::queue::event::tests::event;
 
@@ -231,12 +229,9 @@ mod tests {
     fn failing_function_is_probed_with_backoff_until_it_recovers() {
         let mut throttles = Throttles::default();
         let mut now = Timestamp(SECOND);
-        let tries = (1..=9).filter(|id| throttles.ended(&event_with_id(*id), Some(&failed()), now));
-        assert_eq!(
-            tries.count(),
-            FAILURE_THRESHOLD,
-            "later failures do not count as attempts"
-        );
+        for id in 1..=9 {
+            throttles.ended(&event_with_id(id), Some(&failed()), now);
+        }
         let mut pauses = Vec::new();
         for id in 10..17 {
             assert_eq!(throttles.held(now, unchanged).waiting.len(), 1);
@@ -247,7 +242,7 @@ mod tests {
             assert_eq!(throttles.held(now, unchanged).probing.len(), 1);
             assert!(throttles.may_start(&event_with_id(id), Timestamp(0), now));
             assert!(!throttles.may_start(&event_with_id(99), Timestamp(0), now));
-            assert!(throttles.ended(&event_with_id(id), Some(&failed()), now));
+            throttles.ended(&event_with_id(id), Some(&failed()), now);
         }
         assert_eq!(pauses, [1, 2, 4, 8, 16, 30, 30]);
 
@@ -264,17 +259,6 @@ mod tests {
         throttles.ended(&event_with_id(17), Some(&success()), now);
         let held = throttles.held(now, unchanged);
         assert!(held.waiting.is_empty() && held.probing.is_empty());
-    }
-
-    #[test]
-    fn every_failure_of_a_queue_message_counts_as_an_attempt() {
-        let mut throttles = Throttles::default();
-        for id in 1..=12 {
-            let mut message = event_with_id(id);
-            message.kind = Trigger::Queue;
-            assert!(throttles.ended(&message, Some(&failed()), Timestamp(SECOND)));
-        }
-        assert!(throttles.is_failing(&event_with_id(1).function));
     }
 
     #[test]
