@@ -167,7 +167,7 @@ impl Queue {
         let add_args = params![
             &function,
             queue,
-            &EventCaller::of_message(None, id),
+            &EventCaller::of_message(context.principal.end_user(), id),
             serde_json::Value::from_iter(rows),
             timeout,
             EVENTS_WAITING_MAX,

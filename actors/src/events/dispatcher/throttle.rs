@@ -7,11 +7,12 @@ use std::time::Duration;
 use orama_proto::limits::EVENTS_RETURNING_PER_SEC;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Timestamp};
 
-use crate::events::queue::event::Event;
+use crate::events::queue::event::{Event, Origin};
 use crate::events::time::after;
 use crate::invoke::InvokeOutput;
+use crate::invoke::worker::rejects_input;
 
-/// A function's events are held after this many different events have failed in a row.
+/// A function's events are held after events of this many different origins have failed in a row.
 const FAILURE_THRESHOLD: usize = 5;
 /// The minimum and maximum pause between probes. The pause doubles with each failure.
 const PAUSE_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(30));
@@ -27,8 +28,8 @@ pub(super) struct Throttles(HashMap<FunctionName, Throttle>);
 
 #[derive(Default)]
 struct Throttle {
-    /// The events that have failed since the last success, up to [`FAILURE_THRESHOLD`].
-    failed: BTreeSet<String>,
+    /// The origins of the events that have failed since the last success, up to [`FAILURE_THRESHOLD`].
+    failed: BTreeSet<Origin>,
     /// The pause before the next probe, and when it ends.
     pause: Duration,
     paused_until: Timestamp,
@@ -143,6 +144,7 @@ impl Throttles {
         let failure_codes = [ErrorCode::FunctionExecutionFailed, ErrorCode::Timeout];
         match result {
             Some(Ok(_)) => self.succeeded(&event.function, now),
+            Some(Err(error)) if rejects_input(error) => {}
             Some(Err(error)) if failure_codes.contains(&error.code) => {
                 self.failed(event, now);
             }
@@ -170,7 +172,7 @@ impl Throttles {
             return;
         }
         if !throttle.is_failing() {
-            throttle.failed.insert(event.event.clone());
+            throttle.failed.insert(event.origin());
         }
         if throttle.is_failing() {
             throttle.pause = (throttle.pause * 2).clamp(PAUSE_RANGE.0, PAUSE_RANGE.1);

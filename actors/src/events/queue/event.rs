@@ -60,7 +60,31 @@ pub(crate) struct Event {
     pub(crate) batch: Vec<Event>,
 }
 
+/// Who can make an event fail. Events of different origins fail independently, unless their function is broken.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Origin {
+    EndUser(String),
+    Anonymous,
+    /// The event with this id comes from the namespace's own keys or functions.
+    Event(String),
+}
+
 impl Event {
+    pub(crate) fn origin(&self) -> Origin {
+        let caller = EventCaller::decode(&self.caller);
+        let principal = caller.principal.as_deref();
+        let end_user = principal
+            .and_then(Principal::end_user)
+            .or(caller.sender.as_deref());
+        match end_user {
+            Some(user) => Origin::EndUser(user.to_owned()),
+            None if principal == Some(&Principal::Anonymous) && self.calls == 0 => {
+                Origin::Anonymous
+            }
+            None => Origin::Event(self.event.clone()),
+        }
+    }
+
     /// A cron tick that is not stored. It has the values with which `schedules/ticks.rs` queues a tick.
     pub(crate) fn tick(
         id: &RequestId,

@@ -6,7 +6,7 @@
 use orama_proto::error::ErrorEnvelope;
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Principal, Trigger};
-use orama_proto::invocation_kind::Recipient;
+use orama_proto::invocation_kind::{Recipient, Retries};
 use orama_proto::{ApiError, ErrorCode, Scope};
 
 use super::request::Request;
@@ -17,6 +17,8 @@ use crate::runtime::{GuestError, Outcome};
 const EXIT_EXCEPTION: i32 = 1;
 /// The exit code with which a scheduled invocation fails without being retried.
 const EXIT_NO_RETRY: i32 = 1000;
+/// The `retry_after` of a failure that gives no reason to hold the function's other events. Older nodes ignore it.
+const NO_PAUSE: Option<f64> = Some(0.0);
 
 /// The status and error that a waiting client gets for an expected failure. Returns `None` for events and for
 /// `function_invoke`, which treat it as an ordinary failure.
@@ -47,7 +49,17 @@ pub(super) fn unexpected(error: &GuestError, request: &Request) -> ApiError {
         // This code makes the event queue of any release dead-letter the event without retries.
         failure.code = ErrorCode::ValidationFailed;
     }
+    // 408 and 429 may come from a service that is overloaded.
+    let blames_input = |(status, _)| status < 500 && !matches!(status, 408 | 429);
+    if request.kind.retries() == Retries::Queue && error.expected().is_some_and(blames_input) {
+        failure.retry_after = NO_PAUSE;
+    }
     failure
+}
+
+/// Whether an event's function works, and has failed on purpose because of its input.
+pub(crate) fn rejects_input(error: &ApiError) -> bool {
+    error.code == ErrorCode::FunctionExecutionFailed && error.retry_after == NO_PAUSE
 }
 
 /// The error in an attempt's record. A service's exception appears without its exit code, like that of an object.

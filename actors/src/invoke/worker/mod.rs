@@ -27,6 +27,7 @@ pub(crate) use admission::{Admission, InFlight, Limits, NamespaceMemory, Slot};
 pub(crate) use bodies::BodyMemoryFull;
 pub use bodies::{Bodies, BodyMemory, Share, UNCOUNTED_BYTES};
 pub(crate) use confirm::Confirmations;
+pub(crate) use failures::rejects_input;
 pub use invoke::Invoker;
 pub(crate) use long_requests::long_request_rules;
 pub(crate) use metrics::Metrics;
