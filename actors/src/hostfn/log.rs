@@ -10,11 +10,14 @@ use crate::runtime::memory::{Slice, split};
 /// A prefix byte that makes `log_error` log a warning. There is no separate import, because older nodes could not link
 /// it.
 const WARNING: u8 = 0xff;
+/// A prefix byte that says that a socket's handler has failed.
+const FAILURE: u8 = 0xfe;
 
 pub(crate) const FAMILY: &[Import] = &[
     // Writes a line to the invocation's log.
     import!([no_effect: go rust js] log_info(message: Slice) = info),
-    // Writes a line to the invocation's log. A first byte of 0xFF makes an error a warning.
+    // Writes a line to the invocation's log. A first byte of 0xFF makes an error a warning. 0xFE counts it as the
+    // failure of a WebSocket's handler, which keeps the socket open.
     import!([no_effect: go rust js] log_error(message: Slice) = error),
 ];
 
@@ -31,6 +34,10 @@ fn write(caller: &mut Caller<'_, Guest>, level: LogLevel, message: Slice) {
     match memory.get(message) {
         Ok(&[WARNING, ref message @ ..]) if level == LogLevel::Error => {
             guest.log.push_bytes(LogLevel::Warn, message);
+        }
+        Ok(&[FAILURE, ref message @ ..]) if level == LogLevel::Error => {
+            guest.log.push_bytes(level, message);
+            guest.report_failure(message);
         }
         Ok(message) => guest.log.push_bytes(level, message),
         Err(_) => guest

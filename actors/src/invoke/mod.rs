@@ -16,7 +16,7 @@ use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{FunctionName, Namespace, RequestId};
 
 pub use response::{declared_length, stream_length};
-pub use worker::{Bodies, BodyMemory, Invoker, Share, SocketSession, UNCOUNTED_BYTES};
+pub use worker::{Bodies, BodyMemory, Handled, Invoker, Share, SocketSession, UNCOUNTED_BYTES};
 
 /// A request to run a function.
 pub struct Invoke {

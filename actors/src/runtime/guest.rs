@@ -23,7 +23,7 @@ use super::gate::OutputGate;
 use super::headroom::Headroom;
 use super::limiter::MemoryAccount;
 use super::operations::Operations;
-use super::output::{LineStream, Log, Output};
+use super::output::{DETAIL_MAX_BYTES, LineStream, Log, Output};
 use super::request_body::RequestBody;
 use super::reuse::Mailbox;
 use super::script::Stacks;
@@ -142,6 +142,8 @@ pub(crate) struct Guest {
     pub(crate) http: Option<GuestResponse>,
     /// Whether its response is final, so that a later failure is only logged.
     pub(crate) has_responded: bool,
+    /// The first failure of a socket's handler, after which the guest has continued.
+    pub(crate) reported_failure: Option<String>,
     pub(crate) stderr: LineStream,
     pub(crate) stdio: Stdio,
     pub(crate) log: Log,
@@ -191,6 +193,23 @@ impl Guest {
             && let Some(body) = self.request_body()
         {
             body.exceeded_memory(self.account.limit_mb());
+        }
+    }
+
+    /// Counts the failure of a socket's handler, for the record and for a canary.
+    pub(crate) fn report_failure(&mut self, message: &[u8]) {
+        if !self.kind.reports_failures() {
+            return;
+        }
+        let message = &message[..message.len().min(DETAIL_MAX_BYTES)];
+        self.reported_failure
+            .get_or_insert_with(|| String::from_utf8_lossy(message).into_owned());
+        if let Some(listener) = self
+            .http_request
+            .as_ref()
+            .and_then(|it| it.failure_listener())
+        {
+            listener();
         }
     }
 
@@ -272,6 +291,7 @@ impl Guest {
             returned: 0,
             http: None,
             has_responded: false,
+            reported_failure: None,
             stderr: LineStream::new(LogLevel::Error),
             stdio: Stdio::default(),
             log: Log::default(),

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::time::{Duration, Instant};
 
-use orama_proto::invocation::LogLevel;
+use orama_proto::invocation::{InvocationStatus, LogLevel};
 use orama_proto::invocation_kind::Timeout;
 use orama_proto::limits::OUTPUT_MAX_BYTES;
 use tokio::time::timeout;
@@ -276,6 +276,13 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         Err(error) if guest.has_responded => {
             let line = format!("the background work failed after the response: {error}");
             guest.log.push_bytes(LogLevel::Error, line.as_bytes());
+            if guest
+                .http_request
+                .as_ref()
+                .is_some_and(|it| it.serves_socket())
+            {
+                guest.report_failure(error.to_string().as_bytes());
+            }
             Ok(())
         }
         result => result,
@@ -298,10 +305,12 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         }
         None => (output, output_size, None),
     };
+    let reported = guest.reported_failure.take().filter(|_| result.is_ok());
+    let logged_failure = reported.map(|message| (InvocationStatus::Error, message));
     let queue_time = guest.lane.queue_time(ended);
     Outcome {
         http,
-        logged_failure: None,
+        logged_failure,
         result: result.map(|()| guest.account.hand_over(output)),
         started_at: guest.started_at,
         duration,

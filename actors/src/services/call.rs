@@ -31,6 +31,8 @@ use crate::socket_pairs::SocketOffer;
 pub(super) struct ServiceCall {
     pub(super) calls: Arc<ServiceCalls>,
     pub(super) caller: Arc<FunctionVersion>,
+    /// The caller's own request.
+    pub(super) callers_http: Option<Arc<HttpExchange>>,
     /// `None` in a Durable Object, which has no slot to lend.
     pub(super) callers_slot: Option<Arc<Semaphore>>,
     pub(super) function: FunctionName,
@@ -180,6 +182,13 @@ impl ServiceCall {
             let http = HttpExchange::upgrade(head);
             if self.function != self.caller.name {
                 http.follow_deploys();
+            }
+            if let Some(listener) = self
+                .callers_http
+                .as_ref()
+                .and_then(|it| it.failure_listener())
+            {
+                http.on_failure(listener);
             }
             return Ok(http);
         }

@@ -146,6 +146,7 @@ fn read_call(
         },
         principal: context.principal,
         caller: context.function,
+        callers_http: guest.http_request.clone(),
         fetch,
         socket: (request.upgrade && is_fetch).then(SocketOffer::new),
         _head_memory: head_memory,

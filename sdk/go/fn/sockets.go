@@ -20,12 +20,13 @@ var (
 )
 
 // OnOpen registers the handler for a new WebSocket connection. Returning an error rejects the connection.
+// It also counts as a failure, unless it is ErrClose or a Fail with a 4xx status.
 //
 // Register handlers in `func init()`: main does not run.
 func OnOpen(handler func(client string) error) { onOpen = handler }
 
-// OnFrame registers the handler for incoming frames. An error is logged and the connection stays open; ErrClose
-// closes it.
+// OnFrame registers the handler for incoming frames. An error is logged and counted as a failure, unless it is a Fail
+// with a 4xx status. The connection stays open; ErrClose closes it.
 //
 //	func init() {
 //		fn.OnFrame(func(client string, frame []byte) error { return fn.Send(client, frame) })
@@ -50,15 +51,30 @@ func handleOpen(eventJSON []byte) int32 {
 	if onOpen == nil {
 		return 0
 	}
-	return socketStatus(onOpen(currentClient), 1)
+	err := onOpen(currentClient)
+	if err == nil {
+		return 0
+	}
+	if !isClose(err) {
+		logFailure(err)
+	}
+	return 1
 }
 
+// handleFrame returns 0 to keep the connection open.
 func handleFrame(frame []byte) int32 {
 	if onFrame == nil {
-		LogError("fn.OnFrame was not called in `func init()`")
+		logFailure(errors.New("fn.OnFrame was not called in `func init()`"))
 		return 1
 	}
-	return socketStatus(onFrame(currentClient, frame), 0)
+	err := onFrame(currentClient, frame)
+	if isClose(err) {
+		return 1
+	}
+	if err != nil {
+		logFailure(err)
+	}
+	return 0
 }
 
 func handleClose(reason []byte) {
@@ -67,18 +83,22 @@ func handleClose(reason []byte) {
 	}
 }
 
-// socketStatus returns the status for the platform: 0 keeps the connection open.
-func socketStatus(err error, errorStatus int32) int32 {
-	if err == nil {
-		return 0
-	}
+func isClose(err error) bool {
 	for cause := err; cause != nil; cause = errors.Unwrap(cause) {
 		if cause == ErrClose {
-			return 1
+			return true
 		}
 	}
-	LogError(err)
-	return errorStatus
+	return false
+}
+
+// logFailure logs the error of a handler. The first byte 0xFE makes the platform count it.
+func logFailure(err error) {
+	if status, _ := exitStatus(err); status >= 400 && status < 500 {
+		LogError(err)
+	} else {
+		LogError("\xfe" + err.Error())
+	}
 }
 
 // SocketClient returns the ID of the WebSocket client whose frame is being handled, or "".

@@ -19,9 +19,11 @@ const WORKERS = 1;
 const STUCK = "the function waits for a promise that nothing is left to settle";
 
 let atTopLevel = true;
-/** @type {{ log: (label: string, error: unknown) => void, beforeWait: () => void }} */
+/** @type {{ log: (label: string, error: unknown, isUncaught?: boolean) => void, beforeWait: () => void }} */
 let hooks;
 let lastId = 0;
+/** The exceptions of this instance that were only logged. */
+export let uncaughtCount = 0;
 
 const timers = new TimerQueue();
 /** Unhandled rejections: each promise with its reason. */
@@ -117,7 +119,8 @@ export const finished = (work) => backgroundWork.delete(work);
 function uncaught(label, error) {
   if (!isWorkers()) throw error;
   isDamaged = true;
-  hooks.log(label, error);
+  uncaughtCount++;
+  hooks.log(label, error, true);
 }
 
 function runJobs() {

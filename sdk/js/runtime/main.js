@@ -2,7 +2,7 @@
 import { host, system } from "orama:native";
 import "./globals.js";
 import { collect } from "./body.js";
-import { decode } from "./bytes.js";
+import { decode, encode } from "./bytes.js";
 import { openLog } from "./console.js";
 import { consumeQueue, crons, entrypoints, objectClasses, runObject } from "./declared.js";
 import { deferFailure } from "./environment.js";
@@ -12,7 +12,16 @@ import { Failure, jsonOrBytes } from "./platform.js";
 import { report } from "./report.js";
 import { streamedBody } from "./request-body.js";
 import { Response } from "./response.js";
-import { finish, forgetRequest, isDisconnect, warmUp, serve, stopWatching, watchClient } from "./serve.js";
+import {
+  finish,
+  forgetRequest,
+  isDisconnect,
+  warmUp,
+  serve,
+  servesSocket,
+  stopWatching,
+  watchClient,
+} from "./serve.js";
 import { Socket, socketClient, textOrBytes } from "./sockets.js";
 import { forgetUrl } from "./url.js";
 import { runWorkflow } from "./workflow.js";
@@ -39,7 +48,22 @@ let scriptExports;
 let socket;
 let isRetryable = true;
 
-const log = (label, error) => host.log_error(`${label}: ${report(error)}`);
+/**
+ * Logs the error of a socket's handler. The first byte 0xFE makes the host count it.
+ * @param {string} line
+ * @param {unknown} error
+ */
+function logFailure(line, error) {
+  const isExpected = error instanceof Failure && error.status < 500;
+  host.log_error(isExpected ? line : encode(` ${line}`).fill(0xfe, 0, 1));
+}
+
+/** @param {string} label @param {unknown} error */
+function log(label, error, isUncaught = false) {
+  const line = `${label}: ${report(error)}`;
+  if (isUncaught && servesSocket) logFailure(line, error);
+  else host.log_error(line);
+}
 
 /** Reports an error, and returns the exit code. */
 function fail(error) {
@@ -209,7 +233,7 @@ function callSocketHandler(name, ...args) {
     if (name === "frame" && value !== undefined) settle(socket.send(value));
     return true;
   } catch (error) {
-    host.log_error(report(error));
+    logFailure(report(error), error);
     if (isWorkers()) settle();
     reset();
     return false;

@@ -19,9 +19,11 @@ const CHUNK_BYTES = 32 * 1024;
 
 /** The state of the invocation: its request, the reader of a streaming response, and what is known of the client. */
 let request, reader, isWatching, watcher, disconnect;
+/** @type {boolean | undefined} Whether the invocation has responded with a WebSocket. */
+export let servesSocket;
 
 export function forgetRequest() {
-  request = reader = isWatching = watcher = disconnect = undefined;
+  request = reader = isWatching = watcher = disconnect = servesSocket = undefined;
   webSockets?.forget();
 }
 
@@ -138,7 +140,7 @@ function upgrade(hooks, response) {
   const closed = hooks.respond(response.webSocket, headersAsJson(response, request, ""), request);
   // From now on, a disconnect is the socket's `close` event.
   stopWatching();
-  isWatching = true;
+  isWatching = servesSocket = true;
   runUntil(closed, isIdle);
   finish(undefined, () => {});
 }

@@ -207,9 +207,11 @@ async fn rust_websocket_example_from_the_guide_counts_frames() {
     orama.ok_in(&dir, &["function", "deploy"]).await;
     let mut socket = Socket::open(&tenant, "counter").await;
     assert_eq!(socket.exchange("hello").await, "1: hello");
-    // Invalid UTF-8 is logged, and the connection stays open.
+    // Invalid UTF-8 is a failure, and the connection stays open.
     socket.send_binary(b"\xff").await;
     assert_eq!(socket.exchange("world").await, "3: world");
+    let errors = r#"orama_invocations_total{status="error",trigger="websocket"}"#;
+    node.await_metric(errors, 1.0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

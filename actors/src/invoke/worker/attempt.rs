@@ -44,6 +44,7 @@ pub(super) struct AttemptOutput {
     /// Status and headers, if the guest chose them.
     pub(super) http: Option<HttpHead>,
     pub(super) took: Duration,
+    pub(super) has_logged_failure: bool,
 }
 
 pub(super) struct Attempts<'a> {
@@ -125,10 +126,18 @@ impl Attempts<'_> {
             if let Some(error) = self.request.length_error(&outcome) {
                 outcome.logged_failure = Some((InvocationStatus::Error, error));
             }
+            let has_logged_failure = outcome.logged_failure.is_some();
             let http = outcome.http.take();
             let took = outcome.duration;
             let error = match open.ended(outcome) {
-                Ok(output) => return Ok(AttemptOutput { output, http, took }),
+                Ok(output) => {
+                    return Ok(AttemptOutput {
+                        output,
+                        http,
+                        took,
+                        has_logged_failure,
+                    });
+                }
                 Err(error) if is_last => return Err(Failure::Guest(error)),
                 Err(error) => error,
             };

@@ -39,5 +39,5 @@ pub(crate) use request::Request;
 pub(crate) use resolve::Catalog;
 pub(crate) use resolve::check_invocable_by;
 pub(crate) use retry::{backoff_before, random as random_share};
-pub use socket_session::SocketSession;
+pub use socket_session::{Handled, SocketSession};
 pub(crate) use thread::Workers;

@@ -25,6 +25,13 @@ use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
 use crate::runtime::{Call, ClientEvent, Outcome, PartialOutcome, Session};
 
+/// The result of a handler after which the instance is intact.
+pub struct Handled<T> {
+    pub value: T,
+    /// Whether the handler has thrown, or returned an error.
+    pub has_failed: bool,
+}
+
 /// An instance with its client.
 pub struct SocketSession {
     invoker: Arc<Invoker>,
@@ -45,7 +52,7 @@ impl SocketSession {
         principal: &Arc<Principal>,
         client: ClientId,
         protocol: Option<&str>,
-    ) -> Result<Option<Self>, ApiError> {
+    ) -> Result<Handled<Option<Self>>, ApiError> {
         let guest_principal = seen_by_guest(principal, &function.namespace);
         let hello = json!({
             "client_id": client.to_string(),
@@ -70,22 +77,27 @@ impl SocketSession {
             *opened.lock().await = session;
             Ok(outcome)
         };
-        run_once(invoker, &request, &account, open).await?;
-        Ok(opened.into_inner().map(|session| Self {
+        let has_failed = run_once(invoker, &request, &account, open).await?;
+        let value = opened.into_inner().map(|session| Self {
             invoker: Arc::clone(invoker),
             function,
             account,
             client,
             session: Mutex::new(session),
             _ticket: ticket,
-        }))
+        });
+        Ok(Handled { value, has_failed })
     }
 
     /// Delivers a frame from the client. Returns whether the connection stays open.
     ///
     /// # Errors
     /// An error for the client. The instance may be unusable after it.
-    pub async fn frame(&self, principal: &Arc<Principal>, frame: Bytes) -> Result<bool, ApiError> {
+    pub async fn frame(
+        &self,
+        principal: &Arc<Principal>,
+        frame: Bytes,
+    ) -> Result<Handled<bool>, ApiError> {
         self.deliver(ClientEvent::Frame, principal, frame).await
     }
 
@@ -95,13 +107,15 @@ impl SocketSession {
     }
 
     /// Notifies the function of the disconnect and its reason. This bypasses admission, so that it also runs during a
-    /// drain.
-    pub async fn close(self, principal: &Arc<Principal>, reason: &'static str) {
-        if self.is_alive().await {
-            let reason = Bytes::from_static(reason.as_bytes());
-            // Errors are already written to the function's log.
-            let _ = self.deliver(ClientEvent::Close, principal, reason).await;
+    /// drain. Returns whether the handler has failed.
+    pub async fn close(self, principal: &Arc<Principal>, reason: &'static str) -> bool {
+        if !self.is_alive().await {
+            return false;
         }
+        let reason = Bytes::from_static(reason.as_bytes());
+        // Errors are already written to the function's log.
+        let handled = self.deliver(ClientEvent::Close, principal, reason).await;
+        !handled.is_ok_and(|it| !it.has_failed)
     }
 
     async fn deliver(
@@ -109,7 +123,7 @@ impl SocketSession {
         event: ClientEvent,
         principal: &Arc<Principal>,
         input: Bytes,
-    ) -> Result<bool, ApiError> {
+    ) -> Result<Handled<bool>, ApiError> {
         let without_slot = event == ClientEvent::Close;
         let invoker = &self.invoker;
         let function = &self.function;
@@ -126,8 +140,11 @@ impl SocketSession {
             return_code.store(code, Ordering::Relaxed);
             Ok(outcome)
         };
-        run_once(&self.invoker, &request, &self.account, deliver).await?;
-        Ok(return_code.into_inner() == 0)
+        let has_failed = run_once(&self.invoker, &request, &self.account, deliver).await?;
+        Ok(Handled {
+            value: return_code.into_inner() == 0,
+            has_failed,
+        })
     }
 }
 
@@ -175,13 +192,13 @@ fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Byt
     }
 }
 
-/// Runs one call within the node's limits, and leaves a record of it.
+/// Runs one call within the node's limits, and leaves a record of it. Returns whether that shows a failure.
 async fn run_once<F, A>(
     invoker: &Invoker,
     request: &Request,
     account: &FunctionAccount,
     attempt: F,
-) -> Result<(), ApiError>
+) -> Result<bool, ApiError>
 where
     F: FnMut(RequestId, Option<Arc<Reservation>>) -> A,
     A: Future<Output = Result<Outcome, ApiError>>,
@@ -205,6 +222,6 @@ where
     };
     let result = attempts.run(None, attempt).await;
     result
-        .map(drop)
+        .map(|output| output.has_logged_failure)
         .map_err(|failure| invoker.client_error(failure, request))
 }

@@ -12,6 +12,9 @@ use crate::runtime::{CloseFrame, SocketEnd, SocketSender};
 
 const SWITCHING_PROTOCOLS: u16 = 101;
 
+/// Called for each failure of a handler of the socket.
+type FailureListener = Arc<dyn Fn() + Send + Sync>;
+
 #[derive(Default)]
 pub(super) struct Upgrade {
     /// The client's end, from the response until it is taken.
@@ -26,6 +29,7 @@ pub(super) struct Upgrade {
     has_new_message: bool,
     /// Whether the caller has asked for the current version, and not for a certain one.
     follows_deploys: bool,
+    failure_listener: Option<FailureListener>,
 }
 
 impl State {
@@ -85,6 +89,14 @@ impl HttpExchange {
 
     pub(in crate::runtime) fn follows_deploys(&self) -> bool {
         self.with_upgrade(|upgrade| upgrade.follows_deploys) == Some(true)
+    }
+
+    pub fn on_failure(&self, listener: FailureListener) {
+        self.with_upgrade(|upgrade| upgrade.failure_listener = Some(listener));
+    }
+
+    pub(crate) fn failure_listener(&self) -> Option<FailureListener> {
+        self.with_upgrade(|upgrade| upgrade.failure_listener.clone())?
     }
 
     fn with_upgrade<T>(&self, change: impl FnOnce(&mut Upgrade) -> T) -> Option<T> {

@@ -23,9 +23,18 @@ pub(super) struct CountedClient {
     pub(super) hash: u64,
 }
 
+impl CountedClient {
+    /// Counts the failure of a socket's listener as a failed request.
+    pub(super) fn count_failure(&self) {
+        let mut tracker = Tracker::new(self.clone());
+        tracker.invoked();
+        tracker.responded(Ok(500));
+    }
+}
+
 /// A request that is counted when this is dropped.
 pub(super) struct Tracker {
-    client: CountedClient,
+    pub(super) client: CountedClient,
     started: Instant,
     /// The time until the response began.
     latency: Option<Duration>,
@@ -118,12 +127,17 @@ impl Drop for Tracker {
 pub(super) async fn count_call<T>(
     client: Option<&CountedClient>,
     call: impl Future<Output = Result<T, ApiError>>,
+    has_failed: impl FnOnce(&T) -> bool,
 ) -> Result<T, ApiError> {
     let tracker = client.cloned().map(Tracker::new);
     let result = call.await;
     if let Some(mut tracker) = tracker {
         tracker.invoked();
-        tracker.responded(result.as_ref().map(|_| 200));
+        tracker.responded(
+            result
+                .as_ref()
+                .map(|it| if has_failed(it) { 500 } else { 200 }),
+        );
     }
     result
 }

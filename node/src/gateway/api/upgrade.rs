@@ -111,6 +111,8 @@ impl Api {
         };
         if let Some(tracker) = tracker {
             tracker.invoked();
+            let client = tracker.client.clone();
+            http.on_failure(Arc::new(move || client.count_failure()));
         }
         let held = Held::Memory(None);
         let response = self

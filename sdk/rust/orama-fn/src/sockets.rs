@@ -113,7 +113,7 @@ impl<S: Socket> Connection<S> {
                 0
             }
             Err(rejection) => {
-                log_error(&rejection);
+                log_failure(&rejection);
                 1
             }
         }
@@ -125,7 +125,7 @@ impl<S: Socket> Connection<S> {
         match socket.as_mut().map(|socket| socket.handle(frame)) {
             Some(Ok(())) => 0,
             Some(Err(error)) if !error.is::<Close>() => {
-                log_error(&error.to_string());
+                log_failure(&error.to_string());
                 0
             }
             _ => 1,
@@ -138,6 +138,15 @@ impl<S: Socket> Connection<S> {
             socket.close(&String::from_utf8_lossy(&reason));
         }
     }
+}
+
+/// Logs the error of a handler. The first byte 0xFE makes the platform count it.
+fn log_failure(problem: &str) {
+    if let (400..=499, _) = crate::error::exit_status(problem) {
+        return log_error(problem);
+    }
+    let line = [&[0xfe], problem.as_bytes()].concat();
+    call!(log_error(line));
 }
 
 fn take_argument(start: usize, length: usize) -> Vec<u8> {

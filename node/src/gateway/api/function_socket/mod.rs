@@ -14,7 +14,7 @@ use futures::future::FusedFuture;
 use futures::{FutureExt, StreamExt, stream};
 use orama_actors::Platform;
 use orama_actors::admission::rate_limit::ClientRequest;
-use orama_actors::invoke::{Invoke, Share, SocketSession};
+use orama_actors::invoke::{Handled, Invoke, Share, SocketSession};
 use orama_actors::sockets::ClientConnection;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
@@ -306,7 +306,7 @@ impl Session {
             let started = std::time::Instant::now();
             // Boxed, so that idle sockets do not hold memory for this large future.
             let invocation = Box::pin(self.platform.invoker().invoke(invoke));
-            let completed = count_call(self.counted.as_ref(), invocation).await;
+            let completed = count_call(self.counted.as_ref(), invocation, |_| false).await;
             let response = response_frame(&request_id, completed, started.elapsed());
             self.client.send(response).await;
         }
@@ -326,7 +326,8 @@ impl Session {
             self.client.id(),
             self.protocol.as_deref(),
         );
-        let instance = match count_call(self.counted.as_ref(), Box::pin(opened)).await {
+        let opened = count_call(self.counted.as_ref(), Box::pin(opened), |it| it.has_failed);
+        let instance = match opened.await.map(|it| it.value) {
             Ok(Some(instance)) => instance,
             Ok(None) => {
                 return self
@@ -352,8 +353,7 @@ impl Session {
                     if replaced.is_terminated() {
                         cause = CloseCause::Replaced;
                     }
-                    let principal = self.credential.principal();
-                    instance.close(&principal, cause.as_str()).await;
+                    self.close_instance(instance, cause.as_str()).await;
                     return self.close_normally(cause);
                 }
             };
@@ -365,7 +365,8 @@ impl Session {
                 break "rate_limited";
             }
             let delivery = Box::pin(self.frame(&instance, frame.data));
-            match count_call(self.counted.as_ref(), delivery).await {
+            let handled = count_call(self.counted.as_ref(), delivery, |it| it.has_failed);
+            match handled.await.map(|it| it.value) {
                 Ok(true) => {}
                 Ok(false) => {
                     self.client.close(NORMAL, "");
@@ -377,8 +378,14 @@ impl Session {
                 }
             }
         };
-        let principal = self.credential.principal();
-        instance.close(&principal, reason).await;
+        self.close_instance(instance, reason).await;
+    }
+
+    async fn close_instance(&self, instance: SocketSession, reason: &'static str) {
+        let has_failed = instance.close(&self.credential.principal(), reason).await;
+        if let Some(client) = self.counted.as_ref().filter(|_| has_failed) {
+            client.count_failure();
+        }
     }
 
     /// Waits until the function has a new version, and then for a random delay. A client that requested a specific
@@ -438,7 +445,11 @@ impl Session {
         }
     }
 
-    async fn frame(&self, instance: &SocketSession, frame: Bytes) -> Result<bool, ApiError> {
+    async fn frame(
+        &self,
+        instance: &SocketSession,
+        frame: Bytes,
+    ) -> Result<Handled<bool>, ApiError> {
         let principal = self.credential.principal();
         let FunctionRef { name, version } = &self.requested;
         let invoker = self.platform.invoker();

@@ -5,6 +5,7 @@ import { decode } from "../../bytes.js";
 import { environment } from "../../environment.js";
 import { ALARM_EVENT, CALL_EVENT, SOCKET_EVENT } from "../../frames.js";
 import { listsOf } from "../../headers.js";
+import { uncaughtCount } from "../../loop.js";
 import { Operation } from "../../operations.js";
 import { incomingRequest } from "../../request.js";
 import { Response } from "../../response.js";
@@ -15,7 +16,7 @@ import { endToPassOn } from "../websockets/socket.js";
 import { incomingStream, setLength, withBody } from "./bodies.js";
 import { runInChain } from "./call-chain.js";
 import { DurableObjectState } from "./context.js";
-import { abort, eventEnded, eventStarted, logError, runLoop } from "./event-loop.js";
+import { abort, atEndOfTurn, eventEnded, eventStarted, logError, runLoop } from "./event-loop.js";
 import { errorMessage, readMessage, valueMessage } from "./messages.js";
 import { callMember } from "./rpc.js";
 import { deserialize } from "./values.js";
@@ -80,7 +81,11 @@ async function handle(id, event) {
     if (event[KIND_OFFSET] === SOCKET_EVENT) {
       const frame = event.subarray(MESSAGE_OFFSET);
       label = socketEventLabel(frame);
-      await runSocketEvent(instance, frame);
+      const uncaughtBefore = uncaughtCount;
+      const running = runSocketEvent(instance, frame);
+      // A listener returns nothing, and its exception is an unhandled rejection of this turn.
+      if (!running) return atEndOfTurn(() => host.durable_reply(id, uncaughtCount > uncaughtBefore ? THREW : SUCCEEDED, ""));
+      await running;
       host.durable_reply(id, SUCCEEDED, "");
       return;
     }
