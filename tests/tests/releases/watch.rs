@@ -241,3 +241,31 @@ async fn the_console_shows_aborts_and_promotes_a_canary() {
     assert_eq!(page.value(targets).await, "Roll back to v1");
     page.check().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_watch_says_that_it_does_not_exercise_object_classes() {
+    let node = Node::start().await;
+    let orama = &Orama::for_tenant(&node.tenant("acme").await);
+    let write = |file, text| std::fs::write(orama.home().join(file), text).unwrap();
+    write(
+        "function.yaml",
+        "name: shop\ncompatibility: workers\ndurable_objects: [Cart]\n",
+    );
+    write("function.js", "export class Cart {}");
+    expect(orama, "function deploy", 0, "version 1").await;
+    write("function.js", "export class Cart { fetch() { throw 1; } }");
+    expect(
+        orama,
+        "function deploy --canary 10 --watch 1s",
+        1,
+        "classes of shop (Cart)",
+    )
+    .await;
+    expect(
+        orama,
+        "function deploy --canary 10 --watch 1h --fail-on-untested",
+        1,
+        "until the promotion; shop@3 was aborted",
+    )
+    .await;
+}

@@ -205,6 +205,9 @@ pub struct ReleaseArgs {
     /// Promote the canary after this time, such as 5m; abort it if it fails more often or gets too little traffic
     #[arg(long, value_name = "DURATION", requires = "canary", value_parser = duration_up_to_a_day)]
     pub watch: Option<Duration>,
+    /// Abort a watched canary that has Durable Object classes, whose code runs only after the promotion
+    #[arg(long, requires = "watch")]
+    pub fail_on_untested: bool,
 }
 
 /// `orama deploy`

@@ -156,7 +156,8 @@ pub(super) async fn publish(
     let mut deployment: PublishTogetherResponse = response.parse()?;
     let published = &mut deployment.published;
     if let Some(duration) = args.release.watch.filter(|_| !published.is_empty()) {
-        canary::watch::run(app, &client, published, duration, interrupt).await?;
+        let is_strict = args.release.fail_on_untested;
+        canary::watch::run(app, &client, published, duration, is_strict, interrupt).await?;
     }
     if app.out.json() {
         return app.out.value(&json!({

@@ -30,6 +30,7 @@ pub async fn run(
     client: &Client,
     canaries: &mut [NewVersion],
     duration: Duration,
+    fails_on_untested: bool,
     interrupt: &mut Interrupt,
 ) -> Result<()> {
     let name = |it: &NewVersion| format!("{}@{}", it.function.name, it.function.version);
@@ -38,7 +39,10 @@ pub async fn run(
     let seconds = duration.as_secs();
     let line = format!("Watching {list} for {seconds} s; an interrupt aborts the canary");
     app.out.progress(line);
-    let watching = observe(app, client, &names, duration);
+    let watching = async {
+        report_untested(app, canaries, fails_on_untested)?;
+        observe(app, client, &names, duration).await
+    };
     let mut result = interrupt.run_until_signal(watching).await;
     for (name, canary) in names.iter().zip(canaries) {
         if result.is_ok() {
@@ -54,6 +58,27 @@ pub async fn run(
         }
     }
     result
+}
+
+/// Objects always run the stable version, so no traffic reaches a canary's classes.
+fn report_untested(app: &mut App, canaries: &[NewVersion], is_failure: bool) -> Result<()> {
+    for function in canaries.iter().map(|it| &it.function) {
+        let classes = function.options.durable_objects.join(", ");
+        if classes.is_empty() {
+            continue;
+        }
+        let problem = format!(
+            "the watch does not exercise the Durable Object classes of {} ({classes}): objects run the stable version until the promotion",
+            function.name
+        );
+        if is_failure {
+            return Err(CliError::Failed(problem));
+        }
+        app.out.warn(format_args!(
+            "{problem}. --fail-on-untested makes this a failure"
+        ));
+    }
+    Ok(())
 }
 
 /// Returns once all canaries have passed their final check, or one has failed.
