@@ -20,6 +20,8 @@ pub(crate) struct Extension {
     /// A copy of the guest's deadline, which can be read while the guest runs.
     deadline: Arc<Mutex<Instant>>,
     pub(crate) epilogue: Option<Epilogue>,
+    /// Since when an object runs an event during which it takes no other.
+    pub(super) exclusive_since: Option<Instant>,
 }
 
 impl Guest {
@@ -29,6 +31,7 @@ impl Guest {
         self.extension = Some(Extension {
             deadline: Arc::clone(&deadline),
             epilogue: None,
+            exclusive_since: None,
         });
         deadline
     }

@@ -1,14 +1,14 @@
 //! A command that stays for many events: the instance of a Durable Object.
 //!
 //! Its timeout limits only the time between two rests. It rests while it waits in `poll_oneoff`, and when it takes an
-//! event.
+//! event. An object that takes one event at a time does not rest during a call or a message, because all others wait.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::RequestId;
 use orama_proto::invocation::{LogLevel, LogLine};
-use orama_proto::invocation_kind::InvocationKind;
+use orama_proto::invocation_kind::{InvocationKind, Timeout};
 use wasmtime::Store;
 
 use super::call::{Call, Outcome};
@@ -20,6 +20,8 @@ use super::{Runtime, extensible, run, warm_memory};
 
 /// The distance of a suspended deadline.
 const SUSPENDED_FOR: Duration = Duration::from_secs(365 * 24 * 60 * 60);
+/// The time that an event has left after a call has timed out.
+const AFTER_CALL: Duration = Duration::from_secs(2);
 
 /// An instance that its owner runs, and may stop at any time.
 pub(crate) struct Resident {
@@ -93,12 +95,59 @@ impl Guest {
     }
 
     /// Starts an object's next event. Whatever the guest calls or publishes from now on belongs to that request.
-    pub(crate) fn begin_event(&mut self, request_id: RequestId, kind: InvocationKind) {
+    pub(crate) fn begin_event(
+        &mut self,
+        request_id: RequestId,
+        kind: InvocationKind,
+        is_exclusive: bool,
+    ) {
+        if let Some(extension) = &mut self.extension {
+            extension.exclusive_since = is_exclusive.then(Instant::now);
+        }
         self.kind = kind;
         self.request_id = request_id;
         self.account.hit_limit = false;
         self.restarts_read_session = true;
         self.renew_deadline();
+    }
+
+    pub(crate) fn end_event(&mut self) {
+        if let Some(extension) = &mut self.extension {
+            extension.exclusive_since = None;
+        }
+    }
+
+    fn exclusive_since(&self) -> Option<Instant> {
+        self.extension.as_ref()?.exclusive_since
+    }
+
+    /// Whether an object's clock restarts after each wait, or each wait that has brought something.
+    pub(super) fn has_timeout_per_turn(&self) -> bool {
+        match self.kind.timeout() {
+            Timeout::Turn => true,
+            Timeout::Event => self.exclusive_since().is_none(),
+            Timeout::Run | Timeout::Request | Timeout::Step => false,
+        }
+    }
+
+    /// Whether a wait stops the guest's clock. An event that blocks its object may sleep, but not wait for a silent peer.
+    pub(super) fn may_rest(&self, is_sleep: bool) -> bool {
+        self.has_timeout_per_turn() && (is_sleep || self.exclusive_since().is_none())
+    }
+
+    /// Leaves an event time to handle the timeout of its call to another object, so that a deadlock resets neither.
+    pub(crate) fn outlast_call(&mut self) {
+        if let Some(since) = self.exclusive_since() {
+            let timeout = self.deadline.after;
+            let now = Instant::now();
+            let counts_from = if self.has_timeout_per_turn() {
+                now
+            } else {
+                now.min(since + timeout)
+            };
+            let call_ends = counts_from + timeout;
+            self.move_deadline(self.deadline.at.max(call_ends + AFTER_CALL));
+        }
     }
 
     /// Takes the log lines and the number of dropped ones, which resets the log's limits.

@@ -6,7 +6,7 @@ use orama_fn::objects::{
     self, CallError, Class, ListOptions, Object, ObjectRequest, ObjectSocket, Objects,
     SocketMessage,
 };
-use orama_fn::{args, cache_add, incoming, invoke, object, Json, Request, Response};
+use orama_fn::{Json, Request, Response, args, cache_add, incoming, invoke, object};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
@@ -114,6 +114,9 @@ impl Counter {
                 panic!("on purpose")
             }
             "panic" => panic!("on purpose"),
+            "hang" => loop {
+                std::thread::sleep(std::time::Duration::from_secs(1));
+            },
             "abort" => object.abort("on purpose"),
             "clear" => {
                 let existed = object.delete(&how);

@@ -207,6 +207,7 @@ fn read_call(
     let guest = caller.data_mut();
     // Only an object that takes one event at a time has a chain of its own. Nothing else would end its wait.
     let blocks_object = guest.kind.is_in_object() && guest.lineage.chain.is_some();
+    guest.outlast_call();
     let call = OutgoingCall {
         calls: Arc::clone(calls),
         binding,

@@ -195,7 +195,7 @@ impl Instance {
             Origin::Alarm { .. } => InvocationKind::Alarm,
             Origin::Socket(_) => InvocationKind::ObjectMessage,
         };
-        guest.begin_event(record.guest_request_id(), kind);
+        guest.begin_event(record.guest_request_id(), kind, !self.is_script);
         depth.apply_to(&mut guest.lineage);
         let chain = self.begin_chain(waiting, &mut encoded, guest);
         pubsub::reset_count(guest);

@@ -69,6 +69,7 @@ impl Instance {
             return Err(NotRunning(number));
         }
         let mut event = events.running.remove(&number).ok_or(NotRunning(number))?;
+        guest.end_event();
         event.record.take_from(guest);
         event.record.output_size = message.len() as u64;
         match &mut event.origin {

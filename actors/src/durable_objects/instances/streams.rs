@@ -107,6 +107,7 @@ impl Instance {
                 ..
             } if !*is_streaming => {
                 *is_streaming = true;
+                guest.end_event();
                 event.record.take_from(guest);
                 event.record.output_size = head_size as u64;
                 Ok(reply.clone())

@@ -76,15 +76,21 @@ async fn poll_oneoff(
         .min()
         .unwrap_or(0);
     if wait > 0 {
-        caller.data_mut().suspend_deadline();
+        let is_sleep = subscriptions.iter().all(|s| s.descriptor().is_none());
+        let rests = caller.data().may_rest(is_sleep);
+        if rests {
+            caller.data_mut().suspend_deadline();
+        }
         // The sleep needs no cap, because the function's timeout ends it, or the eviction of an object.
         let sleep = tokio::time::sleep(Duration::from_nanos(wait));
-        if !subscriptions.iter().any(|s| s.descriptor().is_some()) {
+        if is_sleep {
             slices::wait_as(&mut caller, WaitKind::Other, sleep).await;
         } else if wait_for_operations(&mut caller, &subscriptions, sleep).await {
             wait = 0;
         }
-        caller.data_mut().renew_deadline();
+        if rests || wait == 0 && caller.data().has_timeout_per_turn() {
+            caller.data_mut().renew_deadline();
+        }
     }
     let reported = report(&mut caller, &subscriptions, wait, events, event_count_ptr);
     to_errno(reported)

@@ -33,7 +33,7 @@ async fn objects_work_in_every_language() {
         statement_commits_with_the_object(&shop, language).await;
         call_into_its_own_chain_fails(&shop, language).await;
     }
-    deadlock_times_out(&shop).await;
+    tokio::join!(deadlock_times_out(&shop), wait_times_out(&shop));
     let rooms = [open_chat(&shop, "go").await, open_chat(&shop, "rust").await];
     node.await_metric(LIVE_OBJECTS, 0.0).await;
     for room in rooms {
@@ -205,6 +205,16 @@ async fn call_into_its_own_chain_fails(shop: &Tenant, language: &str) {
         assert_mentions(&outcome, "is itself waiting for this call");
     }
     assert_eq!(value(shop, "js", back).await, 1);
+}
+
+/// An object that takes one event at a time would otherwise block all its callers.
+async fn wait_times_out(shop: &Tenant) {
+    let outcome = perform(shop, "js", call("rust", "stuck", "end", json!(["hang"]))).await;
+    assert_mentions(&outcome, "execution timeout");
+    assert_eq!(
+        value(shop, "js", call("rust", "stuck", "add", json!(["n", 1]))).await,
+        1
+    );
 }
 
 /// Two objects call each other in separate chains. The one in Rust has the shorter timeout.
