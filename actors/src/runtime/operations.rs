@@ -13,8 +13,8 @@ mod cpu_time;
 mod input;
 mod metrics;
 
-use std::collections::HashMap;
-use std::sync::Arc;
+use std::collections::{HashMap, HashSet};
+use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 
 use bytes::buf::Chain;
@@ -83,9 +83,19 @@ pub(crate) struct Frames {
     room: Arc<Semaphore>,
     slots: Arc<Semaphore>,
     buffers: Arc<Buffers>,
+    descriptor: u32,
+    left_open: Arc<OnceLock<HashSet<u32>>>,
 }
 
 impl Frames {
+    /// For an operation that is being dropped: whether its result was wanted, and is not any more. The guest has
+    /// cancelled it, timed out or lost its client. Otherwise the guest has finished without awaiting it.
+    pub(crate) fn is_given_up(&self) -> bool {
+        self.left_open
+            .get()
+            .is_none_or(|open| !open.contains(&self.descriptor))
+    }
+
     /// Sends a frame, whose `kind` is not 0. Waits while the guest is behind with reading.
     pub(crate) async fn send(&self, kind: u8, data: impl Into<Bytes>) -> Result<(), Failed> {
         let data: Bytes = data.into();
@@ -192,6 +202,8 @@ struct Open {
     descriptors: HashMap<u32, Descriptor>,
     slots: Arc<Semaphore>,
     buffers: Arc<Buffers>,
+    /// The descriptors that were open when the guest finished. Their tasks are dropped later.
+    left_open: Arc<OnceLock<HashSet<u32>>>,
     cpu_time: Arc<CpuTime>,
     /// In a Durable Object, the queue of the operations that wait at the output gate.
     gate_queue: Option<Arc<Semaphore>>,
@@ -240,6 +252,14 @@ impl Operations {
 
     /// Cancels all operations, at the end of a call.
     pub(super) fn close_all(&mut self) {
+        if let Some(open) = self.open.take() {
+            open.left_open
+                .get_or_init(|| open.descriptors.keys().copied().collect());
+        }
+    }
+
+    /// Cancels all operations of a call that has timed out or lost its client.
+    pub(super) fn give_up(&mut self) {
         self.open = None;
     }
 }
@@ -251,6 +271,7 @@ fn state(guest: &mut Guest) -> &mut Open {
             descriptors: HashMap::new(),
             slots: Arc::new(Semaphore::new(RUNNING_MAX)),
             buffers: Arc::new(Buffers::new(&guest.account)),
+            left_open: Arc::default(),
             cpu_time: Arc::default(),
             gate_queue: None,
         })
@@ -408,6 +429,8 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
         room: Arc::new(Semaphore::new(UNREAD_MAX_BYTES)),
         slots: Arc::clone(&open.slots),
         buffers: Arc::clone(&open.buffers),
+        descriptor: number,
+        left_open: Arc::clone(&open.left_open),
     });
     let descriptor = Descriptor {
         wait_kind: WaitKind::Other,

@@ -100,6 +100,7 @@ impl Drop for Running<'_> {
             http.set_survives(false);
         }
         if let Some(partial) = self.partial {
+            give_up(self.store.data_mut());
             *partial.lock() = Some(finish(self.store.data_mut(), Ok(None)));
         }
         match self.warm_memory {
@@ -263,9 +264,24 @@ pub(super) fn len32(len: usize) -> u32 {
     u32::try_from(len).unwrap_or(u32::MAX)
 }
 
+/// Ends the operations of a guest that is stopped early. After its response they are background work, whose effect is
+/// still wanted.
+pub(super) fn give_up(guest: &mut Guest) {
+    if !guest.has_responded {
+        guest.operations.give_up();
+    }
+}
+
 pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Failure>) -> Outcome {
     let ended = Instant::now();
     let duration = ended.saturating_duration_since(guest.started);
+    if guest.operations.any_open() {
+        let is_late = matches!(run_result, Err(Failure::Timeout | Failure::Long(_)));
+        let http = guest.http_request.as_ref();
+        if is_late || http.is_some_and(|http| http.gave_up_at().is_some()) {
+            give_up(guest);
+        }
+    }
     guest.operations.close_all();
     guest.stderr.flush(&mut guest.log);
     let (returned, result) = match run_result {

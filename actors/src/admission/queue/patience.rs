@@ -42,7 +42,7 @@ impl Patience {
     }
 
     /// Records that a client disconnected after waiting for `age`.
-    pub(super) fn gave_up(&self, age: Duration, now: Instant) {
+    pub(crate) fn gave_up(&self, age: Duration, now: Instant) {
         let mut state = self.0.lock();
         let mut next = GiveUps {
             count: 1,
@@ -62,16 +62,25 @@ impl Patience {
         *state = Some(next);
     }
 
+    fn recent(&self, now: Instant) -> Option<GiveUps> {
+        self.0
+            .lock()
+            .filter(|seen| seen.count >= GIVE_UPS_MIN && seen.is_recent(seen.last_at, now))
+    }
+
+    /// Whether clients are giving up.
+    pub(crate) fn is_exceeded(&self, now: Instant) -> bool {
+        self.recent(now).is_some()
+    }
+
     /// Whether a client that has waited for `age` is likely to leave before its response. A client that has outlasted
     /// the others by half has proved to be patient.
-    pub(super) fn is_at_risk(&self, age: Duration, now: Instant) -> bool {
-        let Some(seen) = *self.0.lock() else {
+    pub(crate) fn is_at_risk(&self, age: Duration, now: Instant) -> bool {
+        let Some(seen) = self.recent(now) else {
             return false;
         };
         let from = (seen.longest / 4).min(AT_RISK_MAX);
         let until = seen.longest * 3 / 2;
-        seen.count >= GIVE_UPS_MIN
-            && seen.is_recent(seen.last_at, now)
-            && (from..until).contains(&age)
+        (from..until).contains(&age)
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::FutureExt;
 use orama_cluster::mesh::channel::{Stream, StreamError, StreamReceiver, StreamSender};
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::DatabaseId;
@@ -116,7 +117,9 @@ impl Incoming {
             message,
             body,
             reply,
+            caller: Arc::default(),
         };
+        let caller = Arc::clone(&call.caller);
         let generation = match self.instances.deliver(call).await {
             Ok(generation) => generation,
             Err(rejected) => {
@@ -136,10 +139,19 @@ impl Incoming {
             }
             std::future::pending().await
         };
-        tokio::select! {
+        let result = tokio::select! {
             result = send_reply(sender, replies, receipt, head.is_upgrade) => result,
             never = body => never,
+        };
+        // A streamed body breaks with its caller, so nobody can want such a call to run without one.
+        let has_left = !head.is_upgrade && sender.closed().now_or_never().is_some();
+        if has_left
+            && (head.has_body
+                || receiver.receive().now_or_never() != Some(Err(StreamError::Closed)))
+        {
+            caller.give_up();
         }
+        result
     }
 }
 

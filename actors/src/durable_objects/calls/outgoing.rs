@@ -16,7 +16,9 @@ use super::retry::{Miss, Retries};
 use super::upload::{QUEUED_PARTS, Upload};
 use super::{Calls, unknown_outcome};
 use crate::durable_objects::classes::{Binding, ClassError};
-use crate::durable_objects::instances::{Chain, Depth, ObjectCall, Rejected, ReplyPart};
+use crate::durable_objects::instances::{
+    CallerState, Chain, Depth, ObjectCall, Rejected, ReplyPart,
+};
 use crate::invoke::nested::CallFailure;
 use crate::invoke::nested::reply::{Sender, send_chunk, send_failure, send_message};
 use crate::runtime::operations::{BufferReservation, Failed, Frames, Input};
@@ -50,6 +52,21 @@ pub(super) struct OutgoingCall {
     pub(super) instance: Option<u64>,
     pub(super) message: Bytes,
     pub(super) position: Position,
+}
+
+/// Tells an object of this node if its caller gives up.
+struct Waiting<'a> {
+    /// `None` once the call has ended.
+    caller: Option<Arc<CallerState>>,
+    frames: &'a Frames,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if let Some(caller) = self.caller.take().filter(|_| self.frames.is_given_up()) {
+            caller.give_up();
+        }
+    }
 }
 
 impl OutgoingCall {
@@ -152,6 +169,11 @@ impl OutgoingCall {
             message: self.message.clone(),
             body: receiver,
             reply,
+            caller: Arc::default(),
+        };
+        let mut waiting = Waiting {
+            caller: Some(Arc::clone(&call.caller)),
+            frames,
         };
         let exchange = futures::future::try_join(
             self.deliver(node, call, frames),
@@ -169,6 +191,7 @@ impl OutgoingCall {
             result = exchange => result,
             failure = upload => Err(Rejected::Failed(failure)),
         };
+        waiting.caller = None;
         match result {
             Ok(((), ())) => Ok(()),
             Err(Rejected::NotOwner) => Err(Miss::Declined(node)),

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::FutureExt;
 use orama_cluster::Cluster;
 use orama_cluster::mesh::channel::{Channel, Stream, StreamError, StreamReceiver, StreamSender};
 use orama_proto::durable_objects::ObjectKey;
@@ -66,6 +67,25 @@ impl Interrupted {
                 CallFailure::overloaded("there are too many calls between nodes").into()
             }
             Self::Stream(_) | Self::Unexpected => super::unknown_outcome().into(),
+        }
+    }
+}
+
+/// Tells the owner if the caller gives up.
+struct Waiting<'a> {
+    sender: &'a mut StreamSender,
+    frames: &'a Frames,
+    /// False if the owner would take the message for a part of a body or a socket, and once the call has ended.
+    may_tell: bool,
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        if self.may_tell
+            && self.frames.is_given_up()
+            && self.sender.send(Bytes::new()).now_or_never() == Some(Ok(()))
+        {
+            self.sender.send_on_drop();
         }
     }
 }
@@ -157,9 +177,14 @@ impl Remote {
             receiver.mark_long_lived();
         }
         let parts = call.body;
+        let mut waiting = Waiting {
+            sender: &mut sender,
+            frames,
+            may_tell: parts.is_none() && !is_upgrade,
+        };
         let body = async {
             if let Some(parts) = parts {
-                send_body(&mut sender, parts).await;
+                send_body(waiting.sender, parts).await;
             }
             std::future::pending().await
         };
@@ -175,6 +200,8 @@ impl Remote {
             result = reply => result,
             never = body => never,
         };
+        waiting.may_tell = false;
+        drop(waiting);
         let socket = result.map_err(|interrupted| interrupted.into_rejected(CALL_MESSAGES))?;
         if let Some((bridge, socket)) = bridge.zip(socket) {
             bridge.start(Stream { sender, receiver }, socket, Side::Client);

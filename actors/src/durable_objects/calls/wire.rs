@@ -4,6 +4,8 @@
 //! message at the body's end. The owner sends [`Response`]s. The guests' bytes are messages of their own, so that they
 //! are not copied into a record, and memory can be reserved before they arrive. After a reply with a WebSocket, the
 //! stream belongs to its [bridge](super::bridge).
+//!
+//! A caller without a body or a socket says with an empty message that it gives up. Nodes before 0.3.6 do not read it.
 
 use bytes::Bytes;
 use orama_proto::RequestId;

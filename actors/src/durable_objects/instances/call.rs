@@ -1,12 +1,14 @@
 //! A call to an object, and the parts of its reply.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use orama_proto::RequestId;
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::DatabaseId;
 use tokio::sync::mpsc;
 
-use super::{Chain, Depth, Generation};
+use super::{CallerState, Chain, Depth, Generation};
 use crate::invoke::nested::CallFailure;
 use crate::runtime::SocketEnd;
 
@@ -30,6 +32,7 @@ pub(crate) struct ObjectCall {
     pub(crate) body: Option<mpsc::Receiver<BodyPart>>,
     /// Needs room for one part. If it closes without a final part, the outcome is unknown.
     pub(crate) reply: mpsc::Sender<ReplyPart>,
+    pub(crate) caller: Arc<CallerState>,
 }
 
 /// A part of a streamed request body. The body is broken if its channel closes before `End`.

@@ -137,7 +137,10 @@ impl Instance {
             if events.lifetime.is_stopping() || !self.unpark(&mut events) {
                 return None;
             }
-            let job = self.object.mailbox.lock().pop()?;
+            let mut mailbox = self.object.mailbox.lock();
+            self.node.metrics.shed.inc_by(mailbox.shed() as u64);
+            let job = mailbox.pop()?;
+            drop(mailbox);
             events.has_progressed = true;
             if job.is_abandoned() {
                 self.park_if_idle(&mut events);
@@ -159,6 +162,7 @@ impl Instance {
                 let size = call.message.len();
                 let record = self.recorder.begin(call.request_id, &call.label, size);
                 let encoded = event::encode(number, CALL_EVENT, call.body.is_some(), &call.message);
+                call.caller.start(record.started);
                 let origin = Origin::Call {
                     reply: call.reply,
                     body: call.body,

@@ -2,6 +2,7 @@
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Weak};
+use std::time::Instant;
 
 use bytes::Bytes;
 use orama_proto::RequestId;
@@ -9,6 +10,7 @@ use orama_proto::limits::{DURABLE_MAILBOX_CALLS_MAX, DURABLE_MAILBOX_MAX_BYTES};
 use serde::{Deserialize, Serialize};
 use tokio::sync::{mpsc, oneshot};
 
+use super::callers::{CallerState, Callers};
 use super::sockets::QueuedMessage;
 use super::{BodyPart, Chain, Depth, Rejected, ReplyPart};
 use crate::budget::Reservation;
@@ -27,6 +29,18 @@ pub(super) enum Job {
 }
 
 impl Job {
+    fn is_given_up(&self) -> bool {
+        matches!(self, Self::Call(call) if call.caller.has_given_up())
+    }
+
+    /// The call, if its caller still waits for the reply.
+    fn awaited(&self) -> Option<&QueuedCall> {
+        match self {
+            Self::Call(call) if !call.reply.is_closed() => Some(call),
+            Self::Call(_) | Self::Alarm(_) | Self::Socket(_) => None,
+        }
+    }
+
     pub(super) fn take_chain(&mut self) -> Chain {
         match self {
             Self::Call(call) => std::mem::take(&mut call.chain),
@@ -52,6 +66,9 @@ pub(super) struct QueuedCall {
     pub(super) message: Bytes,
     pub(super) body: Option<mpsc::Receiver<BodyPart>>,
     pub(super) reply: mpsc::Sender<ReplyPart>,
+    pub(super) caller: Arc<CallerState>,
+    /// Whether an earlier call of its caller may be in the mailbox.
+    pub(super) has_predecessor: bool,
     pub(super) _memory: Option<Reservation>,
 }
 
@@ -79,6 +96,7 @@ pub(super) struct Mailbox {
     messages: usize,
     /// `None` before the first call.
     generation: Option<Generation>,
+    pub(super) callers: Arc<Callers>,
     alarm: Weak<()>,
     deletes: Vec<DeleteSender>,
     /// The object's name, if any call has brought it.
@@ -115,6 +133,7 @@ impl Mailbox {
     pub(super) fn push_call(&mut self, call: QueuedCall, name: Option<String>) -> Generation {
         self.name = self.name.take().or(name);
         self.bytes += call.message.len();
+        call.caller.enter(&self.callers, Instant::now());
         self.jobs.push_back(Job::Call(call));
         *self
             .generation
@@ -158,8 +177,47 @@ impl Mailbox {
         has_room
     }
 
+    /// Drops the calls whose callers have given up, if callers keep doing so and other work waits. Returns their number.
+    pub(super) fn shed(&mut self) -> usize {
+        let is_overloaded = self.jobs.front().is_some_and(Job::is_given_up)
+            && self.callers.patience.is_exceeded(Instant::now())
+            && !self.jobs.iter().rev().all(Job::is_given_up);
+        if !is_overloaded {
+            return 0;
+        }
+        let before = self.jobs.len();
+        self.jobs.retain(|job| match job {
+            Job::Call(call) if job.is_given_up() => {
+                self.bytes -= call.message.len();
+                false
+            }
+            _ => true,
+        });
+        before - self.jobs.len()
+    }
+
+    /// The newest call that may overtake, if the oldest would probably lose its caller before the reply. This is the
+    /// order of [the node's queues](crate::admission::queue).
+    fn overtaker(&self) -> Option<usize> {
+        let oldest = self
+            .jobs
+            .front()
+            .filter(|_| self.jobs.len() > 1)?
+            .awaited()?;
+        let now = Instant::now();
+        if !self
+            .callers
+            .patience
+            .is_at_risk(oldest.caller.age(now), now)
+        {
+            return None;
+        }
+        let may_overtake = |job: &Job| job.awaited().is_some_and(|call| !call.has_predecessor);
+        self.jobs.iter().rposition(may_overtake)
+    }
+
     pub(super) fn pop(&mut self) -> Option<Job> {
-        let job = self.jobs.pop_front()?;
+        let job = self.jobs.remove(self.overtaker().unwrap_or(0))?;
         match &job {
             Job::Call(call) => self.bytes -= call.message.len(),
             Job::Socket(_) => self.messages -= 1,
@@ -198,20 +256,71 @@ impl Mailbox {
 
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
-    fn push(mailbox: &mut Mailbox, bytes: usize) {
-        let call = QueuedCall {
+    fn call(bytes: usize, reply: mpsc::Sender<ReplyPart>) -> QueuedCall {
+        QueuedCall {
             label: "fetch".to_owned(),
             request_id: RequestId::random(),
             depth: Depth::default(),
             chain: Chain::default(),
             message: vec![0; bytes].into(),
             body: None,
-            reply: mpsc::channel(1).0,
+            reply,
+            caller: Arc::default(),
+            has_predecessor: false,
             _memory: None,
-        };
+        }
+    }
+
+    fn push(mailbox: &mut Mailbox, bytes: usize) -> Arc<CallerState> {
+        let call = call(bytes, mpsc::channel(1).0);
+        let caller = Arc::clone(&call.caller);
         mailbox.push_call(call, None);
+        caller
+    }
+
+    fn overload(mailbox: &Mailbox) {
+        for _ in 0..3 {
+            mailbox
+                .callers
+                .patience
+                .gave_up(Duration::from_secs(600), Instant::now());
+        }
+    }
+
+    #[test]
+    fn only_calls_that_were_given_up_are_shed_and_only_under_overload() {
+        let mut mailbox = Mailbox::default();
+        push(&mut mailbox, 1).give_up();
+        let second = push(&mut mailbox, 1);
+        assert_eq!(mailbox.shed(), 0);
+        second.give_up();
+        overload(&mailbox);
+        assert_eq!(mailbox.shed(), 0, "nothing else waits");
+        push(&mut mailbox, 7);
+        assert_eq!(mailbox.shed(), 2);
+        assert_eq!(mailbox.bytes, 7);
+    }
+
+    #[test]
+    fn under_overload_the_newest_call_goes_first_but_after_its_predecessor() {
+        let mut mailbox = Mailbox::default();
+        overload(&mailbox);
+        let (reply, _replies) = mpsc::channel(1);
+        for size in 1..=4 {
+            let mut call = call(size, reply.clone());
+            call.has_predecessor = size == 4;
+            call.caller.enter(
+                &mailbox.callers,
+                Instant::now().checked_sub(Duration::from_secs(1)).unwrap(),
+            );
+            mailbox.push_call(call, None);
+        }
+        let sizes = std::iter::from_fn(|| Some(mailbox.pop()?.awaited()?.message.len()));
+        assert_eq!(Vec::from_iter(sizes), [3, 2, 1, 4]);
     }
 
     #[test]

@@ -72,6 +72,8 @@ orama_proto::metrics! {
             .to_vec(),
         /// Times that calls to a Durable Object were rejected as overloaded, by the limit that was reached.
         rejected: Counters("orama_durable_object_overloads_total", &[("limit", &Overload::ALL.map(Overload::label))]),
+        /// Calls that an overloaded Durable Object did not start, because their callers had given up.
+        pub(super) shed: IntCounter("orama_durable_object_calls_shed_total"),
         /// WebSockets that the Durable Objects of this node have accepted, and that are open.
         pub(super) sockets: IntGauge("orama_durable_object_sockets"),
         /// Open WebSockets whose Durable Object hibernates, and has no instance.

@@ -4,6 +4,7 @@
 //! after another, and ends when the last has stopped, the mailbox is empty and no socket is open.
 
 mod call;
+mod callers;
 mod capacity;
 mod chain;
 mod depth;
@@ -46,6 +47,7 @@ use crate::invoke::nested::CallFailure;
 use crate::invoke::worker::NamespaceMemory;
 use crate::metadata::Metadata;
 pub(crate) use call::{BodyPart, ObjectCall, Rejected, ReplyPart};
+pub(crate) use callers::CallerState;
 use capacity::Capacity;
 pub(crate) use capacity::live_objects_max;
 pub(crate) use chain::Chain;
@@ -156,6 +158,8 @@ impl Instances {
             message: call.message,
             body: call.body,
             reply: call.reply,
+            caller: call.caller,
+            has_predecessor: call.follows.is_some(),
             _memory: Some(reservation),
         };
         let instance = call.instance;

@@ -126,6 +126,9 @@ impl Drop for Command {
     fn drop(&mut self) {
         let mut mail = self.mailbox.0.lock();
         if !mail.is_idle {
+            if self.run_result.is_none() {
+                run::give_up(self.store.data_mut());
+            }
             let stopped = mail.failure.take().map_or(Ok(()), Err);
             let run_result = self.run_result.take().unwrap_or(stopped);
             let outcome = finish(self.store.data_mut(), run_result.map(|()| None));
