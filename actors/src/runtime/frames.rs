@@ -19,6 +19,8 @@ pub(crate) const CLOSE: u8 = 4;
 
 /// An object's mailbox may have events.
 pub(crate) const DOORBELL: u8 = 1;
+/// The callers of these events of an object have given up. Each is a little-endian `u32`.
+pub(crate) const CALLERS_LEFT: u8 = 2;
 
 /// The event of a call to an object.
 pub(crate) const CALL_EVENT: u8 = 1;

@@ -7,6 +7,7 @@ export const TEXT = 2;
 export const BINARY = 3;
 export const CLOSE = 4;
 export const DOORBELL = 1;
+export const CALLERS_LEFT = 2;
 export const CALL_EVENT = 1;
 export const ALARM_EVENT = 2;
 export const SOCKET_EVENT = 3;

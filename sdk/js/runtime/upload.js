@@ -11,6 +11,8 @@ export class Upload {
   #buffered = [];
   /** @type {number | undefined} The total number of bytes, if it is known in advance. */
   length;
+  /** Whether `sendTo` has written all of it. */
+  hasEnded = false;
 
   /** Locks a stream. Bytes are not copied. @param {Uint8Array | ReadableStream} content */
   constructor(content) {
@@ -61,6 +63,7 @@ export class Upload {
     for (let chunk; (chunk = this.#buffered.pop() ?? (await this.#read())); ) {
       if (!(await operation.write(chunk))) return this.cancel();
     }
+    this.hasEnded = true;
     operation.endInput();
   }
 

@@ -1,5 +1,6 @@
 //! An event that has started: a call, a run of the alarm, or a message of a socket.
 
+use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use super::mailbox::AlarmJob;
 use super::metrics::EventKind;
 use super::records::OpenRecord;
 use super::sockets::SocketRun;
-use super::{BodyPart, Depth, ReplyPart};
+use super::{BodyPart, CallerState, Depth, ReplyPart};
 use crate::durable_objects::state::AlarmRun;
 use crate::runtime::SocketEnd;
 
@@ -27,6 +28,8 @@ pub(super) struct Event {
 pub(super) enum Origin {
     Call {
         reply: mpsc::Sender<ReplyPart>,
+        /// Until the guest is told that it has given up.
+        caller: Option<Arc<CallerState>>,
         /// Until the guest starts to read it.
         body: Option<mpsc::Receiver<BodyPart>>,
         /// Whether the guest has replied, and is sending the body.

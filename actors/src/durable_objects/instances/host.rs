@@ -29,6 +29,7 @@ pub(crate) const FAMILY: &[Import] = &[
     // The Durable Object that this instance runs, as `{"class":"Counter","id":"…","name":"…"}`. The name may be null.
     import!([own_state: go rust js_extended] bytes durable_self() = describe).since(Release::DURABLE_OBJECTS),
     // An operation that never ends, and sends an empty frame of kind 1 when the object's mailbox may have events.
+    // A script also gets frames of kind 2, with a `u32` for each event whose caller has given up.
     import!([own_state: go rust js_extended] durable_mailbox_start() -> u32 = start_mailbox).since(Release::DURABLE_OBJECTS),
     // Starts the object's next event, if there is one: its number as a `u32`, a byte for its kind (1 call, 2 alarm,
     // 3 socket), a byte of flags (1 a streamed body, 2 a script's event has a call chain), and its message. That of a

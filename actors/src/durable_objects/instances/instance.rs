@@ -165,6 +165,7 @@ impl Instance {
                 call.caller.start(record.started);
                 let origin = Origin::Call {
                     reply: call.reply,
+                    caller: Some(call.caller),
                     body: call.body,
                     is_streaming: false,
                 };

@@ -12,7 +12,7 @@ use super::instance::Instance;
 use super::replies::{NotRunning, Outgoing, Output};
 use super::{BodyPart, ReplyPart};
 use crate::invoke::nested::CallFailure;
-use crate::runtime::frames::{CHUNK, DOORBELL};
+use crate::runtime::frames::{CALLERS_LEFT, CHUNK, DOORBELL};
 use crate::runtime::guest::Guest;
 use crate::runtime::operations::{self, Failed, Input};
 
@@ -20,17 +20,44 @@ use crate::runtime::operations::{self, Failed, Input};
 const RING_RETRY_DELAY: Duration = Duration::from_millis(10);
 
 impl Instance {
-    pub(super) fn start_doorbell(&self, guest: &mut Guest) -> u32 {
+    pub(super) fn start_doorbell(self: &Arc<Self>, guest: &mut Guest) -> u32 {
         let object = Arc::clone(&self.object);
+        let callers = Arc::clone(&object.mailbox.lock().callers);
+        let instance = Arc::downgrade(self);
+        // Other guests read these frames only between events.
+        let is_script = self.is_script;
         operations::start_ungated(guest, |frames| async move {
+            let mut departed = Bytes::new();
             loop {
-                if frames.send(DOORBELL, Bytes::new()).await.is_ok() {
-                    object.doorbell.notified().await;
+                let kind = if departed.is_empty() {
+                    DOORBELL
                 } else {
+                    CALLERS_LEFT
+                };
+                while frames.send(kind, departed.clone()).await.is_err() {
                     tokio::time::sleep(RING_RETRY_DELAY).await;
                 }
+                departed = tokio::select! {
+                    () = object.doorbell.notified() => Bytes::new(),
+                    () = callers.departure.notified(), if is_script => {
+                        instance.upgrade().map(|it| it.take_departed()).unwrap_or_default()
+                    }
+                };
             }
         })
+    }
+
+    /// The numbers of the running events whose callers have given up since the last call.
+    fn take_departed(&self) -> Bytes {
+        let mut numbers = Vec::new();
+        for (number, event) in &mut self.events.lock().running {
+            if let Origin::Call { caller, .. } = &mut event.origin
+                && caller.take_if(|it| it.has_given_up()).is_some()
+            {
+                numbers.extend(number.to_le_bytes());
+            }
+        }
+        numbers.into()
     }
 
     pub(super) fn start_request_body(&self, guest: &mut Guest, number: u32) -> u32 {

@@ -9,6 +9,7 @@ pub(crate) const TEXT: u8 = 2;
 pub(crate) const BINARY: u8 = 3;
 pub(crate) const CLOSE: u8 = 4;
 pub(crate) const DOORBELL: u8 = 1;
+pub(crate) const CALLERS_LEFT: u8 = 2;
 pub(crate) const CALL_EVENT: u8 = 1;
 pub(crate) const ALARM_EVENT: u8 = 2;
 pub(crate) const SOCKET_EVENT: u8 = 3;

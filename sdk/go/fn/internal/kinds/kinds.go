@@ -10,6 +10,7 @@ const Text = 2
 const Binary = 3
 const Close = 4
 const Doorbell = 1
+const CallersLeft = 2
 const CallEvent = 1
 const AlarmEvent = 2
 const SocketEvent = 3

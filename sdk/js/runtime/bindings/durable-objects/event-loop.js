@@ -4,6 +4,7 @@
 // their turn, so nothing else can run between a `get` and the `put` after it. The host commits whole turns.
 import { host, system } from "orama:native";
 import { bind } from "../../async-context.js";
+import { CALLERS_LEFT } from "../../frames.js";
 import { enterObject } from "../../loop.js";
 import { setObjectLoop, trackReadAhead, waiting } from "../../operations.js";
 import { report } from "../../report.js";
@@ -261,9 +262,10 @@ function runTimers() {
 /**
  * Runs until the host stops the instance.
  * @param {() => (() => void) | undefined} takeEvent Returns the first turn of the next event, if there is one.
+ * @param {(event: number) => void} callerLeft
  * @returns {never}
  */
-export function runLoop(takeEvent) {
+export function runLoop(takeEvent, callerLeft) {
   shared = enterObject();
   readAhead = trackReadAhead();
   setObjectLoop({ commitWith, later, inOwnTurn, neverHold });
@@ -279,12 +281,16 @@ export function runLoop(takeEvent) {
     }
 
     const descriptors = waiting.size > 0 ? [...waiting.keys()].filter((descriptor) => !isHeld(descriptor)) : [];
-    if (!hasMail) descriptors.push(mailbox);
+    descriptors.push(mailbox);
     if (!isSealed) seal();
     const ready = system.poll(descriptors, hasMail && locks.length === 0 ? 0 : timeout());
     isSealed = false;
     if (ready.includes(mailbox)) {
-      if (system.readFrame(mailbox) === null) system.exit(0);
+      const frame = system.readFrame(mailbox);
+      if (frame === null) system.exit(0);
+      if (frame?.kind === CALLERS_LEFT)
+        for (const event of new Uint32Array(frame.data.slice().buffer))
+          results.push({ epoch: 0, run: () => callerLeft(event) });
       hasMail = true;
     }
 

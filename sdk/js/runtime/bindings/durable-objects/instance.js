@@ -3,6 +3,7 @@ import { host } from "orama:native";
 import { isStream, setContent, takeContent } from "../../body.js";
 import { decode } from "../../bytes.js";
 import { environment } from "../../environment.js";
+import { abort as abortSignal } from "../../events.js";
 import { ALARM_EVENT, CALL_EVENT, SOCKET_EVENT } from "../../frames.js";
 import { listsOf } from "../../headers.js";
 import { uncaughtCount } from "../../loop.js";
@@ -29,6 +30,8 @@ const [SUCCEEDED, THREW] = [0, 1];
 
 /** @type {any} */
 let instance;
+/** @type {Map<number, Request>} The requests of the running events. */
+const requests = new Map();
 
 const lacksAlarmHandler = () => instance !== undefined && typeof instance.alarm !== "function";
 
@@ -46,7 +49,13 @@ export function runObject(scriptExports) {
     if (!first) eventStarted();
     first = instance ? undefined : event;
     return first ? () => construct(scriptExports) : () => start(event);
-  });
+  }, callerLeft);
+}
+
+/** @param {number} id */
+function callerLeft(id) {
+  const request = requests.get(id);
+  if (request) abortSignal(request.signal, new DOMException("The client has disconnected", "AbortError"));
 }
 
 /** @param {Record<string, any>} scriptExports */
@@ -84,7 +93,8 @@ async function handle(id, event) {
       const uncaughtBefore = uncaughtCount;
       const running = runSocketEvent(instance, frame);
       // A listener returns nothing, and its exception is an unhandled rejection of this turn.
-      if (!running) return atEndOfTurn(() => host.durable_reply(id, uncaughtCount > uncaughtBefore ? THREW : SUCCEEDED, ""));
+      if (!running)
+        return atEndOfTurn(() => host.durable_reply(id, uncaughtCount > uncaughtBefore ? THREW : SUCCEEDED, ""));
       await running;
       host.durable_reply(id, SUCCEEDED, "");
       return;
@@ -131,6 +141,7 @@ async function serveRequest(id, { head, payload }) {
   if (head.body) setLength(head.headers, body ? head.length : payload.length);
   const request = incomingRequest(head, "");
   if (head.body) setContent(request, body?.stream ?? payload.slice());
+  requests.set(id, request);
   try {
     const response = await instance.fetch(request);
     if (!(response instanceof Response))
@@ -147,9 +158,10 @@ async function serveRequest(id, { head, payload }) {
       const end = endToPassOn(response.webSocket, request);
       host.durable_reply_socket(id, message, end.handle);
       end.passedOn();
-    } else if (upload) await streamReply(host.durable_reply_start(id, message), upload);
+    } else if (upload) await streamReply(id, host.durable_reply_start(id, message), upload);
     else host.durable_reply(id, SUCCEEDED, message);
   } finally {
+    requests.delete(id);
     body?.end();
   }
 }
@@ -175,18 +187,21 @@ function requestBody(id, length) {
 
 /**
  * Sends a response's body, until it ends or the caller leaves. Never rejects.
+ * @param {number} id
  * @param {number} descriptor 0 if none was free, in which case the host has failed the event.
  * @param {import("../../upload.js").Upload} upload
  */
-async function streamReply(descriptor, upload) {
+async function streamReply(id, descriptor, upload) {
   if (!descriptor) return upload.cancel();
   const operation = new Operation(descriptor);
+  const request = requests.get(id);
   upload.sendTo(operation).catch((error) => {
     // Closing the operation before the end of its input breaks the caller's stream.
     operation.cancel();
-    logError("the body of a response failed", error);
+    if (error !== request?.signal.reason) logError("the body of a response failed", error);
   });
   await operation.next().catch(ignore);
   operation.cancel();
+  if (!upload.hasEnded) callerLeft(id);
   upload.cancel();
 }
