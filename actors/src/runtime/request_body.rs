@@ -232,7 +232,7 @@ impl RequestBody {
     }
 
     /// Blames the body for the guest's having reached its memory limit, if it is large enough to be the cause.
-    pub(super) fn exceeded_memory(&self, limit_mb: u32) {
+    pub(crate) fn exceeded_memory(&self, limit_mb: u32) {
         let mut state = self.0.lock();
         let length = state.declared_length.unwrap_or(state.bytes_read);
         let limit = u64::from(limit_mb) * MIB as u64;
@@ -247,6 +247,15 @@ impl RequestBody {
                  it on as a stream instead of buffering it, or needs more memory"
             ),
         });
+    }
+
+    /// Blames the body for a failure of the service that it was passed to, if that has found it too large.
+    pub(crate) fn failed_in_callee(&self, error: BodyError) {
+        let mut state = self.0.lock();
+        if error.code == ErrorCode::PayloadTooLarge && state.guest_error.is_none() {
+            state.exceeds_memory = true;
+            state.guest_error = Some(error);
+        }
     }
 
     /// Blames the client for the guest's timeout, if the guest was waiting for it.

@@ -10,7 +10,7 @@ use orama_proto::http::{HttpHead, HttpSummary};
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::INVOKE_BODY_MAX_BYTES;
-use orama_proto::{ApiError, FunctionName, RequestId};
+use orama_proto::{ApiError, ErrorCode, FunctionName, RequestId};
 use tokio::sync::{Semaphore, oneshot};
 
 use super::ServiceCalls;
@@ -25,7 +25,7 @@ use crate::invoke::nested::{CalleeSlot, Demand, Fallback};
 use crate::invoke::stream_length;
 use crate::invoke::worker::{Invoker, Request, check_invocable_by};
 use crate::runtime::operations::{BufferReservation, Failed, Frames, Input};
-use crate::runtime::{HttpExchange, RequestBody, ResponsePart};
+use crate::runtime::{BodyError, HttpExchange, RequestBody, ResponsePart};
 use crate::socket_pairs::SocketOffer;
 
 pub(super) struct ServiceCall {
@@ -75,6 +75,11 @@ impl ServiceCall {
         let Err(error) = self.call(&frames, input, upload).await else {
             return Ok(());
         };
+        if matches!(error, ServiceError::BodyTooLarge) {
+            self.blame_callers_body(
+                ApiError::new(ErrorCode::PayloadTooLarge, error.to_string()).into(),
+            );
+        }
         self.calls.metrics.count_failure(&error);
         send_failure(frames, error.for_caller(Some(&self.function))).await
     }
@@ -100,8 +105,11 @@ impl ServiceCall {
         let request = self.request(&invoker, function, &client.0, input.len())?;
         let exchange = async {
             let response = self.start(invoker, request, &client.0, input, frames);
-            let response = response.await?;
-            self.send_response(frames, response, &client.0, keeps_length)
+            let response = response.await;
+            if let Some(error) = client.0.body().and_then(|body| body.guest_error()) {
+                self.blame_callers_body(error);
+            }
+            self.send_response(frames, response?, &client.0, keeps_length)
                 .await
         };
         let upload = async {
@@ -313,6 +321,12 @@ impl ServiceCall {
             reply::send_head(frames, head, Body::None).await
         } else {
             reply::send_whole(frames, head, body).await
+        }
+    }
+
+    fn blame_callers_body(&self, error: BodyError) {
+        if let Some(body) = self.callers_http.as_ref().and_then(|http| http.body()) {
+            body.failed_in_callee(error);
         }
     }
 

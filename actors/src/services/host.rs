@@ -170,6 +170,7 @@ fn service_reply(caller: &mut Caller<'_, Guest>, outcome: u32, message: Slice) -
     let Some(message) = or_warn(caller, "service_reply", message) else {
         return 0;
     };
+    caller.data().check_body_fits();
     let has_succeeded = outcome == SUCCEEDED;
     caller.data_mut().has_responded = has_succeeded;
     let status = if has_succeeded { 200 } else { 500 };

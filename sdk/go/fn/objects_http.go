@@ -72,7 +72,9 @@ func serveObjectRequest(
 		body := operation(durableBodyStart(event.number))
 		request.Body, err = readBody(body)
 		fdClose(uint32(body))
-		if err != nil {
+		if err == errBodyTooLarge {
+			handler = func(*ObjectRequest) (Response, error) { return Response{}, Fail(413, errBodyTooLarge.Error()) }
+		} else if err != nil {
 			return reply, err
 		}
 	}
@@ -162,6 +164,9 @@ func (s *Stub) Forward(body []byte) error {
 	incoming, ok := Incoming()
 	if !ok {
 		return &Error{Call: "forward", Message: "the function was not invoked by an HTTP request"}
+	}
+	if len(body) >= objectMessageMax {
+		return Fail(413, errBodyTooLarge.Error())
 	}
 	request := ObjectRequest{IncomingRequest: incoming, URL: incomingURL(incoming), Body: body}
 	response, socket, err := s.exchange(&request, request.IsUpgrade())

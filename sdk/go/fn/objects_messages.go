@@ -21,6 +21,8 @@ const (
 	errorTextMax     = 8192
 )
 
+var errBodyTooLarge = errors.New("the body exceeds the limit of 32 MiB")
+
 type objectEvent struct {
 	number  uint32
 	kind    byte
@@ -285,7 +287,7 @@ func readBody(frames io.Reader) (body []byte, err error) {
 			return nil, err
 		}
 		if len(body)+len(chunk) > objectMessageMax {
-			return nil, errors.New("the body exceeds the limit of 32 MiB")
+			return nil, errBodyTooLarge
 		}
 		body = append(body, chunk...)
 	}

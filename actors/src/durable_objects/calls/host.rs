@@ -222,6 +222,7 @@ fn read_call(
         received: Cell::default(),
         instance,
         message,
+        callers_body: guest.request_body().cloned(),
         position: guest.host_state.get_or_default::<CallOrder>().enter(id),
     };
     Ok((call, request.body))

@@ -7,6 +7,7 @@ use futures::FutureExt;
 use orama_cluster::mesh::channel::{Stream, StreamError, StreamReceiver, StreamSender};
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::DatabaseId;
+use orama_proto::topology::Release;
 use tokio::sync::mpsc;
 
 use super::bridge::{Bridge, Bridges, Side};
@@ -140,7 +141,7 @@ impl Incoming {
             std::future::pending().await
         };
         let result = tokio::select! {
-            result = send_reply(sender, replies, receipt, head.is_upgrade) => result,
+            result = send_reply(&self.instances, sender, replies, receipt, head.is_upgrade) => result,
             never = body => never,
         };
         // A streamed body breaks with its caller, so nobody can want such a call to run without one.
@@ -174,6 +175,7 @@ async fn receive_body(receiver: &mut StreamReceiver, parts: mpsc::Sender<BodyPar
 
 /// Passes the reply on until it ends or the caller leaves. `receipt` is sent unless the reply is quick.
 async fn send_reply(
+    instances: &Instances,
     sender: &mut StreamSender,
     mut replies: mpsc::Receiver<ReplyPart>,
     mut receipt: Option<Generation>,
@@ -218,7 +220,12 @@ async fn send_reply(
             }
             Some(ReplyPart::End) => break Response::End,
             Some(ReplyPart::NotStarted) => break Response::NotOwner,
-            Some(ReplyPart::Failed(failure)) => break Response::Failed(failure),
+            Some(ReplyPart::Failed(failure)) => match failure.exceeded_memory {
+                Some(limit_mb) if instances.all_nodes_run(Release::ANNOUNCED_KEYS) => {
+                    break Response::OutOfMemory(failure, limit_mb);
+                }
+                _ => break Response::Failed(failure),
+            },
             // The caller takes a stream without a final part as an unknown outcome.
             None => return Ok(None),
         }

@@ -21,6 +21,7 @@ use crate::durable_objects::instances::{
 };
 use crate::invoke::nested::CallFailure;
 use crate::invoke::nested::reply::{Sender, send_chunk, send_failure, send_message};
+use crate::runtime::RequestBody;
 use crate::runtime::operations::{BufferReservation, Failed, Frames, Input};
 use crate::socket_pairs::SocketOffer;
 
@@ -52,6 +53,8 @@ pub(super) struct OutgoingCall {
     pub(super) instance: Option<u64>,
     pub(super) message: Bytes,
     pub(super) position: Position,
+    /// The streamed body of the caller's own request.
+    pub(super) callers_body: Option<Arc<RequestBody>>,
 }
 
 /// Tells an object of this node if its caller gives up.
@@ -84,6 +87,9 @@ impl OutgoingCall {
             return Ok(());
         };
         self.calls.metrics.count_failure(&failure);
+        if let Some((body, limit_mb)) = self.callers_body.as_ref().zip(failure.exceeded_memory) {
+            body.exceeded_memory(limit_mb);
+        }
         // This frees the message, and lets the next call go.
         drop(self);
         send_failure(frames, failure).await

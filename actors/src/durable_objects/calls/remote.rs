@@ -301,6 +301,10 @@ async fn receive_reply(
             Response::End => (ReplyPart::End, true),
             // It must not overtake the parts that the guest has yet to get.
             Response::Failed(failure) => (ReplyPart::Failed(failure), true),
+            Response::OutOfMemory(mut failure, limit_mb) => {
+                failure.exceeded_memory = Some(limit_mb);
+                (ReplyPart::Failed(failure), true)
+            }
             Response::NotOwner | Response::UnknownClass | Response::Deleted { .. } => {
                 return Err(Interrupted::Unexpected);
             }

@@ -72,6 +72,8 @@ pub(super) enum Response {
     Deleted {
         had_storage: bool,
     },
+    /// A failure with its `exceeded_memory`. Since release 0.3.6.
+    OutOfMemory(CallFailure, u32),
 }
 
 impl From<Rejected> for Response {

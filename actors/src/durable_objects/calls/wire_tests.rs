@@ -65,6 +65,10 @@ fn golden_object_calls() {
         ("data", Response::Data),
         ("end", Response::End),
         ("deleted", Response::Deleted { had_storage: true }),
+        (
+            "out-of-memory",
+            Response::OutOfMemory(CallFailure::permanent("no"), 128),
+        ),
     ];
     has_every_variant(responses.iter().map(|(_, it)| it));
     for (sample, response) in responses {

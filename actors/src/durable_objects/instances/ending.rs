@@ -136,6 +136,10 @@ impl Cause {
                 && !self.lacks_resources(),
             overloaded: self.lacks_resources(),
             reset: progress != Progress::Queued,
+            exceeded_memory: match self.error {
+                Some(GuestError::Memory { limit_mb, .. }) => Some(limit_mb),
+                _ => None,
+            },
         })
     }
 }

@@ -35,6 +35,7 @@ use orama_proto::durable_objects::ObjectKey;
 use orama_proto::invocation::ChainId;
 use orama_proto::limits::KIB;
 use orama_proto::sql::DatabaseId;
+use orama_proto::topology::Release;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::sync::{Notify, oneshot};
@@ -131,6 +132,10 @@ impl Instances {
             let evict = move || capacity.upgrade().is_some_and(|it| it.evict());
             invoker.memory().evict_with(evict);
         }
+    }
+
+    pub(crate) fn all_nodes_run(&self, release: Release) -> bool {
+        self.0.meta.require_everywhere(release).is_ok()
     }
 
     /// The objects in the chain of a lineage.

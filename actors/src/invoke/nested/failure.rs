@@ -12,6 +12,9 @@ pub(crate) struct CallFailure {
     pub(crate) overloaded: bool,
     /// Whether the object was reset, which breaks the stub.
     pub(crate) reset: bool,
+    /// The memory limit in MB that the callee has reached, for which the caller's request body may be to blame.
+    #[serde(skip)]
+    pub(crate) exceeded_memory: Option<u32>,
 }
 
 impl CallFailure {
@@ -22,6 +25,7 @@ impl CallFailure {
             retryable: false,
             overloaded: false,
             reset: false,
+            exceeded_memory: None,
         }
     }
 

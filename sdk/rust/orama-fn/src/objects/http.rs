@@ -125,13 +125,18 @@ pub(super) fn serve(
     mut message: Message,
     handler: impl FnOnce(&mut ObjectRequest) -> Result<Response, String>,
 ) -> Result<Reply, String> {
+    let mut received = Ok(());
     if event.has_body {
         // SAFETY: it takes no pointer.
         let body = Operation::new(unsafe { host::durable_body_start(event.number) });
-        message.payload = messages::read_body(&mut body.map_err(|error| error.to_string())?)?;
+        received = messages::read_body(&mut body.map_err(|error| error.to_string())?)
+            .map(|body| message.payload = body)
+            .map_err(String::from);
     }
     let mut request = ObjectRequest::new(message);
-    let mut response = handler(&mut request).or_else(failure_response)?;
+    let mut response = received
+        .and_then(|()| handler(&mut request))
+        .or_else(failure_response)?;
     let socket = match (response.status, request.socket.take()) {
         (SWITCHING_PROTOCOLS, Some(socket)) => Some(socket),
         (200..=599, _) => None,
@@ -187,6 +192,9 @@ impl Stub {
     pub fn forward(&mut self, body: impl AsRef<[u8]>) -> Result<(), CallError> {
         let head = crate::incoming()
             .ok_or_else(|| CallError::local("the function was not invoked by an HTTP request"))?;
+        if body.as_ref().len() >= messages::MESSAGE_MAX_BYTES {
+            return Err(CallError::local(messages::body_too_large()));
+        }
         let (response, socket) = self.exchange(&head, &incoming_url(&head), body.as_ref())?;
         let Some(socket) = socket else {
             let headers = response.headers.iter();

@@ -7,7 +7,7 @@ use crate::durable::text;
 use crate::frames::{CALL_FAILURE, FAILURE};
 use crate::{object, Json};
 
-const MESSAGE_MAX_BYTES: usize = 32 * 1024 * 1024;
+pub(super) const MESSAGE_MAX_BYTES: usize = 32 * 1024 * 1024;
 const ERROR_MAX_CHARACTERS: usize = 8192;
 
 pub(super) const UNKNOWN_MESSAGE: &str =
@@ -153,12 +153,17 @@ fn call_failure(failure: &Json) -> CallError {
     }
 }
 
+/// The error that becomes status 413 if the body is that of a request.
+pub(super) fn body_too_large() -> String {
+    crate::fail(413, "the body exceeds the limit of 32 MiB").to_string()
+}
+
 /// Collects the chunks of a streamed body.
 pub(super) fn read_body(frames: &mut impl Read) -> Result<Vec<u8>, CallError> {
     let mut body = Vec::new();
     while let Some(chunk) = read_frame(frames)? {
         if body.len() + chunk.len() > MESSAGE_MAX_BYTES {
-            return Err(CallError::local("the body exceeds the limit of 32 MiB"));
+            return Err(CallError::local(body_too_large()));
         }
         body.extend(chunk);
     }

@@ -232,7 +232,10 @@ pub(super) fn receive(
         });
     }
     if message.head["body"].as_str() == Some("stream") {
-        message.payload = messages::read_body(frames)?;
+        // A response that is too large is not the client's fault.
+        let body = messages::read_body(frames);
+        crate::error::forget();
+        message.payload = body?;
     }
     Ok(message)
 }
