@@ -2,6 +2,7 @@
 
 mod egress;
 mod failure;
+mod gzip;
 mod headers;
 pub(crate) mod host;
 mod members;
@@ -25,13 +26,14 @@ use orama_proto::Namespace;
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX};
 use prometheus::Registry;
 use reqwest::header::{
-    ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue, UPGRADE,
+    ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue, RANGE, UPGRADE,
 };
 use reqwest::{Client, Method, Url, redirect};
 use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
 use crate::runtime::operations::Input;
+use gzip::Gunzip;
 use metrics::Metrics;
 use resolver::{Lookup, Resolver};
 use slots::{SlotPool, Slots};
@@ -97,7 +99,34 @@ struct OpenResponse<'a> {
     /// The requested host, for error messages.
     host: String,
     redirected: bool,
+    gunzip: Option<Box<Gunzip>>,
     _slots: Slots<'a>,
+}
+
+impl OpenResponse<'_> {
+    /// The next part of the body.
+    async fn chunk(&mut self) -> Result<Option<Bytes>, Failure> {
+        let status = self.response.status().as_u16();
+        let host = &self.host;
+        let cut_off = |error| Failure::from_reqwest(status, host, &error);
+        let Some(gunzip) = &mut self.gunzip else {
+            return self.response.chunk().await.map_err(cut_off);
+        };
+        let invalid = |error| {
+            let text =
+                format!("the response from {host} was cut off, or is not valid gzip: {error}");
+            Failure::new(status, Problem::Failed(text))
+        };
+        loop {
+            if let Some(output) = gunzip.next().map_err(invalid)? {
+                return Ok(Some(output));
+            }
+            match self.response.chunk().await.map_err(cut_off)? {
+                Some(input) => gunzip.push(input),
+                None => return gunzip.finish().map(|()| None).map_err(invalid),
+            }
+        }
+    }
 }
 
 /// The HTTP client of a node.
@@ -207,9 +236,15 @@ impl Outbound {
         let mut headers = headers::parse(&request.headers)?;
         headers.insert(FUNCTION_HEADER, HeaderValue::from_static("1"));
         // Request only gzip by default. Brotli is supported, but its decoder may need 16 MiB per response.
+        // Servers ignore a range when they compress.
+        let encoding = if headers.contains_key(RANGE) {
+            "identity"
+        } else {
+            "gzip"
+        };
         headers
             .entry(ACCEPT_ENCODING)
-            .or_insert(HeaderValue::from_static("gzip"));
+            .or_insert(HeaderValue::from_static(encoding));
         if mode == Mode::WebSocket {
             headers.insert(CONNECTION, HeaderValue::from_static("Upgrade"));
             headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
@@ -286,6 +321,7 @@ impl Outbound {
             response: response.map_err(|error| Failure::from_reqwest(0, &host, &error))?,
             host,
             redirected,
+            gunzip: None,
             _slots,
         })
     }
@@ -305,23 +341,23 @@ impl Outbound {
         let mut open_response = self
             .begin(namespace, request, None, Mode::Buffered, deadline)
             .await?;
-        let OpenResponse { response, host, .. } = &mut open_response;
-        let status = response.status().as_u16();
+        open_response.gunzip = Gunzip::for_response(&mut open_response.response);
+        let status = open_response.response.status().as_u16();
         let mut body = Vec::new();
         loop {
-            match timeout_at(deadline, response.chunk()).await {
+            match timeout_at(deadline, open_response.chunk()).await {
                 Ok(Ok(Some(chunk))) if body.len() + chunk.len() > FETCH_BODY_MAX_BYTES => {
                     return Err(Failure::new(status, Problem::TooLarge));
                 }
                 Ok(Ok(Some(chunk))) => body.extend_from_slice(&chunk),
                 Ok(Ok(None)) => break,
-                Ok(Err(error)) => return Err(Failure::from_reqwest(status, host, &error)),
+                Ok(Err(failure)) => return Err(failure),
                 Err(_) => return Err(Failure::new(status, Problem::Timeout)),
             }
         }
         Ok(Response {
             status,
-            headers: std::mem::take(response.headers_mut()),
+            headers: std::mem::take(open_response.response.headers_mut()),
             body,
         })
     }
@@ -374,6 +410,7 @@ fn build(
             .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
             // Proxy settings in the node's environment are not meant for tenants.
             .no_proxy()
+            .no_gzip()
             .dns_resolver(Resolver { egress, lookup })
             .redirect(redirect::Policy::custom(move |next| {
                 let is_followed = REDIRECTS.try_with(|redirects| {

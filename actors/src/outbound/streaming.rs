@@ -14,6 +14,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 use wasmtime::Caller;
 
+use super::gzip::Gunzip;
 use super::host::{NOT_IN_CALL, TEXT_MAX_BYTES, json, lists, trace};
 use super::metrics::Running;
 use super::{Failure, Mode, OpenResponse, Outbound, Request};
@@ -220,15 +221,14 @@ async fn fetch(
             "the response is a redirect ({status}), but a streamed body cannot be sent again"
         )));
     }
+    open_response.gunzip = Gunzip::for_response(&mut open_response.response);
     frames.send(HEAD, head(&open_response)).await?;
     // Do not read a body: these responses have none, even if they carry `Content-Encoding`.
     if is_head_request || matches!(status, 204 | 304) {
         return Ok(());
     }
     loop {
-        let chunk = open_response.response.chunk().await;
-        let chunk =
-            chunk.map_err(|error| Failure::from_reqwest(status, &open_response.host, &error));
+        let chunk = open_response.chunk().await;
         running.record(&chunk);
         match chunk? {
             Some(chunk) if chunk.is_empty() => {}
