@@ -27,6 +27,9 @@ use crate::runtime::memory::Slice;
 use crate::runtime::operations::{self, BufferReservation, Failed, Frames, Input};
 use crate::runtime::waits::WaitKind;
 
+/// The header of a guest that decompresses gzip itself. No node sends it on. Older ones would reject a new field.
+const KEEP_GZIP: &str = "proxy-keep-gzip";
+
 /// The JSON of a request.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -200,6 +203,11 @@ async fn fetch(
     }
     let is_streamed = input.is_some();
     let redirect = pending.redirect;
+    let keeps_gzip = pending
+        .request
+        .headers
+        .iter()
+        .any(|(name, _)| name == KEEP_GZIP);
     let is_head_request = pending.request.method.eq_ignore_ascii_case("HEAD");
     let mode = Mode::Stream {
         follows_redirects: redirect == Redirect::Follow,
@@ -221,7 +229,9 @@ async fn fetch(
             "the response is a redirect ({status}), but a streamed body cannot be sent again"
         )));
     }
-    open_response.gunzip = Gunzip::for_response(&mut open_response.response);
+    if !keeps_gzip {
+        open_response.gunzip = Gunzip::for_response(&mut open_response.response);
+    }
     frames.send(HEAD, head(&open_response)).await?;
     // Do not read a body: these responses have none, even if they carry `Content-Encoding`.
     if is_head_request || matches!(status, 204 | 304) {

@@ -5,8 +5,9 @@ import { host } from "orama:native";
 import { asBytes, isStream, takeContent } from "./body.js";
 import { concat, decode, encode } from "./bytes.js";
 import { console } from "./console.js";
+import { acceptsGzip, gunzipped, isGzip } from "./gzip-body.js";
 import { afterDueTimers, isWorkers } from "./loop.js";
-import { Operation, readAhead } from "./operations.js";
+import { Operation, inObject, readAhead } from "./operations.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Request, signalOf } from "./request.js";
 import { fetchedResponse, webSockets } from "./response.js";
@@ -40,6 +41,11 @@ export async function fetch(input, init) {
     if (webSockets) return webSockets.fetch(url, headers, signal);
     console.warn("fetch ignores `Upgrade: websocket`: set `build.engine` to `extended` in function.yaml");
   }
+  // A script may read the body, so of its own or its client's encodings, only gzip is asked for.
+  if (isWorkers() || request.headers.has("accept-encoding"))
+    headers.push(["accept-encoding", acceptsGzip(request) && !request.headers.has("range") ? "gzip" : "identity"]);
+  // Only a client can get a body compressed, and an object has none.
+  if (isWorkers() && !inObject && (method !== "HEAD" || acceptsGzip(request))) headers.push(["proxy-keep-gzip", "1"]);
   const head = { method, url, headers, redirect };
   if (body instanceof Upload)
     return streamed(start({ ...head, stream: true, length: body.length }, ""), method, signal, body);
@@ -151,7 +157,9 @@ async function streamed(operation, method, signal, upload) {
   };
   const body = new ReadableStream(source, READ_AHEAD);
   readAhead?.set(operation.descriptor, { stream: body, stop });
-  return responseOf(head, body);
+  if (!isGzip(head)) return responseOf(head, body);
+  const { "Content-Encoding": _, "Content-Length": length, ...headers } = head.headers;
+  return responseOf({ ...head, headers }, gunzipped(body, head.status, length && Number(length[0])));
 }
 
 /** Decodes a `data:` URL, which is ASCII after parsing. */

@@ -81,7 +81,8 @@ export class Response extends Body {
     headersAsJson = (response, request, start) => {
       if (response.#headers) {
         let lists = listsOf(response.#headers);
-        if (lists["content-encoding"] && start.length > 0) lists = withTrueEncoding(lists, start);
+        if (lists["content-encoding"] && start.length > 0 && response.#status !== 206)
+          lists = withTrueEncoding(lists, start);
         const location = lists.location?.map((target) => withPrefix(request, target));
         return JSON.stringify(location ? { ...lists, location } : lists);
       }

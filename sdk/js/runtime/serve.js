@@ -1,9 +1,10 @@
 // The HTTP side of an invocation: passes the request to `fetch`, sends the response, and notices a disconnect.
 import { host, system } from "orama:native";
-import { consume, eachChunk, isUnfinished, takeContent, takeText } from "./body.js";
+import { consume, eachChunk, isUnfinished, setContent, takeContent, takeText } from "./body.js";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { isWrangler } from "./declared.js";
 import { abort } from "./events.js";
+import { acceptsGzip, compressedOf } from "./gzip-body.js";
 import { inspect } from "./inspect.js";
 import { endIfIdle, interrupt, isIdle, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
 import { Operation, close, onEnd } from "./operations.js";
@@ -13,6 +14,8 @@ import { Response, headersAsJson, webSockets } from "./response.js";
 import { stateOf } from "./streams/readable.js";
 
 const STDOUT = 1;
+/** The result of `get_trigger` for a client, as opposed to a function that calls a service. */
+const HTTP = 0;
 const resolved = Promise.resolve();
 /** `stream_http_response` takes this much without blocking once `http_writable_start` has found room. */
 const CHUNK_BYTES = 32 * 1024;
@@ -92,8 +95,21 @@ function correctLength(response) {
   else delete lists["content-length"];
 }
 
+/** Sends a fetched body as it arrived, if the client can decompress it. @param {Response} response */
+function keepCompressed(response) {
+  const compressed = compressedOf(response.body);
+  if (compressed?.status !== response.status || response.headers.has("content-encoding")) return;
+  // A range counts the compressed bytes.
+  if (host.get_trigger() !== HTTP || !(acceptsGzip(request) || response.status === 206)) return;
+  setContent(response, compressed.stream);
+  const lists = listsOf(response.headers);
+  lists["content-encoding"] = ["gzip"];
+  if (!/accept-encoding/i.test(lists.vary)) lists.vary = [...(lists.vary ?? []), "Accept-Encoding"];
+}
+
 /** Waits for a slow client in the event loop, so that timers and operations continue. */
 async function streamWithoutBlocking(response) {
+  keepCompressed(response);
   if (isWrangler) correctLength(response);
   reader = takeContent(response).getReader();
   if (disconnect) return waitUntil(reader.cancel(disconnect));
