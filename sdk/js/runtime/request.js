@@ -58,6 +58,10 @@ function checkedMethod(method) {
   return METHODS.includes(upper) ? upper : `${method}`;
 }
 
+/** As on workerd, `body` is null only if the request declares none. @param {Request} request */
+const hasEmptyBody = ({ method, headers }) =>
+  method !== "HEAD" && (headers.has("content-length") || headers.has("transfer-encoding"));
+
 /** Builds the request of the invocation. `head` is the result of `get_http_request`. A null `body` is streamed. */
 export let incomingRequest;
 /** Returns the request's abort signal, if it has one. */
@@ -86,6 +90,7 @@ export class Request extends Body {
         request.#options = hasCf ? { redirect: INCOMING_OPTIONS.redirect, cf: newCf() } : INCOMING_OPTIONS;
       if (body === null) setContent(request, streamedBody(request.headers.get("content-length")));
       else if (body?.length > 0) setContent(request, body);
+      else if (head && isWorkers() && request.method !== "GET" && hasEmptyBody(request)) setContent(request, "");
       return request;
     };
     signalOf = (request) => request.#signal;
@@ -116,7 +121,9 @@ export class Request extends Body {
     this.#signal = signal ?? undefined;
     const [content, type] = extract(body ?? (native ? null : source?.body));
     const inherits = content === null && native && hasContent(native);
-    if ((content !== null || inherits) && (method === "GET" || method === "HEAD"))
+    // A client may send a GET with a body, which can then be passed on.
+    const isPassedOn = inherits ? method === native.method : init instanceof Request;
+    if ((content !== null || inherits) && (method === "GET" || method === "HEAD") && !isPassedOn)
       throw new TypeError("Request with GET/HEAD method cannot have body");
     if (type) listsOf(this.#headers)["content-type"] ??= [type];
     setContent(this, inherits ? takeContent(native) : content);

@@ -1,6 +1,6 @@
 // The HTTP side of an invocation: passes the request to `fetch`, sends the response, and notices a disconnect.
 import { host, system } from "orama:native";
-import { consume, eachChunk, isUnfinished, setContent, takeContent, takeText } from "./body.js";
+import { asBytes, consume, eachChunk, isUnfinished, setContent, takeContent, takeText } from "./body.js";
 import { bytesOf, decode, encode, isBinary } from "./bytes.js";
 import { isWrangler } from "./declared.js";
 import { abort } from "./events.js";
@@ -19,6 +19,9 @@ const HTTP = 0;
 const resolved = Promise.resolve();
 /** `stream_http_response` takes this much without blocking once `http_writable_start` has found room. */
 const CHUNK_BYTES = 32 * 1024;
+/** The host takes a larger body only as a stream. A character has up to three bytes. */
+const WHOLE_MAX_BYTES = 10 * 1024 * 1024;
+const WHOLE_MAX_CHARACTERS = 3 * 1024 * 1024;
 
 /** The state of the invocation: its request, the reader of a streaming response, and what is known of the client. */
 let request, reader, isWatching, watcher, disconnect;
@@ -71,6 +74,16 @@ const notSent = () => new Error("the Response cannot be sent; the log has the re
 
 function respond(response, body, start) {
   if (!host.set_http_response(response.status, headersAsJson(response, request, start), body)) throw notSent();
+}
+
+/** Sends a complete body. @param {Response} response @param {string | Uint8Array} body */
+function respondWhole(response, body) {
+  if (body.length <= WHOLE_MAX_CHARACTERS) return respond(response, body, body);
+  const bytes = asBytes(body);
+  if (bytes.length <= WHOLE_MAX_BYTES) return respond(response, bytes, body);
+  listsOf(response.headers)["content-length"] = [`${bytes.length}`];
+  respond(response, "", body);
+  if (request.method !== "HEAD") send(bytes);
 }
 
 function send(chunk) {
@@ -142,7 +155,7 @@ export function serve(input, handler, head) {
   if (!(response instanceof Response))
     throw new TypeError(`the handler \`fetch\` must answer a Response, not ${inspect(response)}`);
   const text = takeText(response);
-  if (head && text !== undefined && endIfIdle()) respond(response, text, text);
+  if (head && text !== undefined && text.length <= WHOLE_MAX_CHARACTERS && endIfIdle()) respond(response, text, text);
   else if (webSockets && response.webSocket) upgrade(webSockets, response);
   else finishResponse(head, response, text);
 }
@@ -165,7 +178,7 @@ function finishResponse(head, response, text) {
   // Timers are dropped only after this, because they may still write to the body.
   finish(text ?? (head && isUnfinished(response) ? stream(response) : consume(response)), (body) => {
     if (head) {
-      if (body !== undefined) respond(response, body, body);
+      if (body !== undefined) respondWhole(response, body);
     } else if (response.status >= 400) {
       // Invoked by another function or asynchronously: there is no HTTP response, only output or failure.
       throw new Error(
