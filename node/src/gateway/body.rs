@@ -1,5 +1,7 @@
 //! Reads request bodies, with size and time limits. Large bodies reserve memory from a shared budget.
 
+use std::cell::Cell;
+use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use actix_web::HttpRequest;
@@ -19,7 +21,7 @@ use super::headers::CONTENT_ENCODING;
 /// The base timeout for reading a body. Large bodies get more time.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The slowest speed at which a large body is accepted, in bytes per second.
-pub(super) const MIN_BYTES_PER_SEC: usize = 64 * KIB;
+const MIN_BYTES_PER_SEC: usize = 4 * KIB;
 /// How much of a rejected body is read and discarded, so that the client gets the response instead of a connection
 /// reset.
 pub(super) const DRAIN_MAX_BYTES: usize = 64 * 1024 * KIB;
@@ -46,10 +48,14 @@ pub(crate) fn is_endless(request: &HttpRequest) -> bool {
             && expected(headers, 1) == 0
 }
 
+/// How long a client may take for this much of a body.
+pub(super) fn time_limit(bytes: usize) -> Duration {
+    READ_TIMEOUT + Duration::from_secs((bytes / MIN_BYTES_PER_SEC) as u64)
+}
+
 /// Whether a body arrives too slowly.
 pub(crate) fn is_too_slow(started: Instant, bytes: u64) -> bool {
-    let time_limit = READ_TIMEOUT + Duration::from_secs(bytes / MIN_BYTES_PER_SEC as u64);
-    started.elapsed() > time_limit
+    started.elapsed() > time_limit(bytes as usize)
 }
 
 /// The value of `Content-Length`.
@@ -101,7 +107,6 @@ pub(crate) async fn read_counted(
 struct Reader<'a> {
     limit: usize,
     content_length: Option<usize>,
-    time_limit: Duration,
     memory: Option<Bodies<'a>>,
     share: Option<Share>,
 }
@@ -118,11 +123,9 @@ enum ReadError {
 impl<'a> Reader<'a> {
     fn new(headers: &HeaderMap, limit: usize, memory: Option<Bodies<'a>>) -> Self {
         let content_length = content_length(headers);
-        let seconds = content_length.unwrap_or(limit).min(limit) / MIN_BYTES_PER_SEC;
         Self {
             limit,
             content_length,
-            time_limit: READ_TIMEOUT + Duration::from_secs(seconds as u64),
             memory,
             share: None,
         }
@@ -134,13 +137,14 @@ impl<'a> Reader<'a> {
         body_name: &str,
     ) -> Result<(Bytes, Option<Share>), ApiError> {
         let limit = self.limit;
-        let time_limit = self.time_limit;
-        let rejection = match timeout(time_limit, self.collect(body)).await {
+        let received = Cell::new(0);
+        let collected = while_progressing(pin!(self.collect(body, &received)), &received).await;
+        let rejection = match collected {
             Ok(Ok(bytes)) => return Ok((bytes, self.share)),
             Ok(Err(ReadError::Broken(error))) => return Err(broken(&error)),
             Ok(Err(ReadError::TooLarge)) => too_large(body_name, limit),
             Ok(Err(ReadError::NoMemory(error))) => error,
-            Err(_) => return Err(too_slow(time_limit)),
+            Err(waited) => return Err(too_slow(waited)),
         };
         // Releases the reservation first, because draining needs no memory.
         self.share = None;
@@ -148,7 +152,11 @@ impl<'a> Reader<'a> {
         Err(rejection)
     }
 
-    async fn collect(&mut self, body: &mut impl Chunks) -> Result<Bytes, ReadError> {
+    async fn collect(
+        &mut self,
+        body: &mut impl Chunks,
+        received: &Cell<usize>,
+    ) -> Result<Bytes, ReadError> {
         if let Some(content_length) = self.content_length {
             if content_length > self.limit {
                 return Err(ReadError::TooLarge);
@@ -161,14 +169,17 @@ impl<'a> Reader<'a> {
         if first.len() > self.limit {
             return Err(ReadError::TooLarge);
         }
+        received.set(first.len());
         let Some(second) = body.next().await.transpose()? else {
             return Ok(first);
         };
         let mut buffer = BytesMut::new();
         self.append(&mut buffer, &first).await?;
         self.append(&mut buffer, &second).await?;
+        received.set(buffer.len());
         while let Some(chunk) = body.next().await.transpose()? {
             self.append(&mut buffer, &chunk).await?;
+            received.set(buffer.len());
         }
         Ok(buffer.freeze())
     }
@@ -196,6 +207,25 @@ impl<'a> Reader<'a> {
         };
         let extended = memory.extend(&mut self.share, bytes).await;
         extended.map_err(ReadError::NoMemory)
+    }
+}
+
+/// Awaits the reading of a body, unless it stalls or is too slow. Returns how long it has waited then. Only bytes that have
+/// arrived earn time, so a declared length alone holds no memory for long.
+async fn while_progressing<F: Future + Unpin>(
+    mut reading: F,
+    received: &Cell<usize>,
+) -> Result<F::Output, Duration> {
+    let mut waited = Duration::ZERO;
+    loop {
+        let before = received.get();
+        if let Ok(output) = timeout(READ_TIMEOUT, &mut reading).await {
+            return Ok(output);
+        }
+        waited += READ_TIMEOUT;
+        if received.get() == before || waited >= time_limit(received.get()) {
+            return Err(waited);
+        }
     }
 }
 

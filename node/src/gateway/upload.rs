@@ -12,7 +12,7 @@ use orama_proto::ApiError;
 use orama_proto::limits::MIB;
 use tokio::time::{timeout, timeout_at};
 
-use super::body::{self, Chunks, MIN_BYTES_PER_SEC, READ_TIMEOUT};
+use super::body::{self, Chunks, READ_TIMEOUT};
 use super::connection::{ActiveRequest, UnfinishedBody};
 use super::pipeline::Call;
 
@@ -163,8 +163,7 @@ async fn pump(
 /// How long the next chunk may take. Only the time spent waiting for the client counts against its minimum speed, so a
 /// slow function does not fail the upload.
 fn patience(received: usize, waited: Duration) -> Duration {
-    let earned = Duration::from_secs((received / MIN_BYTES_PER_SEC) as u64);
-    (READ_TIMEOUT + earned)
+    body::time_limit(received)
         .saturating_sub(waited)
         .min(READ_TIMEOUT)
 }
@@ -195,8 +194,8 @@ mod tests {
             (0, 0, 60),
             (0, 45, 15),
             (100 * MIB, 0, 60),
-            (MIB, 70, 6),
-            (MIB, 80, 0),
+            (MIB, 310, 6),
+            (MIB, 320, 0),
         ] {
             let patience = patience(received, Duration::from_secs(waited_secs));
             assert_eq!(patience, Duration::from_secs(patience_secs));
