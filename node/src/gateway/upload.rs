@@ -10,6 +10,7 @@ use orama_actors::invoke::{Bodies, Share};
 use orama_actors::runtime::RequestBody;
 use orama_proto::ApiError;
 use orama_proto::limits::MIB;
+use tokio::task::unconstrained;
 use tokio::time::{timeout, timeout_at};
 
 use super::body::{self, Chunks, READ_TIMEOUT};
@@ -20,6 +21,8 @@ use super::pipeline::Call;
 pub(super) const BUFFERED_MAX_BYTES: usize = MIB;
 /// How long a body of unknown length is buffered before its function starts.
 const BUFFERING_TIME: Duration = Duration::from_millis(250);
+/// How much of a body a busy node reads before its function starts.
+const READ_AHEAD_MAX_BYTES: usize = 8 * MIB;
 /// The memory of a stream: the guest's buffer, and about as much in actix.
 const STREAM_BYTES: usize = 2 * RequestBody::UNREAD_MAX_BYTES;
 
@@ -50,6 +53,7 @@ pub(super) async fn begin(
     call: &mut Call,
     limit: usize,
     bodies: &Bodies<'_>,
+    may_queue: bool,
 ) -> Result<(Bytes, Held), ApiError> {
     let length = body::content_length(call.request.headers());
     let mut share = None;
@@ -64,8 +68,19 @@ pub(super) async fn begin(
                 }
             }
         }
-        let reserved = bodies.extend(&mut share, STREAM_BYTES).await;
-        reserved.map(|()| false)
+        bodies.extend(&mut share, STREAM_BYTES).await?;
+        if may_queue && length.is_none_or(|length| length <= READ_AHEAD_MAX_BYTES) {
+            read_ahead(
+                &mut call.body,
+                limit,
+                length,
+                bodies,
+                &mut beginning,
+                &mut share,
+            )
+            .await?;
+        }
+        Ok(false)
     };
     let result = match has_ended.await {
         Ok(true) => return Ok((beginning.into(), Held::Memory(share))),
@@ -134,6 +149,41 @@ async fn buffer(
         buffer.extend_from_slice(&chunk);
     }
     Ok(false)
+}
+
+/// Reads on before the invocation queues, while the client is fast and memory is free. A disconnect is only noticed after
+/// the bytes before it, and a guest that waits for its body gives its turn to the next. So otherwise an overloaded node
+/// would run all uploads at once, for clients that have left.
+async fn read_ahead(
+    chunks: &mut impl Chunks,
+    limit: usize,
+    length: Option<usize>,
+    bodies: &Bodies<'_>,
+    buffer: &mut Vec<u8>,
+    share: &mut Option<Share>,
+) -> Result<(), ApiError> {
+    let deadline = tokio::time::Instant::now() + BUFFERING_TIME;
+    while buffer.len() < READ_AHEAD_MAX_BYTES {
+        // The stream's own memory covers the next chunk.
+        let capacity = buffer
+            .len()
+            .next_multiple_of(MIB)
+            .min(length.unwrap_or(limit));
+        let reserved = unconstrained(bodies.extend(share, capacity + STREAM_BYTES)).now_or_never();
+        if !matches!(reserved, Some(Ok(()))) {
+            break;
+        }
+        let Ok(Some(chunk)) = timeout_at(deadline, chunks.next()).await else {
+            break;
+        };
+        let chunk = chunk.map_err(|error| body::broken(&error))?;
+        if buffer.len() + chunk.len() > limit {
+            return Err(too_large(limit));
+        }
+        buffer.reserve_exact(capacity.saturating_sub(buffer.len()).max(chunk.len()));
+        buffer.extend_from_slice(&chunk);
+    }
+    Ok(())
 }
 
 /// Copies the rest of a body, of which `received` bytes have arrived, as fast as the guest reads it.

@@ -25,6 +25,7 @@ pub(super) const SUSPICIOUS_DURATION: Duration = Duration::from_millis(2);
 /// thousand invocations may be waiting under overload.
 const FIRST_OFFER_PAUSE: Duration = Duration::from_millis(250);
 const LONGEST_OFFER_PAUSE: Duration = Duration::from_secs(4);
+const BUSY_DELAY: Duration = Duration::from_millis(10);
 
 /// A first attempt that has passed the start queue.
 pub(crate) struct Turn<'a> {
@@ -33,6 +34,11 @@ pub(crate) struct Turn<'a> {
 }
 
 impl Invoker {
+    /// Whether a new invocation will probably wait for a slot or the CPU.
+    pub fn is_busy(&self) -> bool {
+        self.metrics.queued.get() > 0 || self.cpu.node.now().delay() > BUSY_DELAY
+    }
+
     /// The invocation as the queues see it.
     pub(super) fn waiter<'a>(&'a self, request: &Request, cost: &'a FunctionCost) -> Waiter<'a> {
         if has_http_client(request) {

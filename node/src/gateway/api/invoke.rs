@@ -205,7 +205,14 @@ impl Api {
             .filter(|_| queue_options.is_none())
             .and_then(|admitted| self.streaming_version(call, canary, admitted));
         let (input, held) = if streaming_version.is_some() {
-            Box::pin(upload::begin(call, self.streamed_body_max_bytes, &bodies)).await?
+            let may_queue = self.platform.invoker().is_busy();
+            Box::pin(upload::begin(
+                call,
+                self.streamed_body_max_bytes,
+                &bodies,
+                may_queue,
+            ))
+            .await?
         } else {
             let read = call.read_counted(self.body_max_bytes, bodies).await;
             let (input, share) = read.map_err(|error| self.name_body_settings(error))?;
