@@ -181,6 +181,14 @@ impl HttpExchange {
         self.wait_until(&self.readable, check).await;
     }
 
+    /// Resolves when the guest cannot continue unless the client reads, or has ended its response.
+    pub async fn full(&self) {
+        let check = |state: &mut State| {
+            (state.end.is_some() || state.unread.len() >= UNREAD_MAX_BYTES).then_some(())
+        };
+        self.wait_until(&self.readable, check).await;
+    }
+
     /// Whether the guest has sent all of its response.
     pub(crate) fn is_complete(&self) -> bool {
         self.state.lock().end == Some(true)

@@ -227,7 +227,8 @@ impl RequestBody {
         self.0.lock().bytes_read
     }
 
-    pub(super) fn last_read(&self) -> Instant {
+    /// When the guest last got bytes, or else when the stream began.
+    pub fn last_read(&self) -> Instant {
         self.0.lock().last_read
     }
 

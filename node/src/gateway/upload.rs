@@ -4,12 +4,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use actix_web::dev::Payload;
+use actix_web::http::header::X_FORWARDED_FOR;
 use bytes::Bytes;
 use futures::{FutureExt, StreamExt};
 use orama_actors::invoke::{Bodies, Share};
-use orama_actors::runtime::RequestBody;
+use orama_actors::runtime::{HttpExchange, RequestBody};
 use orama_proto::ApiError;
 use orama_proto::limits::MIB;
+use tokio::sync::oneshot;
 use tokio::task::unconstrained;
 use tokio::time::{timeout, timeout_at};
 
@@ -23,6 +25,8 @@ pub(super) const BUFFERED_MAX_BYTES: usize = MIB;
 const BUFFERING_TIME: Duration = Duration::from_millis(250);
 /// How much of a body a busy node reads before its function starts.
 const READ_AHEAD_MAX_BYTES: usize = 8 * MIB;
+/// A held response begins after this time without a read of the body, because the client may be waiting for it.
+const HOLD_SILENCE: Duration = Duration::from_secs(5);
 /// The memory of a stream: the guest's buffer, and about as much in actix.
 const STREAM_BYTES: usize = 2 * RequestBody::UNREAD_MAX_BYTES;
 
@@ -36,6 +40,36 @@ pub(super) enum Held {
 /// A streamed body. Drop it when the response has ended: the rest of the body is then discarded.
 pub(super) struct Upload {
     pub(super) body: Arc<RequestBody>,
+    /// Behind a half-duplex proxy: closes when no more of the body arrives.
+    arrival: Option<oneshot::Receiver<()>>,
+}
+
+impl Upload {
+    /// Waits until the response may begin. Once it has, nginx may stop sending the body, and Caddy drops a part of it.
+    pub(super) async fn hold_response(&mut self, http: &HttpExchange) {
+        let Some(arrival) = self.arrival.take() else {
+            return;
+        };
+        let began = Instant::now();
+        let silence = async {
+            while let Some(rest) =
+                HOLD_SILENCE.checked_sub(self.body.last_read().max(began).elapsed())
+            {
+                tokio::time::sleep(rest).await;
+            }
+        };
+        tokio::select! {
+            _ = arrival => {}
+            () = http.full() => {}
+            () = silence => {}
+        }
+    }
+}
+
+/// Whether the request comes through a proxy that has not declared that it passes both directions at once.
+fn is_half_duplex(call: &Call) -> bool {
+    let headers = call.request.headers();
+    headers.contains_key(X_FORWARDED_FOR) && !headers.contains_key("orama-full-duplex")
 }
 
 impl Drop for Upload {
@@ -95,8 +129,10 @@ pub(super) async fn begin(
     }
     let received = beginning.len();
     let body = RequestBody::new(beginning, length.map(|length| length as u64));
+    let (arriving, arrival) = oneshot::channel();
     let upload = Upload {
         body: Arc::clone(&body),
+        arrival: is_half_duplex(call).then_some(arrival),
     };
     // Bytes that arrive after the head of the response still belong to this request's namespace.
     let active_request = ActiveRequest::begin(&call.request);
@@ -106,6 +142,7 @@ pub(super) async fn begin(
             () = body.finished() => {}
             end = pump(&mut payload, &body, received, limit) => body.end(end.map_err(Into::into)),
         }
+        drop(arriving);
         drop(active_request);
         let release_memory = async {
             body.finished().await;

@@ -42,7 +42,7 @@ struct Client {
     /// Counts a streaming response during a canary.
     tracker: Option<Box<Tracker>>,
     /// A streamed request body, which the function can read until the response has ended.
-    _upload: Option<Upload>,
+    upload: Option<Upload>,
 }
 
 impl Drop for Client {
@@ -188,7 +188,7 @@ impl Api {
         let mut client = Client {
             http,
             tracker: None,
-            _upload: upload,
+            upload,
             tenant: is_tenant.then(|| (platform.clone(), invoke.namespace.clone())),
             invocation: Some(Box::pin(async move {
                 let _share = share;
@@ -202,6 +202,9 @@ impl Api {
                 yield_to_ready_tasks().await;
             }
             return completed(result, &request_id, is_head);
+        }
+        if let Some(upload) = &mut client.upload {
+            Box::pin(upload.hold_response(&client.http)).await;
         }
         let node = client.http.peer();
         let node = node.unwrap_or_else(|| self.platform.invoker().node_name());
