@@ -17,6 +17,8 @@ JSValue call_on_next_stack(CallFunction *call, JSContext *js, JSValueConst funct
 
 // Returns the value of `error.stack` for these lines of frames.
 JSValue stack_with_message(JSContext *js, JSValueConst error, const char *frames, size_t length);
+// Whether that function has also defined an accessor, which formats the stack on first use.
+bool has_late_stack(JSContext *js, JSValueConst error);
 
 // Throws the ReferenceError for a global variable that does not exist.
 JSValue throw_not_defined(JSContext *js, const char *name);

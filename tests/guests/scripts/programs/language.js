@@ -222,3 +222,22 @@ export const parsedNumbers = {
   inputs: twenty((n) => "9876543210123456789".slice(0, n) || "0"),
   run: (digits) => [digits, `-${digits}`, `${digits}.5`, `${digits}E1`].map((text) => `${1 / JSON.parse(text)}`),
 };
+
+export const errorGetters = {
+  inputs: TEXTS,
+  run(text) {
+    class Invalid extends Error {
+      issues = [text];
+      get name() {
+        return (this.kind ??= `Invalid${this.issues?.length}`);
+      }
+      get message() {
+        return (this.summary ??= `${JSON.stringify(this.issues)}`);
+      }
+    }
+    const error = new Invalid();
+    Error.captureStackTrace(error);
+    const replaced = Object.assign(new Invalid(), { stack: text });
+    return [error.name, error.message, error.stack.split(":")[0], replaced.stack];
+  },
+};
