@@ -13,6 +13,7 @@ mod miniflare;
 mod object_durability;
 mod projects;
 mod queues;
+mod rules;
 mod runtime;
 mod services;
 mod sockets;

@@ -1,0 +1,101 @@
+//! Crosses every way to run code with every rule. A cell is tested, or says why its rule does not apply.
+
+mod cells;
+mod fixture;
+
+use std::panic::AssertUnwindSafe;
+use std::time::Duration;
+
+use futures::{FutureExt, StreamExt, stream};
+use orama_proto::invocation_kind::InvocationKind::{self, *};
+use orama_tests::{PATIENCE, setting};
+
+use fixture::Fixture;
+
+macro_rules! rules {
+    ($($rule:ident: $test:ident,)*) => {
+        #[derive(Debug, Clone, Copy, PartialEq)]
+        enum Rule {
+            $($rule,)*
+        }
+        $(
+            #[tokio::test(flavor = "multi_thread")]
+            async fn $test() {
+                check_row(Rule::$rule, cells::$test).await;
+            }
+        )*
+    };
+}
+
+rules! {
+    Cache: cached_response_stays_with_its_caller,
+    Failure: failure_is_counted,
+    Canary: failure_counts_against_a_canary,
+    Attempts: failed_run_uses_an_attempt,
+    Fairness: one_caller_does_not_stall_the_others,
+    Overload: queue_drops_callers_that_have_left,
+    TimeLimit: time_limit_holds,
+    Disconnect: code_learns_that_its_client_has_left,
+    Body: body_arrives_whole,
+    Identity: code_sees_its_caller,
+    Revocation: revocation_closes_sockets_and_lets_other_work_finish,
+    Quota: work_counts_toward_the_concurrency_quota,
+    Usage: cpu_time_is_charged,
+    Record: run_has_a_record,
+    Drain: drain_lets_work_finish,
+}
+
+/// Why a rule does not apply. All other cells are tested, so a new way or rule is tested until it is listed here.
+fn exemption(rule: Rule, kind: InvocationKind) -> Option<&'static str> {
+    Some(match (rule, kind) {
+        (Rule::Cache, Request) => "only a Worker has `caches`, and its requests may stream",
+        (Rule::Cache, QueueBatch) => "the platform is the caller, and its responses are shared",
+        (Rule::Canary, Event | QueueBatch | WorkflowStep | ObjectMessage | Alarm) => {
+            "it runs the stable version, and no request waits for it"
+        }
+        (Rule::Overload | Rule::Disconnect, Event | QueueBatch | WorkflowStep | Alarm) => {
+            "it has no client"
+        }
+        (Rule::Overload, SocketFrame | PersistentSocket | ObjectMessage) => {
+            "a connection's messages run in order, and its client is slowed down"
+        }
+        (Rule::Overload, NestedCall | ServiceCall) => "it runs in its caller's slot",
+        (Rule::Disconnect, SocketFrame) => "a frame that has arrived runs to its end",
+        _ => return None,
+    })
+}
+
+async fn check_row(rule: Rule, cell: impl AsyncFn(&Fixture, InvocationKind)) {
+    let mut kinds = Vec::new();
+    for kind in InvocationKind::ALL {
+        match exemption(rule, kind) {
+            Some(reason) => println!("{rule:?} does not apply to {kind:?}: {reason}"),
+            None => kinds.push(kind),
+        }
+    }
+    let fixture = Fixture::start(rule, kinds.len()).await;
+    let uses_shared_state = matches!(
+        rule,
+        Rule::Canary
+            | Rule::Attempts
+            | Rule::Fairness
+            | Rule::Overload
+            | Rule::Quota
+            | Rule::Usage
+            | Rule::Failure
+    );
+    let at_once = if uses_shared_state { 1 } else { kinds.len() };
+    let patience = Duration::from_secs(setting("ORAMA_TEST_CELL_SECONDS", PATIENCE.as_secs()));
+    let check = async |kind| {
+        let run = AssertUnwindSafe(cell(&fixture, kind)).catch_unwind();
+        let has_passed = matches!(tokio::time::timeout(patience, run).await, Ok(Ok(())));
+        (!has_passed).then_some(kind)
+    };
+    let results: Vec<_> = stream::iter(kinds)
+        .map(check)
+        .buffered(at_once)
+        .collect()
+        .await;
+    let failed = Vec::from_iter(results.into_iter().flatten());
+    assert!(failed.is_empty(), "{rule:?} is broken for {failed:?}");
+}
