@@ -8,7 +8,8 @@ const GUIDE: &str = include_str!("../../../docs/operations/load-balancer.md");
 async fn behind_nginx(function_seconds: u32) {
     let (_, block) = GUIDE.split_once("```nginx").unwrap();
     let script = format!(
-        "PATH=\"$PATH:{}/../.build/nginx/usr/sbin\" seconds={function_seconds}\ncat >guide.conf <<'END'{}END\n{}",
+        "PATH=\"$PATH:{0}/../.build/nginx/usr/sbin\" guests=\"{0}/guests\" seconds={function_seconds}\n\
+         cat >guide.conf <<'END'{1}END\n{2}",
         env!("CARGO_MANIFEST_DIR"),
         block.split_once("```").unwrap().0,
         include_str!("nginx.sh"),

@@ -5,7 +5,7 @@ expect() { [ "$1" = "$2" ] || { echo "expected '$2', got '$1'" && false; }; }
 ORAMA_MASTER_KEY="$(openssl rand -base64 32)" ORAMA_ADMIN_TOKEN="$(openssl rand -hex 32)"
 export ORAMA_MASTER_KEY ORAMA_ADMIN_TOKEN ORAMA_API_URL=http://127.0.0.1:8080
 orama node run --data-dir data --base-domain apps.test --trusted-proxies 127.0.0.1 --keep-alive-timeout 70s \
-  >node.log 2>&1 &
+  --egress-allow 127.0.0.1 >node.log 2>&1 &
 {
   echo "daemon off; master_process off; user root; pid nginx.pid; events {} http { access_log off; include guide.conf;"
   printf '%s_temp_path temp;\n' client_body proxy fastcgi uwsgi scgi
@@ -34,3 +34,8 @@ read -r _ status _ < <(curl -siN -H "Authorization: Bearer $ORAMA_TOKEN" -H 'Con
   -H 'Upgrade: websocket' -H 'Sec-WebSocket-Version: 13' -H "Sec-WebSocket-Key: $(openssl rand -base64 16)" \
   "$ORAMA_API_URL/v1/pubsub/ws?topic=news")
 expect "$status" 101
+
+cp -r "${guests:?}/workers/pass-through" relay
+printf 'wrangler: true\nsite: false\n' >relay/function.yaml
+orama function deploy relay
+node relay/cases.mjs nginx "$ORAMA_API_URL/v1/invoke/shop/relay"

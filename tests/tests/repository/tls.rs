@@ -21,12 +21,13 @@ async fn the_guides_caddyfile_serves_the_api_sites_and_custom_domains() {
     };
     let hosts = hosts.replacen("{\n", &format!("{{{local_ca}"), 1);
     let script = format!(
-        "PATH=\"$PATH:{}\"\n\
+        "PATH=\"$PATH:{}\" guests=\"{}\"\n\
          cat >orama.env <<'END'{}END\n\
          cat >Caddyfile <<'END'{hosts}END\n\
          cat >custom-domain <<'END'{custom_domain}END\n\
          {SCRIPT}",
         root.join(".build/caddy/usr/bin").display(),
+        root.join("tests/guests").display(),
         blocks("ini").concat(),
     );
     run("the TLS guide", &orama_binary(), &script).await;

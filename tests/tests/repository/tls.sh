@@ -15,7 +15,7 @@ ORAMA_API_URL=http://127.0.0.1:6001
 . ./orama.env
 ORAMA_MASTER_KEY="$(openssl rand -base64 32)" ORAMA_ADMIN_TOKEN="$(openssl rand -hex 32)"
 set +a
-orama node run --data-dir data >node.log 2>&1 &
+orama node run --data-dir data --egress-allow 127.0.0.1 >node.log 2>&1 &
 caddy validate --adapter caddyfile --config Caddyfile >caddy.log 2>&1
 caddy run --config Caddyfile >caddy.log 2>&1 &
 root="$HOME/.local/share/caddy/pki/authorities/local/root.crt"
@@ -57,6 +57,11 @@ expect "$(get -L http://shop.example/)" welcome # Without a reload.
 for host in api.example.com shop.example; do
   expect "$(curl -sw '%{http_code}' -H "Authorization: Bearer $ORAMA_ADMIN_TOKEN" "https://$host/v1/admin/namespaces")" 403
 done
+
+cp -r "${guests:?}/workers/pass-through" relay
+printf 'wrangler: true\nsite: false\n' >relay/function.yaml
+orama function deploy relay
+NODE_EXTRA_CA_CERTS="$root" node relay/cases.mjs caddy https://api.example.com/v1/invoke/shop/relay
 
 cat custom-domain >>Caddyfile
 caddy reload --config Caddyfile

@@ -11,6 +11,7 @@ mod kv_and_r2;
 mod migrations;
 mod miniflare;
 mod object_durability;
+mod pass_through;
 mod projects;
 mod queues;
 mod rules;
