@@ -165,7 +165,7 @@ impl LongRequest {
             if let Some(socket) = &mut self.socket {
                 socket.admit();
                 // The limit is meant for a guest that is stuck, and not for the sum of many cheap messages.
-                if cpu.used >= timeout && socket.take_new_message() {
+                if socket.take_new_message() {
                     cpu.used = Duration::ZERO;
                 }
             }
