@@ -83,6 +83,8 @@ struct State {
     client_has_left: bool,
     /// Whether the client left before the response began.
     has_given_up: bool,
+    /// Whether the client is a function that has finished without awaiting the response.
+    is_unawaited: bool,
     /// When the response ended or the client left, whichever came first.
     closed_at: Option<Instant>,
     /// Whether the running guest continues after its client disconnects.
@@ -289,6 +291,15 @@ impl HttpExchange {
         drop(unclaimed);
         self.writable.notify_waiters();
         self.client_left.notify_waiters();
+    }
+
+    /// Notes that the calling function has finished without awaiting the response, so it has not given up.
+    pub(crate) fn set_unawaited(&self) {
+        self.state.lock().is_unawaited = true;
+    }
+
+    pub(super) fn is_unawaited(&self) -> bool {
+        self.state.lock().is_unawaited
     }
 
     /// Since when no client waits for the guest: its response has ended, or the client has left.

@@ -24,6 +24,7 @@ use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::AbortHandle;
 
+use super::HttpExchange;
 use super::frames::FAILURE;
 use super::gate::{self, GateBroken, Ticket};
 use super::guest::Guest;
@@ -75,6 +76,13 @@ impl Frame {
     }
 }
 
+/// How a guest has ended, for its tasks, which are dropped later.
+struct Ending {
+    /// The descriptors that were open when it finished.
+    left_open: OnceLock<HashSet<u32>>,
+    http: Option<Arc<HttpExchange>>,
+}
+
 /// The task's side of an operation.
 pub(crate) struct Frames {
     /// `None` marks the end.
@@ -84,16 +92,18 @@ pub(crate) struct Frames {
     slots: Arc<Semaphore>,
     buffers: Arc<Buffers>,
     descriptor: u32,
-    left_open: Arc<OnceLock<HashSet<u32>>>,
+    ending: Arc<Ending>,
 }
 
 impl Frames {
     /// For an operation that is being dropped: whether its result was wanted, and is not any more. The guest has
-    /// cancelled it, timed out or lost its client. Otherwise the guest has finished without awaiting it.
+    /// cancelled it, timed out or lost its client. Otherwise the guest, or its caller, has finished without awaiting it.
     pub(crate) fn is_given_up(&self) -> bool {
-        self.left_open
+        let Ending { left_open, http } = &*self.ending;
+        let is_left_open = left_open
             .get()
-            .is_none_or(|open| !open.contains(&self.descriptor))
+            .is_some_and(|it| it.contains(&self.descriptor));
+        !is_left_open && !http.as_ref().is_some_and(|http| http.is_unawaited())
     }
 
     /// Sends a frame, whose `kind` is not 0. Waits while the guest is behind with reading.
@@ -202,8 +212,7 @@ struct Open {
     descriptors: HashMap<u32, Descriptor>,
     slots: Arc<Semaphore>,
     buffers: Arc<Buffers>,
-    /// The descriptors that were open when the guest finished. Their tasks are dropped later.
-    left_open: Arc<OnceLock<HashSet<u32>>>,
+    ending: Arc<Ending>,
     cpu_time: Arc<CpuTime>,
     /// In a Durable Object, the queue of the operations that wait at the output gate.
     gate_queue: Option<Arc<Semaphore>>,
@@ -253,7 +262,8 @@ impl Operations {
     /// Cancels all operations, at the end of a call.
     pub(super) fn close_all(&mut self) {
         if let Some(open) = self.open.take() {
-            open.left_open
+            open.ending
+                .left_open
                 .get_or_init(|| open.descriptors.keys().copied().collect());
         }
     }
@@ -271,7 +281,10 @@ fn state(guest: &mut Guest) -> &mut Open {
             descriptors: HashMap::new(),
             slots: Arc::new(Semaphore::new(RUNNING_MAX)),
             buffers: Arc::new(Buffers::new(&guest.account)),
-            left_open: Arc::default(),
+            ending: Arc::new(Ending {
+                left_open: OnceLock::new(),
+                http: guest.http_request.clone(),
+            }),
             cpu_time: Arc::default(),
             gate_queue: None,
         })
@@ -430,7 +443,7 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
         slots: Arc::clone(&open.slots),
         buffers: Arc::clone(&open.buffers),
         descriptor: number,
-        left_open: Arc::clone(&open.left_open),
+        ending: Arc::clone(&open.ending),
     });
     let descriptor = Descriptor {
         wait_kind: WaitKind::Other,

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use orama_proto::invocation::{InvocationStatus, LogLevel};
-use orama_proto::invocation_kind::Timeout;
+use orama_proto::invocation_kind::{Recipient, Timeout};
 use orama_proto::limits::OUTPUT_MAX_BYTES;
 use tokio::time::timeout;
 use wasmtime::{
@@ -265,9 +265,9 @@ pub(super) fn len32(len: usize) -> u32 {
 }
 
 /// Ends the operations of a guest that is stopped early. After its response they are background work, whose effect is
-/// still wanted.
+/// still wanted. A nested call also stops when its caller merely finishes.
 pub(super) fn give_up(guest: &mut Guest) {
-    if !guest.has_responded {
+    if !guest.has_responded && guest.kind.recipient() != Recipient::Function {
         guest.operations.give_up();
     }
 }

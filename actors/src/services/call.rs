@@ -53,10 +53,13 @@ pub(super) struct ServiceCall {
 }
 
 /// The caller's side of an exchange. Dropping it is a disconnect, unless the response has ended.
-struct Client(Arc<HttpExchange>);
+struct Client<'a>(Arc<HttpExchange>, &'a Frames);
 
-impl Drop for Client {
+impl Drop for Client<'_> {
     fn drop(&mut self) {
+        if !self.1.is_given_up() {
+            self.0.set_unawaited();
+        }
         self.0.leave();
         if let Some(body) = self.0.body() {
             body.close();
@@ -99,7 +102,7 @@ impl ServiceCall {
         if let Some(upload) = upload.take_if(|_| !streams_body) {
             input = buffer(upload, frames).await?;
         }
-        let client = Client(self.exchange(&input, upload.is_some())?);
+        let client = Client(self.exchange(&input, upload.is_some())?, frames);
         // As at the gateway, only a Wrangler project's stream has a true `Content-Length`.
         let keeps_length = function.spec.options.wrangler;
         let request = self.request(&invoker, function, &client.0, input.len())?;

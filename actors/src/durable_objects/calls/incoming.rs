@@ -134,9 +134,10 @@ impl Incoming {
             respond(sender, Response::Delivered(generation)).await?;
         }
         let receipt = (!head.has_successor).then_some(generation);
+        let mut has_body_ended = parts.is_none();
         let body = async {
             if let Some(parts) = parts {
-                receive_body(receiver, parts).await;
+                has_body_ended = receive_body(receiver, parts).await;
             }
             std::future::pending().await
         };
@@ -144,11 +145,11 @@ impl Incoming {
             result = send_reply(&self.instances, sender, replies, receipt, head.is_upgrade) => result,
             never = body => never,
         };
-        // A streamed body breaks with its caller, so nobody can want such a call to run without one.
         let has_left = !head.is_upgrade && sender.closed().now_or_never().is_some();
+        // Anything but the end of the stream: the caller has said so, or its node is lost.
         if has_left
-            && (head.has_body
-                || receiver.receive().now_or_never() != Some(Err(StreamError::Closed)))
+            && has_body_ended
+            && receiver.receive().now_or_never() != Some(Err(StreamError::Closed))
         {
             caller.give_up();
         }
@@ -160,17 +161,18 @@ async fn respond(sender: &mut StreamSender, response: Response) -> Result<(), St
     sender.send(encode(&response)).await
 }
 
-/// Passes the body on until it ends, breaks or is no longer read.
-async fn receive_body(receiver: &mut StreamReceiver, parts: mpsc::Sender<BodyPart>) {
+/// Passes the body on until it ends, breaks or is no longer read. Returns whether it has ended.
+async fn receive_body(receiver: &mut StreamReceiver, parts: mpsc::Sender<BodyPart>) -> bool {
     while let Ok(permit) = parts.reserve().await
         && let Ok(bytes) = receiver.receive().await
     {
         if bytes.is_empty() {
             permit.send(BodyPart::End);
-            return;
+            return true;
         }
         permit.send(BodyPart::Data(bytes));
     }
+    false
 }
 
 /// Passes the reply on until it ends or the caller leaves. `receipt` is sent unless the reply is quick.

@@ -184,7 +184,7 @@ impl Remote {
         };
         let body = async {
             if let Some(parts) = parts {
-                send_body(waiting.sender, parts).await;
+                waiting.may_tell = send_body(waiting.sender, parts).await;
             }
             std::future::pending().await
         };
@@ -244,17 +244,17 @@ async fn receive_response(receiver: &mut StreamReceiver) -> Result<Response, Int
     }
 }
 
-/// Stops at an error, which the reader of the reply sees too.
-async fn send_body(sender: &mut StreamSender, mut parts: mpsc::Receiver<BodyPart>) {
+/// Returns whether the body has ended. It stops at an error, which the reader of the reply sees too.
+async fn send_body(sender: &mut StreamSender, mut parts: mpsc::Receiver<BodyPart>) -> bool {
     while let Some(part) = parts.recv().await {
-        let message = match part {
-            BodyPart::Data(bytes) => bytes,
-            BodyPart::End => Bytes::new(),
+        let BodyPart::Data(bytes) = part else {
+            return sender.send(Bytes::new()).await.is_ok();
         };
-        if sender.send(message).await.is_err() {
-            return;
+        if sender.send(bytes).await.is_err() {
+            break;
         }
     }
+    false
 }
 
 /// If the reply has a WebSocket, this passes on one end of a new pair, and returns the other.

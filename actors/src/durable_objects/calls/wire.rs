@@ -5,7 +5,8 @@
 //! are not copied into a record, and memory can be reserved before they arrive. After a reply with a WebSocket, the
 //! stream belongs to its [bridge](super::bridge).
 //!
-//! A caller without a body or a socket says with an empty message that it gives up. Nodes before 0.3.6 do not read it.
+//! After its body, a caller without a socket may say with an empty message that it gives up.
+//! Nodes before 0.3.6 do not read it.
 
 use bytes::Bytes;
 use orama_proto::RequestId;

@@ -213,7 +213,16 @@ impl Mailbox {
             return None;
         }
         let may_overtake = |job: &Job| job.awaited().is_some_and(|call| !call.has_predecessor);
-        self.jobs.iter().rposition(may_overtake)
+        // The client of a call that was not awaited has its response, and may have sent a later call since.
+        let is_unawaited = |job: &Job| {
+            matches!(job, Job::Call(_)) && job.awaited().is_none() && !job.is_given_up()
+        };
+        let end = self
+            .jobs
+            .iter()
+            .position(is_unawaited)
+            .unwrap_or(self.jobs.len());
+        self.jobs.range(..end).rposition(may_overtake)
     }
 
     pub(super) fn pop(&mut self) -> Option<Job> {

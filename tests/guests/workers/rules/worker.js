@@ -1,6 +1,6 @@
 // Hands a job to the way to run code that it names.
 import { DurableObject, WorkerEntrypoint } from "cloudflare:workers";
-import { invoke } from "orama";
+import { invoke, workflows } from "orama";
 import { cachedPage, report, work } from "./work.js";
 
 function watch(job, { signal }, ctx) {
@@ -74,11 +74,18 @@ export default {
       case "ServiceCall":
         return env.SELF.fetch(passedOn);
       case "ObjectCall": {
-        const response = room().fetch(passedOn, { signal: request.signal });
+        const throughService = { method: "POST", body: JSON.stringify({ ...job, kind, isAwaited: true }) };
+        const response =
+          job.isAwaited === false
+            ? env.SELF.fetch("http://app/", throughService)
+            : room().fetch(passedOn, { signal: request.signal });
         return job.isAwaited === false ? new Response(await work({ ...job, id: job.gate, action: "wait" })) : response;
       }
       case "Alarm":
         return new Response(await room().schedule(job));
+      case "WorkflowStep":
+        await workflows.start("app", job);
+        return new Response();
       case "QueueBatch":
         await env.JOBS.send(job);
         return new Response();
