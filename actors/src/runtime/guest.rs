@@ -198,7 +198,7 @@ impl Guest {
 
     /// Counts the failure of a socket's handler, for the record and for a canary.
     pub(crate) fn report_failure(&mut self, message: &[u8]) {
-        if !self.kind.reports_failures() {
+        if !self.kind.reports_failures() && !self.kind.is_in_object() {
             return;
         }
         let message = &message[..message.len().min(DETAIL_MAX_BYTES)];

@@ -22,8 +22,6 @@ let atTopLevel = true;
 /** @type {{ log: (label: string, error: unknown, isUncaught?: boolean) => void, beforeWait: () => void }} */
 let hooks;
 let lastId = 0;
-/** The exceptions of this instance that were only logged. */
-export let uncaughtCount = 0;
 
 const timers = new TimerQueue();
 /** Unhandled rejections: each promise with its reason. */
@@ -119,7 +117,6 @@ export const finished = (work) => backgroundWork.delete(work);
 function uncaught(label, error) {
   if (!isWorkers()) throw error;
   isDamaged = true;
-  uncaughtCount++;
   hooks.log(label, error, true);
 }
 
@@ -176,7 +173,7 @@ function turn() {
 export function enterObject() {
   isWorkersCache = true;
   const beginTurn = () => (turnStart = undefined);
-  return { timers, backgroundWork, schedule, runJobs, beginTurn, lastTimerId: () => lastId };
+  return { timers, backgroundWork, schedule, runJobs, uncaught, beginTurn, lastTimerId: () => lastId };
 }
 
 /** Makes `runUntil` throw the reason instead of waiting any longer. */

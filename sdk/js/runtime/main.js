@@ -8,6 +8,7 @@ import { consumeQueue, crons, entrypoints, objectClasses, runObject } from "./de
 import { deferFailure } from "./environment.js";
 import { forgetEntrypoint, handlersOf, setProps, uncalledHandlers, withholdExports } from "./handlers.js";
 import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
+import { inObject } from "./operations.js";
 import { Failure, jsonOrBytes } from "./platform.js";
 import { report } from "./report.js";
 import { streamedBody } from "./request-body.js";
@@ -61,7 +62,7 @@ function logFailure(line, error) {
 /** @param {string} label @param {unknown} error */
 function log(label, error, isUncaught = false) {
   const line = `${label}: ${report(error)}`;
-  if (isUncaught && servesSocket) logFailure(line, error);
+  if (isUncaught && (servesSocket || inObject)) logFailure(line, error);
   else host.log_error(line);
 }
 

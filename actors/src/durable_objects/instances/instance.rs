@@ -232,6 +232,9 @@ impl Instance {
     /// Notes the end of a turn, and records the lines that the guest has logged outside any event.
     pub(super) fn turn_ended(&self, guest: &mut Guest, is_idle: bool, now: Instant) {
         let mut events = self.events.lock();
+        if let Some(message) = guest.reported_failure.take() {
+            self.recorder.record_uncaught(guest, message);
+        }
         if !guest.log.lines.is_empty()
             && (is_idle || now >= events.next_background_record)
             && events.running.values().all(Event::is_streaming)

@@ -124,6 +124,13 @@ impl Recorder {
         self.invoker.record_event(record, took);
     }
 
+    /// Counts an exception that no handler's reply reports, such as that of a listener or a timer.
+    pub(super) fn record_uncaught(&self, guest: &mut Guest, message: String) {
+        let mut open = self.begin(guest.request_id.clone(), BACKGROUND, 0);
+        open.take_from(guest);
+        self.end(open, Some((InvocationStatus::Error, message)));
+    }
+
     /// Records log lines or a failure that belong to no event.
     pub(super) fn end_background(&self, open: OpenRecord, error: Option<RecordedError>) {
         let record = self.complete(open, Duration::ZERO, error);

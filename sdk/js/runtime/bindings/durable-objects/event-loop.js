@@ -52,17 +52,12 @@ const results = [];
 const neverHeld = new WeakSet([advanceStatements]);
 /** @type {{ timer: import("../../timer-queue.js").Timer, order: number }[]} Timers that a lock has postponed. */
 const heldTimers = [];
-/** @type {(() => void) | undefined} */
-let beforeSeal;
 let openEvents = 0;
 /** Whether the host has been told about all turns so far since the loop last waited. */
 let isSealed = false;
 
 /** @type {(label: string, error: unknown) => void} */
 export const logError = (label, error) => host.log_error(`${label}: ${report(error)}`);
-
-/** Runs the callback after the turn's microtasks. It must not run code of the script. @param {() => void} callback */
-export const atEndOfTurn = (callback) => void (beforeSeal = callback);
 
 export const eventStarted = () => void openEvents++;
 export const eventEnded = () => void openEvents--;
@@ -207,11 +202,9 @@ function turn(callback) {
     try {
       callback();
     } catch (error) {
-      logError("uncaught exception", error);
+      shared.uncaught("uncaught exception", error);
     }
     shared.runJobs();
-    beforeSeal?.();
-    beforeSeal = undefined;
     seal();
     if (calls.length > 0) callback = makeCalls;
     else callback = lockRequests.length > 0 ? takeTask(lockRequests)?.run : undefined;

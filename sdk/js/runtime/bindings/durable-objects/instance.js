@@ -6,7 +6,6 @@ import { environment } from "../../environment.js";
 import { abort as abortSignal } from "../../events.js";
 import { ALARM_EVENT, CALL_EVENT, SOCKET_EVENT } from "../../frames.js";
 import { listsOf } from "../../headers.js";
-import { uncaughtCount } from "../../loop.js";
 import { Operation } from "../../operations.js";
 import { incomingRequest } from "../../request.js";
 import { Response } from "../../response.js";
@@ -17,7 +16,7 @@ import { endToPassOn } from "../websockets/socket.js";
 import { incomingStream, setLength, withBody } from "./bodies.js";
 import { runInChain } from "./call-chain.js";
 import { DurableObjectState } from "./context.js";
-import { abort, atEndOfTurn, eventEnded, eventStarted, logError, runLoop } from "./event-loop.js";
+import { abort, eventEnded, eventStarted, logError, runLoop } from "./event-loop.js";
 import { errorMessage, readMessage, valueMessage } from "./messages.js";
 import { callMember } from "./rpc.js";
 import { deserialize } from "./values.js";
@@ -90,12 +89,7 @@ async function handle(id, event) {
     if (event[KIND_OFFSET] === SOCKET_EVENT) {
       const frame = event.subarray(MESSAGE_OFFSET);
       label = socketEventLabel(frame);
-      const uncaughtBefore = uncaughtCount;
-      const running = runSocketEvent(instance, frame);
-      // A listener returns nothing, and its exception is an unhandled rejection of this turn.
-      if (!running)
-        return atEndOfTurn(() => host.durable_reply(id, uncaughtCount > uncaughtBefore ? THREW : SUCCEEDED, ""));
-      await running;
+      await runSocketEvent(instance, frame);
       host.durable_reply(id, SUCCEEDED, "");
       return;
     }
