@@ -47,7 +47,10 @@ pub async fn run(
     for (name, canary) in names.iter().zip(canaries) {
         if result.is_ok() {
             let promoted = interrupt.run_until_signal(end(client, name, "promote"));
-            result = promoted.await.map(|function| canary.function = function);
+            let urls = canary.function.urls.take();
+            result = promoted
+                .await
+                .map(|function| canary.function = FunctionInfo { urls, ..function });
         }
         if let Err(error) = result {
             let note = match interrupt.run_until_signal(end(client, name, "abort")).await {
