@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::num::NonZeroU64;
+use std::sync::Arc;
 use std::time::Duration;
 
 use schemars::JsonSchema;
@@ -21,6 +22,8 @@ const RECORD_VERSION_HTTP: u8 = 2;
 const RECORD_VERSION_KEY: u8 = 3;
 /// The version of a record with `timing`. Since release 0.3.3; older nodes skip it.
 const RECORD_VERSION_TIMING: u8 = 4;
+/// The version of a record with `node` or `socket_event`. Since release 0.3.7; older nodes skip it.
+const RECORD_VERSION_ORIGIN: u8 = 5;
 
 /// The smallest record id for a time in Unix milliseconds (see [`InvocationRecord::id`]).
 pub fn first_id_at(millis: u64) -> String {
@@ -154,6 +157,23 @@ impl InvocationStatus {
     }
 }
 
+/// What happened on a WebSocket.
+#[derive(
+    Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, JsonSchema, derive_more::Display,
+)]
+#[serde(rename_all = "lowercase")]
+pub enum SocketEvent {
+    /// The client connected.
+    #[display("open")]
+    Open,
+    /// The client sent a frame.
+    #[display("frame")]
+    Frame,
+    /// The connection ended.
+    #[display("close")]
+    Close,
+}
+
 /// Severity of a log line.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
@@ -229,12 +249,19 @@ pub struct InvocationRecord {
     /// Where the time went. Missing if it was not measured, and while a member is older than 0.3.3.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timing: Option<Timing>,
+    /// The name of the node that ran the attempt. Missing while a node is older than 0.3.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<Arc<str>>,
+    /// The event, if the trigger is a WebSocket. Missing while a node is older than 0.3.7.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub socket_event: Option<SocketEvent>,
 }
 
 impl InvocationRecord {
     /// Encodes the record in the oldest version that can hold it.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
         let version = match (&self.http, &self.key_id, &self.timing) {
+            _ if self.node.is_some() || self.socket_event.is_some() => RECORD_VERSION_ORIGIN,
             (_, _, Some(_)) => RECORD_VERSION_TIMING,
             (_, Some(_), None) => RECORD_VERSION_KEY,
             (Some(_), None, None) => RECORD_VERSION_HTTP,
@@ -257,6 +284,7 @@ impl InvocationRecord {
             (self.status, &self.error_message, self.memory_used_mb),
             (&self.wasm_logs, self.dropped_log_lines),
             (&self.http, &self.key_id, &self.timing),
+            (&self.node, self.socket_event),
         )
     }
 
@@ -270,11 +298,17 @@ impl InvocationRecord {
 
     pub fn decode(bytes: &[u8]) -> Result<Self, RecordError> {
         match bytes.first() {
-            Some(&version) if (RECORD_VERSION..RECORD_VERSION_TIMING).contains(&version) => {
+            Some(&version) if (RECORD_VERSION..RECORD_VERSION_ORIGIN).contains(&version) => {
                 record::decode(version, &[bytes, missing_fields(version)].concat())
             }
-            _ => record::decode(RECORD_VERSION_TIMING, bytes),
+            _ => record::decode(RECORD_VERSION_ORIGIN, bytes),
         }
+    }
+
+    /// The caller, if that is an end user. The wallet of an API key is its namespace.
+    pub fn end_user(&self) -> Option<&str> {
+        let wallet = self.caller_wallet.as_str();
+        (!wallet.is_empty() && wallet != self.namespace.as_str()).then_some(wallet)
     }
 
     pub fn response_status(&self) -> Option<u16> {
@@ -285,9 +319,10 @@ impl InvocationRecord {
 /// The last fields of a record, which its version lacks. bincode reads a zero byte as `None`.
 fn missing_fields(version: u8) -> &'static [u8] {
     match version {
-        RECORD_VERSION => &[0, 0, 0],
-        RECORD_VERSION_HTTP => &[0, 0],
-        RECORD_VERSION_KEY => &[0],
+        RECORD_VERSION => &[0; 5],
+        RECORD_VERSION_HTTP => &[0; 4],
+        RECORD_VERSION_KEY => &[0; 3],
+        RECORD_VERSION_TIMING => &[0; 2],
         _ => &[],
     }
 }

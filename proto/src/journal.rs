@@ -41,6 +41,22 @@ pub struct JournalQuery {
     /// [`JournalRequest::SearchSlow`].
     #[serde(skip)]
     pub slower_than: Option<Duration>,
+    /// Sent beside the query, in [`JournalRequest::SearchOrigin`].
+    #[serde(skip)]
+    pub origin: OriginFilter,
+}
+
+/// Selects records by the name of their node, and by their end user.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OriginFilter {
+    pub node: Option<String>,
+    pub user: Option<String>,
+}
+
+impl OriginFilter {
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
 }
 
 /// Selects records by their HTTP request and response.
@@ -74,6 +90,7 @@ impl JournalQuery {
             text: None,
             http: HttpFilter::default(),
             slower_than: None,
+            origin: OriginFilter::default(),
         }
     }
 
@@ -124,13 +141,17 @@ pub enum JournalRequest {
     KeyUses(Option<Namespace>),
     /// Like `SearchHttp`, with the query's `slower_than`. Since release 0.3.3.
     SearchSlow(JournalQuery, HttpFilter, Duration),
+    /// Like `SearchSlow`, with the query's `origin`. Since release 0.3.7.
+    SearchOrigin(JournalQuery, HttpFilter, Option<Duration>, OriginFilter),
 }
 
 impl JournalRequest {
     /// The oldest kind of search that carries all filters of the query.
     pub fn search(query: JournalQuery) -> Self {
         let http = query.http.clone();
+        let origin = query.origin.clone();
         match query.slower_than {
+            time if !origin.is_empty() => Self::SearchOrigin(query, http, time, origin),
             Some(time) => Self::SearchSlow(query, http, time),
             None if http.is_empty() => Self::Search(query),
             None => Self::SearchHttp(query, http),

@@ -91,6 +91,8 @@ gates! {
     PROGRESS = (0, 3, 5);
     /// Publishes a token key before it signs, and reports that a request body did not fit into a Durable Object.
     ANNOUNCED_KEYS = (0, 3, 6);
+    /// Reads invocation records with a node and a socket event, and searches them by node and user.
+    RECORD_ORIGINS = (0, 3, 7);
 }
 
 impl Release {

@@ -6,6 +6,7 @@ use zeroize::Zeroizing;
 
 #[derive(Clone)]
 pub struct PlatformOptions {
+    pub node_name: String,
     /// The directory for compiled modules.
     pub compiled_dir: std::path::PathBuf,
     /// The directory for the files of the namespaces.

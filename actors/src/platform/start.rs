@@ -233,6 +233,7 @@ impl Platform {
         )?;
         let journal_options = JournalOptions {
             retention: options.log_retention,
+            node: Some(options.node_name.as_str().into()),
             meta: Some(cluster.meta().clone()),
             ..JournalOptions::default()
         };

@@ -5,7 +5,7 @@ use std::ops::Bound;
 use std::time::Instant;
 
 use orama_proto::invocation::InvocationRecord;
-use orama_proto::journal::{HttpFilter, JournalQuery};
+use orama_proto::journal::{HttpFilter, JournalQuery, OriginFilter};
 use orama_proto::{RequestId, Timestamp};
 use redb::{Database, ReadableDatabase, ReadableTable};
 
@@ -190,7 +190,7 @@ fn matches_request(query: &JournalQuery, entry: &Entry<'_>) -> bool {
         && (query.trace.is_none() || query.trace == trace())
 }
 
-/// Whether a record matches the query's statuses, version, text, duration and HTTP filter.
+/// Whether a record matches the query's statuses, version, text, duration, origin and HTTP filter.
 fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
     let statuses = &query.statuses;
     let http = &query.http;
@@ -202,6 +202,7 @@ fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
         && text.is_none()
         && slower_than.is_none()
         && http.is_empty()
+        && query.origin.is_empty()
     {
         return true;
     }
@@ -215,10 +216,16 @@ fn matches_content(query: &JournalQuery, record: &[u8]) -> bool {
             statuses.contains(&record.status) || record.response_status().is_some_and(is_selected);
         (has_status || statuses.is_empty() && http.statuses.is_empty())
             && matches_method_and_path(http, &record)
+            && matches_origin(&query.origin, &record)
             && version.is_none_or(|version| record.version == version)
             && slower_than.is_none_or(|time| record.total_time() >= time)
             && text.as_ref().is_none_or(contains_text)
     })
+}
+
+fn matches_origin(filter: &OriginFilter, record: &InvocationRecord) -> bool {
+    (filter.node.is_none() || filter.node.as_deref() == record.node.as_deref())
+        && (filter.user.is_none() || filter.user.as_deref() == record.end_user())
 }
 
 fn matches_method_and_path(filter: &HttpFilter, record: &InvocationRecord) -> bool {

@@ -66,6 +66,7 @@ pub(super) fn platform_options(
     tcp_ports: TcpPorts,
 ) -> PlatformOptions {
     PlatformOptions {
+        node_name: config.node_name.clone(),
         compiled_dir: dir.compiled(),
         files_dir: dir.files(),
         compiler: Compiler::current_binary(),

@@ -6,7 +6,7 @@ use crate::forward::{ForwardResponse, ForwardedInvoke, NotStarted, WireError};
 use crate::golden::{Golden, has_every_variant};
 use crate::http::{HttpHead, HttpSummary};
 use crate::invocation::{
-    InvocationRecord, InvocationStatus, Lineage, LogLevel, LogLine, Principal, Trigger,
+    InvocationRecord, InvocationStatus, Lineage, LogLevel, LogLine, Principal, SocketEvent, Trigger,
 };
 use crate::timing::Timing;
 use crate::traceparent::TraceParent;
@@ -203,6 +203,8 @@ fn golden_records_of_the_journal() {
     let levels = [LogLevel::Info, LogLevel::Warn, LogLevel::Error];
     has_every_variant(statuses.iter().map(|(_, it)| it));
     has_every_variant(&levels);
+    let events = [SocketEvent::Open, SocketEvent::Frame, SocketEvent::Close];
+    has_every_variant(&events);
     let with_options = [
         "http",
         "key",
@@ -211,6 +213,10 @@ fn golden_records_of_the_journal() {
         "http-timing",
         "key-timing",
         "http-key-timing",
+        "node",
+        "node-open",
+        "node-frame",
+        "node-close",
     ];
     let with_options = with_options.map(|sample| (sample, InvocationStatus::Success));
     for (sample, status) in statuses.into_iter().chain(with_options) {
@@ -238,6 +244,8 @@ fn golden_records_of_the_journal() {
                 ..HttpSummary::new("GET", "/cart")
             }),
             key_id: sample.contains("key").then(|| "key_1-read".into()),
+            node: sample.starts_with("node").then(|| "n1".into()),
+            socket_event: events.into_iter().find(|it| sample == format!("node-{it}")),
             timing: sample.contains("timing").then_some(Timing {
                 queue_us: 17,
                 cpu_us: 2_000,

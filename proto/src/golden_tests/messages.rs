@@ -14,7 +14,7 @@ use crate::golden::{Golden, has_every_variant};
 use crate::invocation::InvocationStatus;
 use crate::journal::{
     FunctionCalls, HttpFilter, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange,
-    JournalRequest, UsedResource,
+    JournalRequest, OriginFilter, UsedResource,
 };
 use crate::load::{LOAD_VERSION, LoadReport};
 use crate::rate_limit::{Charge, Charged, RATE_LIMIT_VERSION, RateLimitRule};
@@ -184,6 +184,7 @@ fn journal(golden: &mut Golden) {
         text: Some("4711".into()),
         http: HttpFilter::default(),
         slower_than: None,
+        origin: OriginFilter::default(),
     };
     let http = HttpFilter {
         method: Some("GET".into()),
@@ -197,6 +198,18 @@ fn journal(golden: &mut Golden) {
         before: Some("b".into()),
     };
     let requests = [
+        (
+            "journal-search-origin",
+            JournalRequest::SearchOrigin(
+                query.clone(),
+                http.clone(),
+                None,
+                OriginFilter {
+                    node: Some("n1".into()),
+                    user: Some("ada".into()),
+                },
+            ),
+        ),
         (
             "journal-search-slow",
             JournalRequest::SearchSlow(

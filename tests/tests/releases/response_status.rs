@@ -119,7 +119,8 @@ async fn a_5xx_response_is_logged_and_counted_as_an_error_without_a_retry() {
     ];
     let text = Orama::for_tenant(&shop).ok(&args).await;
     assert!(
-        text.contains(" status=500 method=POST path=/500/cart\n") && text.contains("Showing 1 "),
+        text.contains(" status=500 method=POST path=/500/cart node=")
+            && text.contains("Showing 1 "),
         "{text}"
     );
 

@@ -173,6 +173,8 @@ impl Recorder {
             }),
             key_id: None,
             timing: None,
+            node: None,
+            socket_event: None,
         };
         open.span.end_attempt(&mut record);
         record

@@ -75,6 +75,17 @@ impl PendingBatch {
         if lacks(Release::DURABLE_OBJECTS) {
             batch.iter_mut().for_each(|record| record.timing = None);
         }
+        if lacks(Release::RECORD_ORIGINS) {
+            for record in &mut batch {
+                record.node = None;
+                record.socket_event = None;
+            }
+        } else {
+            // A record that has its id comes from a worker.
+            for record in batch.iter_mut().filter(|record| record.id.is_empty()) {
+                record.node.clone_from(&shared.options.node);
+            }
+        }
         self.is_busy = batch.len() > 1;
         self.batch = Arc::new(batch);
         self.waiters = waiters;

@@ -312,6 +312,16 @@ impl Gather {
                 let page = self.search_local(query, PEER_FLUSH_TIMEOUT);
                 write(&trim(page.await.map_err(log_and_decline)?))
             }
+            JournalRequest::SearchOrigin(query, http, slower_than, origin) => {
+                let query = JournalQuery {
+                    http,
+                    slower_than,
+                    origin,
+                    ..query
+                };
+                let page = self.search_local(query, PEER_FLUSH_TIMEOUT);
+                write(&trim(page.await.map_err(log_and_decline)?))
+            }
             JournalRequest::Delete(range) => {
                 let deleted = self.delete_local(range).await.map_err(log_and_decline)?;
                 record::encode(JOURNAL_VERSION, &deleted)

@@ -41,6 +41,8 @@ pub(crate) struct JournalOptions {
     pub(crate) retention: Duration,
     /// Tells which record versions the other nodes read. Without it, all versions are written.
     pub(crate) meta: Option<MetaStore>,
+    /// The name of this node in its records.
+    pub(crate) node: Option<Arc<str>>,
 }
 
 impl Default for JournalOptions {
@@ -55,6 +57,7 @@ impl Default for JournalOptions {
             prune_interval: Duration::from_secs(10 * 60),
             retention: Duration::from_secs(u64::from(LOGS_KEPT_DAYS) * 24 * 60 * 60),
             meta: None,
+            node: None,
         }
     }
 }

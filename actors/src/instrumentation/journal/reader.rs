@@ -69,6 +69,9 @@ impl LogReader {
         if query.slower_than.is_some() {
             self.meta.require(Release::DURABLE_OBJECTS)?;
         }
+        if !query.origin.is_empty() {
+            self.meta.require_everywhere(Release::RECORD_ORIGINS)?;
+        }
         // A new namespace must not show records of an earlier one with the same name, which a node that was
         // offline may still have on disk.
         let created_at = self.meta.namespace(&query.namespace).map(|e| e.created_at);

@@ -25,6 +25,8 @@ pub(super) fn record(id: &str) -> InvocationRecord {
         dropped_log_lines: 0,
         key_id: None,
         timing: None,
+        node: None,
+        socket_event: None,
         http: None,
     }
 }

@@ -5,7 +5,9 @@ use std::time::{Duration, Instant};
 
 use orama_proto::function::FunctionVersion;
 use orama_proto::http::HttpSummary;
-use orama_proto::invocation::{InvocationRecord, InvocationStatus, Lineage, Principal, Trigger};
+use orama_proto::invocation::{
+    InvocationRecord, InvocationStatus, Lineage, Principal, SocketEvent, Trigger,
+};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{RequestId, Timestamp};
 
@@ -146,6 +148,8 @@ impl Request {
             }),
             key_id: self.principal.key_id().map(str::to_owned),
             timing: None,
+            node: None,
+            socket_event: (self.trigger == Trigger::Websocket).then_some(SocketEvent::Frame),
         }
     }
 }

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
-use orama_proto::invocation::{Lineage, Principal, Trigger};
+use orama_proto::invocation::{Lineage, Principal, SocketEvent, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ApiError, ClientId, RequestId};
 use serde_json::json;
@@ -77,7 +77,7 @@ impl SocketSession {
             *opened.lock().await = session;
             Ok(outcome)
         };
-        let has_failed = run_once(invoker, &request, &account, open).await?;
+        let has_failed = run_once(invoker, &request, SocketEvent::Open, &account, open).await?;
         let value = opened.into_inner().map(|session| Self {
             invoker: Arc::clone(invoker),
             function,
@@ -140,7 +140,12 @@ impl SocketSession {
             return_code.store(code, Ordering::Relaxed);
             Ok(outcome)
         };
-        let has_failed = run_once(&self.invoker, &request, &self.account, deliver).await?;
+        let recorded = match event {
+            ClientEvent::Frame => SocketEvent::Frame,
+            ClientEvent::Close => SocketEvent::Close,
+        };
+        let has_failed =
+            run_once(&self.invoker, &request, recorded, &self.account, deliver).await?;
         Ok(Handled {
             value: return_code.into_inner() == 0,
             has_failed,
@@ -196,6 +201,7 @@ fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Byt
 async fn run_once<F, A>(
     invoker: &Invoker,
     request: &Request,
+    event: SocketEvent,
     account: &FunctionAccount,
     attempt: F,
 ) -> Result<bool, ApiError>
@@ -218,7 +224,10 @@ where
         metrics: &invoker.metrics,
         account,
         partial: &partial,
-        record: &|record| invoker.record(record),
+        record: &|mut record| {
+            record.socket_event = Some(event);
+            invoker.record(record);
+        },
     };
     let result = attempts.run(None, attempt).await;
     result

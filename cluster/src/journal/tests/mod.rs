@@ -54,6 +54,8 @@ fn record(ns: &str, function: &str, ms: u64, counter: u64) -> InvocationRecord {
         dropped_log_lines: 0,
         key_id: None,
         timing: None,
+        node: None,
+        socket_event: None,
         http: None,
     }
 }

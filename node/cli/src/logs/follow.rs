@@ -131,6 +131,8 @@ mod tests {
             dropped_log_lines: 0,
             key_id: None,
             timing: None,
+            node: None,
+            socket_event: None,
             http: None,
         }
     }

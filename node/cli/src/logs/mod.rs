@@ -96,6 +96,12 @@ pub struct SearchArgs {
     /// Only invocations that took at least this long, including their time in the queue: 500ms or 2s
     #[arg(long, value_name = "DURATION")]
     slower_than: Option<String>,
+    /// Only invocations that ran on the node with this name
+    #[arg(long, value_name = "NAME")]
+    node: Option<String>,
+    /// Only invocations whose caller is this end user
+    #[arg(long, value_name = "USER")]
+    user: Option<String>,
     /// Only this version of a function
     #[arg(long, value_name = "N")]
     version: Option<u64>,
@@ -126,6 +132,8 @@ impl SearchArgs {
             ("method", &self.method),
             ("path", &self.path),
             ("slower_than", &self.slower_than),
+            ("node", &self.node),
+            ("user", &self.user),
             ("request_id", &self.request_id),
         ]));
         all.extend(self.version.map(|version| ("version", version.to_string())));

@@ -33,7 +33,7 @@ pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Re
         None => String::new(),
     };
     out.line(format!(
-        "[{}] {:<7}  {name}request={} duration={}ms version={}{attempt} trigger={} input={}B output={}B memory={}MB{key}{}",
+        "[{}] {:<7}  {name}request={} duration={}ms version={}{attempt} trigger={} input={}B output={}B memory={}MB{key}{}{}",
         format_timestamp(record.started_at),
         record.status.as_str(),
         printable(record.request_id.as_str()),
@@ -43,12 +43,20 @@ pub fn print(out: &mut Output, record: &InvocationRecord, with_name: bool) -> Re
         record.input_size,
         record.output_size,
         record.memory_used_mb,
-        http_fields(record),
+http_fields(record), origin_fields(record),
     ))?;
     for line in lines(record) {
         out.line(format!("    {line}"))?;
     }
     Ok(())
+}
+
+/// The socket event, node and end user, each after a space.
+fn origin_fields(record: &InvocationRecord) -> String {
+    let event = record.socket_event.map(|event| format!(" event={event}"));
+    let node = record.node.as_ref().map(|node| format!(" node={node}"));
+    let user = record.end_user().map(|user| format!(" user={user:?}"));
+    printable(&[event, node, user].map(Option::unwrap_or_default).concat())
 }
 
 /// The response status, method and path of a request or a call, each after a space.

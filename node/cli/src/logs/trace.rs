@@ -24,7 +24,7 @@ const TRACES_MAX: usize = 10;
 #[derive(Debug, Args)]
 pub struct TraceArgs {
     /// A request id, an event id or a `traceparent` value
-    #[arg(required_unless_present_any = ["text", "request_id", "status", "function", "slower_than"])]
+    #[arg(required_unless_present_any = ["text", "request_id", "status", "function", "slower_than", "node", "user"])]
     id: Option<String>,
     /// Without an id: show the 10 most recent traces with an invocation that matches these filters
     #[command(flatten)]
@@ -233,6 +233,8 @@ mod tests {
             dropped_log_lines: 0,
             key_id: None,
             timing: None,
+            node: None,
+            socket_event: None,
             http: None,
         }
     }

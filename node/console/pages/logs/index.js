@@ -13,6 +13,8 @@ const FILTERS = [
   "method",
   "path",
   "slower_than",
+  "node",
+  "user",
 ];
 const STATUSES = {
   "": "Any status",
@@ -50,6 +52,8 @@ export const commonFilters = () => [
   select("status", STATUSES, "", { "aria-label": "Status" }),
   select("method", Object.fromEntries(METHODS), "", { "aria-label": "HTTP method" }),
   input("path", { placeholder: "Path prefix", "aria-label": "Path prefix" }),
+  input("user", { placeholder: "User", "aria-label": "User" }),
+  input("node", { placeholder: "Node", "aria-label": "Node" }),
   select("slower_than", DURATIONS, "", { "aria-label": "Duration" }),
   select("since", PERIODS, "", { "aria-label": "Period" }),
 ];

@@ -104,6 +104,8 @@ export default async function invocation(view) {
     Function: h("a", { href: link("function", { name: record.function }) }, `${record.function} v${record.version}`),
     Request: requestLine(record),
     Trigger: `${record.trigger_type}, attempt ${record.attempt}`,
+    "Socket event": record.socket_event,
+    Node: record.node,
     Duration: format.duration(millis(record.completed_at) - millis(record.started_at)),
     Memory: `${record.memory_used_mb} MiB`,
     "Input and output": `${format.bytes(record.input_size)}, ${format.bytes(record.output_size)}`,

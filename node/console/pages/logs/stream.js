@@ -42,6 +42,8 @@ function row(record, searchText) {
   // Without this, a row that `slower_than` found for its queue time would look fast.
   const queueMillis = millisBeforeStart(record);
   const queued = queueMillis > 1 && `${format.duration(queueMillis)} queued + `;
+  const user = record.caller_wallet !== record.namespace && record.caller_wallet;
+  const origin = [record.socket_event, record.node, user].map((part) => (part ? [" · ", text(part, 16)] : []));
   const summary = h(
     "a.summary",
     { href },
@@ -49,7 +51,7 @@ function row(record, searchText) {
     h("strong", record.function),
     statusBadge(record),
     requestLine(record),
-    h("small.muted.optional", `v${record.version} · ${record.trigger_type}`, attempt),
+    h("small.muted.optional", `v${record.version} · ${record.trigger_type}`, attempt, origin),
     h("small.muted", queued, format.duration(record.duration_ms)),
   );
   const visibleLines = record.wasm_logs.filter((entry) => entry.message.includes(searchText)).slice(-LINES_SHOWN);

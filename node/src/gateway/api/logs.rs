@@ -7,7 +7,7 @@ use orama_proto::api::{LogsDeleted, LogsResponse};
 use orama_proto::http::logged_prefix;
 use orama_proto::id::trace_named;
 use orama_proto::invocation::{InvocationStatus, first_id_at};
-use orama_proto::journal::{HttpFilter, JournalQuery, JournalRange};
+use orama_proto::journal::{HttpFilter, JournalQuery, JournalRange, OriginFilter};
 use orama_proto::limits::{LOGS_DEFAULT, LOGS_MAX, LOGS_TEXT_MAX_BYTES};
 use orama_proto::quantities::{parse_duration, parse_duration_with_unit};
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
@@ -36,6 +36,8 @@ const SEARCH_PARAMETERS: &[&str] = &[
     "method",
     "path",
     "slower_than",
+    "node",
+    "user",
 ];
 /// The parameters of a deletion.
 const DELETION_PARAMETERS: &[&str] = &["function", "since", "before", "all"];
@@ -180,6 +182,10 @@ fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
         text,
         http,
         slower_than: slower_than(query)?,
+        origin: OriginFilter {
+            node: path::query(query, "node")?.map(String::from),
+            user: path::query(query, "user")?.map(String::from),
+        },
         ..JournalQuery::new(namespace)
     })
 }

@@ -80,6 +80,11 @@ const TEXT: Parameter = query(
     "text",
     "Only invocations with this text in a log line or in the error.",
 );
+const LOGS_NODE: Parameter = query(
+    "node",
+    "Only invocations that ran on the node with this name.",
+);
+const LOGS_USER: Parameter = query("user", "Only invocations whose caller is this end user.");
 const SLOWER_THAN: Parameter = query(
     "slower_than",
     "Only invocations whose total time, including the queue, is at least this, such as `500ms` or `2s`.",
@@ -97,6 +102,8 @@ pub(super) const LOG_PARAMS: &[Parameter] = &[
     METHOD,
     PATH,
     SLOWER_THAN,
+    LOGS_NODE,
+    LOGS_USER,
     query(
         "wasm_only",
         "`1` returns only the log lines, without the invocation records.",
@@ -117,6 +124,8 @@ pub(super) const LOG_SEARCH_PARAMS: &[Parameter] = &[
     METHOD,
     PATH,
     SLOWER_THAN,
+    LOGS_NODE,
+    LOGS_USER,
 ];
 pub(super) const URLS: Parameter = query("urls", "`1` adds the URLs of each function.");
 pub(super) const CALLS: Parameter = query(
