@@ -28,6 +28,8 @@ const FORWARD_VERSION_CLIENT: u8 = 3;
 const FORWARD_VERSION_REQUEST: u8 = 4;
 /// The version of a [`ForwardedInvoke`] that is followed by its lineage and its fencing token. Since release 0.2.14.
 const FORWARD_VERSION_FENCE: u8 = 5;
+/// Like [`FORWARD_VERSION_FENCE`], with a WebSocket client. Since release 0.3.7; older nodes decline it.
+const FORWARD_VERSION_FENCE_CLIENT: u8 = 6;
 /// The version of an extra head that holds only a `traceparent`. The invocation follows it, in any other version. Since
 /// release 0.2.9; older nodes decline it.
 const FORWARD_VERSION_TRACE: u8 = 128;
@@ -94,7 +96,14 @@ impl ForwardedInvoke {
     fn encode_invocation(&self, input: &[u8]) -> Result<Vec<u8>, RecordError> {
         let lineage = self.lineage;
         if let Some(fence) = lineage.fence {
-            return encode(FORWARD_VERSION_FENCE, &(self, lineage, fence), input);
+            return match lineage.client {
+                Some(client) => encode(
+                    FORWARD_VERSION_FENCE_CLIENT,
+                    &(self, lineage, fence, client),
+                    input,
+                ),
+                None => encode(FORWARD_VERSION_FENCE, &(self, lineage, fence), input),
+            };
         }
         if let Some(request) = &self.http_request {
             let head = (self, lineage, lineage.client, &**request);
@@ -128,6 +137,7 @@ impl ForwardedInvoke {
         type WithClient = (ForwardedInvoke, Lineage, ClientId);
         type WithRequest = (ForwardedInvoke, Lineage, Option<ClientId>, String);
         type WithFence = (ForwardedInvoke, Lineage, Fence);
+        type WithBoth = (ForwardedInvoke, Lineage, Fence, ClientId);
         let mut http_request = None;
         let (head, lineage, at) = match body.get(LENGTH_PREFIX_BYTES) {
             Some(&FORWARD_VERSION_LINEAGE) => {
@@ -151,6 +161,13 @@ impl ForwardedInvoke {
                     decode::<WithFence>(FORWARD_VERSION_FENCE, body)?;
                 let fence = Some(fence);
                 (head, Lineage { fence, ..lineage }, at)
+            }
+            Some(&FORWARD_VERSION_FENCE_CLIENT) => {
+                let (sent, at) = decode::<WithBoth>(FORWARD_VERSION_FENCE_CLIENT, body)?;
+                let (head, mut lineage, fence, client) = sent;
+                lineage.fence = Some(fence);
+                lineage.client = Some(client);
+                (head, lineage, at)
             }
             _ => return decode(FORWARD_VERSION, body),
         };

@@ -80,8 +80,7 @@ pub struct Lineage {
     /// For an event, the number of this attempt, starting at 1; the event queue schedules retries. 0 means that the
     /// node retries failed attempts itself.
     pub attempt: u32,
-    /// The WebSocket client whose frame started the chain, if any. It is not stored, and not sent to nodes of earlier
-    /// releases.
+    /// The WebSocket client whose frame started the chain, if any. It is stored and sent beside the lineage.
     #[serde(skip)]
     pub client: Option<ClientId>,
     /// The fencing token of the ordered event that started the chain, if any. It is not stored.

@@ -64,6 +64,9 @@ fn golden_forwarded_invocations() {
         due: 6,
         epoch: 7,
     });
+    let mut fenced_client = fenced.clone();
+    fenced_client.0 = "by-ordered-event-of-client";
+    fenced_client.3.client = by_client.3.client;
     let by_request = Lineage::ROOT;
     let by_request = (
         "by-request",
@@ -85,10 +88,15 @@ fn golden_forwarded_invocations() {
     );
     let parent = TraceParent::parse("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01");
     let invokes = invokes.map(|(sample, by, trigger)| (sample, by, trigger, Lineage::ROOT));
-    for (sample, principal, trigger, lineage) in invokes
-        .into_iter()
-        .chain([by_event, by_client, by_request, traced, fenced, summarized])
-    {
+    for (sample, principal, trigger, lineage) in invokes.into_iter().chain([
+        by_event,
+        by_client,
+        by_request,
+        traced,
+        fenced,
+        fenced_client,
+        summarized,
+    ]) {
         let invoke = ForwardedInvoke {
             request_id: RequestId::from("r-1").with_parent(parent.filter(|_| sample == "by-trace")),
             namespace: namespace(),

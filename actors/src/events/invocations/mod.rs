@@ -152,7 +152,7 @@ impl AsyncInvocations {
             version: call.version,
             depth: call.lineage.trigger_depth,
             calls: call.lineage.call_depth,
-            caller: EventCaller::of_call(call.principal, &call.id),
+            caller: EventCaller::of_call(call.principal, &call.id).with_client(call.lineage.client),
             at: now,
             input: (&call.input).into_sql_value(),
             functions: std::slice::from_ref(&receiver),

@@ -1,7 +1,8 @@
 //! Who caused an event, and how the column `caller` stores that.
 //!
-//! The column has up to three lines: the principal as JSON, the `traceparent`, and the sender as a JSON string. An
-//! absent value is an empty line, and empty lines at the end are left out. JSON escapes the newlines in a value.
+//! The column has up to four lines: the principal as JSON, the `traceparent`, the sender as a JSON string, and the
+//! WebSocket client. An absent value is an empty line, and empty lines at the end are left out. JSON escapes the
+//! newlines in a value.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -9,7 +10,7 @@ use std::fmt::Write;
 use orama_proto::invocation::Principal;
 use orama_proto::sql::SqlValue;
 use orama_proto::traceparent::TraceParent;
-use orama_proto::{RequestId, platform_sql};
+use orama_proto::{ClientId, RequestId, platform_sql};
 use serde_json::Value;
 
 use crate::database::tables::IntoSqlValue;
@@ -23,6 +24,8 @@ pub(crate) struct EventCaller<'a> {
     pub(super) parent: Option<TraceParent>,
     /// The end user who published the message.
     pub(super) sender: Option<Cow<'a, str>>,
+    /// The WebSocket client whose frame led to the invocation. Releases before 0.3.7 ignore it.
+    pub(super) client: Option<ClientId>,
 }
 
 impl<'a> EventCaller<'a> {
@@ -32,6 +35,7 @@ impl<'a> EventCaller<'a> {
             principal: Some(Cow::Borrowed(principal)),
             parent: event.parent(),
             sender: None,
+            client: None,
         }
     }
 
@@ -41,7 +45,12 @@ impl<'a> EventCaller<'a> {
             principal: None,
             parent: event.parent(),
             sender: sender.map(Cow::Borrowed),
+            client: None,
         }
+    }
+
+    pub(crate) fn with_client(self, client: Option<ClientId>) -> Self {
+        Self { client, ..self }
     }
 
     fn encode(&self) -> String {
@@ -51,15 +60,18 @@ impl<'a> EventCaller<'a> {
                 .unwrap_or_else(|_| platform_sql!(ANONYMOUS_CALLER).to_owned()),
             None => String::new(),
         };
-        if self.parent.is_some() || self.sender.is_some() {
-            text.push('\n');
-        }
+        text.push('\n');
         if let Some(parent) = self.parent {
             let _ = write!(text, "{parent}");
         }
+        text.push('\n');
         if let Some(sender) = self.sender.as_deref() {
-            let _ = write!(text, "\n{}", Value::from(sender));
+            let _ = write!(text, "{}", Value::from(sender));
         }
+        if let Some(client) = self.client {
+            let _ = write!(text, "\n{client}");
+        }
+        text.truncate(text.trim_end_matches('\n').len());
         text
     }
 
@@ -75,6 +87,7 @@ impl<'a> EventCaller<'a> {
             principal: principal.map(Cow::Owned),
             parent,
             sender,
+            client: next_line().and_then(|id| id.parse().ok()),
         }
     }
 }
@@ -135,6 +148,7 @@ mod tests {
             principal: principal.map(Cow::Owned),
             parent,
             sender: sender.map(Cow::Owned),
+            client: None,
         })
     }
 
@@ -155,6 +169,14 @@ mod tests {
         fn caller_round_trips_in_the_stored_format(caller in callers()) {
             let text = caller.encode();
             prop_assert_eq!(&text, &stored_text(&caller));
+            prop_assert_eq!(EventCaller::decode(&text), caller);
+        }
+
+        #[test]
+        fn client_follows_the_lines_that_older_releases_read(caller in callers(), number: u64) {
+            let caller = caller.with_client(Some(format!("ws-{:016x}-2-{number:x}", 1).parse().unwrap()));
+            let text = caller.encode();
+            prop_assert!(text.starts_with(&(stored_text(&caller) + "\n")));
             prop_assert_eq!(EventCaller::decode(&text), caller);
         }
 

@@ -176,7 +176,7 @@ impl Event {
                 trigger_depth: self.depth,
                 call_depth: self.calls,
                 attempt: self.attempts.saturating_add(1),
-
+                client: caller.client,
                 fence: self.epoch.map(|epoch| Fence {
                     row: self.id,
                     due: self.due,
