@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize};
 use wasmtime::{Engine, Module};
 use xxhash_rust::xxh3::Xxh3;
 
+use super::engine::Tuning;
 use super::headroom::Headroom;
 use super::snapshot::ResumeState;
 
@@ -102,8 +103,8 @@ pub(crate) struct Cache {
 
 impl Cache {
     /// Opens the directory, and deletes files of other engines and of interrupted writes.
-    pub(crate) fn open(root: &Path, engine: &Engine) -> io::Result<Self> {
-        let name = fingerprint(engine);
+    pub(crate) fn open(root: &Path, engine: &Engine, tuning: Tuning) -> io::Result<Self> {
+        let name = fingerprint(engine, tuning);
         let dir = root.join(&name);
         DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
         for entry in fs::read_dir(root)? {
@@ -325,9 +326,13 @@ fn map(engine: &Engine, code: File) -> Result<Module, wasmtime::Error> {
     unsafe { Module::deserialize_open_file(engine, code) }
 }
 
-fn fingerprint(engine: &Engine) -> String {
+fn fingerprint(engine: &Engine, tuning: Tuning) -> String {
     let mut hash = Xxh3::new();
     FORMAT.hash(&mut hash);
+    // A production node must not run the code that `orama dev` left in its directory.
+    if tuning == Tuning::FastCompilation {
+        "development".hash(&mut hash);
+    }
     engine.precompile_compatibility_hash().hash(&mut hash);
     format!("{:032x}", hash.digest128())
 }

@@ -62,7 +62,7 @@ mod tests {
         let functions: String = (0..FUNCTIONS).map(function).collect();
         let wat = format!(r#"(module (memory 1) (data (i32.const 0) "{data}") {functions})"#);
         let functions = Arc::new(CompiledFunctions::decode(cache));
-        let engine = engine::compiling(Some(functions.clone())).unwrap();
+        let engine = engine::compiling(Some(functions.clone()), engine::Tuning::FastCode).unwrap();
         let code = engine.precompile_module(&wat::parse_str(wat).unwrap());
         (code.unwrap(), functions)
     }

@@ -27,9 +27,10 @@ use wasmtime::Engine;
 use super::compiled_functions::WORTH_KEEPING_BYTES;
 use super::compiler_cpus::{CpuShares, Threads};
 use super::compiler_process::{
-    CODE_MAX_BYTES, COMPILE_ARGUMENT, COMPILE_TIMEOUT, EXIT_REJECTED, MEMORY_LIMIT, Task,
+    CODE_MAX_BYTES, COMPILE_ARGUMENT, COMPILE_TIMEOUT, EXIT_REJECTED, MEMORY_LIMIT, QUICKLY, Task,
     split_off_functions,
 };
+use super::engine::Tuning;
 use super::error::ModuleError;
 use super::snapshot::{self, Frame, StartUp};
 use crate::budget::{Holder, Reservation};
@@ -65,7 +66,7 @@ pub enum Compiler {
     /// On a thread of this process without limits, for tests and benchmarks.
     InProcess,
     /// In a child process. The path is this program, or another one that knows [`COMPILE_ARGUMENT`].
-    Child(PathBuf),
+    Child(PathBuf, Tuning),
 }
 
 /// In a debug build, tests can name a wrapper of the compiler that shares machine code between their nodes.
@@ -76,8 +77,25 @@ pub(super) fn test_wrapper() -> Option<PathBuf> {
 
 impl Compiler {
     /// This binary, even if its file was replaced since it was started.
-    pub fn current_binary() -> Self {
-        Self::Child(test_wrapper().unwrap_or_else(|| "/proc/self/exe".into()))
+    pub fn current_binary(tuning: Tuning) -> Self {
+        Self::Child(
+            test_wrapper().unwrap_or_else(|| "/proc/self/exe".into()),
+            tuning,
+        )
+    }
+
+    pub(super) fn tuning(&self) -> Tuning {
+        match self {
+            Self::InProcess => Tuning::FastCode,
+            Self::Child(_, tuning) => *tuning,
+        }
+    }
+
+    pub(super) fn for_fast_code(&self) -> Self {
+        match self {
+            Self::InProcess => Self::InProcess,
+            Self::Child(program, _) => Self::Child(program.clone(), Tuning::FastCode),
+        }
     }
 
     /// Runs a program to the end of its start-up, and returns its call stack.
@@ -93,9 +111,9 @@ impl Compiler {
             Self::InProcess => {
                 snapshot::suspend(&wasm, name, start_up, seed).map_err(|reason| rejected(&reason))
             }
-            Self::Child(program) => {
+            Self::Child(program, tuning) => {
                 let task = Task::Suspend(name.clone(), start_up, seed);
-                let child = with_memory(program, &task, &[], &wasm, memory);
+                let child = with_memory(program, *tuning, &task, &[], &wasm, memory);
                 let (frames, _memory) = child.await?;
                 serde_json::from_slice(&frames).map_err(failed)
             }
@@ -110,8 +128,9 @@ impl Compiler {
         memory: &Arc<Holder>,
     ) -> Result<MachineCode, ModuleError> {
         match self {
-            Self::Child(program) if wasm.len() >= WORTH_KEEPING_BYTES => {
-                let compiling = with_memory(program, &Task::CompileAndKeep, &[], &wasm, memory);
+            Self::Child(program, tuning) if wasm.len() >= WORTH_KEEPING_BYTES => {
+                let compiling =
+                    with_memory(program, *tuning, &Task::CompileAndKeep, &[], &wasm, memory);
                 let (mut code, _memory) = compiling.await?;
                 let functions = split_off_functions(&mut code);
                 let functions = functions.ok_or_else(|| failed("its output is cut off"))?;
@@ -142,9 +161,9 @@ impl Compiler {
                     .map_err(|e| rejected(&format!("{e:#}")))?;
                 (code, None)
             }
-            Self::Child(program) => {
+            Self::Child(program, tuning) => {
                 let task = Task::CompileAgain(functions.len());
-                with_memory(program, &task, functions, &wasm, memory).await?
+                with_memory(program, *tuning, &task, functions, &wasm, memory).await?
             }
         };
         Ok(MachineCode {
@@ -178,6 +197,7 @@ impl From<Vec<u8>> for MachineCode {
 /// maximum, and without borrowed threads.
 async fn with_memory(
     program: &Path,
+    tuning: Tuning,
     task: &Task,
     functions: &[u8],
     wasm: &[u8],
@@ -201,6 +221,7 @@ async fn with_memory(
         let limit = (reserved.bytes() + untouched).to_string();
         let mut command = Command::new(program);
         command.args([COMPILE_ARGUMENT, &limit, &task]);
+        command.args((tuning == Tuning::FastCompilation).then_some(QUICKLY));
         match in_child(command, &[functions, wasm], threads, COMPILE_WAIT).await {
             Ok(output) => return Ok((output, Some(reserved))),
             // Tried again, unless it already had the fewest threads and the most memory that the node has.

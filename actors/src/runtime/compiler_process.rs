@@ -1,7 +1,7 @@
 //! The child process in which a node compiles (see `compiler.rs`).
 //!
-//! Its arguments are its limit of memory and its [`Task`]. It reads the module from stdin, and writes its result
-//! to stdout and errors to stderr.
+//! Its arguments are its limit of memory, its [`Task`], and perhaps [`QUICKLY`]. It reads the module from stdin, and
+//! writes its result to stdout and errors to stderr.
 
 use std::io::{Read, Write};
 use std::sync::Arc;
@@ -13,11 +13,13 @@ use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
 
 use super::compiled_functions::CompiledFunctions;
-use super::engine;
+use super::engine::{self, Tuning};
 use super::snapshot::{self, StartUp};
 
 /// The argument that makes this program compile one module and exit.
 pub const COMPILE_ARGUMENT: &str = "compile-module";
+/// The argument for [`Tuning::FastCompilation`].
+pub(super) const QUICKLY: &str = "quickly";
 /// The CPU time of one compilation.
 pub(super) const COMPILE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum memory for one compilation, if the node has that much.
@@ -49,7 +51,11 @@ pub fn compile_stdin() -> u8 {
     let task = args
         .next()
         .and_then(|task| serde_json::from_str(&task).ok());
-    let written = match run_task(&task.unwrap_or_default()) {
+    let tuning = match args.next().as_deref() {
+        Some(QUICKLY) => Tuning::FastCompilation,
+        _ => Tuning::FastCode,
+    };
+    let written = match run_task(&task.unwrap_or_default(), tuning) {
         Ok(output) => std::io::stdout().write_all(&output).map(|()| 0),
         Err(reason) => std::io::stderr()
             .write_all(reason.as_bytes())
@@ -59,7 +65,7 @@ pub fn compile_stdin() -> u8 {
     written.unwrap_or(EXIT_REJECTED)
 }
 
-fn run_task(task: &Task) -> Result<Vec<u8>, String> {
+fn run_task(task: &Task, tuning: Tuning) -> Result<Vec<u8>, String> {
     let functions = Arc::new(match task {
         Task::CompileAgain(bytes) => CompiledFunctions::decode(&read(*bytes)?),
         _ => CompiledFunctions::default(),
@@ -71,7 +77,7 @@ fn run_task(task: &Task) -> Result<Vec<u8>, String> {
     }
     // The cache hashes and serializes every function, which is wasted if it starts empty and is not kept.
     let uses_cache = matches!(task, Task::CompileAndKeep | Task::CompileAgain(1..));
-    let engine = engine::compiling(uses_cache.then(|| functions.clone()));
+    let engine = engine::compiling(uses_cache.then(|| functions.clone()), tuning);
     let code = engine.and_then(|engine| engine.precompile_module(&wasm));
     let mut output = code.map_err(|e| format!("{e:#}"))?;
     if let Task::CompileAndKeep = task {

@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use orama_proto::limits::{KIB, MEMORY_MAX_MB, MIB};
-use wasmtime::{Config, Enabled, Engine, OptLevel, PoolingAllocationConfig};
+use wasmtime::{Config, Enabled, Engine, OptLevel, PoolingAllocationConfig, RegallocAlgorithm};
 
 use super::compiled_functions::CompiledFunctions;
 use super::warm_memory::WarmShares;
@@ -51,11 +51,23 @@ pub(crate) fn engine(max_instances: u32, warm_memory: usize) -> Result<Engine, w
     }
 }
 
+/// What a compiler is tuned for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Tuning {
+    FastCode,
+    /// Only for development: wasmtime gives no security guarantees for its single-pass register allocator.
+    FastCompilation,
+}
+
 /// An engine that only compiles, with `functions` as its incremental cache.
 pub(super) fn compiling(
     functions: Option<Arc<CompiledFunctions>>,
+    tuning: Tuning,
 ) -> Result<Engine, wasmtime::Error> {
     let mut config = config(1, WarmShares::new(1, 0), Enabled::No);
+    if tuning == Tuning::FastCompilation {
+        config.cranelift_regalloc_algorithm(RegallocAlgorithm::SinglePass);
+    }
     if let Some(functions) = functions {
         config.enable_incremental_compilation(functions)?;
     }

@@ -66,6 +66,7 @@ pub(crate) use limiter::GUEST_BYTES;
 
 pub use compiler::Compiler;
 pub use compiler_process::{COMPILE_ARGUMENT, compile_stdin};
+pub use engine::Tuning;
 pub use error::{ModuleError, RuntimeError};
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
@@ -149,7 +150,7 @@ impl Runtime {
         let metrics = Metrics::register_all(registry, &engine, options.warm_memory);
         let metrics = Arc::new(metrics.map_err(|e| RuntimeError(e.to_string()))?);
         let dir = &options.compiled_dir;
-        let cache = Cache::open(dir, &engine)
+        let cache = Cache::open(dir, &engine, options.compiler.tuning())
             .map_err(|e| RuntimeError(format!("{}: {e}", dir.display())))?;
         let ticker = Ticker::start(&engine).map_err(|e| RuntimeError(e.to_string()))?;
         let warm_memory = WarmMemory::new(&engine, options.max_instances, options.warm_memory);

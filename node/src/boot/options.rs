@@ -4,14 +4,14 @@ use orama_actors::PlatformOptions;
 use orama_actors::admission::cpu::CpuOptions;
 use orama_actors::instrumentation::telemetry::TelemetryOptions;
 use orama_actors::outbound::TcpPorts;
-use orama_actors::runtime::Compiler;
+use orama_actors::runtime::{Compiler, Tuning};
 use orama_actors::secrets::MasterKeys;
 use orama_cluster::{ClusterOptions, DataDir, HistoryOptions};
 use orama_proto::topology::Location;
 use zeroize::Zeroizing;
 
 use super::statefulset;
-use crate::config::Config;
+use crate::config::{Config, Mode};
 use crate::metrics::MetricsServer;
 
 /// Builds the cluster options from the node's configuration.
@@ -69,7 +69,10 @@ pub(super) fn platform_options(
         node_name: config.node_name.clone(),
         compiled_dir: dir.compiled(),
         files_dir: dir.files(),
-        compiler: Compiler::current_binary(),
+        compiler: Compiler::current_binary(match config.mode {
+            Mode::Node => Tuning::FastCode,
+            Mode::Dev => Tuning::FastCompilation,
+        }),
         master_keys,
         admin_token,
         max_running: config.settings.max_running,

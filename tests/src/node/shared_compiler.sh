@@ -1,11 +1,11 @@
 #!/bin/sh
 # Wraps a test node's compiler, and caches each result for the other test nodes.
-# `orama`, the binary under test, is a link beside this file. Arguments: compile-module MEMORY_LIMIT TASK.
+# `orama`, the binary under test, is a link beside this file. Arguments: compile-module MEMORY_LIMIT TASK [TUNING].
 set -eu
 cd "${0%/*}"
 input=$(mktemp -p .)
 cat >"$input"
-key=$({ echo "$3" && cat "$input"; } | sha256sum | cut -c 1-32)
+key=$({ echo "$3${4:-}" && cat "$input"; } | sha256sum | cut -c 1-32)
 exec <"$input" 9>"$key.lock"
 rm "$input"
 flock 9

@@ -50,10 +50,10 @@ impl Modules {
             connected.map(Bytes::from).map_err(ModuleError::Invalid)
         });
         let code = code.await?;
+        // No edit changes an engine, so it is compiled only once.
+        let compiler = self.compiler.for_fast_code();
         // An engine has no snapshot, so its functions are not kept.
-        let compiling = self
-            .compiler
-            .compile_again(&self.engine, code, &[], &self.memory);
+        let compiling = compiler.compile_again(&self.engine, code, &[], &self.memory);
         let compiled = compiling.await?;
         let elapsed = started.elapsed();
         self.metrics.compilations.inc();
