@@ -124,13 +124,12 @@ impl Push {
         let services = Services::resolve(&self.settings(caller.namespace).await?, &self.defaults);
         let devices: Vec<Device> = match &notification.push_token {
             Some(token) => vec![unregistered(token, notification.target_provider)?],
+            None if user.is_empty() => return Err(ApiError::validation("user_id required")),
             None => {
                 let mut rows = self.device_rows(caller, user).await?;
-                rows.retain(|row| {
-                    notification
-                        .target_provider
-                        .is_none_or(|target| row.provider == target)
-                        && notification.exclude_provider != Some(row.provider)
+                rows.retain(|row| match notification.target_provider {
+                    Some(target) => row.provider == target,
+                    None => notification.exclude_provider.as_deref() != Some(row.provider.as_str()),
                 });
                 rows.into_iter().map(Device::from).collect()
             }

@@ -25,6 +25,8 @@ struct Message<'a> {
     priority: &'a str,
     #[serde(skip_serializing_if = "Option::is_none")]
     channel_id: Option<&'a str>,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    collapse_id: &'a str,
 }
 
 /// The receipts that exist, by the ids of their tickets.
@@ -70,6 +72,7 @@ pub(super) fn request(service: &Service, token: &str, notification: &Notificatio
             _ => "default",
         },
         channel_id: notification.channel.as_deref(),
+        collapse_id: &notification.message_id,
     };
     post(service, service.url.clone(), &message)
 }

@@ -153,9 +153,12 @@ pub struct Notification {
     /// Send only to devices of this provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_provider: Option<Provider>,
-    /// Do not send to devices of this provider.
+    /// Do not send to devices of this provider, unless it is the target. It may be one that Orama lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub exclude_provider: Option<Provider>,
+    pub exclude_provider: Option<String>,
+    /// Expo: a later notification with the same id replaces this one.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message_id: String,
     /// Send only to the device with this token, which need not be registered. This is for functions that store devices
     /// in their own table. `target_provider` selects the service; without it, the service is detected from the token's
     /// format.

@@ -71,9 +71,6 @@ impl Api {
     pub(super) async fn send_push(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
         let request: SendPushRequest = read(&mut call, PUSH_SEND_MAX_BYTES).await?;
-        if request.user_id.is_empty() && request.notification.push_token.is_none() {
-            return Err(ApiError::validation("user_id required"));
-        }
         let push = self.platform.push();
         let caller = caller(&call, &namespace);
         let sent = push.send(caller, &request.user_id, &request.notification);
