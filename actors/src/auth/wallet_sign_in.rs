@@ -354,8 +354,12 @@ impl Auth {
         let completed = tokio::time::timeout(CLAIMS_TIMEOUT, invocation).await;
         let completed =
             completed.map_err(|_| ApiError::new(ErrorCode::Timeout, "it took too long"))??;
-        serde_json::from_slice(&completed.output)
-            .map_err(|_| ApiError::validation("it did not return an object of strings"))
+        let claims: BTreeMap<String, serde_json::Value> = serde_json::from_slice(&completed.output)
+            .map_err(|_| ApiError::validation("it did not return an object"))?;
+        let strings = claims
+            .into_iter()
+            .filter_map(|(name, value)| Some((name, value.as_str()?.to_owned())));
+        Ok(strings.collect())
     }
 }
 
