@@ -59,7 +59,7 @@ impl<'a> Exports<'a> {
             self.function("ws_frame", &[I32, I32], &[I32])?;
             self.function("ws_close", &[I32, I32], &[])?;
             return self.allocator("ws_frame").map_err(|_| {
-                "`ws_frame` is given bytes, so the module must export `orama_alloc` or `malloc` with type (i32) -> (i32); Go does so from 1.24 on"
+                "`ws_frame` is given bytes, so the module must export `orama_alloc` or `malloc` with type (i32) -> (i32); `orama function build` adds it to Go projects"
                     .into()
             });
         }
@@ -99,7 +99,7 @@ impl<'a> Exports<'a> {
                 format!("{import} returns bytes and needs the guest's allocator: {mismatch}")
             }
             None => format!(
-                "{import} returns bytes, so the module must export `orama_alloc` or `malloc` with type (i32) -> (i32); Go does so from 1.24 on"
+                "{import} returns bytes, so the module must export `orama_alloc` or `malloc` with type (i32) -> (i32); `orama function build` adds it to Go projects"
             ),
         })
     }

@@ -4,6 +4,7 @@ mod build_lock;
 mod cache_dirs;
 mod cargo;
 mod esbuild;
+mod go_overlay;
 mod golang;
 mod inputs;
 pub mod on_save;

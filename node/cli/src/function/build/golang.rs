@@ -14,6 +14,7 @@ use super::super::super::prompt::file_bytes;
 use super::super::project::{Project, exports};
 use super::super::toolchain::{Tool, go_version};
 use super::cache_dirs::set_cache_dirs;
+use super::go_overlay::Overlay;
 use super::inputs::Inputs;
 use super::{BUILT_MAX_BYTES, run_compiler};
 
@@ -68,23 +69,30 @@ impl<'a> Compiler<'a> {
                 .await?;
             // A module that is called several times must not exit after `main`.
             command.arg("-buildmode=c-shared");
-            return run_compiler(project, &mut command, name).await;
         }
         run_compiler(project, &mut command, name).await?;
+        let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
+        let mut more_flags = Vec::new();
         // A module that exports `handle` must be built as a reactor. Otherwise it also exports `_start`, `handle` is
         // never called, and an empty `main` returns nothing.
-        let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
         if exports(&bytes, "_start") && exports(&bytes, "handle") {
             out.progress("  it exports `handle`: a reactor");
             self.require_reactor_support(project, "an exported `handle`")
                 .await?;
-            run_compiler(project, command.arg("-buildmode=c-shared"), name).await?;
-            let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
-            if !exports(&bytes, "malloc") && !exports(&bytes, "orama_alloc") {
-                out.warn("it exports no `malloc`, so `handle` gets no input; the package orama/fn has one: import _ \"orama/fn\"");
-            }
+            more_flags.push("-buildmode=c-shared".to_owned());
         }
-        Ok(())
+        // Go reads only one overlay.
+        let mut flags = project.manifest.build.flags.iter();
+        let overlay = if self.is_tinygo || flags.any(|flag| flag.contains("-overlay")) {
+            None
+        } else {
+            Overlay::for_module(&bytes)?
+        };
+        more_flags.extend(overlay.as_ref().map(Overlay::flag));
+        if more_flags.is_empty() {
+            return Ok(());
+        }
+        run_compiler(project, command.args(more_flags), name).await
     }
 
     /// Checks that the compiler can build reactors. An older TinyGo would only print its usage text.
