@@ -17,7 +17,7 @@ use super::target::Target;
 pub(super) fn admin_client(app: &App) -> Result<(Target, Client)> {
     let target = app.target()?;
     let token = target.require_admin()?;
-    let client = Client::new(target.url.clone(), Some(token))?;
+    let client = target.client(Some(token))?;
     Ok((target, client))
 }
 

@@ -268,6 +268,8 @@ pub enum EnvCommand {
         name: String,
         /// The gateway URL
         url: String,
+        /// Other gateways of the same cluster, which are tried in order when a connection fails
+        fallback_urls: Vec<String>,
         /// A description, shown by `orama env list`
         #[arg(long, default_value = "", hide_default_value = true)]
         description: String,

@@ -89,7 +89,7 @@ impl Reader {
                 && target.named_namespace().is_none()
                 && target.credential().is_some()
                 && target.require_admin().is_ok(),
-            client: Client::new(target.url, Some(token))?,
+            client: target.client(Some(token))?,
             filters: filters.into_iter().filter_map(if_set).collect(),
         })
     }

@@ -9,7 +9,6 @@ use super::App;
 use super::admin::scope_names;
 use super::args::AuthCommand;
 use super::auth_providers;
-use super::client::Client;
 use super::credentials::{Credentials, Default as DefaultKey};
 use super::environments::Environments;
 use super::error::{CliError, Result};
@@ -58,7 +57,7 @@ pub async fn run(app: &mut App, command: AuthCommand) -> Result<()> {
 async fn login(app: &mut App, token: Token, is_admin: bool) -> Result<()> {
     let target = app.target()?;
     let url = target.key();
-    let client = Client::new(target.url.clone(), Some(token.clone()))?;
+    let client = target.client(Some(token.clone()))?;
     let response = client.get(&["auth", "whoami"], &[]).await?;
     let identity: WhoAmI = response.parse()?;
     if !identity.authenticated {
@@ -134,7 +133,7 @@ async fn whoami(app: &mut App) -> Result<()> {
         .require_credential()
         .or_else(|missing| target.require_admin().map_err(|_| missing))?;
     let url = target.key();
-    let client = Client::new(target.url, Some(token))?;
+    let client = target.client(Some(token))?;
     let response = client.get(&["auth", "whoami"], &[]).await?;
     app.out.response(&response, |out, identity: WhoAmI| {
         let environment = target.environment.map(|e| format!(" ({e})"));

@@ -15,6 +15,7 @@ use tokio::net::TcpStream;
 
 use super::environments::normalized_url;
 use super::error::{ApiFailure, CliError, ConnectionFault, Result};
+use super::failover::Gateways;
 use super::target::Token;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,16 +62,22 @@ impl Response {
     }
 }
 
-/// Connects to one gateway with one credential.
+/// Connects to one cluster with one credential.
 pub struct Client {
     http: reqwest::Client,
     base: Url,
+    gateways: Gateways,
     token: Option<Token>,
 }
 
 impl Client {
     /// Creates a client, which connects on its first request.
     pub fn new(base: Url, token: Option<Token>) -> Result<Self> {
+        Self::with_fallbacks(base, &[], token)
+    }
+
+    pub fn with_fallbacks(base: Url, fallbacks: &[Url], token: Option<Token>) -> Result<Self> {
+        let urls = [std::slice::from_ref(&base), fallbacks].concat();
         // This fails only if a provider is installed already, which is fine.
         #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let _ = rustls::crypto::ring::default_provider().install_default();
@@ -80,22 +87,27 @@ impl Client {
             .connect_timeout(CONNECT_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
             .user_agent(concat!("orama-cli/", env!("CARGO_PKG_VERSION")));
-        if base.scheme() == "http" {
+        if urls.iter().all(|url| url.scheme() == "http") {
             // Plain HTTP needs no system certificates. Reading them takes time and may fail.
             builder = builder.tls_certs_only([]);
         }
-        if is_loopback(&base) {
+        if urls.iter().all(is_loopback) {
             builder = builder.no_proxy();
         }
         let http = builder
             .build()
             .map_err(|e| CliError::Failed(format!("cannot set up HTTP: {}", root_cause(&e))))?;
-        Ok(Self { http, base, token })
+        Ok(Self {
+            http,
+            base,
+            gateways: Gateways::new(&urls),
+            token,
+        })
     }
 
-    /// The gateway's URL.
+    /// The URL of the gateway in use.
     pub fn url(&self) -> String {
-        normalized_url(&self.base)
+        self.gateways.current().to_owned()
     }
 
     pub async fn get(&self, path: &[&str], query: &[(&str, &str)]) -> Result<Response> {
@@ -205,7 +217,11 @@ impl Client {
         writer: &mut (impl std::io::Write + ?Sized),
         name: &std::path::Path,
     ) -> Result<(u64, HeaderMap)> {
-        let mut response = request.send().await.map_err(|e| self.unreachable(&e))?;
+        let mut response = self
+            .gateways
+            .send(request)
+            .await
+            .map_err(|e| self.unreachable(&e))?;
         if !response.status().is_success() {
             return Err(self.rejection(response).await);
         }
@@ -261,7 +277,11 @@ impl Client {
 
     /// Sends a request and returns its response without reading the body, for connections that stay open.
     pub(super) async fn open(&self, request: RequestBuilder) -> Result<reqwest::Response> {
-        let response = request.send().await.map_err(|e| self.unreachable(&e))?;
+        let response = self
+            .gateways
+            .send(request)
+            .await
+            .map_err(|e| self.unreachable(&e))?;
         match response.status() {
             StatusCode::SWITCHING_PROTOCOLS => Ok(response),
             _ => Err(self.rejection(response).await),
@@ -280,7 +300,7 @@ impl Client {
 
     /// Sends a request that [`Self::build_request`] built.
     pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response> {
-        let response = request.send().await.map_err(|e| {
+        let response = self.gateways.send(request).await.map_err(|e| {
             if e.is_builder() {
                 CliError::Usage(format!("the request cannot be made: {}", root_cause(&e)))
             } else if let Some(CliError::Damaged(damage)) = body_error(&e) {

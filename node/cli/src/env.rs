@@ -14,10 +14,12 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<()> {
         EnvCommand::Add {
             name,
             url,
+            fallback_urls,
             description,
         } => {
             let is_new = Environments::update(&app.home, |environments| {
                 let is_new = environments.add(&name, &url, &description)?;
+                environments.set_fallback_urls(&name, &fallback_urls)?;
                 if let Some(namespace) = &app.global.namespace {
                     Namespace::parse(namespace).map_err(|e| CliError::Usage(e.to_string()))?;
                     environments.set_namespace(&name, namespace);
@@ -56,7 +58,12 @@ pub fn run(app: &mut App, command: EnvCommand) -> Result<()> {
                 table.row([
                     if entry.is_active { "*" } else { "" }.to_owned(),
                     entry.name.clone(),
-                    entry.gateway_url.clone(),
+                    [
+                        std::slice::from_ref(&entry.gateway_url),
+                        &entry.fallback_urls,
+                    ]
+                    .concat()
+                    .join(", "),
                     entry.namespace.clone().unwrap_or_default(),
                     entry.description.clone(),
                 ]);
@@ -105,6 +112,7 @@ fn to_json(entry: &Environment) -> serde_json::Value {
     json!({
         "name": entry.name,
         "gateway_url": entry.gateway_url,
+        "fallback_urls": entry.fallback_urls,
         "namespace": entry.namespace,
         "description": entry.description,
         "is_active": entry.is_active,

@@ -23,6 +23,9 @@ pub fn is_local(name: &str) -> bool {
 pub struct Environment {
     pub name: String,
     pub gateway_url: String,
+    /// Other gateways of the same cluster. They get the credentials of `gateway_url`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub fallback_urls: Vec<String>,
     /// Set by the first login, and changed only by `orama env add`. Releases before 0.2.19 did not store it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
@@ -107,10 +110,19 @@ impl Environments {
             return Ok(true);
         };
         existing.gateway_url = url;
+        existing.fallback_urls.clear();
         if !description.is_empty() {
             existing.description = description.to_owned();
         }
         Ok(false)
+    }
+
+    pub fn set_fallback_urls(&mut self, name: &str, urls: &[String]) -> Result<()> {
+        let urls = urls.iter().map(|url| Ok(normalized_url(&base_url(url)?)));
+        if let Some(environment) = self.environments.iter_mut().find(|e| e.name == name) {
+            environment.fallback_urls = urls.collect::<Result<_>>()?;
+        }
+        Ok(())
     }
 
     pub fn set_namespace(&mut self, name: &str, namespace: &str) {
@@ -162,6 +174,7 @@ fn entry(name: &str, url: &str, description: &str) -> Environment {
     Environment {
         name: name.to_owned(),
         gateway_url: url.to_owned(),
+        fallback_urls: Vec::new(),
         namespace: None,
         description: description.to_owned(),
         is_active: false,

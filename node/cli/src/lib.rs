@@ -23,6 +23,7 @@ mod durable_objects;
 mod env;
 mod environments;
 mod error;
+mod failover;
 mod files;
 mod function;
 #[cfg(test)]
@@ -99,7 +100,7 @@ impl App {
     fn client(&self) -> Result<Client> {
         let target = self.target()?;
         let token = target.require_credential()?;
-        Client::new(target.url, Some(token))
+        target.client(Some(token))
     }
 }
 
@@ -200,7 +201,10 @@ async fn run(app: &mut App, command: Command) -> Result<()> {
         result = result.map_err(|error| error.with_credential_from(variable));
     }
     if let Err(CliError::NoCredential(_) | CliError::Operator(_)) = &result {
-        client::check_listening(&app.target()?.url).await?;
+        let target = app.target()?;
+        if target.fallback_urls.is_empty() {
+            client::check_listening(&target.url).await?;
+        }
     }
     result
 }

@@ -10,6 +10,7 @@ use reqwest::Url;
 use zeroize::Zeroizing;
 
 use super::args::GlobalArgs;
+use super::client::Client;
 use super::credentials::{Credentials, namespace_of};
 use super::environments::{Environments, LOCAL, base_url, normalized_url};
 use super::error::{CliError, Result};
@@ -77,6 +78,7 @@ fn secret(name: &str, file: &str) -> Result<Option<Token>> {
 /// A gateway with the credentials for it.
 pub struct Target {
     pub url: Url,
+    pub fallback_urls: Vec<Url>,
     /// Where the URL comes from, for messages.
     pub source: String,
     /// The name of the environment, if the URL comes from one.
@@ -135,7 +137,11 @@ impl Target {
         let is_mistakable = known.any(|other| Some(other) != used)
             || environment.as_deref().is_some_and(|name| name != LOCAL);
         let stored_admin_token = || Some(Token::new(stored.admin_token(&key)?.to_owned()));
+        let fallback_urls = entry.into_iter().flat_map(|entry| &entry.fallback_urls);
         Ok(Self {
+            fallback_urls: fallback_urls
+                .map(|url| base_url(url))
+                .collect::<Result<_>>()?,
             source,
             environment,
             stored_namespace,
@@ -146,6 +152,10 @@ impl Target {
             ambiguity,
             is_mistakable,
         })
+    }
+
+    pub fn client(&self, token: Option<Token>) -> Result<Client> {
+        Client::with_fallbacks(self.url.clone(), &self.fallback_urls, token)
     }
 
     /// Fails if the environment has no namespace, and using a stored key would be a guess.

@@ -58,7 +58,7 @@ pub(super) async fn until_healthy(
 /// # Errors
 /// The last error when the timeout expires.
 pub(super) async fn until_gateway_ready(app: &mut App, timeout: Duration) -> Result<()> {
-    let client = Client::new(app.target()?.url, None)?;
+    let client = app.target()?.client(None)?;
     let deadline = Instant::now() + timeout;
     let mut last_reason = String::new();
     loop {

@@ -38,7 +38,7 @@ impl Database {
         };
         let target = Target::resolve(&app.home, &Variables::default(), &global)?;
         let name = format!("{} at {}", target.namespace()?, target.key());
-        let client = Client::new(target.url.clone(), Some(target.require_credential()?))?;
+        let client = target.client(Some(target.require_credential()?))?;
         Ok(Self { client, name })
     }
 }

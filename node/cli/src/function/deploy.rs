@@ -53,7 +53,7 @@ pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) ->
         return super::deploy_all::publish(app, &mut [project], args, None, interrupt).await;
     }
     let token = target.require_credential()?;
-    let client = Client::new(target.url, Some(token))?;
+    let client = target.client(Some(token))?;
     let prepare = async {
         prepare_classes(&client, std::slice::from_mut(&mut project), args).await?;
         prepare_module(app, &client, &project, args).await

@@ -112,7 +112,7 @@ pub(super) async fn publish(
     wrangler::queues::check_single_consumers(projects)?;
     let target = app.target()?;
     let token = target.require_credential()?;
-    let client = Client::new(target.url, Some(token))?;
+    let client = target.client(Some(token))?;
     for project in projects
         .iter()
         .filter(|it| args.dev && it.wrangler.is_some())
@@ -312,7 +312,7 @@ async fn store<T: DeserializeOwned>(
     content: Bytes,
 ) -> Result<T> {
     app.out.progress(format_args!(
-        "Storing {name} ({} bytes) at {}...",
+        "Storing and compiling {name} ({} bytes) at {}...",
         content.len(),
         client.url()
     ));

@@ -10,7 +10,7 @@ use reqwest::header::CONTENT_TYPE;
 
 use super::super::App;
 use super::super::args::InvokeArgs;
-use super::super::client::{CALL_TIMEOUT, Client};
+use super::super::client::CALL_TIMEOUT;
 use super::super::error::{CliError, Result};
 use super::super::input::input;
 use super::super::output::short_time;
@@ -31,7 +31,7 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<()> {
     let input = input(&args.data, INVOKE_BODY_LARGEST_BYTES)?;
     let target = app.target()?;
     // Without a credential a public function can still be called.
-    let client = Client::new(target.url.clone(), target.credential())?;
+    let client = target.client(target.credential())?;
     app.out
         .progress(format_args!("Invoking function \"{name}\"..."));
     let path: Vec<&str> = match target.named_namespace() {

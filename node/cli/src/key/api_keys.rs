@@ -84,7 +84,7 @@ impl KeyClient {
         let is_operator = admin_token.is_ok();
         let token = admin_token.or_else(|missing| target.credential().ok_or(missing))?;
         Ok(Self {
-            client: Client::new(target.url.clone(), Some(token))?,
+            client: target.client(Some(token))?,
             target,
             is_operator,
         })
