@@ -127,7 +127,7 @@ pub enum Command {
     /// Manage the secrets of a namespace (same as `orama function secrets`)
     #[command(subcommand, arg_required_else_help = true)]
     Secrets(SecretsCommand),
-    /// Configure push notifications for a namespace
+    /// Configure and send push notifications
     #[command(subcommand, arg_required_else_help = true)]
     Push(PushCommand),
     /// Manage namespaces (requires the admin token)

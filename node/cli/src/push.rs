@@ -1,9 +1,12 @@
-//! `orama push …`: configures push providers. Credentials are zeroized after they are sent, and never printed.
+//! `orama push …`: configures push providers, and sends notifications. Credentials are zeroized after they are sent,
+//! and never printed.
 
 use std::path::PathBuf;
 
 use clap::{Args, Subcommand};
-use orama_proto::api::push::{PushConfig, SetPushConfigRequest};
+use orama_proto::api::push::{
+    Notification, PushConfig, PushStatus, SendPushRequest, SetPushConfigRequest,
+};
 use orama_proto::limits::SECRET_VALUE_MAX_BYTES;
 use reqwest::Method;
 use zeroize::{Zeroize, Zeroizing};
@@ -20,6 +23,23 @@ pub enum PushCommand {
     /// Manage the push providers (ntfy, Expo) of the namespace
     #[command(subcommand, arg_required_else_help = true)]
     Config(ConfigCommand),
+    /// Send a notification to the devices of an end user
+    Send(SendArgs),
+}
+
+/// Flags of `orama push send`.
+#[derive(Debug, Args)]
+pub struct SendArgs {
+    /// The user who registered the devices
+    user: String,
+    /// The text of the notification
+    body: String,
+    /// Its title
+    #[arg(long)]
+    title: Option<String>,
+    /// Data for the app
+    #[arg(long, value_name = "JSON", value_parser = str::parse::<serde_json::Value>)]
+    data: Option<serde_json::Value>,
 }
 
 /// `orama push config …`
@@ -59,7 +79,39 @@ pub struct SetArgs {
 }
 
 pub async fn run(app: &mut App, command: PushCommand) -> Result<()> {
-    let PushCommand::Config(command) = command;
+    match command {
+        PushCommand::Config(command) => configure(app, command).await,
+        PushCommand::Send(args) => send(app, args).await,
+    }
+}
+
+async fn send(app: &mut App, args: SendArgs) -> Result<()> {
+    let request = SendPushRequest {
+        user_id: args.user,
+        notification: Notification {
+            title: args.title.unwrap_or_default(),
+            body: args.body,
+            data: args.data,
+            ..Notification::default()
+        },
+    };
+    let response = app.client()?.post(&["push", "send"], &request).await?;
+    app.out.response(&response, |out, status: PushStatus| {
+        for note in &status.notes {
+            out.warn(note);
+        }
+        match status.devices {
+            Some(0) => Err(CliError::NotFound(format!(
+                "user {:?} has no registered device",
+                request.user_id
+            ))),
+            Some(count) => out.line(format!("Sent to {count} device(s).")),
+            None => out.line("Sent."),
+        }
+    })
+}
+
+async fn configure(app: &mut App, command: ConfigCommand) -> Result<()> {
     let response = match command {
         ConfigCommand::Set(args) => {
             if args.ntfy_token.as_deref() == Some("-") && args.expo_token.as_deref() == Some("-") {

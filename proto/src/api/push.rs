@@ -95,6 +95,9 @@ pub struct PushStatus {
     /// The parts of the notification that a push service omitted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub notes: Vec<String>,
+    /// For a notification: the number of devices whose service accepted it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub devices: Option<usize>,
 }
 
 /// A device that gets notifications, without its token.

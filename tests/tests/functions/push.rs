@@ -142,7 +142,7 @@ async fn notifications_reach_a_users_registered_devices() {
 
     let send = json!({"user_id": "ada", "title": "Grüße", "body": "nö"});
     let sent = shop.json(Method::POST, SEND, &send).await.expect(200);
-    assert_eq!(sent.json(), json!({"status": "ok"}));
+    assert_eq!(sent.json(), json!({"status": "ok", "devices": 2}));
     let mut received = services.take();
     received.sort_by_key(|received| (received.line.clone(), received.body.clone()));
     let lines: Vec<_> = received

@@ -17,7 +17,7 @@ impl Command {
     /// subcommands, so that a new one counts as a change.
     pub fn changes_data(&self) -> bool {
         match self {
-            Self::Deploy(_) => true,
+            Self::Deploy(_) | Self::Push(PushCommand::Send(_)) => true,
             Self::Function(command) => command.changes_data(),
             Self::Secrets(command) => !matches!(command, SecretsCommand::List { .. }),
             Self::Db(command) => !matches!(

@@ -249,6 +249,12 @@ pub struct InvokeArgs {
         allow_hyphen_values = true
     )]
     pub data: String,
+    /// Invoke as this end user, with a short-lived token
+    #[arg(long = "as", value_name = "USER")]
+    pub user: Option<String>,
+    /// A custom claim of that user; may be repeated
+    #[arg(long = "claim", value_name = "NAME=VALUE", value_parser = super::claim, requires = "user")]
+    pub claims: Vec<(String, String)>,
     /// Invoke asynchronously and print an id for `orama function result`
     #[arg(long = "async")]
     pub later: bool,

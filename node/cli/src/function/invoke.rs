@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use orama_proto::Timestamp;
 use orama_proto::api::events::{InvocationAccepted, InvocationState, ResultsDeleted};
+use orama_proto::api::{CreateTokenRequest, TokenResponse};
 use orama_proto::limits::INVOKE_BODY_LARGEST_BYTES;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
@@ -30,8 +31,20 @@ pub async fn run(app: &mut App, args: InvokeArgs) -> Result<()> {
     let name = parse_versioned_name(&args.name)?;
     let input = input(&args.data, INVOKE_BODY_LARGEST_BYTES)?;
     let target = app.target()?;
-    // Without a credential a public function can still be called.
-    let client = target.client(target.credential())?;
+    let credential = match args.user {
+        Some(subject) => {
+            let request = CreateTokenRequest {
+                subject,
+                custom: args.claims.into_iter().collect(),
+                expires_in: None,
+            };
+            let issued = app.client()?.post(&["auth", "tokens"], &request).await?;
+            Some(issued.parse::<TokenResponse>()?.access_token.into())
+        }
+        // Without a credential a public function can still be called.
+        None => target.credential(),
+    };
+    let client = target.client(credential)?;
     app.out
         .progress(format_args!("Invoking function \"{name}\"..."));
     let path: Vec<&str> = match target.named_namespace() {

@@ -79,6 +79,7 @@ impl Api {
             Some(error) => Err(error),
             None => respond::ok(&PushStatus {
                 status: "ok".into(),
+                devices: Some(report.devices_succeeded),
                 notes: notes(report),
             }),
         }
@@ -93,6 +94,7 @@ async fn read<T: DeserializeOwned>(call: &mut Call, limit: usize) -> Result<T, A
 fn done(status: &str) -> HttpResult {
     respond::ok(&PushStatus {
         status: status.into(),
+        devices: None,
         notes: Vec::new(),
     })
 }
