@@ -28,6 +28,7 @@ mod files;
 mod function;
 #[cfg(test)]
 mod harness;
+mod help;
 mod input;
 mod interrupt;
 mod key;
@@ -56,7 +57,7 @@ mod workflow;
 
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser};
+use clap::{CommandFactory, FromArgMatches};
 use orama_proto::api::objects::StoreKind;
 
 use args::{Cli, Command, GlobalArgs, NodeCommand};
@@ -116,7 +117,8 @@ pub struct NodeStarter {
 
 /// Runs the command line of this process.
 pub fn main(node: &NodeStarter) -> ExitCode {
-    let cli = match Cli::try_parse() {
+    let matches = help::grouped(Cli::command()).try_get_matches();
+    let cli = match matches.and_then(|matches| Cli::from_arg_matches(&matches)) {
         Ok(cli) => cli,
         Err(e) => {
             let _ = e.print();

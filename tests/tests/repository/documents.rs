@@ -132,11 +132,17 @@ struct CommandTree {
 impl CommandTree {
     fn from_help(path: &mut Vec<String>) -> Self {
         let text = help(path);
-        let list = text.split("Commands:\n").nth(1).unwrap_or_default();
+        // The top level lists its commands in groups.
+        let heading = if path.is_empty() {
+            "Usage:"
+        } else {
+            "Commands:\n"
+        };
+        let list = text.split(heading).nth(1).unwrap_or_default();
         let names = list
             .lines()
-            .take_while(|line| line.starts_with("  "))
-            .filter(|line| !line.starts_with("   "))
+            .take_while(|line| !["Arguments:", "Options:", "Global options:"].contains(line))
+            .filter(|line| line.starts_with("  ") && !line.starts_with("   "))
             .filter_map(|line| line.split_whitespace().next())
             .filter(|name| *name != "help");
         let mut subcommands = BTreeMap::new();
@@ -145,7 +151,11 @@ impl CommandTree {
             subcommands.insert(name.to_owned(), Self::from_help(path));
             path.pop();
         }
-        let options = text.split("Options:").skip(1).collect::<String>();
+        let options = text
+            .replace("Global options:", "Options:")
+            .split("Options:")
+            .skip(1)
+            .collect::<String>();
         Self {
             subcommands,
             flags: flags(&options),
