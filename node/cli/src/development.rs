@@ -24,6 +24,9 @@ use super::{App, dispatch};
 /// The timeout for checking whether the registered `local` node is running.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// As much as a main thread has, on which commands otherwise run.
+const CLI_STACK_BYTES: usize = 8 << 20;
+
 /// The data directory of a development node: `requested`, unless the CLI stores its credentials there.
 pub fn data_dir(requested: &Path) -> PathBuf {
     data_dir_beside(Home::from_env().ok().as_ref(), requested)
@@ -50,11 +53,31 @@ fn normalize(path: &Path) -> Option<PathBuf> {
     }
 }
 
-/// Prints invocations that fail or return 5xx from now on, with their logs. Returns only with an error.
-#[boxed_future(?Send)]
-pub async fn print_failures(url: &str, api_key: Token) -> anyhow::Result<()> {
+/// Prints invocations that fail or return 5xx from now on, until it is dropped. `flags` are those of `orama logs`.
+pub async fn print_failures(flags: Vec<String>, api_key: Token) -> anyhow::Result<()> {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()?;
+    let (mut sender, result) = tokio::sync::oneshot::channel();
+    // It has its own thread, because a pipe that nobody reads would block the node.
+    std::thread::Builder::new()
+        .stack_size(CLI_STACK_BYTES)
+        .spawn(move || {
+            runtime.block_on(async {
+                tokio::select! {
+                    biased;
+                    () = sender.closed() => {}
+                    result = follow_failures(&flags, api_key) => drop(sender.send(result)),
+                }
+            });
+        })?;
+    result.await?
+}
+
+async fn follow_failures(flags: &[String], api_key: Token) -> anyhow::Result<()> {
     let now = Timestamp::now().to_string();
     let logs = [
+        "orama",
         "logs",
         "--follow",
         "--status",
@@ -62,7 +85,7 @@ pub async fn print_failures(url: &str, api_key: Token) -> anyhow::Result<()> {
         "--since",
         &now,
     ];
-    let cli = Cli::try_parse_from([&["orama", "--api-url", url], &logs[..]].concat())?;
+    let cli = Cli::try_parse_from(logs.into_iter().chain(flags.iter().map(String::as_str)))?;
     let mut app = App {
         home: Home::from_env()?,
         vars: Variables {

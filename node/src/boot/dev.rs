@@ -19,7 +19,7 @@ use orama_proto::{KeyLimits, Namespace, RequestId};
 use zeroize::Zeroizing;
 
 use super::stored_secret;
-use super::watch::{Watch, Watched};
+use super::watch::{Watch, Watched, print_line};
 use crate::config::{Config, Secret};
 use crate::gateway::{Gateway, Reload, SignIn};
 
@@ -69,7 +69,29 @@ pub(super) struct Development {
     /// `None` when the CLI's directory cannot be used.
     pub(super) _registration: Option<RegisteredNode>,
     /// The directory that is deployed on each save, once the node is ready.
-    pub(super) watch: Option<Watch>,
+    watch: Option<Watch>,
+    /// The flags and the key with which failures are printed.
+    failures: Option<(Vec<String>, Secret)>,
+}
+
+impl Development {
+    /// Prints failures, and deploys changes.
+    pub(super) async fn run(&self) {
+        let failures = async {
+            if let Some((flags, key)) = &self.failures
+                && let Err(error) =
+                    development::print_failures(flags.clone(), key.expose().clone()).await
+            {
+                print_line(&format!("Failed invocations cannot be shown: {error}"));
+            }
+        };
+        let deploys = async {
+            if let Some(watch) = &self.watch {
+                watch.deploy_changes().await;
+            }
+        };
+        tokio::join!(failures, deploys);
+    }
 }
 
 /// Creates the namespace and its key if necessary, and stores them for the CLI.
@@ -108,6 +130,10 @@ pub(super) async fn prepare(
         text,
         "  Site       {scheme}://ns-{NAMESPACE}.{base_domain}:{}/",
         gateway.addr.port()
+    )?;
+    writeln!(
+        text,
+        "             (once you deploy a Worker, or a function with `site: true`)"
     )?;
     writeln!(text, "  API key    {key_text}")?;
     let token_file = data.join(ADMIN_TOKEN_FILE);
@@ -162,19 +188,22 @@ pub(super) async fn prepare(
             "  {orama} function invoke hello --data '{{\"name\":\"you\"}}'\n"
         )?;
     }
+    // Selects the node by environment name, so that the settings of that stage apply.
+    let gateway = match &registration {
+        Ok(node) => ["--env".into(), node.environment.clone()],
+        Err(_) => ["--api-url".into(), url.clone()],
+    };
+    let mut log_flags = gateway.to_vec();
+    log_flags.extend(watched.is_none().then(|| "--oneline".to_owned()));
     let watch = watched.map(|(watched, reload)| Watch {
         watched,
-        // Selects the node by environment name, so that the settings of that stage apply.
-        gateway: match &registration {
-            Ok(node) => ["--env".into(), node.environment.clone()],
-            Err(_) => ["--api-url".into(), url.clone()],
-        },
-        url,
+        gateway,
         api_key: key.expose().clone(),
         reload,
     });
     Ok(Development {
         watch,
+        failures: Some((log_flags, key)),
         greeting: String::from_utf8(text)?,
         _registration: registration.ok(),
     })

@@ -78,8 +78,8 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
         health.set_ready();
         announce(&announcement);
         tracing::info!(after = ?started_at.elapsed(), "ready");
-        if let Some(watch) = development.as_ref().and_then(|dev| dev.watch.as_ref()) {
-            watch.run().await;
+        if let Some(development) = &development {
+            development.run().await;
         }
         std::future::pending::<Infallible>().await
     };

@@ -1,5 +1,4 @@
-//! `orama dev --watch DIR`: runs `orama deploy DIR` whenever a file in the directory is saved, and prints failed
-//! invocations.
+//! `orama dev --watch DIR`: runs `orama deploy DIR` whenever a file in the directory is saved.
 //!
 //! The deploy runs as a child process, so it behaves exactly like the command, and its output can be shown both in
 //! the terminal and in the browser.
@@ -39,7 +38,6 @@ pub(super) struct Watch {
     pub(super) watched: Watched,
     /// The flag by which the CLI finds the node, with its value.
     pub(super) gateway: [String; 2],
-    pub(super) url: String,
     pub(super) api_key: Zeroizing<String>,
     pub(super) reload: Arc<Reload>,
 }
@@ -58,18 +56,8 @@ impl Drop for Deploy {
 }
 
 impl Watch {
-    /// Runs until it is dropped.
-    pub(super) async fn run(&self) {
-        let failures = async {
-            if let Err(error) = development::print_failures(&self.url, self.api_key.clone()).await {
-                print_line(&format!("Failed invocations cannot be shown: {error}"));
-            }
-        };
-        tokio::join!(failures, self.deploy_changes());
-    }
-
     /// Deploys now and after each change.
-    async fn deploy_changes(&self) {
+    pub(super) async fn deploy_changes(&self) {
         let mut files = self.scan(&Arc::default()).await;
         if files.is_full() {
             print_line(&format!("Only the first {FILES_MAX} files are watched."));
@@ -206,7 +194,7 @@ async fn forward_output(stream: Option<impl AsyncRead + Unpin>, captured: &mut V
     }
 }
 
-fn print_line(line: &str) {
+pub(super) fn print_line(line: &str) {
     // An error is ignored, since stdout may be closed.
     let _ = writeln!(std::io::stdout().lock(), "{line}");
 }

@@ -137,6 +137,10 @@ pub(crate) trait Backend: 'static {
     fn trace(&self, _request_id: &mut RequestId, _method: &Method) -> Span {
         Span::default()
     }
+    /// The text at `/` of a host without a site.
+    fn welcome(&self) -> Option<&'static str> {
+        None
+    }
     /// Whether the request is for a URL that only `orama dev` has. Such URLs are not in the route table.
     fn is_test_url(&self, _request: &HttpRequest) -> bool {
         false
@@ -290,6 +294,9 @@ impl<B: Backend> Pipeline<B> {
             }
             RouteMatch::Nothing => {
                 body::drain(&mut body).await;
+                if let Some(text) = self.backend.welcome().filter(|_| request.path() == "/") {
+                    return Ok(respond::bytes("text/plain; charset=utf-8", text.into()));
+                }
                 return Err(ApiError::not_found(if request.path().starts_with("/v1/") {
                     "no such endpoint"
                 } else {

@@ -42,6 +42,9 @@ pub struct LogsCommand {
     /// Keep printing new invocations until interrupted
     #[arg(long, short)]
     follow: bool,
+    /// Print one line for each invocation, without its log
+    #[arg(long)]
+    oneline: bool,
 }
 
 /// `orama logs …`
@@ -113,6 +116,16 @@ pub struct SearchArgs {
 /// Parameters of a request.
 type Parameters = Vec<(&'static str, String)>;
 
+impl LogsCommand {
+    fn print(&self, app: &mut App, record: &InvocationRecord) -> Result<()> {
+        if self.oneline {
+            app.out.line(show::summary(record))
+        } else {
+            print(&mut app.out, record, true)
+        }
+    }
+}
+
 impl RangeArgs {
     fn parameters(&self) -> Parameters {
         query_parameters(&[
@@ -168,7 +181,7 @@ async fn search(app: &mut App, command: &LogsCommand) -> Result<()> {
     }
     warn_of_silent_nodes(&mut app.out, &page.silent);
     for record in page.invocations.iter().rev() {
-        print(&mut app.out, record, true)?;
+        command.print(app, record)?;
     }
     let since = match page.since {
         Some(since) => format!("there are logs since {}", short_time(since)),
@@ -245,7 +258,7 @@ async fn follow(app: &mut App, command: &LogsCommand) -> Result<()> {
             if app.out.json() {
                 app.out.value(&serde_json::json!(record))?;
             } else {
-                print(&mut app.out, record, true)?;
+                command.print(app, record)?;
             }
         }
         tokio::time::sleep(POLL_INTERVAL).await;

@@ -51,6 +51,25 @@ http_fields(record), origin_fields(record),
     Ok(())
 }
 
+/// An invocation with the beginning of its error.
+pub(super) fn summary(record: &InvocationRecord) -> String {
+    let error = record
+        .error_message
+        .lines()
+        .next()
+        .map(|line| format!(": {line}"));
+    printable(&format!(
+        "[{}] {} {} request={}{}{}{}",
+        format_timestamp(record.started_at),
+        record.status.as_str(),
+        record.function,
+        record.request_id,
+        http_fields(record),
+        origin_fields(record),
+        error.unwrap_or_default()
+    ))
+}
+
 /// The socket event, node and end user, each after a space.
 fn origin_fields(record: &InvocationRecord) -> String {
     let event = record.socket_event.map(|event| format!(" event={event}"));

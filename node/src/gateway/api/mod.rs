@@ -230,6 +230,10 @@ impl Backend for Api {
         self.platform.invoker().sheds_connection()
     }
 
+    fn welcome(&self) -> Option<&'static str> {
+        self.dev_namespace.is_some().then_some("Orama is running.\n\nA function is at /v1/invoke/default/NAME.\n`orama console` prints a link to the console.\n")
+    }
+
     fn is_test_url(&self, request: &HttpRequest) -> bool {
         self.is_scheduled_url(request)
     }
