@@ -28,6 +28,6 @@ fn main() -> ExitCode {
     orama_cli::main(&NodeStarter {
         run_node: |args| boot::run_node(&args.settings.0),
         recover: recover::run,
-        run_dev: |args| boot::run_dev(&args.settings.0, args.watch, args.skip_unsupported),
+        run_dev: boot::run_dev,
     })
 }

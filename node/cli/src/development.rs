@@ -112,12 +112,17 @@ pub struct RegisteredNode {
 #[boxed_future(?Send)]
 pub async fn register(
     url: &str,
+    fallback_urls: &[String],
     namespace: &str,
     api_key: &str,
     admin_token: &str,
 ) -> anyhow::Result<RegisteredNode> {
     let home = Home::from_env()?;
-    Ok(register_in(home, url, namespace, api_key, admin_token).await?)
+    let node = register_in(home, url, namespace, api_key, admin_token).await?;
+    Environments::update(&node.home, |all| {
+        all.set_fallback_urls(&node.environment, fallback_urls)
+    })?;
+    Ok(node)
 }
 
 async fn register_in(
@@ -172,7 +177,9 @@ async fn is_another_node_running(home: &Home, port: u16) -> Result<bool> {
     if url.port_or_known_default() == Some(port) {
         return Ok(false);
     }
-    let client = Client::new(url, Some(Token::new(key.api_key().to_owned())))?;
+    let others = local.iter().flat_map(|local| &local.fallback_urls);
+    let others = Vec::from_iter(others.filter_map(|url| base_url(url).ok()));
+    let client = Client::with_fallbacks(url, &others, Some(Token::new(key.api_key().to_owned())))?;
     let request = client.get(&["functions"], &[]);
     Ok(matches!(
         tokio::time::timeout(RESPONSE_TIMEOUT, request).await,

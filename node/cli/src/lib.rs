@@ -11,6 +11,7 @@ mod auth;
 mod auth_providers;
 mod backup;
 mod cache;
+pub mod child_node;
 mod client;
 mod cluster;
 mod console;

@@ -29,6 +29,12 @@ pub struct DevArgs {
     /// Deploy a Wrangler project without the bindings that Orama does not support
     #[arg(long)]
     pub skip_unsupported: bool,
+    /// Start a local cluster of this many nodes, each in its own process
+    #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
+    pub nodes: u16,
+    /// Report to the parent process, and end with it
+    #[arg(long, hide = true)]
+    pub child: bool,
     #[command(flatten)]
     pub settings: SettingArgs,
 }

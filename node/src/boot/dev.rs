@@ -3,13 +3,16 @@
 
 use std::io::Write;
 use std::net::{IpAddr, SocketAddr};
+use std::path::Path;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use orama_actors::Platform;
 use orama_actors::secrets::MasterKeys;
+use orama_cli::child_node::NodeAccess;
 use orama_cli::development::{self, RegisteredNode};
 use orama_cluster::DataDir;
 use orama_proto::audit::SYSTEM;
@@ -28,6 +31,10 @@ pub(super) const NAMESPACE: &str = "default";
 /// The file in the data directory that stores the generated admin token.
 const ADMIN_TOKEN_FILE: &str = "dev-admin-token";
 
+/// How long a node of a local cluster tries to get its API key, and the pause between its attempts.
+const KEY_TIMEOUT: Duration = Duration::from_secs(60);
+const KEY_RETRY_DELAY: Duration = Duration::from_millis(200);
+
 /// Keeps the data directory apart from the CLI's files, and gives namespaces a host name.
 pub(super) fn adjust_settings(settings: &mut Settings) {
     settings.data_dir = development::data_dir(&settings.data_dir);
@@ -38,25 +45,25 @@ pub(super) fn adjust_settings(settings: &mut Settings) {
 }
 
 /// Fills in the secrets that are not configured. They are generated on the first run and reused afterwards.
-pub(super) fn fill_secrets(config: &mut Config, dir: &DataDir) -> anyhow::Result<()> {
+pub(super) fn fill_secrets(config: &mut Config, dir: &Path) -> anyhow::Result<()> {
     // Makes git ignore the directory. It may be inside a project, where `git add` would include the keys.
-    let gitignore = dir.path().join(".gitignore");
+    let gitignore = dir.join(".gitignore");
     if !gitignore.exists() {
         std::fs::write(&gitignore, "*\n").with_context(|| gitignore.display().to_string())?;
     }
     if config.master_key.is_none() {
-        let file = dir.path().join("dev-master-key");
+        let file = dir.join("dev-master-key");
         let key = stored_secret::find_or_create(&file, || Ok(MasterKeys::generate()))?;
         config.master_key = Some(key);
     }
     if config.admin_token.is_none() {
-        let file = dir.path().join(ADMIN_TOKEN_FILE);
+        let file = dir.join(ADMIN_TOKEN_FILE);
         config.admin_token = Some(stored_secret::find_or_create(&file, random_token)?);
     }
     Ok(())
 }
 
-fn random_token() -> anyhow::Result<Zeroizing<String>> {
+pub(super) fn random_token() -> anyhow::Result<Zeroizing<String>> {
     let mut bytes = Zeroizing::new([0u8; 32]);
     getrandom::fill(&mut *bytes).context("the system's random number generator failed")?;
     Ok(Zeroizing::new(URL_SAFE_NO_PAD.encode(*bytes)))
@@ -75,6 +82,16 @@ pub(super) struct Development {
 }
 
 impl Development {
+    /// The parent process talks to the user.
+    pub(super) fn of_child(access: &NodeAccess) -> anyhow::Result<Self> {
+        Ok(Self {
+            greeting: serde_json::to_string(access)? + "\n",
+            _registration: None,
+            watch: None,
+            failures: None,
+        })
+    }
+
     /// Prints failures, and deploys changes.
     pub(super) async fn run(&self) {
         let failures = async {
@@ -94,43 +111,83 @@ impl Development {
     }
 }
 
-/// Creates the namespace and its key if necessary, and stores them for the CLI.
-pub(super) async fn prepare(
+/// Creates the namespace and its key if necessary, and enables the console's sign-in links.
+pub(super) async fn grant_access(
     platform: &Platform,
     dir: &DataDir,
     gateway: &Gateway,
     sign_in: &SignIn,
-    base_domain: &str,
+    config: &Config,
+    admin_token: &Secret,
+) -> anyhow::Result<NodeAccess> {
+    let namespace = Namespace::parse(NAMESPACE)?;
+    let started = Instant::now();
+    let key = loop {
+        match api_key(platform, dir, &namespace).await {
+            // The nodes of a new cluster race to create the namespace.
+            Err(_) if config.is_child && started.elapsed() < KEY_TIMEOUT => {
+                tokio::time::sleep(KEY_RETRY_DELAY).await
+            }
+            result => break result?,
+        }
+    };
+    let scheme = gateway.scheme;
+    let console_link = gateway.console.map(|console| {
+        let origin = format!("{scheme}://{}", reachable(console));
+        sign_in.enable(origin, key.expose(), first_token(admin_token));
+        sign_in.new_link()
+    });
+    let domain = config
+        .settings
+        .base_domain
+        .as_deref()
+        .unwrap_or("localhost");
+    Ok(NodeAccess {
+        url: format!("{scheme}://{}", reachable(gateway.addr)),
+        site_url: format!(
+            "{scheme}://ns-{NAMESPACE}.{domain}:{}/",
+            gateway.addr.port()
+        ),
+        console_link: console_link.transpose()?,
+        api_key: key.expose().to_string(),
+    })
+}
+
+fn first_token(tokens: &Secret) -> &str {
+    tokens
+        .expose()
+        .split_whitespace()
+        .next()
+        .unwrap_or_default()
+}
+
+/// Stores the credentials for the CLI, and writes the greeting.
+pub(super) async fn introduce(
+    node: &NodeAccess,
+    fallback_urls: &[String],
+    dir: &Path,
     admin_token: &Secret,
     watched: Option<(Watched, Arc<Reload>)>,
 ) -> anyhow::Result<Development> {
-    let namespace = Namespace::parse(NAMESPACE)?;
-    let key = api_key(platform, dir, &namespace).await?;
-    let scheme = gateway.scheme;
-    let url = format!("{scheme}://{}", reachable(gateway.addr));
-    let key_text = key.expose().as_str();
-    let admin_token = admin_token.expose().split_whitespace().next();
-    let admin_token = admin_token.unwrap_or_default();
-    let registration = development::register(&url, NAMESPACE, key_text, admin_token).await;
-    let data = std::path::absolute(dir.path()).unwrap_or_else(|_| dir.path().to_owned());
+    let url = &node.url;
+    let key_text = &node.api_key;
+    let key = Secret::new(key_text.clone().into());
+    let admin_token = first_token(admin_token);
+    let registration =
+        development::register(url, fallback_urls, NAMESPACE, key_text, admin_token).await;
+    let data = std::path::absolute(dir).unwrap_or_else(|_| dir.to_owned());
     let mut text = Vec::new();
     writeln!(text, "\nOrama is running.\n")?;
     writeln!(text, "  URL        {url}")?;
-    if let Some(console) = gateway.console {
-        let origin = format!("{scheme}://{}", reachable(console));
-        sign_in.enable(origin, key_text, admin_token);
-        writeln!(text, "  Console    {}", sign_in.new_link()?)?;
+    if let Some(link) = &node.console_link {
+        writeln!(text, "  Console    {link}")?;
         writeln!(
             text,
             "             (signs in once; `orama console` prints a new link)"
         )?;
     }
     writeln!(text, "  Namespace  {NAMESPACE}")?;
-    writeln!(
-        text,
-        "  Site       {scheme}://ns-{NAMESPACE}.{base_domain}:{}/",
-        gateway.addr.port()
-    )?;
+    writeln!(text, "  Site       {}", node.site_url)?;
     writeln!(
         text,
         "             (once you deploy a Worker, or a function with `site: true`)"
@@ -178,7 +235,7 @@ pub(super) async fn prepare(
     }
     if watched.is_some() {
         writeln!(text, "  {orama} logs --follow\n")?;
-    } else if std::path::Path::new(orama_proto::manifest::FILE_NAME).exists() {
+    } else if Path::new(orama_proto::manifest::FILE_NAME).exists() {
         writeln!(text, "  {orama} deploy\n")?;
     } else {
         writeln!(text, "  {orama} function init hello --language js")?;

@@ -6,6 +6,7 @@
 
 mod announce;
 mod dev;
+mod dev_cluster;
 mod failure;
 mod node;
 mod options;
@@ -24,7 +25,9 @@ mod watch;
 use std::path::PathBuf;
 
 use anyhow::Context;
+use orama_cli::node_settings::DevArgs;
 use orama_proto::node_settings::Flags;
+use rustix::process::{Signal, set_parent_process_death_signal};
 use tokio::runtime::{Builder, Runtime};
 
 use crate::config::{Config, LogFormat, unknown_variables};
@@ -52,14 +55,16 @@ pub fn run_node(flags: &Flags) -> anyhow::Result<()> {
 }
 
 /// Runs a development node until it receives a stop signal.
-pub fn run_dev(
-    flags: &Flags,
-    watch_dir: Option<PathBuf>,
-    skip_unsupported: bool,
-) -> anyhow::Result<()> {
+pub fn run_dev(args: DevArgs) -> anyhow::Result<()> {
+    let flags = &args.settings.0;
     let mut config = Config::for_dev(flags, &environment)?;
     dev::adjust_settings(&mut config.settings);
-    if let Some(dir) = &watch_dir {
+    if args.child {
+        set_parent_process_death_signal(Some(Signal::KILL))?;
+        config.is_child = true;
+        return run(config, None);
+    }
+    if let Some(dir) = &args.watch {
         anyhow::ensure!(
             dir.is_dir(),
             "--watch: {} is not a directory",
@@ -68,10 +73,13 @@ pub fn run_dev(
     }
     let here =
         || Some(PathBuf::from(".")).filter(|dir| orama_cli::development::is_wrangler_project(dir));
-    let watched = watch_dir.or_else(here).map(|dir| watch::Watched {
+    let watched = args.watch.or_else(here).map(|dir| watch::Watched {
         dir,
-        skip_unsupported,
+        skip_unsupported: args.skip_unsupported,
     });
+    if args.nodes > 1 {
+        return runtime()?.block_on(dev_cluster::run(config, flags, args.nodes, watched));
+    }
     run(config, watched)
 }
 

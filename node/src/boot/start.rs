@@ -65,7 +65,7 @@ pub(super) async fn start(
     let metrics = metrics::start(addr, base_domain, health.clone(), &registry, dir.path());
     let metrics = metrics.map_err(without_source)?;
     if config.mode == Mode::Dev {
-        dev::fill_secrets(&mut config, &dir)?;
+        dev::fill_secrets(&mut config, dir.path())?;
     }
     let master_key = config.master_key.take().context(MASTER_KEY)?;
     let admin_token = config.admin_token.take().context(ADMIN_TOKEN)?;
@@ -148,17 +148,14 @@ pub(super) async fn start(
     let development = match config.mode {
         Mode::Node => None,
         Mode::Dev => {
-            let domain = config.settings.base_domain.as_deref();
-            let prepared = dev::prepare(
-                &platform,
-                &dir,
-                &gateway,
-                &sign_in,
-                domain.unwrap_or("localhost"),
-                &admin_token,
-                watched,
-            );
-            Some(prepared.await?)
+            let access =
+                dev::grant_access(&platform, &dir, &gateway, &sign_in, &config, &admin_token)
+                    .await?;
+            Some(if config.is_child {
+                dev::Development::of_child(&access)?
+            } else {
+                dev::introduce(&access, &[], dir.path(), &admin_token, watched).await?
+            })
         }
     };
     let greeting = development

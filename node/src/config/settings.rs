@@ -22,6 +22,8 @@ use crate::gateway::{ConsoleOptions, TrustedProxies};
 #[derive(Debug, Clone)]
 pub struct Config {
     pub mode: Mode,
+    /// Whether another `orama` process has started this development node.
+    pub is_child: bool,
     /// The values that the settings table parses. A new setting usually needs no other field.
     pub settings: Settings,
     /// The name that is shown to users.
@@ -94,6 +96,7 @@ impl Config {
         }
         let config = Self {
             mode,
+            is_child: false,
             node_name: settings.node_name.clone().unwrap_or_else(host_name),
             http_addr: address(&layers, "http_addr")?,
             metrics_addr: address(&layers, "metrics_addr")?,
