@@ -211,6 +211,12 @@ declare module "orama" {
       message: Payload,
       ...statements: (Statement | Statement[] | string)[]
     ): Promise<{ results: Result[]; seq: number }>;
+    /** The same for an object, whose field `seq` is set. Its text is not changed, so it may come from users. */
+    execAndPublishJson(
+      topic: string,
+      message: object,
+      ...statements: (Statement | Statement[] | string)[]
+    ): Promise<{ results: Result[]; seq: number }>;
   };
 
   /** The database with the API of Cloudflare D1: `env.DB`. */

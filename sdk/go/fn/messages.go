@@ -1,6 +1,9 @@
 package fn
 
-import "encoding/json"
+import (
+	"bytes"
+	"encoding/json"
+)
 
 // Event is the input of a function invoked by a pub/sub trigger:
 //
@@ -69,7 +72,7 @@ type Committed struct {
 }
 
 // ExecAndPublish runs the statements like Transaction and publishes a message atomically with the commit. In the
-// message, {{seq}} is replaced with an increasing sequence number.
+// message, {{seq}} is replaced with an increasing sequence number. For users' text, use ExecAndPublishJSON.
 //
 //	fn.ExecAndPublish("orders", `{"order":7,"seq":{{seq}}}`,
 //		fn.SQL("INSERT INTO orders (id) VALUES (?)", 7))
@@ -96,4 +99,25 @@ func ExecAndPublish(topic string, message any, statements ...Statement) (Committ
 		err = &Error{Call: call, Message: "the statements are committed, the message is not sent: " + response.PublishError}
 	}
 	return Committed{Results: results, Seq: response.Seq}, err
+}
+
+// ExecAndPublishJSON is like ExecAndPublish for a struct or a map. It sets the field "seq" to the sequence number, and
+// changes no text.
+func ExecAndPublishJSON(topic string, message any, statements ...Statement) (Committed, error) {
+	const call = "exec and publish"
+	data, err := json.Marshal(message)
+	if err != nil {
+		return Committed{}, invalid(call, err)
+	}
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(data, &fields) != nil || fields == nil {
+		return Committed{}, &Error{Call: call, Message: "the message must be a JSON object"}
+	}
+	delete(fields, "seq")
+	if data, err = json.Marshal(fields); err != nil {
+		return Committed{}, invalid(call, err)
+	}
+	// In JSON, the placeholder can only be part of a string, where an escape has the same meaning.
+	data = bytes.ReplaceAll(data[:len(data)-1], []byte("{{seq}}"), []byte(`{\u007bseq}}`))
+	return ExecAndPublish(topic, append(appendComma(data), `"seq":{{seq}}}`...), statements...)
 }

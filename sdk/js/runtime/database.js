@@ -102,4 +102,11 @@ export const db = {
     if (publish_error) throw new OramaError(`the statements are committed, the message is not sent: ${publish_error}`);
     return { results: results.map(result), seq };
   },
+  async execAndPublishJson(topic, message, ...statements) {
+    const json = JSON.stringify(message);
+    if (!json?.startsWith("{")) throw new TypeError("the message must be a JSON object");
+    // In JSON, the placeholder can only be part of a string, where an escape has the same meaning.
+    const rest = JSON.stringify({ ...JSON.parse(json), seq: undefined }).replaceAll("{{seq}}", "{\\u007bseq}}");
+    return db.execAndPublish(topic, `${rest.slice(0, -1)}${rest === "{}" ? "" : ","}"seq":{{seq}}}`, ...statements);
+  },
 };

@@ -268,7 +268,7 @@ pub struct Committed {
 }
 
 /// Runs the statements like [`transaction`] and publishes a message atomically with the commit. In the message,
-/// `{{seq}}` is replaced with an increasing sequence number.
+/// `{{seq}}` is replaced with an increasing sequence number. For users' text, use [`exec_and_publish_json`].
 pub fn exec_and_publish<A: AsRef<[Arg]>>(
     topic: &str,
     message: impl AsRef<[u8]>,
@@ -291,6 +291,26 @@ pub fn exec_and_publish<A: AsRef<[Arg]>>(
         results: results?,
         seq: response["seq"].as_i64().unwrap_or_default(),
     })
+}
+
+/// Like [`exec_and_publish`] for a JSON object. It sets the field `seq` to the sequence number, and changes no text.
+pub fn exec_and_publish_json<A: AsRef<[Arg]>>(
+    topic: &str,
+    message: &Json,
+    statements: &[(&str, A)],
+) -> Result<Committed> {
+    let Json::Object(fields) = message else {
+        return Err(Error::new(
+            "exec and publish",
+            "the message must be a JSON object",
+        ));
+    };
+    let mut template = String::from("{");
+    for (name, value) in fields.iter().filter(|(name, _)| name != "seq") {
+        // In JSON, the placeholder can only be part of a string, where an escape has the same meaning.
+        template += &format!("{}:{value},", Json::from(name)).replace("{{seq}}", r"{\u007bseq}}");
+    }
+    exec_and_publish(topic, template + r#""seq":{{seq}}}"#, statements)
 }
 
 /// The kind of a statement that may both read and write.
