@@ -119,7 +119,8 @@ const GO: Template = Template {
         GO_IGNORED,
     ],
     sdk: sdk_files!("go/fn":
-        "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "go.mod" "host_node.go" "host_other.go"
+        "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "fnslog/fnslog.go"
+        "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
         "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go" "internal/kinds/kinds.go"
         "internal/input/stream_wasip1.go" "internal/turn/turn.go" "invoke.go" "json.go" "memory.go" "memory_go.go"
