@@ -72,6 +72,7 @@ impl FunctionCommand {
             Self::Init { .. }
             | Self::InitTests(_)
             | Self::VitestPlugin(_)
+            | Self::TestHost
             | Self::Build(_)
             | Self::List
             | Self::Get { .. }

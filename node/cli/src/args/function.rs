@@ -32,6 +32,9 @@ pub enum FunctionCommand {
     /// Write the Vitest plugin into `node_modules`; vitest.config.mjs runs this
     #[command(hide = true)]
     VitestPlugin(BuildArgs),
+    /// Serve host functions on stdin and stdout; unit tests in Go and Rust run this
+    #[command(hide = true)]
+    TestHost,
     /// Compile a project to function.wasm
     ///
     /// Runs `build.command` from function.yaml if it is set. Otherwise Go files are compiled with TinyGo if it is

@@ -18,6 +18,7 @@ pub(crate) mod project;
 mod run_schedule;
 mod script_entry;
 mod static_assets;
+mod test_host;
 mod toolchain;
 mod triggers;
 mod urls;
@@ -44,6 +45,11 @@ pub async fn run(app: &mut App, command: FunctionCommand) -> Result<()> {
         } => init::run(app, &name, language, template),
         FunctionCommand::InitTests(args) => vitest::init(app, &args.dir),
         FunctionCommand::VitestPlugin(args) => vitest::write_plugin(app, &args.dir),
+        FunctionCommand::TestHost => {
+            Interrupt::new()?
+                .run_until_signal(test_host::run(app))
+                .await
+        }
         FunctionCommand::Build(args) => build::run(app, &args.dir, &mut Interrupt::new()?).await,
         FunctionCommand::Deploy(args) => deploy::run(app, &args, &mut Interrupt::new()?).await,
         FunctionCommand::Invoke(args) => invoke::run(app, args).await,
