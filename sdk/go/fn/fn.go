@@ -12,9 +12,7 @@
 //	}
 //
 // It compiles with TinyGo (-target wasi) and with Go 1.24 or newer (GOOS=wasip1 GOARCH=wasm), and depends only on
-// the standard library. It also compiles natively, for editors and `go test`. There, database, cache, storage,
-// pub/sub, token and password calls go to the node at ORAMA_API_URL, with the API key in ORAMA_TOKEN. Other calls
-// return empty results, as all calls do without ORAMA_API_URL.
+// the standard library. It also compiles natively, for editors and `go test`. See the package fntest.
 package fn
 
 import (

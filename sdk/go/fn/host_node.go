@@ -13,13 +13,15 @@ import (
 	"sync"
 	"time"
 	"unsafe"
+
+	"orama/fn/internal/native"
 )
 
-// In native tests, the stubs in host_other.go forward host calls to the node at ORAMA_API_URL, in the namespace of
-// the API key in ORAMA_TOKEN. Without ORAMA_API_URL they return empty results. Log lines go to stderr.
+// In native tests, the stubs in host_other.go pass host calls to fntest. Without that package, calls for data go to the
+// node at ORAMA_API_URL, with the API key in ORAMA_TOKEN, and others return empty results. Log lines go to stderr.
 
 func logInfo(message unsafe.Pointer, length uint32) {
-	fmt.Fprintln(os.Stderr, unsafe.String((*byte)(message), length))
+	fmt.Fprintln(os.Stderr, strings.TrimPrefix(unsafe.String((*byte)(message), length), "\xff"))
 }
 
 func logError(message unsafe.Pointer, length uint32) { logInfo(message, length) }
@@ -29,10 +31,27 @@ func at(start unsafe.Pointer, length uint32) []byte {
 	return append([]byte{}, unsafe.Slice((*byte)(start), length)...)
 }
 
-type nodeResult struct {
-	Bytes   []byte `json:"bytes"`
-	Number  int64  `json:"number"`
-	Warning string `json:"warning"`
+type nodeResult native.Result
+
+func newCall(function string, arguments []any) native.Call {
+	call := native.Call{Function: function}
+	for _, argument := range arguments {
+		switch argument := argument.(type) {
+		case int64:
+			call.Numbers = append(call.Numbers, argument)
+		case []byte:
+			call.Bytes = append(call.Bytes, argument)
+		}
+	}
+	return call
+}
+
+// inTest calls a host function that only fntest provides.
+func inTest(function string, arguments ...any) nodeResult {
+	if native.Host == nil {
+		return nodeResult{}
+	}
+	return nodeResult(native.Host(newCall(function, arguments)))
 }
 
 func nodeURL() string { return strings.TrimRight(os.Getenv("ORAMA_API_URL"), "/") }
@@ -40,6 +59,9 @@ func nodeURL() string { return strings.TrimRight(os.Getenv("ORAMA_API_URL"), "/"
 // onNode calls a host function with arguments of the types []byte and int64. It panics when the node
 // does not respond, since a test would mistake that for an empty cache.
 func onNode(function string, arguments ...any) (result nodeResult) {
+	if native.Host != nil {
+		return inTest(function, arguments...)
+	}
 	if nodeURL() == "" {
 		if function == "storage_size" {
 			// 0 would be the size of an empty file.
@@ -47,16 +69,7 @@ func onNode(function string, arguments ...any) (result nodeResult) {
 		}
 		return result
 	}
-	texts, numbers := []any{}, []any{}
-	for _, argument := range arguments {
-		if _, isNumber := argument.(int64); isNumber {
-			numbers = append(numbers, argument)
-		} else {
-			texts = append(texts, argument)
-		}
-	}
-	call := map[string]any{"function": function, "bytes": texts, "numbers": numbers}
-	if err := postToNode(call, &result); err != nil {
+	if err := postToNode(newCall(function, arguments), &result); err != nil {
 		panic(fmt.Sprintf("%s at ORAMA_API_URL, with the API key in ORAMA_TOKEN: %v", function, err))
 	}
 	if result.Warning != "" {

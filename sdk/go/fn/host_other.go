@@ -51,119 +51,119 @@ func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64 {
 }
 
 func durableAbort(message unsafe.Pointer, messageLen uint32) {
-	return
+	inTest("durable_abort", at(message, messageLen))
 }
 
 func durableBodyStart(event uint32) uint32 {
-	return 0
+	return uint32(inTest("durable_body_start", int64(event)).Number)
 }
 
 func durableCallStart(request unsafe.Pointer, requestLen uint32, message unsafe.Pointer, messageLen uint32) uint32 {
-	return 0
+	return uint32(inTest("durable_call_start", at(request, requestLen), at(message, messageLen)).Number)
 }
 
 func durableCommitWith(kind uint32, json unsafe.Pointer, jsonLen uint32) uint64 {
-	return 0
+	return inTest("durable_commit_with", int64(kind), at(json, jsonLen)).kept()
 }
 
 func durableDelete(key unsafe.Pointer, keyLen uint32) uint32 {
-	return 0
+	return uint32(inTest("durable_delete", at(key, keyLen)).Number)
 }
 
 func durableDeleteAll() {
-	return
+	inTest("durable_delete_all")
 }
 
 func durableGet(key unsafe.Pointer, keyLen uint32) uint64 {
-	return 0
+	return inTest("durable_get", at(key, keyLen)).kept()
 }
 
 func durableGetAlarm() int64 {
-	return 0
+	return inTest("durable_get_alarm").Number
 }
 
 func durableID(binding unsafe.Pointer, bindingLen uint32, kind uint32, input unsafe.Pointer, inputLen uint32) uint64 {
-	return 0
+	return inTest("durable_id", at(binding, bindingLen), int64(kind), at(input, inputLen)).kept()
 }
 
 func durableList(start unsafe.Pointer, startLen uint32, end unsafe.Pointer, endLen uint32, limit uint32, reverse uint32) uint64 {
-	return 0
+	return inTest("durable_list", at(start, startLen), at(end, endLen), int64(limit), int64(reverse)).kept()
 }
 
 func durableMailboxStart() uint32 {
-	return 0
+	return uint32(inTest("durable_mailbox_start").Number)
 }
 
 func durableNextEvent() uint64 {
-	return 0
+	return inTest("durable_next_event").kept()
 }
 
 func durablePut(key unsafe.Pointer, keyLen uint32, value unsafe.Pointer, valueLen uint32) uint32 {
-	return 0
+	return uint32(inTest("durable_put", at(key, keyLen), at(value, valueLen)).Number)
 }
 
 func durableReply(event uint32, outcome uint32, message unsafe.Pointer, messageLen uint32) {
-	return
+	inTest("durable_reply", int64(event), int64(outcome), at(message, messageLen))
 }
 
 func durableReplySocket(event uint32, message unsafe.Pointer, messageLen uint32, handle uint32) {
-	return
+	inTest("durable_reply_socket", int64(event), at(message, messageLen), int64(handle))
 }
 
 func durableRequest(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64 {
-	return 0
+	return inTest("durable_request", at(request, requestLen), at(payload, payloadLen)).kept()
 }
 
 func durableSeal(idle uint32) {
-	return
+	inTest("durable_seal", int64(idle))
 }
 
 func durableSelf() uint64 {
-	return 0
+	return inTest("durable_self").kept()
 }
 
 func durableSetAlarm(time int64) {
-	return
+	inTest("durable_set_alarm", time)
 }
 
 func durableSocketAccept(handle uint32, hibernates uint32, tags unsafe.Pointer, tagsLen uint32) uint32 {
-	return 0
+	return uint32(inTest("durable_socket_accept", int64(handle), int64(hibernates), at(tags, tagsLen)).Number)
 }
 
 func durableSocketAttach(id uint32, data unsafe.Pointer, dataLen uint32) uint32 {
-	return 0
+	return uint32(inTest("durable_socket_attach", int64(id), at(data, dataLen)).Number)
 }
 
 func durableSocketConfigure(configuration unsafe.Pointer, configurationLen uint32) uint32 {
-	return 0
+	return uint32(inTest("durable_socket_configure", at(configuration, configurationLen)).Number)
 }
 
 func durableSocketDescribe(id uint32) uint64 {
-	return 0
+	return inTest("durable_socket_describe", int64(id)).kept()
 }
 
 func durableSocketList(tag unsafe.Pointer, tagLen uint32, hasTag uint32) uint64 {
-	return 0
+	return inTest("durable_socket_list", at(tag, tagLen), int64(hasTag)).kept()
 }
 
 func durableSocketSend(id uint32, kind uint32, data unsafe.Pointer, dataLen uint32) uint32 {
-	return 0
+	return uint32(inTest("durable_socket_send", int64(id), int64(kind), at(data, dataLen)).Number)
 }
 
 func durableTransaction(op uint32) {
-	return
+	inTest("durable_transaction", int64(op))
 }
 
 func ephemeralStateClear(topic unsafe.Pointer, topicLen uint32, key unsafe.Pointer, keyLen uint32) uint32 {
-	return 0
+	return uint32(inTest("ephemeral_state_clear", at(topic, topicLen), at(key, keyLen)).Number)
 }
 
 func ephemeralStateList(topic unsafe.Pointer, topicLen uint32) uint64 {
-	return 0
+	return inTest("ephemeral_state_list", at(topic, topicLen)).kept()
 }
 
 func ephemeralStateSet(topic unsafe.Pointer, topicLen uint32, key unsafe.Pointer, keyLen uint32, payload unsafe.Pointer, payloadLen uint32, ttlMs int64) uint32 {
-	return 0
+	return uint32(inTest("ephemeral_state_set", at(topic, topicLen), at(key, keyLen), at(payload, payloadLen), ttlMs).Number)
 }
 
 func execAndPublish(ops unsafe.Pointer, opsLen uint32, topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint64 {
@@ -171,51 +171,51 @@ func execAndPublish(ops unsafe.Pointer, opsLen uint32, topic unsafe.Pointer, top
 }
 
 func functionInvoke(name unsafe.Pointer, nameLen uint32, input unsafe.Pointer, inputLen uint32) uint64 {
-	return 0
+	return inTest("function_invoke", at(name, nameLen), at(input, inputLen)).kept()
 }
 
 func functionInvokeAsync(name unsafe.Pointer, nameLen uint32, input unsafe.Pointer, inputLen uint32) uint32 {
-	return 0
+	return uint32(inTest("function_invoke_async", at(name, nameLen), at(input, inputLen)).Number)
 }
 
 func functionInvokeLastError() uint64 {
-	return 0
+	return inTest("function_invoke_last_error").kept()
 }
 
 func getCallerClaim(name unsafe.Pointer, nameLen uint32) uint64 {
-	return 0
+	return inTest("get_caller_claim", at(name, nameLen)).kept()
 }
 
 func getCallerJWTSubject() uint64 {
-	return 0
+	return inTest("get_caller_jwt_subject").kept()
 }
 
 func getCallerWallet() uint64 {
-	return 0
+	return inTest("get_caller_wallet").kept()
 }
 
 func getEnv(name unsafe.Pointer, nameLen uint32) uint64 {
-	return 0
+	return inTest("get_env", at(name, nameLen)).kept()
 }
 
 func getHTTPRequest() uint64 {
-	return 0
+	return inTest("get_http_request").kept()
 }
 
 func getRequestID() uint64 {
-	return 0
+	return inTest("get_request_id").kept()
 }
 
 func getSecret(name unsafe.Pointer, nameLen uint32) uint64 {
-	return 0
+	return inTest("get_secret", at(name, nameLen)).kept()
 }
 
 func getTrigger() uint32 {
-	return 0
+	return uint32(inTest("get_trigger").Number)
 }
 
 func getWSClientID() uint64 {
-	return 0
+	return inTest("get_ws_client_id").kept()
 }
 
 func hashPassword(password unsafe.Pointer, passwordLen uint32) uint64 {
@@ -223,7 +223,7 @@ func hashPassword(password unsafe.Pointer, passwordLen uint32) uint64 {
 }
 
 func httpFetch(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlLen uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint64 {
-	return 0
+	return inTest("http_fetch", at(method, methodLen), at(url, urlLen), at(headers, headersLen), at(body, bodyLen)).kept()
 }
 
 func issueToken(request unsafe.Pointer, requestLen uint32) uint64 {
@@ -231,11 +231,11 @@ func issueToken(request unsafe.Pointer, requestLen uint32) uint64 {
 }
 
 func nextInvocation(exitCode uint32) uint32 {
-	return 0
+	return uint32(inTest("next_invocation", int64(exitCode)).Number)
 }
 
 func objectStart(request unsafe.Pointer, requestLen uint32, data unsafe.Pointer, dataLen uint32) uint32 {
-	return 0
+	return uint32(inTest("object_start", at(request, requestLen), at(data, dataLen)).Number)
 }
 
 func pubsubPublish(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint32 {
@@ -247,11 +247,11 @@ func pubsubPublishBatch(messages unsafe.Pointer, messagesLen uint32) uint32 {
 }
 
 func pushSendV2(user unsafe.Pointer, userLen uint32, message unsafe.Pointer, messageLen uint32) uint64 {
-	return 0
+	return inTest("push_send_v2", at(user, userLen), at(message, messageLen)).kept()
 }
 
 func setHTTPResponse(status uint32, headers unsafe.Pointer, headersLen uint32, body unsafe.Pointer, bodyLen uint32) uint32 {
-	return 0
+	return uint32(inTest("set_http_response", int64(status), at(headers, headersLen), at(body, bodyLen)).Number)
 }
 
 func storageDelete(cid unsafe.Pointer, cidLen uint32) uint32 {
@@ -275,45 +275,45 @@ func storageURL(cid unsafe.Pointer, cidLen uint32, kind unsafe.Pointer, kindLen 
 }
 
 func streamHTTPResponse(data unsafe.Pointer, dataLen uint32) uint32 {
-	return 0
+	return uint32(inTest("stream_http_response", at(data, dataLen)).Number)
 }
 
 func websocketPair() uint32 {
-	return 0
+	return uint32(inTest("websocket_pair").Number)
 }
 
 func websocketRelease(handle uint32) {
-	return
+	inTest("websocket_release", int64(handle))
 }
 
 func websocketRespond(handle uint32, headers unsafe.Pointer, headersLen uint32) uint32 {
-	return 0
+	return uint32(inTest("websocket_respond", int64(handle), at(headers, headersLen)).Number)
 }
 
 func websocketTake(descriptor uint32) uint32 {
-	return 0
+	return uint32(inTest("websocket_take", int64(descriptor)).Number)
 }
 
 func workflowStep(request unsafe.Pointer, requestLen uint32, payload unsafe.Pointer, payloadLen uint32) uint64 {
-	return 0
+	return inTest("workflow_step", at(request, requestLen), at(payload, payloadLen)).kept()
 }
 
 func wsBroadcast(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint32 {
-	return 0
+	return uint32(inTest("ws_broadcast", at(topic, topicLen), at(data, dataLen)).Number)
 }
 
 func wsPubsubBridge(client unsafe.Pointer, clientLen uint32, topic unsafe.Pointer, topicLen uint32) uint32 {
-	return 0
+	return uint32(inTest("ws_pubsub_bridge", at(client, clientLen), at(topic, topicLen)).Number)
 }
 
 func wsPubsubUnbridge(client unsafe.Pointer, clientLen uint32, topic unsafe.Pointer, topicLen uint32) uint32 {
-	return 0
+	return uint32(inTest("ws_pubsub_unbridge", at(client, clientLen), at(topic, topicLen)).Number)
 }
 
 func wsSend(client unsafe.Pointer, clientLen uint32, data unsafe.Pointer, dataLen uint32) uint32 {
-	return 0
+	return uint32(inTest("ws_send", at(client, clientLen), at(data, dataLen)).Number)
 }
 
 func wsSendAs(client unsafe.Pointer, clientLen uint32, data unsafe.Pointer, dataLen uint32, binary uint32) uint32 {
-	return 0
+	return uint32(inTest("ws_send_as", at(client, clientLen), at(data, dataLen), int64(binary)).Number)
 }

@@ -247,14 +247,17 @@ impl HostFunction {
             (name, Type::I64) => name,
         });
         arguments.insert(0, format!("{:?}", self.name));
-        let call = format!("onNode({})", arguments.join(", "));
-        let body = match (self.is_forwarded, self.result) {
-            (false, None) => "return".to_owned(),
-            (false, Some(_)) => "return 0".to_owned(),
-            (true, None) => call,
-            (true, Some(Type::Bytes)) => format!("return {call}.kept()"),
-            (true, Some(Type::U32)) => format!("return uint32({call}.Number)"),
-            (true, Some(Type::I64)) => format!("return {call}.Number"),
+        let receiver = if self.is_forwarded {
+            "onNode"
+        } else {
+            "inTest"
+        };
+        let call = format!("{receiver}({})", arguments.join(", "));
+        let body = match self.result {
+            None => call,
+            Some(Type::Bytes) => format!("return {call}.kept()"),
+            Some(Type::U32) => format!("return uint32({call}.Number)"),
+            Some(Type::I64) => format!("return {call}.Number"),
         };
         format!("\n{} {{\n\t{body}\n}}\n", self.go_signature())
     }

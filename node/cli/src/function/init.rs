@@ -120,10 +120,11 @@ const GO: Template = Template {
     ],
     sdk: sdk_files!("go/fn":
         "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "fnslog/fnslog.go"
-        "go.mod" "host_node.go" "host_other.go"
+        "fntest/fntest.go" "fntest/host.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
-        "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go" "internal/kinds/kinds.go"
-        "internal/input/stream_wasip1.go" "internal/turn/turn.go" "invoke.go" "json.go" "memory.go" "memory_go.go"
+        "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go"
+        "internal/input/stream_wasip1.go" "internal/kinds/kinds.go" "internal/native/native.go"
+        "internal/turn/turn.go" "invoke.go" "json.go" "memory.go" "memory_go.go"
         "memory_tinygo.go" "messages.go" "objects_class.go" "objects_http.go" "objects_loop.go" "objects_messages.go"
         "objects_sockets.go" "objects_storage.go" "objects_stub.go" "payload.go" "people.go" "prepare.go" "push.go"
         "request.go" "rows.go" "sockets.go" "sockets_wasm.go" "storage.go" "storage_wasm.go" "values.go" "web/web.go"
