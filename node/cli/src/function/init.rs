@@ -151,7 +151,7 @@ const RUST: Template = Template {
         "src/messages.rs" "src/node.rs" "src/objects/class.rs" "src/objects/event_loop.rs" "src/objects/http.rs"
         "src/objects/messages.rs" "src/objects/mod.rs" "src/objects/sockets.rs" "src/objects/storage.rs"
         "src/objects/stub.rs" "src/objects/tests.rs" "src/objects/values.rs" "src/request.rs" "src/sockets.rs"
-        "src/storage.rs" "src/streaming.rs" "src/typed.rs" "src/workflow.rs"),
+        "src/storage.rs" "src/streaming.rs" "src/testing.rs" "src/typed.rs" "src/workflow.rs"),
     descriptions: &[
         ("src/main.rs", "the handler"),
         (YAML.0, "its settings"),

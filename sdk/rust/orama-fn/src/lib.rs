@@ -16,8 +16,7 @@
 //! ```
 //!
 //! It depends only on the standard library. The `serde` feature adds the module `typed`, for serde types. The crate
-//! also compiles natively, for `cargo test`. There, database, cache, storage, pub/sub, token and password calls go
-//! to the node at `ORAMA_API_URL`, with the API key in `ORAMA_TOKEN`.
+//! also compiles natively, for `cargo test`. See the module `testing`.
 
 #![warn(missing_docs)]
 
@@ -41,6 +40,8 @@ mod request;
 mod sockets;
 mod storage;
 mod streaming;
+#[cfg(not(target_family = "wasm"))]
+pub mod testing;
 #[cfg(feature = "serde")]
 pub mod typed;
 mod workflow;

@@ -1,13 +1,12 @@
-//! Host functions in native tests. Database, cache, storage, pub/sub, token and password calls go to the node at
-//! `ORAMA_API_URL`, in the namespace of the API key in `ORAMA_TOKEN`. Other calls return empty results, as all
-//! calls do without `ORAMA_API_URL`. Log lines go to stderr.
+//! Host functions in native tests. They go to the thread's [`testing::Test`]. Without one, calls for data go to the
+//! node at `ORAMA_API_URL`, with the API key in `ORAMA_TOKEN`, and others return empty results. Log lines go to stderr.
 
 use std::cell::RefCell;
 use std::io::{Read, Write};
 use std::net::TcpStream;
 use std::time::Duration;
 
-use crate::{base64, object, Json};
+use crate::{base64, object, testing, Json};
 
 const TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -84,14 +83,7 @@ pub unsafe fn call<A: HostResult>(function: &str, arguments: &[Argument]) -> A {
     {
         let line = std::slice::from_raw_parts(*start, *length);
         eprintln!("{}", String::from_utf8_lossy(line));
-    }
-    let url = std::env::var("ORAMA_API_URL").unwrap_or_default();
-    if url.is_empty() || !crate::host::FORWARDED.contains(&function) {
-        return A::from_response(&match function {
-            // 0 would be the size of an empty file.
-            "storage_size" => object! { "number": -1_i64 },
-            _ => Json::Null,
-        });
+        return A::from_response(&Json::Null);
     }
     let mut texts = Vec::new();
     let mut numbers = Vec::new();
@@ -107,6 +99,17 @@ pub unsafe fn call<A: HostResult>(function: &str, arguments: &[Argument]) -> A {
     }
     // The debug format of lists of numbers and of base64 strings is valid JSON.
     let body = format!(r#"{{"function":"{function}","bytes":{texts:?},"numbers":{numbers:?}}}"#);
+    if let Some(response) = testing::intercept(function, &body) {
+        return A::from_response(&response);
+    }
+    let url = std::env::var("ORAMA_API_URL").unwrap_or_default();
+    if url.is_empty() || !crate::host::FORWARDED.contains(&function) {
+        return A::from_response(&match function {
+            // 0 would be the size of an empty file.
+            "storage_size" => object! { "number": -1_i64 },
+            _ => Json::Null,
+        });
+    }
     let response = post(&url, &body).unwrap_or_else(|problem| {
         panic!("{function} at ORAMA_API_URL, with the API key in ORAMA_TOKEN: {problem}")
     });

@@ -25,11 +25,7 @@ pub fn workflow<E: Display>(handler: impl FnOnce(Json, &Step) -> std::result::Re
         }
         let run = send(object! { "op": "load" }, "").map_err(String::from);
         let output = run.and_then(|run| {
-            let step = Step {
-                id: text(&run["id"]),
-                retry: None,
-                timeout: None,
-            };
+            let step = Step::new(text(&run["id"]));
             handler(run["input"].clone(), &step).map_err(|e| format!("{e:#}"))
         });
         let output = output.map(|output| report(object! { "output": output }));
@@ -65,6 +61,14 @@ pub struct Wait<'a> {
 }
 
 impl Step {
+    pub(crate) fn new(id: String) -> Self {
+        Self {
+            id,
+            retry: None,
+            timeout: None,
+        }
+    }
+
     /// Returns a copy with this retry policy for [`run`](Self::run). The delay starts at `backoff` and doubles. The
     /// default is 3 retries and one second.
     pub fn retry(&self, retries: u32, backoff: Duration) -> Self {
