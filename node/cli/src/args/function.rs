@@ -23,11 +23,14 @@ pub enum FunctionCommand {
         /// The project template
         #[arg(long, value_enum, default_value = "greeting")]
         template: Purpose,
+        /// Go: put go.mod and the SDK beside the function, where later functions share them
+        #[arg(long)]
+        shared_module: bool,
     },
-    /// Set up Vitest in an existing JavaScript, TypeScript or Wrangler project
+    /// Set up unit tests in an existing project
     ///
-    /// Writes vitest.config.mjs and package.json if they are missing, and updates orama.d.ts. Tests can then import
-    /// `orama`, and each test file gets a fresh namespace on a temporary node.
+    /// In Go and Rust, writes a first test, and updates an SDK that is too old for it. In other projects, writes
+    /// vitest.config.mjs and package.json if they are missing, and updates orama.d.ts.
     InitTests(BuildArgs),
     /// Write the Vitest plugin into `node_modules`; vitest.config.mjs runs this
     #[command(hide = true)]

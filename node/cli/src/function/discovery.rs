@@ -85,6 +85,14 @@ fn find_configurations(dir: &Path, depth: usize, with_workers: bool, found: &mut
     }
 }
 
+/// The nearest directory within the repository that has an entry of this name.
+pub(super) fn nearest_with<'a>(dir: &'a Path, name: &str) -> Option<&'a Path> {
+    let found = dir
+        .ancestors()
+        .find(|it| it.join(name).exists() || it.join(".git").exists());
+    found.filter(|it| it.join(name).exists())
+}
+
 /// The subdirectories that may hold projects.
 fn subdirectories(dir: &Path) -> io::Result<Vec<PathBuf>> {
     let mut children = Vec::new();

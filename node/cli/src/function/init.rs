@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::super::App;
 use super::super::error::{CliError, Result};
-use super::{parse_name, vitest};
+use super::{go_module, parse_name, vitest};
 use crate::new_file::write_with_parents;
 
 /// The language of a new project.
@@ -59,7 +59,12 @@ macro_rules! sdk_files {
 const YAML: File = ("function.yaml", include_str!("scaffold/function.yaml"));
 const SDK: (&str, &str) = ("fn/", "the SDK");
 
-const GO_MODULE: File = ("go.mod", include_str!("scaffold/go/go.mod.txt"));
+pub(super) const GO_MODULE: File = ("go.mod", include_str!("scaffold/go/go.mod.txt"));
+pub(super) const GO_TESTS: File = (
+    "function_test.go",
+    include_str!("scaffold/go/function_test.go.txt"),
+);
+pub(super) const RUST_TESTS: File = ("src/tests.rs", include_str!("scaffold/rust/tests.rs.txt"));
 const GO_IGNORED: File = (".gitignore", "*.wasm\n");
 
 /// The `accounts` template in one language: a base template, the extension of the sources, the suffix that their names
@@ -101,7 +106,15 @@ const SCRIPT_ACCOUNTS_YAML: File = (
         include_str!("scaffold/accounts/function.yaml")
     ),
 );
-const GO_ACCOUNTS: Template = accounts!(GO, "go", ".txt", GO_ACCOUNTS_YAML, GO_MODULE, GO_IGNORED);
+const GO_ACCOUNTS: Template = accounts!(
+    GO,
+    "go",
+    ".txt",
+    GO_ACCOUNTS_YAML,
+    GO_TESTS,
+    GO_MODULE,
+    GO_IGNORED
+);
 const TYPESCRIPT_ACCOUNTS: Template = accounts!(
     TYPESCRIPT,
     "ts",
@@ -115,6 +128,7 @@ const GO: Template = Template {
     project: &[
         ("function.go", include_str!("scaffold/go/function.go.txt")),
         YAML,
+        GO_TESTS,
         GO_MODULE,
         GO_IGNORED,
     ],
@@ -131,6 +145,7 @@ const GO: Template = Template {
         "workflow.go"),
     descriptions: &[
         ("function.go", "the handler"),
+        (GO_TESTS.0, "its tests: go test"),
         (YAML.0, "its settings"),
         ("go.mod", "the Go module, with no other dependencies"),
         SDK,
@@ -140,6 +155,7 @@ const GO: Template = Template {
 const RUST: Template = Template {
     project: &[
         ("src/main.rs", include_str!("scaffold/rust/main.rs.txt")),
+        RUST_TESTS,
         YAML,
         ("Cargo.toml", include_str!("scaffold/rust/Cargo.toml.txt")),
         (".gitignore", "*.wasm\n/target/\n"),
@@ -154,6 +170,7 @@ const RUST: Template = Template {
         "src/storage.rs" "src/streaming.rs" "src/testing.rs" "src/typed.rs" "src/workflow.rs"),
     descriptions: &[
         ("src/main.rs", "the handler"),
+        (RUST_TESTS.0, "its tests: cargo test"),
         (YAML.0, "its settings"),
         ("Cargo.toml", "the Rust package, with no other dependencies"),
         SDK,
@@ -223,11 +240,17 @@ const TYPESCRIPT: Template = Template {
 /// The name of the Rust package in its manifest.
 const RUST_PACKAGE: &str = "[package]\nname = \"orama-fn\"\n";
 
-/// The manifest header of one project's copy of the SDK. Packages in a workspace need distinct names, but the library
-/// is still imported as `orama_fn`.
-fn sdk_package_header(project: &str) -> String {
-    format!("[lib]\nname = \"orama_fn\"\n\n[package]\nname = \"{project}-fn\"\n")
+/// Writes a copy of an SDK into `dir`. Packages in a Cargo workspace need distinct names, but the library is still
+/// imported as `orama_fn`.
+pub(super) fn write_sdk(dir: &Path, files: &[File], rust_package: &str) -> Result<()> {
+    let header = format!("[lib]\nname = \"orama_fn\"\n\n[package]\nname = \"{rust_package}\"\n");
+    files.iter().try_for_each(|(file, text)| {
+        write_with_parents(&dir.join(file), text.replace(RUST_PACKAGE, &header))
+    })
 }
+
+pub(super) const GO_SDK: &[File] = GO.sdk;
+pub(super) const RUST_SDK: &[File] = RUST.sdk;
 
 fn template(language: Language, purpose: Purpose) -> Result<Template> {
     match (language, purpose) {
@@ -245,9 +268,37 @@ fn template(language: Language, purpose: Purpose) -> Result<Template> {
 
 /// # Errors
 /// When the name is not valid, the directory exists, or a file cannot be written.
-pub fn run(app: &mut App, name: &str, language: Language, purpose: Purpose) -> Result<()> {
+pub fn run(
+    app: &mut App,
+    name: &str,
+    language: Language,
+    purpose: Purpose,
+    shares_module: bool,
+) -> Result<()> {
     let name = parse_name(name)?;
-    let template = template(language, purpose)?;
+    let mut template = template(language, purpose)?;
+    if shares_module && !Path::new(name.as_str()).exists() {
+        if language != Language::Go || Path::new(YAML.0).exists() {
+            return Err(CliError::Usage(
+                "--shared-module is for Go, in the directory above the functions".into(),
+            ));
+        }
+        go_module::add_sdk(
+            &go_module::enclosing().unwrap_or_else(|| ".".into()),
+            "app",
+            &mut app.out,
+        )?;
+    }
+    if language == Language::Go
+        && let Some(module) = go_module::enclosing().filter(|it| go_module::has_sdk(it))
+    {
+        app.out.progress(format_args!(
+            "It uses the Go module and the SDK in {}.",
+            module.display()
+        ));
+        go_module::warn_if_vendored(&module, &mut app.out);
+        template.sdk = &[];
+    }
     let files = scaffold(Path::new("."), name.as_str(), &template)?;
     if app.out.json() {
         return app.out.value(&json!({"directory": name, "files": files}));
@@ -255,7 +306,8 @@ pub fn run(app: &mut App, name: &str, language: Language, purpose: Purpose) -> R
     app.out.line(format!("Created function project: {name}/"))?;
     let widths = template.descriptions.iter().map(|(file, _)| file.len());
     let width = widths.fold(14, usize::max);
-    for (file, description) in template.descriptions {
+    let is_written = |(file, _): &&File| files.iter().any(|it| it.starts_with(file));
+    for (file, description) in template.descriptions.iter().filter(is_written) {
         app.out
             .line(format!("  {name}/{file:<width$} {description}"))?;
     }
@@ -295,7 +347,12 @@ fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'stat
     } else {
         name.to_owned()
     };
-    for (file, text) in template.project {
+    // A function without its own SDK belongs to the enclosing module.
+    let project = template
+        .project
+        .iter()
+        .filter(|file| **file != GO_MODULE || !template.sdk.is_empty());
+    for (file, text) in project.clone() {
         let name = if *file == "Cargo.toml" {
             &package
         } else {
@@ -303,11 +360,8 @@ fn scaffold(parent: &Path, name: &str, template: &Template) -> Result<Vec<&'stat
         };
         write_with_parents(&dir.join(file), text.replace("{{name}}", name))?;
     }
-    for (file, text) in template.sdk {
-        let text = text.replace(RUST_PACKAGE, &sdk_package_header(&package));
-        write_with_parents(&dir.join(file), text)?;
-    }
-    let files = template.project.iter().chain(template.sdk);
+    write_sdk(&dir, template.sdk, &format!("{package}-fn"))?;
+    let files = project.chain(template.sdk);
     Ok(files.map(|(file, _)| *file).collect())
 }
 

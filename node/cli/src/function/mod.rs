@@ -10,7 +10,9 @@ mod deploy;
 mod deploy_all;
 mod discovery;
 mod download;
+mod go_module;
 mod init;
+mod init_tests;
 mod invoke;
 mod logs;
 mod manage;
@@ -42,8 +44,9 @@ pub async fn run(app: &mut App, command: FunctionCommand) -> Result<()> {
             name,
             language,
             template,
-        } => init::run(app, &name, language, template),
-        FunctionCommand::InitTests(args) => vitest::init(app, &args.dir),
+            shared_module,
+        } => init::run(app, &name, language, template, shared_module),
+        FunctionCommand::InitTests(args) => init_tests::run(app, &args.dir),
         FunctionCommand::VitestPlugin(args) => vitest::write_plugin(app, &args.dir),
         FunctionCommand::TestHost => {
             Interrupt::new()?
