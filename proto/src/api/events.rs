@@ -152,6 +152,18 @@ pub struct QueueList {
     pub queues: Vec<QueueInfo>,
     /// Whether there are more such functions.
     pub truncated: bool,
+    /// The named queues that have a consumer. Their messages count as that function's events.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub named: Vec<NamedQueue>,
+}
+
+/// A named queue.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct NamedQueue {
+    /// The function that consumes it.
+    pub function: String,
+    /// Its name, and the settings of that consumer.
+    pub consumer: crate::function::QueueConsumer,
 }
 
 /// The event queue of a function.

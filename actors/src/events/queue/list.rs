@@ -1,6 +1,6 @@
 //! Lists the functions of a namespace that have queued events or dead letters.
 
-use orama_proto::api::events::{QueueInfo, QueueList};
+use orama_proto::api::events::{NamedQueue, QueueInfo, QueueList};
 use orama_proto::{ApiError, FunctionName, Namespace, Timestamp};
 use serde::Deserialize;
 
@@ -45,7 +45,30 @@ impl Queue {
         Ok(QueueList {
             queues: queues.collect(),
             truncated,
+            named: self.named_queues(namespace),
         })
+    }
+
+    fn named_queues(&self, namespace: &Namespace) -> Vec<NamedQueue> {
+        let mut named = Vec::new();
+        for latest in self.meta.functions(namespace) {
+            let version = self
+                .meta
+                .resolve(namespace, &latest.name, None)
+                .unwrap_or(latest);
+            named.extend(
+                version
+                    .spec
+                    .options
+                    .queue_consumers
+                    .iter()
+                    .map(|consumer| NamedQueue {
+                        function: version.name.to_string(),
+                        consumer: consumer.clone(),
+                    }),
+            );
+        }
+        named
     }
 
     /// How many events wait for a function.

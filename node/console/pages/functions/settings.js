@@ -19,12 +19,19 @@ const KEYS = {
   cron_expressions: "schedules",
 };
 
+/** @param {unknown} value @returns {string} */
+const plain = (value) =>
+  Array.isArray(value) ? value.map(plain).join(", ") : value instanceof Object ? JSON.stringify(value) : String(value);
+
+/** @param {Schemas["QueueConsumer"]} consumer */
+export const describeConsumer = ({ max_batch_size, max_batch_timeout, max_retries, dead_letter_queue }) =>
+  `batches of up to ${max_batch_size} within ${max_batch_timeout} s, ${max_retries} retries` +
+  (dead_letter_queue ? `, then to ${dead_letter_queue}` : "");
+
 /** @param {Version} version @returns {Record<string, string>} */
 export function settingsOf(version) {
   const { env_vars, ...more } = version.settings ?? {};
   const entries = Object.entries({ ...version, ...more }).filter(([field]) => !METADATA.test(field));
-  const plain = (/** @type {unknown} */ value) =>
-    Array.isArray(value) ? value.join(", ") : value instanceof Object ? JSON.stringify(value) : String(value);
   const unit = (/** @type {string} */ field) =>
     field.endsWith("_mb") ? " MiB" : field.endsWith("_seconds") ? " s" : "";
   return Object.fromEntries(entries.map(([field, value]) => [KEYS[field] ?? field, plain(value) + unit(field)]));

@@ -1,16 +1,29 @@
 // Queues: the functions that have queued events or dead letters.
-import { ago, badge, code, empty, fill, format, h, header, link, notice, table } from "../../ui.js";
+import { ago, badge, card, code, empty, facts, fill, format, h, header, link, notice, table } from "../../ui.js";
+import { describeConsumer } from "../functions/settings.js";
 import { deadLetters } from "./dead-letters.js";
+
+/** @param {Schemas["NamedQueue"][]} named */
+function namedQueues(named) {
+  const rows = named.map(({ function: name, consumer }) =>
+    facts({
+      [consumer.queue ?? ""]: [h("a", { href: link("function", { name }) }, name), `: ${describeConsumer(consumer)}`],
+    }),
+  );
+  return card("Named queues", rows, h("small.muted", "Their messages count as events of their consumers."));
+}
 
 /** @param {View} view */
 export default function queues(view) {
   const name = view.query.get("function");
   if (name) return deadLetters(view, name);
   const incomplete = h("div");
+  const consumers = h("div");
   const list = table(view, {
     label: "Queues",
     async load() {
-      const { queues, truncated } = await view.api.get("/v1/queues");
+      const { queues, truncated, named } = await view.api.get("/v1/queues");
+      fill(consumers, named && namedQueues(named));
       fill(
         incomplete,
         truncated && notice("info", `Only the first ${format.number(queues.length)} queues are listed.`),
@@ -47,5 +60,5 @@ export default function queues(view) {
     ],
   });
   const about = "An event whose last attempt fails is kept as a dead letter until you retry or discard it.";
-  return [header("Queues", { about }), incomplete, list];
+  return [header("Queues", { about }), incomplete, list, consumers];
 }
