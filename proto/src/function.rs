@@ -69,6 +69,9 @@ pub struct Origin {
     /// For a JavaScript function, the release whose engine it contains.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub engine: Option<String>,
+    /// Describes the bindings of a Worker. They are only shown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub bindings: Option<BTreeMap<String, String>>,
     /// Present if the version was deployed as a canary. Stored here, it is part of every snapshot and backup.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub canary: Option<Canary>,

@@ -202,6 +202,7 @@ impl Deployer {
         let queue = self.events.queue();
         queue.check_consumers(namespace, &name, &spec.options.queue_consumers)?;
         let mut origin = self.origin(namespace, &name, principal, &triggers);
+        origin.bindings = module.as_ref().and_then(|it| it.bindings().cloned());
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));
         self.keep_private_versions(namespace, &name, origin.engine.as_deref(), &mut spec);
         let triggers = self.wanted_triggers(namespace, &name, triggers)?;

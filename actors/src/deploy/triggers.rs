@@ -86,6 +86,7 @@ impl Deployer {
             topics: triggers.topics.clone().or(previous.topics),
             schedules: triggers.schedules.clone().or(previous.schedules),
             engine: None,
+            bindings: None,
             canary: None,
         }
     }

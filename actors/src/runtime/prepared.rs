@@ -1,5 +1,6 @@
 //! A module that is compiled, linked and checked, ready to be instantiated.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use orama_proto::function::{Compatibility, FunctionSpec};
@@ -182,6 +183,11 @@ impl PreparedModule {
             (Some(script), Some(memory)) => script.instantiate(store, instance, memory).await,
             _ => Ok(instance),
         }
+    }
+
+    /// Describes the bindings of a Worker that has any.
+    pub(crate) fn bindings(&self) -> Option<&BTreeMap<String, String>> {
+        Some(&self.script.as_ref()?.description.bindings).filter(|it| !it.is_empty())
     }
 
     /// The release whose engine runs the module, if it is a script.

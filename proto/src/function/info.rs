@@ -68,6 +68,9 @@ pub struct FunctionInfo {
     /// For a JavaScript function: the release whose engine it was deployed with. The version keeps that engine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub engine: Option<String>,
+    /// For a Worker: a description of each binding, unless together they exceed 4 KiB.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub bindings: Option<BTreeMap<String, String>>,
     /// For a rollback: the earlier version that was copied.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rolled_back_from: Option<u64>,
@@ -171,6 +174,7 @@ impl From<&FunctionVersion> for FunctionInfo {
             created_by: v.created_by.clone(),
             deployed_by: origin.map(|origin| origin.by.clone()),
             engine: origin.and_then(|origin| origin.engine.clone()),
+            bindings: origin.and_then(|origin| origin.bindings.clone()),
             rolled_back_from: v.rolled_back_from,
             canary: v.canary(),
             canary_version: None,

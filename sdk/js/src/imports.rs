@@ -61,6 +61,8 @@ pub struct Script {
     dynamic_packages: Vec<String>,
     /// The part of `runtime/declared.js` that comes from Wrangler's configuration.
     pub declared: Option<String>,
+    /// A JSON object that describes each binding, for the console.
+    pub described_bindings: Option<String>,
     /// The Durable Object classes that the script must export.
     pub(crate) object_classes: Vec<String>,
     /// Whether the script needs the extended engine, which has Durable Objects, `WebSocketPair` and service bindings.
@@ -81,6 +83,7 @@ impl Script {
             imports: BTreeMap::new(),
             dynamic_packages: Vec::new(),
             declared: None,
+            described_bindings: None,
             object_classes: Vec::new(),
             is_extended: false,
             features: Features::default(),

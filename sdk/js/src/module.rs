@@ -104,6 +104,9 @@ impl Script {
         let release = env!("CARGO_PKG_VERSION");
         add_section(&mut module, "orama.engine", release.as_bytes());
         add_section(&mut module, "orama.script", &list);
+        if let Some(json) = &self.described_bindings {
+            add_section(&mut module, "orama.bindings", json.as_bytes());
+        }
         Ok(module)
     }
 

@@ -1,5 +1,6 @@
 //! Splits a deployed bundle: the module of an engine, with a script's files in a custom section.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use bytes::Bytes;
@@ -12,12 +13,16 @@ const FILES: &str = "orama.script";
 /// The custom section with the version of the release that the engine is from.
 const RELEASE: &str = "orama.engine";
 const RELEASE_MAX_BYTES: usize = 32;
+/// The custom section that describes a Worker's bindings. A larger one is ignored, since each version stores it.
+const BINDINGS: &str = "orama.bindings";
+const BINDINGS_MAX_BYTES: usize = 4096;
 
 pub(crate) struct Bundle {
     /// The engine without data, start function and custom sections, which is the same for all scripts that it runs.
     pub(crate) code: Bytes,
     pub(crate) engine: ContentId,
     pub(super) release: String,
+    pub(super) bindings: BTreeMap<String, String>,
     /// The engine's data segments, each with its address.
     pub(super) data: Vec<(usize, Bytes)>,
     pub(super) files: Bytes,
@@ -40,11 +45,15 @@ impl Bundle {
         let mut data = Vec::new();
         let mut files = Bytes::new();
         let mut release = String::new();
+        let mut bindings = BTreeMap::new();
         for payload in Parser::new(0).parse_all(wasm) {
             match payload.map_err(invalid)? {
                 Payload::CustomSection(custom) => match (custom.name(), custom.data()) {
                     (FILES, bytes) => files = wasm.slice_ref(bytes),
                     (RELEASE, bytes) => release = version(bytes),
+                    (BINDINGS, json) if json.len() <= BINDINGS_MAX_BYTES => {
+                        bindings = serde_json::from_slice(json).unwrap_or_default();
+                    }
                     _ => {}
                 },
                 // Drop the linker's start function: it clears variables, which would erase the top level's state in
@@ -66,6 +75,7 @@ impl Bundle {
             engine: ContentId::of(&code),
             code,
             release,
+            bindings,
             data,
             files,
         }))

@@ -5,6 +5,7 @@
 
 use orama_proto::ContentId;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use wasm_encoder::{ConstExpr, DataSection, ExportKind, MemorySection, MemoryType, Module};
 
 use super::super::headroom::PAGE;
@@ -38,6 +39,8 @@ pub(crate) struct Description {
     pub(crate) uncalled_handlers: Vec<String>,
     #[serde(default)]
     pub(crate) env_reads: EnvReads,
+    #[serde(default)]
+    pub(crate) bindings: BTreeMap<String, String>,
 }
 
 impl Description {

@@ -93,6 +93,7 @@ pub(crate) async fn state_after_top_level(
     let description = Description {
         engine: bundle.engine,
         release: bundle.release.clone(),
+        bindings: bundle.bindings.clone(),
         reads_request: handler_flags & READS_REQUEST != 0,
         serves_sockets: handler_flags & SERVES_SOCKETS != 0,
         serves_entrypoints: handler_flags & SERVES_ENTRYPOINTS != 0,

@@ -5,7 +5,7 @@ import { card, facts, format, h, text } from "../../ui.js";
 
 /** Fields of a version that are not settings. Any other field is shown, so a new setting needs no change here. */
 const METADATA =
-  /^(id|name|namespace|version|status|settings|env_keys|engine|start|calls|canary.*|last_used|urls|rolled_back_from|wasm_.*|pages_cid|.*ed_(at|by))$/;
+  /^(id|name|namespace|version|status|settings|env_keys|engine|bindings|start|calls|canary.*|last_used|urls|rolled_back_from|wasm_.*|pages_cid|.*ed_(at|by))$/;
 
 /** @type {Record<string, string>} */
 const KEYS = {
@@ -54,6 +54,7 @@ export function settingsTab(version) {
   });
   return [
     card("Settings", facts(settingsOf(version)), h("small.muted", "To change them, edit function.yaml and deploy.")),
+    version.bindings && card("Bindings", facts(version.bindings)),
     card("Environment variables", variables.length ? facts(Object.fromEntries(variables)) : none),
     card("Module", module),
   ];

@@ -188,7 +188,24 @@ pub fn declare(config: &Config, script: &mut Script) -> Result<()> {
     script.is_extended |= !config.settings.durable_objects.bindings.is_empty();
     script.is_extended |= !config.settings.services.is_empty();
     script.declared = Some(declared(config, &script.features)?);
+    script.described_bindings = Some(json!(descriptions(config)).to_string());
     Ok(())
+}
+
+/// The kind of each binding, with its store or queue.
+fn descriptions(config: &Config) -> BTreeMap<String, String> {
+    let mut targets = BTreeMap::from_iter([kv_stores(config), r2_stores(config)].concat());
+    for it in &config.settings.queues.producers {
+        targets.insert(
+            it.binding.clone(),
+            store(config, &it.binding, it.queue.as_ref()),
+        );
+    }
+    let describe = |Expression { key, name, .. }| match targets.get(&name) {
+        Some(target) => (name, format!("{key}: {target}")),
+        None => (name, key.to_owned()),
+    };
+    expressions(config).into_iter().map(describe).collect()
 }
 
 /// The configuration's part of `declared.js`. [`Script::module`] adds the part that depends on the engine, which
