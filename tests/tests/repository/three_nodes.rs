@@ -1,11 +1,10 @@
-//! Runs the script for the cluster guide's section "Three nodes": form a cluster, deploy through one node, and invoke
-//! through all.
+//! Runs `deploy/three-nodes`, with which the quick start ends.
 
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use orama_tests::{COMPILER_VARIABLE, guests, orama_binary, shared_compiler};
+use orama_tests::{COMPILER_VARIABLE, orama_binary, shared_compiler};
 
 /// The script's time limit. Building the function takes most of it.
 const LIMIT: Duration = Duration::from_secs(300);
@@ -19,8 +18,6 @@ async fn three_nodes_script_forms_a_working_cluster() {
     let mut command = tokio::process::Command::new(root().join("deploy/three-nodes"));
     command
         .env("ORAMA_BIN", orama_binary())
-        .env("ORAMA_GO", guests::go_toolchain())
-        .envs(guests::go_environment())
         .env(COMPILER_VARIABLE, shared_compiler(&orama_binary()))
         // The script must ignore these inherited settings.
         .env("ORAMA_JOIN", "/ip4/203.0.113.1/tcp/4001")
@@ -62,36 +59,9 @@ async fn three_nodes_script_forms_a_working_cluster() {
             "{name}: {stdout}"
         );
     }
-    for group in ["meta", "data-1", "data-4"] {
-        assert!(
-            stdout.lines().any(|l| l.starts_with(&format!("{group} "))),
-            "{group}: {stdout}"
-        );
-    }
-    assert_eq!(stdout.matches("Hello, World!").count(), 3, "{stdout}");
-}
-
-/// The guide must show the commands that the script runs.
-#[test]
-fn cluster_guide_matches_the_three_nodes_script() {
-    let guide = std::fs::read_to_string(root().join("docs/operations/cluster.md")).unwrap();
-    let script = std::fs::read_to_string(root().join("deploy/three-nodes")).unwrap();
-    let section = guide.split("## Three nodes").nth(1).unwrap();
-    let section = section.split("\n## ").next().unwrap();
-    for part in [
-        r#"ORAMA_MASTER_KEY="$(openssl rand -base64 32)""#,
-        r#"ORAMA_ADMIN_TOKEN="$(openssl rand -hex 32)""#,
-        r#"ORAMA_CLUSTER_SECRET="$(openssl rand -hex 32)""#,
-        "--bootstrap-expect 3",
-        "--join ",
-        "orama cluster status",
-        "orama namespace create shop --json",
-        "orama function init hello",
-        "orama function deploy hello",
-        "function invoke hello",
-    ] {
-        assert!(section.contains(part), "the guide: {part}");
-        assert!(script.contains(part), "deploy/three-nodes: {part}");
-    }
-    assert!(section.contains("deploy/three-nodes"));
+    assert!(
+        stdout.contains("node=n2") || stdout.contains("node=n3"),
+        "{stdout}"
+    );
+    assert!(stdout.contains("The data is still there"), "{stdout}");
 }
