@@ -1,4 +1,4 @@
-//! Black-box tests of the examples: the guest book, the call push handler and the typing indicator.
+//! Black-box tests of the examples: the guest book and the call push handler.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
-use orama_tests::{Node, NodeBuilder, Orama, Socket, http_client};
+use orama_tests::{Node, NodeBuilder, Orama};
 use reqwest::Method;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -158,63 +158,4 @@ async fn call_push_example_notifies_all_devices() {
     assert_eq!(json(&parts[1])["iss"], "TEAM456");
     assert_eq!(parts[2].len(), 64);
     assert_eq!(body, caller);
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn typing_example_tracks_users_until_they_disconnect() {
-    let node = Node::start().await;
-    let tenant = node.tenant("chat").await;
-    let orama = Orama::for_tenant(&tenant);
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap();
-    for part in ["room", "page"] {
-        let project = orama.home().join(part);
-        std::fs::create_dir(&project).unwrap();
-        let from = root.join("examples/typing").join(part);
-        for file in std::fs::read_dir(from).unwrap() {
-            let file = file.unwrap();
-            if file
-                .path()
-                .extension()
-                .is_some_and(|ending| ending == "wasm")
-            {
-                continue;
-            }
-            let text = std::fs::read_to_string(file.path()).unwrap();
-            let text = text.replace("../../../sdk", root.join("sdk").to_str().unwrap());
-            std::fs::write(project.join(file.file_name()), text).unwrap();
-        }
-        orama.ok_in(&project, &["function", "deploy"]).await;
-    }
-    // Like a browser, send no credential.
-    let url = format!("{}/v1/invoke/chat/typing", tenant.url());
-    let page = http_client().get(url).send().await.unwrap();
-    assert_eq!(page.headers()["content-type"], "text/html; charset=utf-8");
-    assert!(
-        page.text()
-            .await
-            .unwrap()
-            .contains("/v1/functions/typing-room/ws")
-    );
-    let path = "/v1/functions/typing-room/ws?namespace=chat";
-    let mut ada = Socket::at(&tenant.url(), path).await.unwrap();
-    assert_eq!(ada.json().await, json!({ "typing": [] }));
-    let mut bob = Socket::at(&tenant.url(), path).await.unwrap();
-    assert_eq!(bob.json().await, json!({ "typing": [] }));
-    bob.send(r#"{"name":"bob","typing":true}"#).await;
-    let event = ada.json().await;
-    assert_eq!(
-        (&event["_orama"], &event["key"]),
-        (&json!("ephemeral.set"), &json!("bob"))
-    );
-    let mut late = Socket::at(&tenant.url(), path).await.unwrap();
-    assert_eq!(late.json().await["typing"][0]["key"], "bob");
-    bob.close().await;
-    let event = ada.json().await;
-    assert_eq!(
-        (&event["_orama"], &event["reason"]),
-        (&json!("ephemeral.clear"), &json!("disconnect"))
-    );
-    ada.send(r#"{"name":"ada","typing":false,"text":"hi"}"#)
-        .await;
-    assert_eq!(ada.json().await["text"], "hi");
 }

@@ -1,0 +1,5 @@
+name: messages
+invocable_by: [router]
+retry:
+  count: 5
+  delay: 1

@@ -1,0 +1,4 @@
+name: web
+public: true
+site: true
+spa: true

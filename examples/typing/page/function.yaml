@@ -1,3 +1,0 @@
-name: typing
-public: true
-raw_http_response: true

@@ -1,3 +1,0 @@
-name: typing-room
-public: true
-ws_persistent: true
