@@ -1,4 +1,4 @@
-//! `go test` and `cargo test` of a new project reach the node that `ORAMA_API_URL` names, and Vitest has its own.
+//! Unit tests of projects have their own node. Older ones in Go and Rust reach the node that `ORAMA_API_URL` names.
 
 use std::fs;
 use std::path::Path;
@@ -131,6 +131,20 @@ async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
         .args(["test", "--offline", "--test", "on_node"])
         .env("CARGO_TARGET_DIR", in_rust.join("target"));
 
+    // The scaffold keeps every test away from that node.
+    for (command, project) in [(&mut go, &in_go), (&mut cargo, &in_rust)] {
+        let (passed, output) =
+            run_tests(command.env("ORAMA_BIN", orama_binary()), project, &shop).await;
+        assert!(!passed && output.contains("outside a test"), "{output}");
+    }
+    fs::remove_file(in_go.join("function_test.go")).unwrap();
+    let manifest = fs::read_to_string(in_rust.join("Cargo.toml")).unwrap();
+    fs::write(
+        in_rust.join("Cargo.toml"),
+        manifest.replace("\"isolated-tests\"", ""),
+    )
+    .unwrap();
+
     for (command, project, messages) in [
         (&mut go, &in_go, &["1", "2", "3"][..]),
         (&mut cargo, &in_rust, &["4"]),
@@ -159,4 +173,72 @@ async fn tests_in_go_and_rust_use_database_cache_files_and_messages() {
         response["bytes"] == "" && response["warning"].is_string(),
         "{response}"
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tests_in_go_and_rust_get_a_namespace_secrets_and_workflow_steps() {
+    let orama = Orama::new();
+    let samples = Path::new(env!("CARGO_MANIFEST_DIR")).join("guests/packages");
+    fs::create_dir(orama.home().join("migrations")).unwrap();
+    fs::write(
+        orama.home().join("migrations/001.sql"),
+        "CREATE TABLE notes(text TEXT UNIQUE);",
+    )
+    .unwrap();
+    let mut go = Command::new(guests::go_toolchain());
+    go.args(["test", "-count=1", "-v"])
+        .envs(guests::go_environment());
+    let mut cargo = Command::new("cargo");
+    cargo
+        .args(["test", "--offline"])
+        .env("CARGO_TARGET_DIR", "target");
+    for (language, mut command, sample, newer_files, passed) in [
+        (
+            "go",
+            go,
+            "isolated_test.go",
+            ["function_test.go", "fn/fntest"],
+            "--- PASS",
+        ),
+        (
+            "rust",
+            cargo,
+            "tests/isolated.rs",
+            ["src/tests.rs", "fn/src/testing.rs"],
+            "... ok",
+        ),
+    ] {
+        orama
+            .ok(&["function", "init", language, "--language", language])
+            .await;
+        let project = orama.home().join(language);
+        for (number, file) in newer_files.iter().enumerate() {
+            fs::rename(
+                project.join(file),
+                project.join(format!(".removed-{number}")),
+            )
+            .unwrap();
+        }
+        orama.ok_in(&project, &["function", "init-tests"]).await;
+        fs::write(project.join("function.yaml"), "name: f\nenv: {MODE: quiet}").unwrap();
+        fs::create_dir(project.join("tests")).unwrap();
+        fs::copy(
+            samples.join(sample.trim_start_matches("tests/")),
+            project.join(sample),
+        )
+        .unwrap();
+        let output = command
+            .current_dir(project)
+            .env("ORAMA_BIN", orama_binary())
+            .output()
+            .await
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        assert_eq!(
+            String::from_utf8_lossy(&output.stdout)
+                .matches(passed)
+                .count(),
+            2
+        );
+    }
 }

@@ -379,3 +379,59 @@ fi
 echo '{"name": "shop", "assets": {"directory": "../client"}}' >dist/shop/wrangler.json
 echo '{"configPath": "../../dist/shop/wrangler.json"}' >.wrangler/deploy/config.json
 "#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn local_cluster_prints_failures_and_outlives_its_first_node() {
+    let orama = Orama::new();
+    let run = |line: &str| {
+        let command = line.trim().rsplit(": ").next().unwrap();
+        assert!(
+            std::process::Command::new("sh")
+                .args(["-c", command])
+                .status()
+                .unwrap()
+                .success()
+        );
+    };
+    let mut dev = Dev::start(&orama, &["--nodes", "3"]).await;
+    let root = http_client()
+        .get(dev.value_after("URL"))
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(root.status(), 200);
+    let kill_first = dev.until("to kill it").await;
+    let project = orama.home().join("broken");
+    std::fs::create_dir(&project).unwrap();
+    std::fs::write(project.join("function.yaml"), "name: broken").unwrap();
+    let traps = guests::wat(
+        r#"(module (memory (export "memory") 1) (func (export "_start") unreachable))"#,
+    );
+    std::fs::write(project.join("function.wasm"), traps).unwrap();
+    orama.ok(&["cluster", "status", "--wait"]).await;
+    orama
+        .ok(&["function", "deploy", "broken", "--no-build"])
+        .await;
+
+    run(&kill_first);
+    let restart = dev.until("n1 has stopped").await;
+    orama
+        .run(&["function", "invoke", "broken"])
+        .await
+        .expect_code(1);
+    let line = dev.until("error broken").await;
+    assert!(
+        line.contains("unreachable") && !line.contains("node=n1"),
+        "{line}"
+    );
+    orama.ok(&["console"]).await;
+    run(&restart);
+    orama.ok(&["cluster", "status", "--wait"]).await;
+    dev.stop().await;
+
+    let other_size = orama.run(&["dev", "--nodes", "2"]).await.expect_code(1);
+    assert!(other_size.all().contains("use --nodes 3"));
+    let dev = Dev::start(&orama, &["--nodes", "3"]).await;
+    assert!(orama.ok(&["function", "list"]).await.contains("broken"));
+    dev.stop().await;
+}
