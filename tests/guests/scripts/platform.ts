@@ -92,7 +92,7 @@ const uses: Record<string, (input: any, request: Request) => Promise<unknown>> =
       { topic: "two", data: "text" },
       { topic: "three", data: new Uint8Array([255]) },
     ]);
-    const { seq } = await db.execAndPublish("four", '{"seq":{{seq}}}', "SELECT 1");
+    const { seq } = await db.execAndPublishJson("four", {}, "SELECT 1");
     await orama.invokeAsync("uses", { later: true });
     return { seq, doubled: await orama.invoke("uses", { double: 21 }), missing: await failure(orama.invoke("nobody")) };
   },

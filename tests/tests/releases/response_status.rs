@@ -251,6 +251,7 @@ async fn older_nodes_see_every_record_during_an_upgrade() {
         let id = new.invoke("echo", "2").await.expect(200).request_id();
         assert_eq!(await_record(&new, "echo", &id).await.timing, None);
         new.get("/v1/logs?status=5xx").await.expect(503);
+        new.get("/v1/logs?user=ada").await.expect(503);
         new.get("/v1/logs?slower_than=1s").await.expect(503);
         new.get("/v1/logs?status=failed,5xx").await.expect(200);
         for via in [new, old] {

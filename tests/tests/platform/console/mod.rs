@@ -9,4 +9,5 @@ mod operator;
 mod queues_and_security;
 mod session;
 mod stores;
+mod workers;
 mod workflows;
