@@ -20,6 +20,8 @@ pub(crate) const MAX_TABLE_ELEMENTS: usize = 65_536;
 pub(crate) const WASM_STACK_BYTES: usize = 512 * 1024;
 /// The stack of the fiber on which a guest runs. It has room for the guest's stack and for host functions.
 pub(super) const FIBER_STACK_BYTES: usize = 1024 * 1024;
+/// The stack with [`Tuning::FastCompilation`], whose frames are many times as large. Unused pages take no memory.
+const DEVELOPMENT_STACK_BYTES: usize = 32 * WASM_STACK_BYTES;
 /// The limits on additional stacks for deep recursion (see `script/stacks.rs`): per instance, and per node.
 pub(super) const STACKS_PER_INSTANCE: u32 = 24;
 pub(super) const SPARE_STACKS: u32 = 2048;
@@ -36,12 +38,25 @@ const RESIDENT_WITHOUT_SCAN: usize = 64 * KIB;
 /// `warm_memory.rs`).
 ///
 /// On kernels before 6.7, which lack `PAGEMAP_SCAN`, the slots keep little resident memory.
-pub(crate) fn engine(max_instances: u32, warm_memory: usize) -> Result<Engine, wasmtime::Error> {
+pub(crate) fn engine(
+    max_instances: u32,
+    warm_memory: usize,
+    tuning: Tuning,
+) -> Result<Engine, wasmtime::Error> {
     let share = WarmShares::new(max_instances, warm_memory);
-    match Engine::new(&config(max_instances, share, Enabled::Yes)) {
+    let create = |scan| {
+        let mut config = config(max_instances, share, scan);
+        if tuning == Tuning::FastCompilation {
+            config
+                .max_wasm_stack(DEVELOPMENT_STACK_BYTES)
+                .async_stack_size(DEVELOPMENT_STACK_BYTES + FIBER_STACK_BYTES);
+        }
+        Engine::new(&config)
+    };
+    match create(Enabled::Yes) {
         Ok(engine) => Ok(engine),
         Err(scan_error) => {
-            let engine = Engine::new(&config(max_instances, share, Enabled::No))?;
+            let engine = create(Enabled::No)?;
             tracing::warn!(
                 reason = %format_args!("{scan_error:#}"),
                 "PAGEMAP_SCAN is not available on this kernel: instances cause more page faults"

@@ -145,8 +145,12 @@ impl Runtime {
         registry: &prometheus::Registry,
     ) -> Result<Self, RuntimeError> {
         let to_error = |e: wasmtime::Error| RuntimeError(format!("{e:#}"));
-        let engine =
-            engine::engine(options.max_instances.max(1), options.warm_memory).map_err(to_error)?;
+        let engine = engine::engine(
+            options.max_instances.max(1),
+            options.warm_memory,
+            options.compiler.tuning(),
+        )
+        .map_err(to_error)?;
         let metrics = Metrics::register_all(registry, &engine, options.warm_memory);
         let metrics = Arc::new(metrics.map_err(|e| RuntimeError(e.to_string()))?);
         let dir = &options.compiled_dir;

@@ -435,3 +435,23 @@ async fn local_cluster_prints_failures_and_outlives_its_first_node() {
     assert!(orama.ok(&["function", "list"]).await.contains("broken"));
     dev.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn quickly_compiled_code_has_room_for_recursion() {
+    const SOURCE: &str = r#"package main
+import ("encoding/json"; "orama/fn")
+func main() { fn.Handle(func(in any) ([]byte, error) { return json.Marshal(in) }) }"#;
+    let orama = Orama::new();
+    let dev = Dev::start(&orama, &[]).await;
+    orama.ok(&["function", "init", "echo"]).await;
+    std::fs::write(orama.home().join("echo/function.go"), SOURCE).unwrap();
+    orama.ok(&["function", "deploy", "echo"]).await;
+    let nested = r#"{"a":"#.repeat(800) + "1" + &"}".repeat(800);
+    assert!(
+        orama
+            .ok(&["function", "invoke", "echo", "--data", &nested])
+            .await
+            .contains(&nested)
+    );
+    dev.stop().await;
+}

@@ -56,7 +56,7 @@ fn wrappers() -> String {
 
 impl Harness {
     async fn new(stdin: &[u8]) -> Self {
-        let engine = engine::engine(4, 0).unwrap();
+        let engine = engine::engine(4, 0, engine::Tuning::FastCode).unwrap();
         let mut linker = Linker::new(&engine);
         imports().link(&mut linker).unwrap();
         let module = wasmtime::Module::new(&engine, wat::parse_str(wrappers()).unwrap()).unwrap();
@@ -143,7 +143,7 @@ impl Harness {
 
 #[tokio::test]
 async fn linked_types_match_the_declared_signatures() {
-    let engine = engine::engine(4, 0).unwrap();
+    let engine = engine::engine(4, 0, engine::Tuning::FastCode).unwrap();
     let mut linker = Linker::<Guest>::new(&engine);
     let imports = imports();
     imports.link(&mut linker).unwrap();
