@@ -57,8 +57,9 @@ impl Rows {
                 assert_eq!(result.rows_affected, 0, "one row, or none: {sql}");
                 Outcome::Mismatch
             }
+            // A full disk. The history checks that nothing was changed.
+            SqlOutcome::Failed(507, _) | SqlOutcome::Rejected(_) => Outcome::Failed,
             SqlOutcome::Failed(status, body) => panic!("{sql}: {status} {body}"),
-            SqlOutcome::Rejected(_) => Outcome::Failed,
             SqlOutcome::Unknown(_) => Outcome::Unknown,
         }
     }
