@@ -93,6 +93,8 @@ gates! {
     ANNOUNCED_KEYS = (0, 3, 6);
     /// Reads invocation records with a node and a socket event, and searches them by node and user.
     RECORD_ORIGINS = (0, 3, 7);
+    /// Exports and imports whole Durable Objects, and keeps their exhausted alarms.
+    OBJECT_REPAIR = (0, 3, 8);
 }
 
 impl Release {
