@@ -2,9 +2,9 @@
 
 use bytes::Bytes;
 use futures::FutureExt;
-use orama_proto::RequestId;
-use orama_proto::invocation::InvocationStatus;
+use orama_proto::invocation::{InvocationStatus, LogLevel, LogLine};
 use orama_proto::limits::{DURABLE_ALARM_MAX_SECONDS, DURABLE_BACKGROUND_MAX_SECONDS};
+use orama_proto::{RequestId, Timestamp};
 
 use super::ReplyPart;
 use super::event::{self, Event, Origin};
@@ -168,7 +168,7 @@ impl Instance {
     pub(super) async fn end(
         &self,
         reason: StopReason,
-        outcome: Outcome,
+        mut outcome: Outcome,
         outputs: impl Future<Output = ()>,
     ) {
         self.state.discard_unsealed();
@@ -189,6 +189,7 @@ impl Instance {
         ) {
             self.node.break_stubs(self.id);
         }
+        outcome.logs.extend(self.report_dropped_work(&cause));
         let mut left = self.take_leftovers(&cause);
 
         let ticket = left.has_callers.then(|| self.state.ticket());
@@ -234,6 +235,29 @@ impl Instance {
         }
         self.leave_sockets(cause.reason, cause.lacks_resources())
             .await;
+    }
+
+    /// The log line for timers and operations that are cut off. No caller would report their loss.
+    fn report_dropped_work(&self, cause: &Cause) -> Option<LogLine> {
+        let events = self.events.lock();
+        let has_own_error = matches!(cause.reason, StopReason::Aborted | StopReason::Failed);
+        if has_own_error
+            || events.is_guest_idle
+            || !events.has_progressed
+            || !events.running.is_empty()
+        {
+            return None;
+        }
+        self.node.metrics.dropped_work.inc();
+        Some(LogLine {
+            level: LogLevel::Warn,
+            message: format!(
+                "pending timers or background work were dropped: {}",
+                cause.text()
+            ),
+            timestamp: Timestamp::now(),
+            is_from_platform: true,
+        })
     }
 
     /// Takes the running events, and the queued ones that the next instance will not get. Counts a failed alarm.

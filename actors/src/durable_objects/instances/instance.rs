@@ -250,6 +250,9 @@ impl Instance {
             depth.apply_to(&mut guest.lineage);
         }
         events.is_guest_idle = is_idle;
+        if is_idle && events.lifetime.is_stopping() {
+            self.object.attention.notify_one();
+        }
         if is_idle {
             self.park_if_idle(&mut events);
         } else {
@@ -345,6 +348,11 @@ impl Instance {
             let earliest = running.filter_map(Event::socket_deadline).min();
             events.lifetime.socket_deadline = earliest;
         }
-        events.lifetime.check(events.unfinished > 0, now)
+        let finishes_background_work = events.lifetime.is_stopping()
+            && !events.is_guest_idle
+            && self.program.is_allowed(&self.node.meta);
+        events
+            .lifetime
+            .check(events.unfinished > 0 || finishes_background_work, now)
     }
 }

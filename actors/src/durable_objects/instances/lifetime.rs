@@ -10,17 +10,18 @@ use orama_proto::limits::{
     DURABLE_RETIRE_SECONDS,
 };
 
+use super::Rejected;
 use super::instance::Instance;
 
 const IDLE_TIMEOUT: Duration = Duration::from_secs(DURABLE_IDLE_SECONDS);
 pub(super) const BACKGROUND_MAX: Duration = Duration::from_secs(DURABLE_BACKGROUND_MAX_SECONDS);
 const ALARM_MAX: Duration = Duration::from_secs(DURABLE_ALARM_MAX_SECONDS);
-const RETIRE_GRACE: Duration = Duration::from_secs(DURABLE_RETIRE_SECONDS);
+pub(super) const RETIRE_GRACE: Duration = Duration::from_secs(DURABLE_RETIRE_SECONDS);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StopReason {
     Idle,
-    /// It was idle, and the node needed its memory or its instance.
+    /// It served no caller, and the node needed its memory or its instance.
     Evicted,
     /// It had only timers, operations or events without a caller for too long.
     Expired,
@@ -74,7 +75,7 @@ impl StopReason {
         }
     }
 
-    /// Whether running events get time to end.
+    /// Whether running events, timers and operations get time to end.
     pub(super) fn is_retirement(self) -> bool {
         matches!(self, Self::Outdated | Self::WornOut | Self::Handover)
     }
@@ -120,10 +121,10 @@ impl Lifetime {
     }
 
     /// Breaks if the instance must stop now. Otherwise returns when to ask again.
-    pub(super) fn check(&self, has_events: bool, now: Instant) -> ControlFlow<StopReason, Instant> {
+    pub(super) fn check(&self, has_work: bool, now: Instant) -> ControlFlow<StopReason, Instant> {
         let limits = [
             self.stop
-                .map(|(reason, deadline)| (reason, if has_events { deadline } else { now })),
+                .map(|(reason, deadline)| (reason, if has_work { deadline } else { now })),
             self.idle_since
                 .map(|since| (StopReason::Idle, since + IDLE_TIMEOUT)),
             self.alarm_started
@@ -144,11 +145,28 @@ impl Lifetime {
     }
 }
 
+/// A version without the class may be a rollback, after which the instance has its grace, or may have deleted the class.
+async fn until_class_deleted(instance: &Instance) {
+    let node = &instance.node;
+    let object = &instance.object;
+    let mut changes = node.meta.changes();
+    while changes.changed().await.is_ok() {
+        if instance.program.has_lost_class(&node.meta) {
+            let found = node.programs.resolve(&object.database, object.key.class);
+            if matches!(Box::pin(found).await, Err(Rejected::UnknownClass)) {
+                return;
+            }
+        }
+    }
+    std::future::pending().await
+}
+
 /// Waits until the instance must stop.
 pub(super) async fn until_stopped(instance: &Instance) -> StopReason {
     let mut changes = instance.node.meta.changes();
     let mut broken = pin!(instance.state.broken());
     let mut handover = pin!(instance.lease.stopping().fuse());
+    let mut deleted = pin!(until_class_deleted(instance));
     loop {
         let next_check = match instance.review() {
             ControlFlow::Continue(next_check) => next_check,
@@ -157,6 +175,7 @@ pub(super) async fn until_stopped(instance: &Instance) -> StopReason {
         tokio::select! {
             biased;
             _ = &mut broken => return StopReason::Storage,
+            () = &mut deleted => return StopReason::Deleted,
             () = &mut handover => {}
             Ok(()) = changes.changed() => {}
             () = instance.object.attention.notified() => {}
@@ -170,10 +189,10 @@ mod tests {
     use super::*;
 
     /// Follows the checks until the instance stops.
-    fn run(lifetime: &Lifetime, has_events: bool, start: Instant) -> (StopReason, Duration) {
+    fn run(lifetime: &Lifetime, has_work: bool, start: Instant) -> (StopReason, Duration) {
         let mut now = start;
         loop {
-            match lifetime.check(has_events, now) {
+            match lifetime.check(has_work, now) {
                 ControlFlow::Continue(next) => now = next,
                 ControlFlow::Break(reason) => return (reason, now - start),
             }

@@ -65,6 +65,8 @@ orama_proto::metrics! {
         pub(super) starts: IntCounter("orama_durable_object_starts_total"),
         /// Instances of Durable Objects that were stopped, by reason.
         stops: Counters("orama_durable_object_stops_total", &[("reason", &StopReason::ALL.map(StopReason::label))]),
+        /// Instances of Durable Objects that were stopped with pending timers or background work.
+        pub(super) dropped_work: IntCounter("orama_durable_object_dropped_work_total"),
         /// Calls, alarms and WebSocket events of Durable Objects that ended.
         _events: Counters("orama_durable_object_events_total", &[("kind", &KINDS), ("result", &RESULTS)]),
         events: Vec<[IntCounter; 3]> = KINDS

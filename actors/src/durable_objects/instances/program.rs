@@ -29,11 +29,31 @@ pub(super) struct Program {
 }
 
 impl Program {
+    fn stable(&self, meta: &Metadata) -> Option<Arc<FunctionVersion>> {
+        meta.resolve(&self.function.namespace, &self.function.name, None)
+    }
+
+    /// Whether the function may run at all: it is enabled, and its namespace is neither suspended nor being restored.
+    pub(super) fn is_allowed(&self, meta: &Metadata) -> bool {
+        let namespace = &self.function.namespace;
+        self.stable(meta).is_some()
+            && !meta.is_suspended(namespace)
+            && meta.namespace_state(namespace) != NamespaceState::Restoring
+    }
+
+    /// Whether the stable version does not export the class under this name.
+    pub(super) fn has_lost_class(&self, meta: &Metadata) -> bool {
+        self.stable(meta).is_some_and(|stable| {
+            let exported = &stable.spec.options.durable_objects;
+            !exported.iter().any(|name| **name == *self.class_name)
+        })
+    }
+
     /// Whether new events may still run this version.
     pub(super) fn is_current(&self, meta: &Metadata) -> bool {
         let function = &self.function;
-        let stable = meta.resolve(&function.namespace, &function.name, None);
-        stable.is_some_and(|stable| Arc::ptr_eq(&stable, function))
+        self.stable(meta)
+            .is_some_and(|stable| Arc::ptr_eq(&stable, function))
             && !meta.is_suspended(&function.namespace)
     }
 }
