@@ -1,7 +1,7 @@
 // Events, `EventTarget` (which has no parent to bubble to), `AbortController` and `AbortSignal`.
 import { system } from "orama:native";
 import { tag } from "./bytes.js";
-import { setQuietTimeout } from "./loop.js";
+import { setPassive, setQuietTimeout } from "./loop.js";
 
 const PHASES = { NONE: 0, CAPTURING_PHASE: 1, AT_TARGET: 2, BUBBLING_PHASE: 3 };
 /** The initial value of an instance's monotonic clock, in milliseconds. */
@@ -164,12 +164,17 @@ export const CloseEvent = eventClass("CloseEvent", ({ code, reason = "", wasClea
 const capture = (options) => !!(Object(options) === options ? options.capture : options);
 /** Runs the listeners of `target`. The event is trusted if the runtime fires it. */
 let dispatch;
+/** @type {(target: EventTarget) => boolean} */
+let hasListeners;
+/** @type {(target: EventTarget) => void} Makes the timers behind a signal passive while nothing listens to them. */
+let updateTimeouts;
 
 export class EventTarget {
   /** Replaced on each change, so that a dispatch can iterate over it. */
   #listeners = [];
 
   static {
+    hasListeners = (target) => target.#listeners.length > 0;
     dispatch = (target, event, isTrusted) => {
       const listeners = target.#listeners;
       const state = stateOf(event);
@@ -209,6 +214,7 @@ export class EventTarget {
   #remove(listener) {
     listener.isRemoved = true;
     this.#listeners = this.#listeners.filter((other) => other !== listener);
+    updateTimeouts(this);
   }
 
   addEventListener(type, callback, options) {
@@ -219,6 +225,7 @@ export class EventTarget {
     if (!callback || signal?.aborted || this.#find(`${type}`, callback, captures)) return;
     const listener = { type: `${type}`, callback, captures, once, passive };
     this.#listeners = [...this.#listeners, listener];
+    updateTimeouts(this);
     signal?.addEventListener("abort", () => this.#remove(listener), true);
   }
 
@@ -284,13 +291,24 @@ export class AbortSignal extends EventTarget {
   /** For a signal from `AbortSignal.any`: its source signals, with nested `any` signals flattened. */
   #sources;
   #followers;
+  /** @type {number | undefined} The timer of `AbortSignal.timeout`. */
+  #timer;
 
   static {
+    updateTimeouts = (target) => {
+      if (!(#timer in target)) return;
+      for (const source of target.#sources ?? [target]) {
+        if (!source.#timer) continue;
+        const isWatched = hasListeners(source) || source.#followers?.values().some(hasListeners);
+        setPassive(source.#timer, !isWatched);
+      }
+    };
     abort = (signal, reason = new DOMException("This operation was aborted", "AbortError")) => {
       const aborted = [signal, ...(signal.#followers ?? [])].filter((member) => member.#reason === undefined);
       for (const member of aborted) {
         member.#reason = reason;
         for (const source of member.#sources ?? []) source.#followers.delete(member);
+        updateTimeouts(member);
       }
       for (const member of aborted) fire(member, new Event("abort"));
       return signal;
@@ -307,7 +325,8 @@ export class AbortSignal extends EventTarget {
     const signal = new AbortSignal();
     const timeoutError = () => new DOMException("The operation was aborted due to timeout", "TimeoutError");
     // Clamp the delay, because a timer beyond 2^31 - 1 ms would fire at once.
-    setQuietTimeout(() => abort(signal, timeoutError()), Math.min(milliseconds, 2 ** 31 - 1));
+    signal.#timer = setQuietTimeout(() => abort(signal, timeoutError()), Math.min(milliseconds, 2 ** 31 - 1));
+    updateTimeouts(signal);
     return signal;
   }
 

@@ -91,6 +91,8 @@ export const setQuietTimeout = (callback, delay) => add(callback, delayOf(delay)
 /** Runs the callback in a later turn. The top level has no turns, so there it is a microtask. */
 export const queueTask = (callback) => (atTopLevel ? Promise.resolve().then(callback) : add(callback, 0, [], "quiet"));
 export const clearTimeout = (id) => timers.remove(id);
+/** @type {TimerQueue["setPassive"]} */
+export const setPassive = (id, isPassive) => timers.setPassive(id, isPassive);
 
 /** Resolves after the timers that became due during a host call have fired. */
 export function afterDueTimers() {

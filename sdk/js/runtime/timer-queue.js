@@ -11,14 +11,32 @@ export class TimerQueue {
   /** @type {Map<number, Timer>} */
   #byId = new Map();
   #added = 0;
+  #passiveCount = 0;
   /** @type {Timer | undefined} The timer with the lowest `order`, and of several the one that was added first. */
   first;
 
   add(timer) {
     timer.sequence = this.#added++;
     this.#byId.set(timer.id, timer);
+    if (timer.isPassive) this.#passiveCount++;
     this.#sift(timer, this.#heap.length);
     this.first = this.#heap[0];
+  }
+
+  /**
+   * A passive timer fires like any other, but does not keep a Durable Object alive.
+   * @param {number} id
+   * @param {boolean} isPassive
+   */
+  setPassive(id, isPassive) {
+    const timer = this.#byId.get(id);
+    if (!timer || !timer.isPassive === !isPassive) return;
+    timer.isPassive = isPassive;
+    this.#passiveCount += isPassive ? 1 : -1;
+  }
+
+  get hasActive() {
+    return this.#heap.length > this.#passiveCount;
   }
 
   has(id) {
@@ -29,6 +47,7 @@ export class TimerQueue {
     const timer = this.#byId.get(id);
     if (!timer) return;
     this.#byId.delete(id);
+    if (timer.isPassive) this.#passiveCount--;
     const last = /** @type {Timer} */ (this.#heap.pop());
     if (last !== timer) this.#sift(last, timer.index);
     this.first = this.#heap[0];
@@ -37,6 +56,7 @@ export class TimerQueue {
   /** Removes all timers and returns them. */
   takeAll() {
     this.#byId.clear();
+    this.#passiveCount = 0;
     this.first = undefined;
     return this.#heap.splice(0);
   }

@@ -3,12 +3,15 @@
 use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
+use std::time::Duration;
 
 use hashlink::LinkedHashMap;
 use orama_proto::Namespace;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
 
+use super::lifetime::RETIRE_GRACE;
 use crate::budget::IdleMemory;
 use crate::keyed_semaphore::KeyedSemaphore;
 
@@ -16,6 +19,9 @@ use crate::keyed_semaphore::KeyedSemaphore;
 const LIVE_OBJECTS_RANGE: (usize, usize) = (64, 6_144);
 /// A namespace may have this multiple of the instances that stay free. That is three quarters for a single one.
 const FREE_MULTIPLE_MAX: usize = 3;
+
+/// How often an object that cannot start looks for one whose grace has ended.
+const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The most live objects of a node with this many concurrency slots.
 pub(crate) fn live_objects_max(slots: usize) -> usize {
@@ -28,12 +34,21 @@ struct Parked {
     evicted: Arc<Notify>,
 }
 
+/// An instance that has only timers or background work.
+struct Unattended {
+    namespace: Namespace,
+    since: Instant,
+    evicted: Arc<Notify>,
+}
+
 #[derive(Default)]
 struct Usage {
     live: usize,
     by_namespace: HashMap<Namespace, usize>,
     /// By instance id, the least recently used first.
     parked: LinkedHashMap<u64, Parked>,
+    /// In the same order.
+    unattended: LinkedHashMap<u64, Unattended>,
     has_waiters: bool,
 }
 
@@ -76,8 +91,11 @@ impl Capacity {
             if let Some(slot) = self.try_acquire(namespace, max) {
                 return slot;
             }
-            self.evict();
-            changed.await;
+            if self.evict() || self.evict_unattended(namespace) {
+                changed.await;
+            } else {
+                let _ = timeout(EVICTION_INTERVAL, changed).await;
+            }
         }
     }
 
@@ -125,6 +143,61 @@ impl Capacity {
         };
         parked.evicted.notify_one();
         true
+    }
+
+    /// Lets other objects of the namespace evict a busy instance after the grace, which notifies `evicted`.
+    pub(super) fn mark_unattended(
+        &self,
+        instance: u64,
+        namespace: &Namespace,
+        evicted: Arc<Notify>,
+    ) {
+        let unattended = Unattended {
+            namespace: namespace.clone(),
+            since: Instant::now(),
+            evicted,
+        };
+        self.usage.lock().unattended.insert(instance, unattended);
+    }
+
+    pub(super) fn unmark_unattended(&self, instance: u64) {
+        let mut usage = self.usage.lock();
+        if usage.unattended.remove(&instance).is_none() {
+            // An event has come before the eviction, so the waiter needs another instance.
+            self.wake_waiters(&mut usage);
+        }
+    }
+
+    pub(super) fn is_unattended(&self, instance: u64) -> bool {
+        self.usage.lock().unattended.contains_key(&instance)
+    }
+
+    fn evict_unattended(&self, namespace: &Namespace) -> bool {
+        let unattended = &mut self.usage.lock().unattended;
+        let oldest = unattended.iter().find(|(_, it)| it.namespace == *namespace);
+        let due = oldest.filter(|(_, it)| it.since.elapsed() >= RETIRE_GRACE);
+        let Some(victim) = due.map(|(id, _)| *id).and_then(|id| unattended.remove(&id)) else {
+            return false;
+        };
+        victim.evicted.notify_one();
+        true
+    }
+
+    /// Awaits the memory for an instance, and evicts unattended ones of its namespace meanwhile.
+    pub(super) async fn make_room_for<T>(
+        &self,
+        namespace: &Namespace,
+        memory: impl Future<Output = T>,
+    ) -> T {
+        let mut memory = pin!(memory);
+        let mut patience = Duration::ZERO;
+        loop {
+            if let Ok(reserved) = timeout(patience, &mut memory).await {
+                return reserved;
+            }
+            self.evict_unattended(namespace);
+            patience = EVICTION_INTERVAL;
+        }
     }
 
     fn wake_waiters(&self, usage: &mut Usage) {

@@ -173,6 +173,7 @@ impl Instance {
     ) {
         self.state.discard_unsealed();
         self.node.capacity.unpark(self.id);
+        self.set_unattended(&mut self.events.lock(), false);
         let abort_message = self.events.lock().abort_message.take();
         let mut cause = Cause {
             reason: abort_message

@@ -71,6 +71,8 @@ pub(super) struct Events {
     pub(super) is_guest_idle: bool,
     /// The memory that the instance needs back, while it is parked.
     parked_bytes: Option<usize>,
+    /// Whether only timers or background work keep it, so that it may be evicted after the grace.
+    is_unattended: bool,
     next_background_record: Instant,
 }
 
@@ -94,6 +96,7 @@ impl Events {
             changes,
             is_guest_idle: false,
             parked_bytes: None,
+            is_unattended: false,
             next_background_record: now,
         }
     }
@@ -209,6 +212,7 @@ impl Instance {
             .get_or_default::<DatabaseUse>()
             .logged_errors = 0;
         events.is_guest_idle = false;
+        self.set_unattended(events, false);
         events.lifetime.needed_at = record.started;
         events.unfinished += 1;
         let event = Event {
@@ -250,6 +254,11 @@ impl Instance {
             depth.apply_to(&mut guest.lineage);
         }
         events.is_guest_idle = is_idle;
+        let is_unattended = !is_idle
+            && events.running.is_empty()
+            && self.object.sockets.lock().is_empty()
+            && self.object.mailbox.lock().queued() == 0;
+        self.set_unattended(&mut events, is_unattended);
         if is_idle && events.lifetime.is_stopping() {
             self.object.attention.notify_one();
         }
@@ -257,6 +266,19 @@ impl Instance {
             self.park_if_idle(&mut events);
         } else {
             self.unpark(&mut events);
+        }
+    }
+
+    pub(super) fn set_unattended(&self, events: &mut Events, is_unattended: bool) {
+        if std::mem::replace(&mut events.is_unattended, is_unattended) == is_unattended {
+            return;
+        }
+        let capacity = &self.node.capacity;
+        if is_unattended {
+            let evicted = Arc::clone(&self.object.attention);
+            capacity.mark_unattended(self.id, &self.object.database.namespace, evicted);
+        } else {
+            capacity.unmark_unattended(self.id);
         }
     }
 
@@ -332,7 +354,10 @@ impl Instance {
         if self.object.mailbox.lock().has_deletes() {
             return ControlFlow::Break(StopReason::Deleted);
         }
-        if events.parked_bytes.is_some() && !self.node.capacity.is_parked(self.id) {
+        let capacity = &self.node.capacity;
+        if (events.parked_bytes.is_some() && !capacity.is_parked(self.id))
+            || (events.is_unattended && !capacity.is_unattended(self.id))
+        {
             return ControlFlow::Break(StopReason::Evicted);
         }
         self.check_current(&mut events);

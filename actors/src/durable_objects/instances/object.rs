@@ -35,8 +35,9 @@ use crate::invoke::nested::CallFailure;
 use crate::invoke::worker::{Assignment, NamespaceMemory, Undelivered, WorkerMessage};
 use crate::runtime::{Call, GUEST_BYTES, PreparedModule, Resident};
 
-/// How long an object waits for an instance and its memory, before its calls fail as overloaded.
-const START_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an object waits for an instance and its memory, before its calls fail as overloaded. It outlasts the
+/// grace of an object that must be evicted first.
+const START_TIMEOUT: Duration = lifetime::RETIRE_GRACE.saturating_add(Duration::from_secs(2));
 /// Together these outlast an election, and the time after which an unconfirmed token closes the sockets.
 const START_ATTEMPTS_MAX: usize = 100;
 const START_RETRY_DELAY: Duration = Duration::from_millis(100);
@@ -304,6 +305,10 @@ impl ObjectTask {
         let slot = slot.map_err(|_| metrics.reject(Overload::Instances))?;
         let holder = &self.object.memory.holder;
         let memory = holder.wait_for(module.initial_memory_bytes() + GUEST_BYTES);
+        let memory = self
+            .node
+            .capacity
+            .make_room_for(&self.object.database.namespace, memory);
         let memory = timeout_at(deadline, memory).await.map_err(|_| {
             holder.count_rejection();
             metrics.reject(Overload::Memory)

@@ -28,7 +28,11 @@ const tasks = {
 
   /** Starts large objects that are never idle, until one fails. */
   async hoard(env, countMax) {
-    for (let number = 0; number < countMax; number++) await env.PROBE.getByName(`hoard ${number}`).hoard();
+    for (let number = 0; number < countMax; number++) {
+      const stub = env.PROBE.getByName(`hoard ${number}`);
+      await stub.hoard();
+      stub.wait(3_600_000).catch(() => {});
+    }
   },
 
   async unsupported(env, feature) {

@@ -184,7 +184,7 @@ function seal() {
   const isIdle =
     openEvents === 0 &&
     waiting.size === 0 &&
-    !shared.timers.first &&
+    (!shared.timers.first || !shared.timers.hasActive) &&
     locks.length + lockRequests.length + calls.length + results.length === 0;
   // Nothing is left to settle the promises of `waitUntil`, and they must not pile up.
   if (isIdle && shared.backgroundWork.size > 0) shared.backgroundWork.clear();
