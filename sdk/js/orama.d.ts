@@ -477,7 +477,7 @@ declare module "orama" {
     blockConcurrencyWhile<T>(callback: () => T): Promise<Awaited<T>>;
     waitUntil(promise: Promise<unknown>): void;
     /** Resets the object, and discards the writes whose commit has not begun. */
-    abort(reason?: string): void;
+    abort(reason?: string, options?: { retryAlarm?: boolean }): void;
     /** Accepts one end of a `WebSocketPair`, with up to 10 tags. It stays open while the object hibernates. */
     acceptWebSocket(socket: WebSocket, tags?: string[]): void;
     /** Returns the accepted sockets, or those with a tag. */

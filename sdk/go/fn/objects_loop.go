@@ -93,8 +93,8 @@ func (o *Object) sealTurn() error {
 	return nil
 }
 
-// Abort resets the object, and never returns. Writes that are not yet being committed are discarded, its sockets
-// close, and all running and queued calls fail with the error.
+// Abort resets the object, and never returns. The handler's uncommitted writes are discarded, except for a DeleteAll.
+// Its sockets close, and all running and queued calls fail with the error.
 func (o *Object) Abort(reason error) {
 	if reason == nil {
 		reason = errors.New("the Durable Object has aborted")

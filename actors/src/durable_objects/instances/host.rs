@@ -25,8 +25,12 @@ const UNCOUNTED_MESSAGE_BYTES: usize = KIB;
 /// How often a busy object checks its namespace's limits of CPU time and SQL time.
 const QUOTA_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Tells a guest what this node can do, so that one module also runs on older nodes.
+const REVISION: u32 = 2;
+
 pub(crate) const FAMILY: &[Import] = &[
     // The Durable Object that this instance runs, as `{"class":"Counter","id":"…","name":"…"}`. The name may be null.
+    // From `"revision":2`, `durable_transaction` has the operations above 3.
     import!([own_state: go rust js_extended] bytes durable_self() = describe).since(Release::DURABLE_OBJECTS),
     // An operation that never ends, and sends an empty frame of kind 1 when the object's mailbox may have events.
     // A script also gets frames of kind 2, with a `u32` for each event whose caller has given up.
@@ -49,7 +53,7 @@ pub(crate) const FAMILY: &[Import] = &[
         .since(Release::DURABLE_OBJECTS),
     // Ends the object's turn, whose writes commit together. `idle` is 1 if the object has nothing left to do.
     import!([own_state: go rust js_extended] async durable_seal(idle: u32) = seal).since(Release::DURABLE_OBJECTS),
-    // Resets the object, and discards its unconfirmed writes. All running and queued calls get the message.
+    // Resets the object, and discards the writes of its open turn. All running and queued calls get the message.
     import!([ticket: go rust js_extended] durable_abort(message: Slice) = abort).since(Release::DURABLE_OBJECTS),
 ];
 
@@ -125,6 +129,7 @@ async fn describe(mut caller: Caller<'_, Guest>) -> HostResult {
         "class": &*instance.program.class_name,
         "id": instance.object.key.id.to_string(),
         "name": instance.state.name(),
+        "revision": REVISION,
     });
     hand_over(&mut caller, description.to_string().as_bytes()).await
 }
@@ -203,8 +208,10 @@ async fn seal(mut caller: Caller<'_, Guest>, idle: u32) -> HostResult<()> {
 
 fn abort(caller: &mut Caller<'_, Guest>, message: Slice) -> HostResult<()> {
     let instance = instance(caller)?;
-    // This comes first, so that the committer proposes nothing more even if the message is not valid.
-    instance.state.discard_unproposed();
+    // A script says so itself, because only it knows whether the call was awaited. A failed constructor keeps nothing.
+    if !instance.is_script && instance.events.lock().has_sealed {
+        instance.state.discard_after_delete_all();
+    }
     let message = read_message(caller, message)?;
     instance.events.lock().abort_message = Some(message);
     Err(Stop::Exit(0).into())

@@ -60,6 +60,8 @@ pub(super) struct Events {
     pub(super) ended_alarm: Option<AlarmRun>,
     /// Whether the guest has taken anything from the mailbox.
     pub(super) has_progressed: bool,
+    /// Whether the guest has ended a turn.
+    pub(super) has_sealed: bool,
     /// The reply that `durable_abort` gave.
     pub(super) abort_message: Option<Bytes>,
     /// `None` once the guest has stopped.
@@ -90,6 +92,7 @@ impl Events {
             unconfirmed: Vec::new(),
             ended_alarm: None,
             has_progressed: false,
+            has_sealed: false,
             abort_message: None,
             outbox: Some(outbox),
             lifetime: Lifetime::new(now),
@@ -253,6 +256,7 @@ impl Instance {
         if let Some(depth) = Depth::smallest(unreplied.map(|event| event.depth)) {
             depth.apply_to(&mut guest.lineage);
         }
+        events.has_sealed = true;
         events.is_guest_idle = is_idle;
         let is_unattended = !is_idle
             && events.running.is_empty()

@@ -90,6 +90,7 @@ impl ObjectState {
         let now = now_ms();
         let mut inner = self.inner.lock();
         inner.running_alarm = None;
+        let succeeded = succeeded || !inner.retries_alarm;
         let ending = run.end(&mut inner.turns.overlay, succeeded, now);
         let next = inner.turns.overlay.alarm().alarm;
         drop(inner);

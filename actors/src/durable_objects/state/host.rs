@@ -39,7 +39,8 @@ pub(crate) const FAMILY: &[Import] = &[
     // Deletes the object's keys, its SQL database and its alarm. Not allowed in a transaction.
     import!([own_state: go rust js_extended] async durable_delete_all() = delete_all).since(Release::DURABLE_OBJECTS),
     // 0 begins a synchronous transaction, 1 begins an asynchronous one, 2 commits and 3 rolls back. Transactions nest,
-    // and cover keys, the alarm and `durable_commit_with`.
+    // and cover keys, the alarm and `durable_commit_with`. Before `durable_abort`, 4 keeps the turn up to its last
+    // `durable_delete_all`, and 5 cancels the retry of a running alarm.
     import!([own_state: go rust js_extended] async durable_transaction(op: u32) = transaction).since(Release::DURABLE_OBJECTS),
     // The time of the object's alarm in milliseconds since 1970, or -1 if none is set.
     import!([own_state: go rust js_extended] durable_get_alarm() -> i64 = get_alarm).since(Release::DURABLE_OBJECTS),
@@ -195,14 +196,16 @@ async fn delete_all(mut caller: Caller<'_, Guest>) -> HostResult<()> {
 
 async fn transaction(mut caller: Caller<'_, Guest>, op: u32) -> HostResult<()> {
     let state = state(&mut caller)?;
-    let kind = match op {
-        0 => TransactionKind::Sync,
-        1 => TransactionKind::Async,
-        2 => return state.end_transaction(Overlay::release),
-        3 => return state.end_transaction(Overlay::roll_back),
+    match op {
+        0 => wait_in_session(&mut caller, state.begin(TransactionKind::Sync)).await?,
+        1 => wait_in_session(&mut caller, state.begin(TransactionKind::Async)).await?,
+        2 => state.end_transaction(Overlay::release)?,
+        3 => state.end_transaction(Overlay::roll_back)?,
+        4 => state.discard_after_delete_all(),
+        5 => state.inner.lock().retries_alarm = false,
         _ => return Err(InvalidCall::Operation(op).into()),
-    };
-    wait_in_session(&mut caller, state.begin(kind)).await
+    }
+    Ok(())
 }
 
 fn get_alarm(caller: &mut Caller<'_, Guest>) -> HostResult<i64> {

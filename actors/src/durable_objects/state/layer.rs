@@ -32,6 +32,8 @@ pub(super) struct Layer {
     /// The memory of the keys and pages.
     bytes: usize,
     attached: AttachedSize,
+    /// The number of attachments at the last [`Self::clear`].
+    attached_at_clear: usize,
 }
 
 impl Layer {
@@ -44,6 +46,13 @@ impl Layer {
         };
         self.alarm_generation = 0;
         self.bytes = 0;
+        self.attached_at_clear = self.changes.attachments.len();
+    }
+
+    /// `None` if the layer does not clear.
+    pub(super) fn attachments_before_clear(&self) -> Option<Vec<Attachment>> {
+        let earlier = self.changes.attachments.iter().take(self.attached_at_clear);
+        self.changes.clear.then(|| earlier.cloned().collect())
     }
 
     pub(super) fn changes(&self) -> &Changes {

@@ -80,6 +80,8 @@ struct Inner {
     running_alarm: Option<u64>,
     /// The generation of the alarm whose handler has started last.
     started_alarm: Option<u64>,
+    /// False if the guest aborts, and wants no retry of the running alarm.
+    retries_alarm: bool,
     usage_read_at: Option<Instant>,
     /// Covers the overlay.
     memory: Reservation,
@@ -116,6 +118,7 @@ impl ObjectState {
                 has_committer: false,
                 running_alarm: None,
                 started_alarm: None,
+                retries_alarm: true,
                 usage_read_at: None,
                 memory: memory.split(0),
             }),
@@ -170,9 +173,9 @@ impl ObjectState {
         self.discard(Turns::discard_unsealed);
     }
 
-    /// Like [`Self::discard_unsealed`], for everything but the commit in flight.
-    pub(crate) fn discard_unproposed(&self) {
-        self.discard(Turns::discard_unproposed);
+    /// Like [`Self::discard_unsealed`], but the turn still commits up to its last `deleteAll`.
+    pub(crate) fn discard_after_delete_all(&self) {
+        self.discard(Turns::discard_after_clear);
     }
 
     fn discard(&self, discard: fn(&mut Turns) -> RangeInclusive<u64>) {

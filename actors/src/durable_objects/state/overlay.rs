@@ -239,8 +239,4 @@ impl Overlay {
         self.savepoints.clear();
         self.undo_bytes = 0;
     }
-
-    pub(super) fn discard_sealed(&mut self) {
-        self.sealed = Layer::default();
-    }
 }

@@ -129,13 +129,15 @@ impl Turns {
         failed
     }
 
-    /// Returns the tickets that fail.
-    pub(super) fn discard_unproposed(&mut self) -> RangeInclusive<u64> {
-        let failed = self.last_proposed + 1..=self.last_issued;
-        self.overlay.discard_open();
-        self.overlay.discard_sealed();
-        self.last_sealed = self.last_issued;
-        self.last_proposed = self.last_issued;
+    /// Like [`Self::discard_unsealed`], but seals the turn up to its last `deleteAll`, if it has one.
+    pub(super) fn discard_after_clear(&mut self) -> RangeInclusive<u64> {
+        let kept = self.overlay.open().attachments_before_clear();
+        let failed = self.discard_unsealed();
+        if let Some(attachments) = kept {
+            self.overlay.attach(attachments);
+            self.overlay.clear();
+            self.seal();
+        }
         failed
     }
 }

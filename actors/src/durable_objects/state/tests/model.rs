@@ -34,7 +34,8 @@ enum Step {
     Apply,
     EndRound,
     DiscardUnsealed,
-    DiscardUnproposed,
+    /// Clears, writes again, and aborts.
+    AbortAfterClear,
     /// The last number is the size of the replica's batches.
     List(Listing, usize),
 }
@@ -61,7 +62,7 @@ fn step() -> impl Strategy<Value = Step> {
         Step::RollBack,
     ]);
     let commit = vec![Step::Seal, Step::StartRound, Step::Apply, Step::EndRound];
-    let loss = vec![Step::Clear, Step::DiscardUnsealed, Step::DiscardUnproposed];
+    let loss = vec![Step::Clear, Step::DiscardUnsealed, Step::AbortAfterClear];
     prop_oneof![
         10 => (0..KEYS.len(), value()).prop_map(|(key, value)| Step::Key(key, value)),
         2 => (0..PAGES, value()).prop_map(|(number, page)| Step::Page(number, page)),
@@ -284,12 +285,15 @@ impl World {
                 self.verdicts.discarded.push(self.turns.discard_unsealed());
                 self.discard_model();
             }
-            Step::DiscardUnproposed => {
+            Step::AbortAfterClear => {
+                self.run(Step::Clear);
+                let cleared = self.current.clone();
+                self.run(Step::Key(0, Some(1)));
+                self.run(Step::Attach(1));
                 self.verdicts
                     .discarded
-                    .push(self.turns.discard_unproposed());
-                self.sealed = self.proposed.clone();
-                self.advance(Stage::Sealed, Stage::Failed);
+                    .push(self.turns.discard_after_clear());
+                self.sealed = cleared;
                 self.discard_model();
             }
             Step::List(listing, replica_batch) => self.check_list(listing, replica_batch),

@@ -5,6 +5,7 @@ import { HibernationApi } from "../websockets/hibernation.js";
 import { abort, blockConcurrencyWhile } from "./event-loop.js";
 import { DurableObjectId } from "./id.js";
 import { createStorage } from "./storage.js";
+import { KEEP_DELETE_ALL, NO_ALARM_RETRY, hasAwaitedDeleteAll, tellHost } from "./turn.js";
 
 /** @type {(feature: string) => never} */
 function unsupported(feature) {
@@ -47,9 +48,12 @@ export class DurableObjectState extends HibernationApi {
     return blockConcurrencyWhile(callback);
   }
 
-  /** @param {unknown} [reason] */
-  abort(reason = "Application called abort() to reset Durable Object.") {
-    abort(new Error(`${reason}`));
+  /** @param {unknown} [reason] @param {{ retryAlarm?: boolean }} [options] */
+  abort(reason = "Application called abort() to reset Durable Object.", options = undefined) {
+    const error = new Error(`${reason}`);
+    if (options?.retryAlarm === false) tellHost(NO_ALARM_RETRY);
+    if (hasAwaitedDeleteAll) tellHost(KEEP_DELETE_ALL);
+    abort(error);
   }
 
   get [Symbol.toStringTag]() {

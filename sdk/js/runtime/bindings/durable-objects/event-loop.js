@@ -13,6 +13,7 @@ import { stateOf } from "../../streams/readable.js";
 import { deferBlockingCalls } from "./blocking-calls.js";
 import { commitWith } from "./commit-with.js";
 import { errorMessage } from "./messages.js";
+import { atTurnEnd } from "./turn.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
 const { Promise } = globalThis;
@@ -205,6 +206,7 @@ function turn(callback) {
       shared.uncaught("uncaught exception", error);
     }
     shared.runJobs();
+    while (atTurnEnd.length > 0) atTurnEnd.pop()?.();
     seal();
     if (calls.length > 0) callback = makeCalls;
     else callback = lockRequests.length > 0 ? takeTask(lockRequests)?.run : undefined;

@@ -19,6 +19,7 @@ import { DurableObjectState } from "./context.js";
 import { abort, eventEnded, eventStarted, logError, runLoop } from "./event-loop.js";
 import { errorMessage, readMessage, valueMessage } from "./messages.js";
 import { callMember } from "./rpc.js";
+import { setRevision } from "./turn.js";
 import { deserialize } from "./values.js";
 
 /** An event is a u32 id, its kind, its flags, and then its message. */
@@ -40,6 +41,8 @@ const lacksAlarmHandler = () => instance !== undefined && typeof instance.alarm 
  * @returns {never}
  */
 export function runObject(scriptExports) {
+  const self = JSON.parse(decode(/** @type {Uint8Array} */ (host.durable_self())));
+  setRevision(self.revision);
   /** @type {Uint8Array | undefined} The first event, while it waits for the constructor and its locks. */
   let first;
   return runLoop(() => {
@@ -47,7 +50,7 @@ export function runObject(scriptExports) {
     if (!event) return;
     if (!first) eventStarted();
     first = instance ? undefined : event;
-    return first ? () => construct(scriptExports) : () => start(event);
+    return first ? () => construct(scriptExports, self) : () => start(event);
   }, callerLeft);
 }
 
@@ -57,10 +60,9 @@ function callerLeft(id) {
   if (request) abortSignal(request.signal, new DOMException("The client has disconnected", "AbortError"));
 }
 
-/** @param {Record<string, any>} scriptExports */
-function construct(scriptExports) {
+/** @param {Record<string, any>} scriptExports @param {{ class: string, id: string, name: string | null }} self */
+function construct(scriptExports, self) {
   try {
-    const self = JSON.parse(decode(/** @type {Uint8Array} */ (host.durable_self())));
     const type = scriptExports[self.class];
     if (typeof type !== "function") throw new TypeError(`the script does not export the class ${self.class}`);
     instance = new type(new DurableObjectState(self, lacksAlarmHandler), environment);

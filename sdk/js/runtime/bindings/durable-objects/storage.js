@@ -8,6 +8,7 @@ import { read, remove, SyncKvStorage, write } from "./kv.js";
 import { compareKeys, listEntries } from "./kv-list.js";
 import { Database, SqlStorage } from "./sql.js";
 import { Transactions } from "./storage-transactions.js";
+import { noteDeleteAll } from "./turn.js";
 import { deserialize, serialize } from "./values.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
@@ -232,6 +233,7 @@ class DurableObjectStorage extends StorageOperations {
     if (this.#transactions.depth > 0) throw new Error("Cannot call deleteAll() within a transaction");
     this.#database.close();
     host.durable_delete_all();
+    noteDeleteAll();
   }
 
   async sync() {

@@ -169,8 +169,8 @@ impl Object {
         commit_with(MESSAGES, &request.to_string())
     }
 
-    /// Resets the object. Writes that are not yet being committed are discarded, its sockets close, and all running and
-    /// queued calls fail with the reason.
+    /// Resets the object. The handler's uncommitted writes are discarded, except for a [`Self::delete_all`]. Its sockets
+    /// close, and all running and queued calls fail with the reason.
     pub fn abort(&self, reason: impl Display) -> ! {
         event_loop::abort(&reason.to_string())
     }

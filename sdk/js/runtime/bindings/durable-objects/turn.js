@@ -1,0 +1,29 @@
+// What the runtime tells the host about the open turn, and the work that is due at the turn's end.
+import { host } from "orama:native";
+
+/** The operations of `durable_transaction` that older nodes lack. */
+export const [KEEP_DELETE_ALL, NO_ALARM_RETRY] = [4, 5];
+
+export let hasTurnOperations = false;
+
+/** @param {number} revision From `durable_self`. */
+export function setRevision(revision = 1) {
+  hasTurnOperations = revision >= 2;
+}
+
+/** Does nothing on an older node. @param {number} operation */
+export function tellHost(operation) {
+  if (hasTurnOperations) host.durable_transaction(operation);
+}
+
+/** @type {(() => void)[]} They run once, before the turn is sealed, and must not run code of the script. */
+export const atTurnEnd = [];
+
+export let hasAwaitedDeleteAll = false;
+
+/** Call this in `deleteAll`, so that the microtask runs before any code that awaits it. */
+export async function noteDeleteAll() {
+  await undefined;
+  hasAwaitedDeleteAll = true;
+  atTurnEnd.push(() => (hasAwaitedDeleteAll = false));
+}
