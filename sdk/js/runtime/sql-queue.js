@@ -215,6 +215,8 @@ function blockUntil(isDone) {
   for (startNext(); !isDone(); startNext()) finishRunning();
 }
 
+export const hasQueuedWrites = () => queuedWrites > 0;
+
 /** Blocks until the queued SQL writes have ended. */
 export function finishWrites() {
   if (queuedWrites > 0) blockUntil(() => queuedWrites === 0);

@@ -11,8 +11,8 @@ use orama_proto::topology::Release;
 use serde::Deserialize;
 use wasmtime::Caller;
 
-use super::ObjectState;
 use super::host::{return_all, state};
+use super::{Broken, ObjectState};
 use crate::database::attached_statements;
 use crate::durable_objects::store::{AttachedSize, Attachment};
 use crate::events::Events;
@@ -108,6 +108,14 @@ async fn read(
 }
 
 impl ObjectState {
+    /// Waits like a ticket that was taken before the open turn. A new ticket would wait behind those of that turn.
+    pub(super) async fn confirm_sealed(&self) -> Result<(), Broken> {
+        self.wait_until(|turns| !turns.overlay.is_committing())
+            .await;
+        self.lease.confirm().await.map_err(|_| Broken::Lost)?;
+        self.lock_intact().map(drop)
+    }
+
     /// Returns `false` if the turn would have too many attachments.
     async fn attach_to_turn(&self, attachments: Vec<Attachment>) -> HostResult<bool> {
         let added = AttachedSize::of(&attachments);

@@ -40,7 +40,8 @@ pub(crate) const FAMILY: &[Import] = &[
     import!([own_state: go rust js_extended] async durable_delete_all() = delete_all).since(Release::DURABLE_OBJECTS),
     // 0 begins a synchronous transaction, 1 begins an asynchronous one, 2 commits and 3 rolls back. Transactions nest,
     // and cover keys, the alarm and `durable_commit_with`. Before `durable_abort`, 4 keeps the turn up to its last
-    // `durable_delete_all`, and 5 cancels the retry of a running alarm.
+    // `durable_delete_all`, and 5 cancels the retry of a running alarm. Calls between 6 and 7 belong to earlier turns,
+    // and do not wait for the open one.
     import!([own_state: go rust js_extended] async durable_transaction(op: u32) = transaction).since(Release::DURABLE_OBJECTS),
     // The time of the object's alarm in milliseconds since 1970, or -1 if none is set.
     import!([own_state: go rust js_extended] durable_get_alarm() -> i64 = get_alarm).since(Release::DURABLE_OBJECTS),
@@ -203,6 +204,11 @@ async fn transaction(mut caller: Caller<'_, Guest>, op: u32) -> HostResult<()> {
         3 => state.end_transaction(Overlay::roll_back)?,
         4 => state.discard_after_delete_all(),
         5 => state.inner.lock().retries_alarm = false,
+        6 => {
+            wait_in_session(&mut caller, Box::pin(state.confirm_sealed())).await?;
+            caller.data_mut().gate = None;
+        }
+        7 => state.attach(caller.data_mut()),
         _ => return Err(InvalidCall::Operation(op).into()),
     }
     Ok(())

@@ -4,14 +4,28 @@ import { decode } from "../../bytes.js";
 import { preparedOperation } from "../../d1.js";
 import { operations, sql } from "../../database.js";
 import { OramaError } from "../../platform.js";
+import { finishWrites, hasQueuedWrites } from "../../sql-queue.js";
+import { BEGIN_EARLIER_CALLS, END_EARLIER_CALLS, hasTurnOperations, tellHost } from "./turn.js";
 
 /** The kinds of `durable_commit_with`. */
 const [STATEMENTS, MESSAGES] = [0, 1];
 /** The method of a queue's binding that makes the request for one message. See ../queue.js. */
 const SEND_REQUEST = Symbol.for("orama.sendRequest");
 
+/** The commit must not overtake the SQL of earlier turns. That of the open turn is not queued yet. */
+function finishEarlierWrites() {
+  if (!hasTurnOperations || !hasQueuedWrites()) return;
+  tellHost(BEGIN_EARLIER_CALLS);
+  try {
+    finishWrites();
+  } finally {
+    tellHost(END_EARLIER_CALLS);
+  }
+}
+
 /** @param {number} kind @param {string} json */
 function attach(kind, json) {
+  finishEarlierWrites();
   const error = host.durable_commit_with(kind, json);
   if (error) throw new OramaError(`commitWith failed: ${decode(error)}`);
 }
