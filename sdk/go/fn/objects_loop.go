@@ -34,6 +34,9 @@ func ServeObjects(classes ...AnyClass) {
 	turn.Hook = object.sealTurn
 	mailbox := operation(durableMailboxStart())
 	var handle eventHandler
+	if object.constructsFirst {
+		handle = construct(classes, class, object)
+	}
 	for {
 		event, hasEvent := parseEvent(takeResult(lockHost(), durableNextEvent()))
 		if hasEvent {

@@ -50,6 +50,8 @@ func parseSelf(data []byte) (class string, object *Object) {
 			object.ID = in.text()
 		case "name":
 			object.Name = in.text()
+		case "constructFirst":
+			object.constructsFirst = string(in.raw()) == "true"
 		default:
 			in.raw()
 		}

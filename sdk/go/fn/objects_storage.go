@@ -19,6 +19,7 @@ type Object struct {
 
 	transactions    int
 	hasAlarmHandler bool
+	constructsFirst bool
 }
 
 // Alarm describes a run of the alarm handler.

@@ -30,7 +30,8 @@ const REVISION: u32 = 2;
 
 pub(crate) const FAMILY: &[Import] = &[
     // The Durable Object that this instance runs, as `{"class":"Counter","id":"…","name":"…"}`. The name may be null.
-    // From `"revision":2`, `durable_transaction` has the operations above 3.
+    // From `"revision":2`, `durable_transaction` has the operations above 3. With `"constructFirst":true`, the guest runs
+    // its constructor before it takes an event.
     import!([own_state: go rust js_extended] bytes durable_self() = describe).since(Release::DURABLE_OBJECTS),
     // An operation that never ends, and sends an empty frame of kind 1 when the object's mailbox may have events.
     // A script also gets frames of kind 2, with a `u32` for each event whose caller has given up.
@@ -125,11 +126,13 @@ fn read_message(caller: &mut Caller<'_, Guest>, message: Slice) -> HostResult<By
 
 async fn describe(mut caller: Caller<'_, Guest>) -> HostResult {
     let instance = instance(&mut caller)?;
+    let constructs_first = instance.begin_constructor(caller.data_mut());
     let description = json!({
         "class": &*instance.program.class_name,
         "id": instance.object.key.id.to_string(),
         "name": instance.state.name(),
         "revision": REVISION,
+        "constructFirst": constructs_first,
     });
     hand_over(&mut caller, description.to_string().as_bytes()).await
 }

@@ -130,9 +130,29 @@ impl Events {
 }
 
 impl Instance {
+    /// Whether the constructor must run before the first event starts, which would hide the alarm or a closing socket
+    /// from it. Any other event starts first, so that the constructor is a part of its record and its call chain.
+    pub(super) fn begin_constructor(&self, guest: &mut Guest) -> bool {
+        if self.events.lock().has_progressed {
+            return false;
+        }
+        let is_alarm_due = self.state.is_alarm_due(event::now_ms());
+        let kind = match self.object.mailbox.lock().first() {
+            Some(Job::Alarm(_)) if is_alarm_due => InvocationKind::Alarm,
+            Some(Job::Socket(message)) if message.is_close() => InvocationKind::ObjectMessage,
+            _ => return false,
+        };
+        guest.begin_event(guest.request_id.clone(), kind, !self.is_script);
+        true
+    }
+
     /// Starts the next event, and returns it as the guest reads it.
     pub(super) fn next_event(&self, guest: &mut Guest) -> Option<Vec<u8>> {
         let mut events = self.events.lock();
+        if !events.has_progressed {
+            // The constructor may have cancelled the event that it ran for.
+            guest.end_event();
+        }
         while events.unfinished < DURABLE_RUNNING_EVENTS_MAX
             && self.object.mailbox.lock().queued() > 0
         {

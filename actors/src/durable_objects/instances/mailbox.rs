@@ -109,6 +109,10 @@ impl Mailbox {
         self.jobs.len()
     }
 
+    pub(super) fn first(&self) -> Option<&Job> {
+        self.jobs.front()
+    }
+
     pub(super) fn has_deletes(&self) -> bool {
         !self.deletes.is_empty()
     }

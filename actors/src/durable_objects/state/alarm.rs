@@ -73,6 +73,10 @@ fn now_ms() -> i64 {
 }
 
 impl ObjectState {
+    pub(crate) fn is_alarm_due(&self, now: i64) -> bool {
+        AlarmRun::begin(&self.inner.lock().turns.overlay, now).is_some()
+    }
+
     /// Starts a run, if an alarm is due at `now` (in milliseconds since 1970) and none is running.
     pub(crate) fn begin_alarm(&self, now: i64) -> Option<AlarmRun> {
         let mut inner = self.lock_intact().ok()?;

@@ -26,6 +26,12 @@ pub(in super::super) struct QueuedMessage {
     _room: Option<(OwnedSemaphorePermit, Reservation)>,
 }
 
+impl QueuedMessage {
+    pub(in super::super) fn is_close(&self) -> bool {
+        matches!(self.message, SocketMessage::Close(_))
+    }
+}
+
 /// Ends when the Close is in the mailbox, and is aborted when the table forgets the socket.
 pub(super) async fn run(object: Arc<Object>, id: u32, mut receiver: SocketReceiver) {
     let room = Arc::new(Semaphore::new(QUEUED_MAX as usize));

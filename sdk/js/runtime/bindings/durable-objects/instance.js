@@ -46,6 +46,7 @@ export function runObject(scriptExports) {
   /** @type {Uint8Array | undefined} The first event, while it waits for the constructor and its locks. */
   let first;
   return runLoop(() => {
+    if (!instance && self.constructFirst) return () => construct(scriptExports, self);
     const event = first ?? host.durable_next_event();
     if (!event) return;
     if (!first) eventStarted();

@@ -23,12 +23,14 @@ pub fn serve(classes: &[&dyn AnyClass]) {
         abort("the mailbox cannot be opened");
     };
     SEAL_TURN.set(Some(seal_turn));
-    let mut handler = None;
+    let description = Json::parse(&take_result(call!(durable_self()))).unwrap_or_default();
+    let construct = || construct(classes, &description);
+    let mut handler = (description["constructFirst"] == Json::from(true)).then(construct);
     loop {
         let data = take_result(call!(durable_next_event()));
         let event = Event::parse(&data);
         if let Some(event) = &event {
-            run(handler.get_or_insert_with(|| construct(classes)), event);
+            run(handler.get_or_insert_with(construct), event);
         }
         // Nothing runs between events, so the object is idle and may hibernate.
         seal(true);
@@ -38,13 +40,12 @@ pub fn serve(classes: &[&dyn AnyClass]) {
     }
 }
 
-fn construct<'a>(classes: &[&'a dyn AnyClass]) -> EventHandler<'a> {
-    let description = Json::parse(&take_result(call!(durable_self()))).unwrap_or_default();
+fn construct<'a>(classes: &[&'a dyn AnyClass], description: &Json) -> EventHandler<'a> {
     let name = text(&description["class"]);
     let Some(class) = classes.iter().find(|class| class.name() == name) else {
         abort(&format!("the class {name} was not passed to `serve`"));
     };
-    let handler = class.construct(Object::new(&description));
+    let handler = class.construct(Object::new(description));
     let handler = handler.unwrap_or_else(|problem| abort(&problem));
     seal(false);
     handler
