@@ -14,10 +14,8 @@ pub(crate) mod store;
 use std::sync::Arc;
 
 use orama_cluster::Cluster;
+use orama_proto::Namespace;
 use orama_proto::api::ActorInfo;
-use orama_proto::durable_objects::ObjectKey;
-use orama_proto::sql::DatabaseId;
-use orama_proto::{ApiError, ErrorCode, Namespace};
 use prometheus::Registry;
 use tokio::task::{AbortHandle, JoinHandle};
 
@@ -108,14 +106,5 @@ impl DurableObjects {
 
     pub(crate) fn info(&self) -> ActorInfo {
         self.instances.info()
-    }
-
-    /// Resets an object on its owner, and deletes its storage. Returns whether it had any.
-    ///
-    /// # Errors
-    /// `SERVICE_UNAVAILABLE` if no owner could do it, or the outcome is unknown.
-    pub async fn delete(&self, database: &DatabaseId, key: ObjectKey) -> Result<bool, ApiError> {
-        let deleted = self.calls.delete(database, key).await;
-        deleted.map_err(|failure| ApiError::new(ErrorCode::ServiceUnavailable, failure.message))
     }
 }

@@ -14,6 +14,7 @@ use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
 
 use super::DurableObjects;
 use super::ids::Ids;
+use super::instances::Maintenance;
 use super::store::{Class, ClassChange, ClassError, ClassSummary, ObjectRow, Usage};
 use crate::database::api_error;
 use crate::metadata::Metadata;
@@ -132,7 +133,7 @@ impl<'a> ObjectAdmin<'a> {
     pub async fn delete(&self, key: ObjectKey) -> Result<DurableObjectDeleted, ApiError> {
         Ok(DurableObjectDeleted {
             id: key.id.to_string(),
-            existed: self.objects.delete(&self.database, key).await?,
+            existed: self.maintain(key, &Maintenance::Delete).await?,
         })
     }
 
@@ -172,6 +173,16 @@ impl<'a> ObjectAdmin<'a> {
             ClassError::Sql(error) => api_error(&error),
             other => ApiError::new(ErrorCode::Conflict, other.to_string()),
         })
+    }
+
+    /// Has the object's owner make a change. Returns whether the object had any storage.
+    async fn maintain(&self, key: ObjectKey, change: &Maintenance) -> Result<bool, ApiError> {
+        let changed = self
+            .objects
+            .calls
+            .maintain(&self.database, key, change)
+            .await;
+        changed.map_err(|failure| ApiError::new(ErrorCode::ServiceUnavailable, failure.message))
     }
 
     async fn class(&self, name: &ClassName) -> Result<Class, ApiError> {

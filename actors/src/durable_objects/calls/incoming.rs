@@ -14,7 +14,9 @@ use super::bridge::{Bridge, Bridges, Side};
 use super::remote::StreamSlots;
 use super::upload::QUEUED_PARTS;
 use super::wire::{Action, CallHead, Request, Response, decode, encode};
-use crate::durable_objects::instances::{BodyPart, Generation, Instances, ObjectCall, ReplyPart};
+use crate::durable_objects::instances::{
+    BodyPart, Generation, Instances, Maintenance, ObjectCall, ReplyPart,
+};
 use crate::invoke::BodyMemory;
 use crate::invoke::nested::CallFailure;
 use crate::runtime::SocketEnd;
@@ -49,7 +51,7 @@ impl Incoming {
             Ok(slot) => slot,
             Err(failure) => return respond(&mut stream.sender, Response::Failed(failure)).await,
         };
-        match action {
+        let change = match action {
             Action::Call(head) => {
                 let bridge = match self.prepare_bridge(&stream, &database, &head) {
                     Ok(bridge) => bridge,
@@ -61,16 +63,16 @@ impl Incoming {
                 if let Some((bridge, socket)) = bridge.zip(socket) {
                     bridge.start(stream, socket, Side::Object);
                 }
-                Ok(())
+                return Ok(());
             }
-            Action::Delete => {
-                let response = match self.instances.delete(&database, key).await {
-                    Ok(had_storage) => Response::Deleted { had_storage },
-                    Err(rejected) => rejected.into(),
-                };
-                respond(&mut stream.sender, response).await
-            }
-        }
+            Action::Delete => Maintenance::Delete,
+            Action::Import(content) => Maintenance::Import(content),
+        };
+        let response = match Box::pin(self.instances.maintain(&database, key, change)).await {
+            Ok(had_storage) => Response::Maintained { had_storage },
+            Err(rejected) => rejected.into(),
+        };
+        respond(&mut stream.sender, response).await
     }
 
     fn prepare_bridge(

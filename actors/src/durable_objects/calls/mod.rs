@@ -23,7 +23,7 @@ use orama_proto::sql::DatabaseId;
 use prometheus::Registry;
 
 use super::classes::Classes;
-use super::instances::{Instances, Rejected};
+use super::instances::{Instances, Maintenance, Rejected};
 use super::ownership::{Ownership, RouteError};
 use crate::invoke::BodyMemory;
 use crate::invoke::nested::CallFailure;
@@ -68,32 +68,37 @@ impl Calls {
         }
     }
 
-    /// Has an object's owner delete it. Returns whether it had any storage.
-    pub(super) async fn delete(
+    /// Has an object's owner change it. Returns whether it had any storage.
+    pub(super) async fn maintain(
         &self,
         database: &DatabaseId,
         key: ObjectKey,
+        change: &Maintenance,
     ) -> Result<bool, CallFailure> {
         let mut retries = Retries::new();
         loop {
             retries.check_deadline()?;
-            match self.try_delete(database, key, retries.declined_by).await {
+            match self
+                .try_maintain(database, key, change.clone(), retries.declined_by)
+                .await
+            {
                 Ok(had_storage) => return Ok(had_storage),
                 Err(miss) => retries.pause_after(miss).await?,
             }
         }
     }
 
-    async fn try_delete(
+    async fn try_maintain(
         &self,
         database: &DatabaseId,
         key: ObjectKey,
+        change: Maintenance,
         declined_by: Option<NodeId>,
     ) -> Result<bool, Miss> {
         let node = self.route(database, key.id, declined_by).await?;
         let result = match self.remote_for(node) {
-            Some(remote) => remote.delete(node, database, key).await,
-            None => self.instances.delete(database, key).await,
+            Some(remote) => remote.maintain(node, database, key, change).await,
+            None => self.instances.maintain(database, key, change).await,
         };
         match result {
             Ok(had_storage) => Ok(had_storage),

@@ -18,7 +18,9 @@ use super::bridge::{Bridges, Side};
 use super::incoming::Incoming;
 use super::order::Position;
 use super::wire::{Action, CallHead, Request, Response, decode, encode};
-use crate::durable_objects::instances::{BodyPart, Instances, ObjectCall, Rejected, ReplyPart};
+use crate::durable_objects::instances::{
+    BodyPart, Instances, Maintenance, ObjectCall, Rejected, ReplyPart,
+};
 use crate::invoke::BodyMemory;
 use crate::invoke::nested::CallFailure;
 use crate::keyed_semaphore::KeyedSemaphore;
@@ -209,22 +211,23 @@ impl Remote {
         Ok(())
     }
 
-    /// [`Instances::delete`] on another node.
-    pub(super) async fn delete(
+    /// [`Instances::maintain`] on another node.
+    pub(super) async fn maintain(
         &self,
         node: NodeId,
         database: &DatabaseId,
         key: ObjectKey,
+        change: Maintenance,
     ) -> Result<bool, Rejected> {
         let request = Request {
             database: database.clone(),
             key,
-            action: Action::Delete,
+            action: change.into(),
         };
         let exchange = async {
             let mut stream = self.channel.open(node, vec![encode(&request)])?;
             match receive_response(&mut stream.receiver).await? {
-                Response::Deleted { had_storage } => Ok(had_storage),
+                Response::Maintained { had_storage } => Ok(had_storage),
                 Response::Failed(failure) => Err(Rejected::Failed(failure).into()),
                 _ => Err(Interrupted::Unexpected),
             }
@@ -305,7 +308,7 @@ async fn receive_reply(
                 failure.exceeded_memory = Some(limit_mb);
                 (ReplyPart::Failed(failure), true)
             }
-            Response::NotOwner | Response::UnknownClass | Response::Deleted { .. } => {
+            Response::NotOwner | Response::UnknownClass | Response::Maintained { .. } => {
                 return Err(Interrupted::Unexpected);
             }
         };

@@ -17,7 +17,8 @@ use orama_proto::traceparent::TraceParent;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::durable_objects::instances::{Chain, Depth, Generation, Rejected};
+use crate::durable_objects::instances::{Chain, Depth, Generation, Maintenance, Rejected};
+use crate::durable_objects::store::StagedObject;
 use crate::invoke::nested::CallFailure;
 
 const VERSION: u8 = 1;
@@ -33,6 +34,17 @@ pub(super) struct Request {
 pub(super) enum Action {
     Call(Box<CallHead>),
     Delete,
+    /// Since release 0.3.8.
+    Import(StagedObject),
+}
+
+impl From<Maintenance> for Action {
+    fn from(change: Maintenance) -> Self {
+        match change {
+            Maintenance::Delete => Self::Delete,
+            Maintenance::Import(content) => Self::Import(content),
+        }
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -70,7 +82,7 @@ pub(super) enum Response {
     /// A part of the body follows.
     Data,
     End,
-    Deleted {
+    Maintained {
         had_storage: bool,
     },
     /// A failure with its `exceeded_memory`. Since release 0.3.6.

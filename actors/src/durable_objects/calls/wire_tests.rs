@@ -4,6 +4,7 @@ use orama_proto::durable_objects::{ClassId, ObjectId};
 use orama_proto::{Namespace, Timestamp};
 
 use super::*;
+use crate::durable_objects::store::StagedRows;
 use crate::golden::{Golden, has_every_variant};
 
 fn holds<T: Serialize + DeserializeOwned>(golden: &mut Golden, sample: &str, message: &T) {
@@ -34,6 +35,17 @@ fn golden_object_calls() {
     let actions = [
         ("call", Action::Call(Box::new(head))),
         ("delete", Action::Delete),
+        (
+            "import",
+            Action::Import(StagedObject {
+                rows: StagedRows {
+                    storage: 6,
+                    batches: 2,
+                },
+                name: Some("room".into()),
+                alarm: Some(7),
+            }),
+        ),
     ];
     has_every_variant(actions.iter().map(|(_, it)| it));
     for (sample, action) in actions {
@@ -64,7 +76,7 @@ fn golden_object_calls() {
         ("head", head),
         ("data", Response::Data),
         ("end", Response::End),
-        ("deleted", Response::Deleted { had_storage: true }),
+        ("deleted", Response::Maintained { had_storage: true }),
         (
             "out-of-memory",
             Response::OutOfMemory(CallFailure::permanent("no"), 128),

@@ -9,6 +9,7 @@ use orama_proto::sql::DatabaseId;
 use tokio::sync::mpsc;
 
 use super::{CallerState, Chain, Depth, Generation};
+use crate::durable_objects::store::StagedObject;
 use crate::invoke::nested::CallFailure;
 use crate::runtime::SocketEnd;
 
@@ -69,4 +70,11 @@ pub(crate) enum Rejected {
     UnknownClass,
     #[error(transparent)]
     Failed(#[from] CallFailure),
+}
+
+/// An administrator's change to an object, which its owner makes.
+#[derive(Clone)]
+pub(crate) enum Maintenance {
+    Delete,
+    Import(StagedObject),
 }

@@ -82,7 +82,7 @@ impl Cause {
                 "its code was updated, or its secrets or namespace changed".to_owned()
             }
             (StopReason::Handover, ..) => "it moves to another node, or its node stops".to_owned(),
-            (StopReason::Deleted, ..) => "it was deleted".to_owned(),
+            (StopReason::Deleted, ..) => "it was deleted or replaced".to_owned(),
             (StopReason::Aborted, ..) => "it was aborted".to_owned(),
         };
         format!("the Durable Object was reset because {because}")

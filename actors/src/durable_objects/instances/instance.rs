@@ -375,7 +375,7 @@ impl Instance {
     /// Breaks if the instance must stop now. Otherwise returns when to ask again.
     pub(super) fn review(&self) -> ControlFlow<StopReason, Instant> {
         let mut events = self.events.lock();
-        if self.object.mailbox.lock().has_deletes() {
+        if self.object.mailbox.lock().has_replacements() {
             return ControlFlow::Break(StopReason::Deleted);
         }
         let capacity = &self.node.capacity;

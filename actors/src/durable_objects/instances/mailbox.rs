@@ -14,12 +14,18 @@ use super::callers::{CallerState, Callers};
 use super::sockets::QueuedMessage;
 use super::{BodyPart, Chain, Depth, Rejected, ReplyPart};
 use crate::budget::Reservation;
+use crate::durable_objects::store::StagedObject;
 
-/// The most requests to delete an object that wait at once.
-const DELETES_MAX: usize = 16;
+/// The most requests to delete or import an object that wait at once.
+const REPLACEMENTS_MAX: usize = 16;
 
-/// Receives whether a deleted object had any storage.
-pub(super) type DeleteSender = oneshot::Sender<Result<bool, Rejected>>;
+/// A request to replace an object's storage while no instance runs.
+pub(super) struct Replacement {
+    /// `None` deletes the object.
+    pub(super) content: Option<StagedObject>,
+    /// Receives whether the object had any storage.
+    pub(super) done: oneshot::Sender<Result<bool, Rejected>>,
+}
 
 /// An event that has not started.
 pub(super) enum Job {
@@ -98,7 +104,7 @@ pub(super) struct Mailbox {
     generation: Option<Generation>,
     pub(super) callers: Arc<Callers>,
     alarm: Weak<()>,
-    deletes: Vec<DeleteSender>,
+    replacements: Vec<Replacement>,
     /// The object's name, if any call has brought it.
     pub(super) name: Option<String>,
 }
@@ -113,12 +119,12 @@ impl Mailbox {
         self.jobs.front()
     }
 
-    pub(super) fn has_deletes(&self) -> bool {
-        !self.deletes.is_empty()
+    pub(super) fn has_replacements(&self) -> bool {
+        !self.replacements.is_empty()
     }
 
     pub(super) fn has_work(&self) -> bool {
-        !self.jobs.is_empty() || self.has_deletes()
+        !self.jobs.is_empty() || self.has_replacements()
     }
 
     pub(super) fn has_messages(&self) -> bool {
@@ -173,10 +179,10 @@ impl Mailbox {
     }
 
     /// Returns whether there was room.
-    pub(super) fn push_delete(&mut self, sender: DeleteSender) -> bool {
-        let has_room = self.deletes.len() < DELETES_MAX;
+    pub(super) fn push_replacement(&mut self, replacement: Replacement) -> bool {
+        let has_room = self.replacements.len() < REPLACEMENTS_MAX;
         if has_room {
-            self.deletes.push(sender);
+            self.replacements.push(replacement);
         }
         has_room
     }
@@ -262,8 +268,8 @@ impl Mailbox {
         }
     }
 
-    pub(super) fn take_deletes(&mut self) -> Vec<DeleteSender> {
-        std::mem::take(&mut self.deletes)
+    pub(super) fn take_replacements(&mut self) -> Vec<Replacement> {
+        std::mem::take(&mut self.replacements)
     }
 }
 

@@ -47,7 +47,7 @@ use crate::invoke::Invoker;
 use crate::invoke::nested::CallFailure;
 use crate::invoke::worker::NamespaceMemory;
 use crate::metadata::Metadata;
-pub(crate) use call::{BodyPart, ObjectCall, Rejected, ReplyPart};
+pub(crate) use call::{BodyPart, Maintenance, ObjectCall, Rejected, ReplyPart};
 pub(crate) use callers::CallerState;
 use capacity::Capacity;
 pub(crate) use capacity::live_objects_max;
@@ -55,7 +55,7 @@ pub(crate) use chain::Chain;
 use chain::Chains;
 pub(crate) use depth::Depth;
 pub(crate) use mailbox::Generation;
-use mailbox::{Mailbox, QueuedCall};
+use mailbox::{Mailbox, QueuedCall, Replacement};
 use metrics::{Metrics, Overload};
 use object::{Object, ObjectTask};
 use program::Programs;
@@ -215,22 +215,27 @@ impl Instances {
         done.await.ok()
     }
 
-    /// Resets the object's instance, and deletes its storage. Returns whether it had any.
-    pub(crate) async fn delete(
+    /// Carries out an administrator's change. Returns whether the object had any storage.
+    pub(crate) async fn maintain(
         &self,
         database: &DatabaseId,
         key: ObjectKey,
+        change: Maintenance,
     ) -> Result<bool, Rejected> {
+        let content = match change {
+            Maintenance::Delete => None,
+            Maintenance::Import(content) => Some(content),
+        };
         let invoker = self.admit(database, key).await?;
         let memory = invoker.admission.namespace_memory(&database.namespace);
-        let (sender, deleted) = oneshot::channel();
+        let (done, replaced) = oneshot::channel();
         self.post(invoker, database, key, memory, |mailbox| {
-            if !mailbox.push_delete(sender) {
+            if !mailbox.push_replacement(Replacement { content, done }) {
                 return Err(self.0.metrics.reject(Overload::Mailbox));
             }
             Ok(())
         })?;
-        deleted.await.unwrap_or(Err(Rejected::NotOwner))
+        replaced.await.unwrap_or(Err(Rejected::NotOwner))
     }
 
     /// Takes no more calls, retires all objects, and waits for their last commits. Call it after running invocations

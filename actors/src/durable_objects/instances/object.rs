@@ -18,7 +18,7 @@ use tokio::time::{Instant, sleep, timeout_at};
 use super::capacity::{InstanceSlot, live_objects_max};
 use super::instance::{Events, Instance};
 use super::lifetime::{self, StopReason};
-use super::mailbox::Mailbox;
+use super::mailbox::{Mailbox, Replacement};
 use super::metrics::Overload;
 use super::program::Environment;
 use super::records::Recorder;
@@ -29,6 +29,7 @@ use crate::admission::cpu::bill_polls;
 use crate::budget::Reservation;
 use crate::durable_objects::ownership::ShardLease;
 use crate::durable_objects::state::ObjectState;
+use crate::durable_objects::store::StagedObject;
 use crate::errors;
 use crate::invoke::Invoker;
 use crate::invoke::nested::CallFailure;
@@ -75,7 +76,7 @@ impl Object {
         if was_empty && mailbox.queued() > 0 {
             self.doorbell.notify_one();
         }
-        if mailbox.has_deletes() {
+        if mailbox.has_replacements() {
             self.attention.notify_one();
         }
         result
@@ -98,8 +99,8 @@ impl WorkerMessage for ObjectTask {
             if self.leave(|mailbox| !mailbox.has_work()) {
                 return;
             }
-            let deletes = self.object.mailbox.lock().take_deletes();
-            if deletes.is_empty() {
+            let replacements = self.object.mailbox.lock().take_replacements();
+            if replacements.is_empty() {
                 // Boxed, so that a hibernating object does not keep the memory of this future.
                 if let Err(rejected) = Box::pin(self.run_instance()).await {
                     self.reject_messages(&rejected);
@@ -109,9 +110,8 @@ impl WorkerMessage for ObjectTask {
             }
             self.object
                 .close_sockets(CloseCause::Deleted, &self.node.metrics);
-            let result = Box::pin(self.delete()).await;
-            for sender in deletes {
-                let _ = sender.send(result.clone());
+            for Replacement { content, done } in replacements {
+                let _ = done.send(Box::pin(self.replace(content)).await);
             }
         }
     }
@@ -333,8 +333,8 @@ impl ObjectTask {
         opened.await.map_err(|error| storage_failed(lease, &error))
     }
 
-    /// Deletes the storage, while no instance runs. Returns whether there was any.
-    async fn delete(&self) -> Result<bool, Rejected> {
+    /// Replaces or deletes the storage, while no instance runs. Returns whether there was any.
+    async fn replace(&self, content: Option<StagedObject>) -> Result<bool, Rejected> {
         let object = &self.object;
         let lease = self.node.acquire(&object.database, object.key).await?;
         let row = self
@@ -342,14 +342,20 @@ impl ObjectTask {
             .store
             .load(&object.database, object.key, lease.high_water());
         let row = row.await.map_err(|error| storage_failed(&lease, &error))?;
+        if let Some(name) = content.as_ref().and_then(|it| it.name.clone()) {
+            object.mailbox.lock().name = Some(name);
+        }
         let memory = object.memory.holder.wait_for(0).await;
         let state = self.open(&lease, &Arc::new(memory)).await?;
         state.delete_all();
+        if let Some(content) = content {
+            state.import(&content);
+        }
         let ticket = state.ticket();
         state.close().await;
-        ticket
-            .await
-            .map_err(|error| storage_failed(&lease, &error))?;
+        if ticket.await.is_err() {
+            return Err(storage_failed(&lease, &state.broken().await));
+        }
         Ok(row.is_some())
     }
 }

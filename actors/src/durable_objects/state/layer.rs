@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::durable_objects::store::{Alarm, AttachedSize, Attachment, Changes};
+use crate::durable_objects::store::{Alarm, AttachedSize, Attachment, Changes, StagedRows};
 
 /// The memory of an entry besides its key and value.
 const ENTRY_OVERHEAD: usize = 64;
@@ -53,6 +53,10 @@ impl Layer {
     pub(super) fn attachments_before_clear(&self) -> Option<Vec<Attachment>> {
         let earlier = self.changes.attachments.iter().take(self.attached_at_clear);
         self.changes.clear.then(|| earlier.cloned().collect())
+    }
+
+    pub(super) fn import(&mut self, rows: StagedRows) {
+        self.changes.staged = Some(rows).filter(|it| it.batches > 0);
     }
 
     pub(super) fn changes(&self) -> &Changes {

@@ -27,7 +27,7 @@ use tokio::sync::{Notify, SetOnce, watch};
 use tokio::time::Instant;
 
 use super::ownership::ShardLease;
-use super::store::{AttachmentError, ObjectRow, Store};
+use super::store::{AttachmentError, ObjectRow, StagedObject, Store};
 use crate::budget::Reservation;
 use crate::runtime::gate::{GateBroken, InTransaction, OutputGate, Ticket};
 use crate::runtime::guest::Guest;
@@ -192,6 +192,12 @@ impl ObjectState {
     /// Deletes the keys, the pages and the alarm, as a part of the open turn.
     pub(crate) fn delete_all(&self) {
         self.update(|turns| turns.overlay.clear());
+    }
+
+    /// Makes staged rows the content of an object that the open turn has cleared. No guest may run.
+    pub(crate) fn import(&self, content: &StagedObject) {
+        self.update(|turns| turns.overlay.import(content.rows));
+        self.set_alarm(content.alarm);
     }
 
     /// Seals what the host has written, and returns when no commit is in flight or waiting. If the guest was stopped

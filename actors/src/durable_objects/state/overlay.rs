@@ -9,7 +9,7 @@ use bytes::Bytes;
 
 use super::layer::{AlarmVersion, Layer, Written, key_cost};
 use super::list::{Listing, Run};
-use crate::durable_objects::store::{Alarm, Attachment};
+use crate::durable_objects::store::{Alarm, Attachment, StagedRows};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TransactionKind {
@@ -143,6 +143,10 @@ impl Overlay {
         self.undo_bytes = 0;
         self.open.clear();
         self.write_alarm(None);
+    }
+
+    pub(super) fn import(&mut self, rows: StagedRows) {
+        self.open.import(rows);
     }
 
     /// The open transactions, outermost first.

@@ -23,7 +23,7 @@ use super::entries::{Entries, Entry, GUARD_POSITION, SINGLE_GUARDS, STAGED_GUARD
 use super::merge::is_too_expensive;
 use super::objects::{LOAD, StoredRow};
 use super::usage::OBJECT_BYTES;
-use super::{APPLIED, Alarm, ObjectRow, Store, Usage, local, number};
+use super::{APPLIED, Alarm, ObjectRow, StagedRows, Store, Usage, local, number};
 use crate::database::tables::{
     Headroom, committed, params, platform_query, read_rows, returned_row, violating_statement,
 };
@@ -49,6 +49,8 @@ pub(crate) struct Changes {
     pub(crate) alarm: Option<Option<Alarm>>,
     /// They must fit into one commit. `clear` does not affect them.
     pub(crate) attachments: Vec<Attachment>,
+    /// The rows of an import, in place of `keys` and `pages`.
+    pub(crate) staged: Option<StagedRows>,
 }
 
 #[derive(Clone, Copy)]

@@ -44,22 +44,22 @@ const SIZES: &str = "SELECT (SELECT bytes FROM _orama_actors WHERE storage = ?1)
     FROM _orama_actor_usage";
 
 /// Fails if one of the first `?2` batches is missing, because the sweeper has taken them.
-const CHECK_STAGED: &str = "UPDATE _orama_actor_usage SET bytes = NULL \
+pub(super) const CHECK_STAGED: &str = "UPDATE _orama_actor_usage SET bytes = NULL \
     WHERE ifnull((SELECT batches FROM _orama_actor_orphans WHERE storage = ?1), 0) < ?2";
 /// Staged rows expire five minutes after the last batch, in case their writer has crashed.
-const COUNT_BATCH: &str = "INSERT INTO _orama_actor_orphans VALUES (?1, ?2 + 1, unixepoch() + 300) \
+pub(super) const COUNT_BATCH: &str = "INSERT INTO _orama_actor_orphans VALUES (?1, ?2 + 1, unixepoch() + 300) \
     ON CONFLICT DO UPDATE SET batches = max(batches, excluded.batches), expires = excluded.expires";
 const STAGE: &str =
     "INSERT INTO _orama_actor_values VALUES (?1, ?2, ?3, ?4) ON CONFLICT DO NOTHING";
-const ABANDON: &str = "UPDATE _orama_actor_orphans SET expires = 0 WHERE storage = ?1";
+pub(super) const ABANDON: &str = "UPDATE _orama_actor_orphans SET expires = 0 WHERE storage = ?1";
 const ADOPT: &str = "DELETE FROM _orama_actor_orphans WHERE storage = ?1";
 const SET_UNMERGED: &str = "UPDATE _orama_actors SET unmerged = ?2 WHERE storage = ?1";
 
 /// The limits on the rows of one entry. They leave room for its other statements.
-const BATCH_BYTES_MAX: usize = SQL_REQUEST_MAX_BYTES - (16 << 10);
-const BATCH_ROWS_MAX: usize = SQL_TRANSACTION_OPS_MAX - 16;
+pub(super) const BATCH_BYTES_MAX: usize = SQL_REQUEST_MAX_BYTES - (16 << 10);
+pub(super) const BATCH_ROWS_MAX: usize = SQL_TRANSACTION_OPS_MAX - 16;
 /// The size of a row's statement in an entry, without its key and value.
-const ROW_OVERHEAD_BYTES: usize = PUT.len() + 48;
+pub(super) const ROW_OVERHEAD_BYTES: usize = PUT.len() + 48;
 /// The values of an object up to this size are deleted with it. Larger objects are left to the sweeper.
 const CLEAR_AT_ONCE_MAX_BYTES: u64 = 256 << 10;
 
@@ -141,7 +141,12 @@ impl<'a> Entries<'a> {
             commit_id: random_id(),
             kept,
             storage: kept.map_or_else(|| StorageId(random_id()), |row| row.storage),
-            staging: StorageId(random_id()),
+            staging: StorageId(
+                commit
+                    .changes
+                    .staged
+                    .map_or_else(random_id, |it| it.storage),
+            ),
             rows,
             attached: AttachedOps::new(&commit.changes.attachments),
         }
@@ -153,7 +158,9 @@ impl<'a> Entries<'a> {
 
     /// Whether the object may have neither values nor an alarm afterwards.
     pub(super) fn may_leave_nothing(&self) -> bool {
-        self.alarm().is_none() && self.rows.iter().all(|row| row.value.is_none())
+        self.alarm().is_none()
+            && self.commit.changes.staged.is_none()
+            && self.rows.iter().all(|row| row.value.is_none())
     }
 
     /// Whether the commit leaves the object's former values to the sweeper.
@@ -181,7 +188,8 @@ impl<'a> Entries<'a> {
     pub(super) fn fits_one_entry(&self) -> bool {
         let attached = self.attached.size;
         let row_bytes: usize = self.rows.iter().map(Row::size).sum();
-        self.rows.len() + attached.ops <= BATCH_ROWS_MAX
+        self.commit.changes.staged.is_none()
+            && self.rows.len() + attached.ops <= BATCH_ROWS_MAX
             && row_bytes + attached.bytes <= BATCH_BYTES_MAX
     }
 
@@ -241,7 +249,11 @@ impl<'a> Entries<'a> {
             start = rows.end;
             entries.push(Entry::Stage { number, rows });
         }
-        let batches = entries.len();
+        let batches = self
+            .commit
+            .changes
+            .staged
+            .map_or(entries.len(), |it| it.batches);
         entries.push(Entry::Publish { batches });
         entries
     }

@@ -15,6 +15,7 @@ mod attachments;
 mod classes;
 mod commit;
 mod entries;
+mod import;
 mod inspect;
 mod merge;
 mod objects;
@@ -45,10 +46,11 @@ use crate::database::tables::{Headroom, blob, read_rows};
 pub(crate) use attachments::{AttachedSize, Attachment, AttachmentError};
 pub(crate) use classes::{Class, ClassChange, ClassError};
 pub(crate) use commit::{Changes, Commit, CommitError};
+pub(crate) use import::{StagedObject, StagedRows, Staging, StagingError};
 pub(crate) use inspect::{ClassSummary, EXPORT_BATCH_PAGES};
 pub(crate) use objects::{Alarm, ObjectRow, StorageId};
 pub(crate) use shards::{Claim, ShardTable};
-pub(crate) use usage::Usage;
+pub(crate) use usage::{Usage, stored_size};
 pub(crate) use values::KeyRange;
 
 /// The timeout of one read or one attempt to write.

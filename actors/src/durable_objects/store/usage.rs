@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use orama_cluster::ACTOR_PART_BYTES;
 use orama_proto::limits::DURABLE_SHARE_PERCENT;
 use orama_proto::sql::{DatabaseId, SqlError};
 use serde::Deserialize;
@@ -35,6 +36,12 @@ impl Usage {
         let unused = (limit - limit / MARGIN_DIVISOR).saturating_sub(self.other_bytes);
         share.min(unused).saturating_sub(self.bytes)
     }
+}
+
+/// What a key or page adds to [`Usage::bytes`], as the tables' triggers count it.
+pub(crate) fn stored_size(key_bytes: usize, value_bytes: usize) -> u64 {
+    let parts = value_bytes.div_ceil(ACTOR_PART_BYTES);
+    (parts * (48 + 2 * key_bytes + (value_bytes / 3).min(1024)) + value_bytes) as u64
 }
 
 pub(super) struct Measurement {

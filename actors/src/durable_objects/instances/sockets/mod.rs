@@ -74,7 +74,7 @@ impl CloseCause {
             Self::Overloaded => (CloseFrame::TRY_LATER, "is overloaded"),
             Self::Outdated => (CloseFrame::RESTART, "was updated"),
             Self::Handover => (CloseFrame::RESTART, "moves, or its node stops"),
-            Self::Deleted => (CloseFrame::RESTART, "was deleted"),
+            Self::Deleted => (CloseFrame::RESTART, "was deleted or replaced"),
             Self::Peer | Self::Object | Self::Reset => (CloseFrame::RESTART, "was reset"),
         };
         CloseFrame::new(code, format!("the Durable Object {what}"))
