@@ -372,6 +372,10 @@ pub const DURABLE_IDLE_SECONDS: u64 = 10;
 pub const DURABLE_BACKGROUND_MAX_SECONDS: u64 = 140;
 /// Longest run of a Durable Object's alarm, in seconds.
 pub const DURABLE_ALARM_MAX_SECONDS: u64 = 15 * 60;
+/// How often a failed alarm is retried, as on Cloudflare. A stored alarm with more failures is exhausted.
+pub const DURABLE_ALARM_RETRIES_MAX: u32 = 6;
+/// How long an exhausted alarm stays listed.
+pub const DURABLE_EXHAUSTED_ALARM_DAYS: i64 = 14;
 /// Seconds that the running events of a Durable Object get before a deploy or a handover resets it.
 pub const DURABLE_RETIRE_SECONDS: u64 = 5;
 /// Most WebSockets that a Durable Object has accepted.

@@ -137,9 +137,8 @@ func (c Class[T]) handle(instance T, event objectEvent) (objectReply, error) {
 		return c.handleCall(instance, event)
 	case kinds.AlarmEvent:
 		if c.Alarm == nil {
-			// A retry would not help.
-			LogError("an alarm is dropped, because the class", c.Name, "has no Alarm handler")
-			return objectReply{}, nil
+			LogError("an alarm waits, because the class", c.Name, "has no Alarm handler")
+			return objectReply{outcome: noAlarmHandler}, nil
 		}
 		return objectReply{}, c.Alarm(instance, parseAlarm(event.message))
 	case kinds.SocketEvent:

@@ -10,10 +10,17 @@ import (
 
 const triggerObject = 7
 
+// The outcomes of durableReply, besides 0.
+const (
+	handlerFailed  = 1
+	noAlarmHandler = 2
+)
+
 // eventHandler runs one event of an instance.
 type eventHandler func(objectEvent) (objectReply, error)
 
 type objectReply struct {
+	outcome uint32
 	message []byte
 	// socket is the handle of the end that goes to the caller, or 0.
 	socket uint32
@@ -72,17 +79,16 @@ func construct(classes []AnyClass, name string, object *Object) eventHandler {
 
 func runEvent(handle eventHandler, event objectEvent) {
 	reply, err := handle(event)
-	outcome := uint32(0)
 	if err != nil {
 		LogError("the handler failed:", err)
-		outcome, reply = 1, objectReply{}
+		reply = objectReply{outcome: handlerFailed}
 		if event.kind == kinds.CallEvent {
 			reply.message = errorMessage(err)
 		}
 	}
 	message, messageLen := raw(reply.message)
 	if reply.socket == 0 {
-		durableReply(event.number, outcome, message, messageLen)
+		durableReply(event.number, reply.outcome, message, messageLen)
 	} else {
 		durableReplySocket(event.number, message, messageLen, reply.socket)
 	}

@@ -67,6 +67,7 @@ impl Incoming {
             }
             Action::Delete => Maintenance::Delete,
             Action::Import(content) => Maintenance::Import(content),
+            Action::RetryAlarm => Maintenance::RetryAlarm,
         };
         let response = match Box::pin(self.instances.maintain(&database, key, change)).await {
             Ok(had_storage) => Response::Maintained { had_storage },

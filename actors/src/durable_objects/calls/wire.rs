@@ -36,6 +36,8 @@ pub(super) enum Action {
     Delete,
     /// Since release 0.3.8.
     Import(StagedObject),
+    /// Since release 0.3.8.
+    RetryAlarm,
 }
 
 impl From<Maintenance> for Action {
@@ -43,6 +45,7 @@ impl From<Maintenance> for Action {
         match change {
             Maintenance::Delete => Self::Delete,
             Maintenance::Import(content) => Self::Import(content),
+            Maintenance::RetryAlarm => Self::RetryAlarm,
         }
     }
 }

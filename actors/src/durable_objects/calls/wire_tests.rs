@@ -35,6 +35,7 @@ fn golden_object_calls() {
     let actions = [
         ("call", Action::Call(Box::new(head))),
         ("delete", Action::Delete),
+        ("retry-alarm", Action::RetryAlarm),
         (
             "import",
             Action::Import(StagedObject {

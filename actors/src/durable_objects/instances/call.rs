@@ -77,4 +77,5 @@ pub(crate) enum Rejected {
 pub(crate) enum Maintenance {
     Delete,
     Import(StagedObject),
+    RetryAlarm,
 }

@@ -13,7 +13,7 @@ use super::lifetime::StopReason;
 use super::mailbox::{AlarmJob, QueuedCall};
 use super::metrics::EventResult;
 use super::records::{OpenRecord, RecordedError};
-use crate::durable_objects::state::Broken;
+use crate::durable_objects::state::{Broken, RunResult};
 use crate::invoke::nested::CallFailure;
 use crate::runtime::{GuestError, Outcome, gate};
 
@@ -293,7 +293,12 @@ impl Instance {
                 (None, None) => alarm.as_ref().and_then(|_| due()),
             };
             if let Some(run) = failed_run {
-                self.state.end_alarm(run, false);
+                let result = if is_stuck {
+                    RunResult::NotStarted
+                } else {
+                    RunResult::Failed
+                };
+                self.state.end_alarm(run, result);
             }
         }
         Leftovers {

@@ -12,6 +12,7 @@ use wasmtime::Caller;
 use super::instance::Instance;
 use crate::admission::quotas::Quotas;
 use crate::budget::with_guard;
+use crate::durable_objects::state::RunResult;
 use crate::hostfn::bytes::{bytes, return_bytes};
 use crate::invoke::nested::EventChains;
 use crate::runtime::guest::Guest;
@@ -42,8 +43,8 @@ pub(crate) const FAMILY: &[Import] = &[
     import!([own_state: go rust js_extended] bytes durable_next_event() = next_event).since(Release::DURABLE_OBJECTS),
     // An operation that sends the streamed body of an event's request, in frames of kind 2.
     import!([ticket: go rust js_extended] durable_body_start(event: u32) -> u32 = start_body).since(Release::DURABLE_OBJECTS),
-    // Ends an event. The caller gets the message once the object's writes are committed. The outcome is 0, or 1 if the
-    // handler threw.
+    // Ends an event. The caller gets the message once the object's writes are committed. The outcome is 0, 1 if the
+    // handler threw, or 2 if the class has no handler for an alarm, which then waits.
     import!([ticket: go rust js_extended] durable_reply(event: u32, outcome: u32, message: Slice) = reply)
         .since(Release::DURABLE_OBJECTS),
     // Like `durable_reply`, and gives the caller an end of a WebSocket that the object holds and has not accepted.
@@ -161,7 +162,12 @@ fn reply(
 ) -> HostResult<()> {
     let instance = instance(caller)?;
     let message = read_message(caller, message)?;
-    Ok(instance.reply(caller.data_mut(), event, outcome != 0, message, None)?)
+    let result = match outcome {
+        0 => RunResult::Succeeded,
+        2 => RunResult::NotStarted,
+        _ => RunResult::Failed,
+    };
+    Ok(instance.reply(caller.data_mut(), event, result, message, None)?)
 }
 
 fn reply_with_socket(
@@ -174,7 +180,7 @@ fn reply_with_socket(
     let message = read_message(caller, message)?;
     let guest = caller.data_mut();
     let end = socket_pairs::take(guest, handle).ok_or(HostError::SocketNotHeld)?;
-    Ok(instance.reply(guest, event, false, message, Some(end))?)
+    Ok(instance.reply(guest, event, RunResult::Succeeded, message, Some(end))?)
 }
 
 fn start_reply(caller: &mut Caller<'_, Guest>, event: u32, message: Slice) -> HostResult<u32> {

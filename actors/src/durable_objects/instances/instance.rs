@@ -15,7 +15,7 @@ use tokio::sync::{mpsc, watch};
 
 use super::event::{self, Event, Origin};
 use super::lifetime::{Lifetime, StopReason};
-use super::mailbox::Job;
+use super::mailbox::{AlarmAction, Job};
 use super::object::Object;
 use super::program::{Environment, Program};
 use super::records::{OpenRecord, Recorder};
@@ -198,7 +198,15 @@ impl Instance {
                 (encoded, record, origin, call.depth)
             }
             Job::Alarm(job) => {
-                let Some(run) = self.state.begin_alarm(event::now_ms()) else {
+                let now = event::now_ms();
+                let is_retried = job.action == AlarmAction::Retry;
+                self.state.settle_exhausted_alarm(is_retried, now);
+                let run = if is_retried {
+                    None
+                } else {
+                    self.state.begin_alarm(now)
+                };
+                let Some(run) = run else {
                     // The write that moved the alarm may not be committed yet.
                     events.send(self.gated(Output::AlarmNotDue(job)));
                     self.park_if_idle(events);

@@ -78,8 +78,16 @@ pub(super) struct QueuedCall {
     pub(super) _memory: Option<Reservation>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum AlarmAction {
+    Run,
+    /// Only schedules an exhausted alarm again.
+    Retry,
+}
+
 /// A request to run the alarm. Dropping it postpones the alarm.
 pub(super) struct AlarmJob {
+    pub(super) action: AlarmAction,
     done: oneshot::Sender<()>,
     /// Keeps other requests out of the mailbox.
     exclusion: Arc<()>,
@@ -166,15 +174,18 @@ impl Mailbox {
     }
 
     /// Returns `None` if the alarm is already queued or running.
-    pub(super) fn push_alarm(&mut self) -> Option<oneshot::Receiver<()>> {
+    pub(super) fn push_alarm(&mut self, action: AlarmAction) -> Option<oneshot::Receiver<()>> {
         if self.alarm.strong_count() > 0 {
             return None;
         }
         let (done, receiver) = oneshot::channel();
         let exclusion = Arc::new(());
         self.alarm = Arc::downgrade(&exclusion);
-        self.jobs
-            .push_back(Job::Alarm(AlarmJob { done, exclusion }));
+        self.jobs.push_back(Job::Alarm(AlarmJob {
+            action,
+            done,
+            exclusion,
+        }));
         Some(receiver)
     }
 
@@ -373,20 +384,20 @@ mod tests {
     fn only_one_alarm_is_queued_or_running() {
         let mut mailbox = Mailbox::default();
         push(&mut mailbox, 1);
-        let mut done = mailbox.push_alarm().unwrap();
-        assert!(mailbox.push_alarm().is_none());
+        let mut done = mailbox.push_alarm(AlarmAction::Run).unwrap();
+        assert!(mailbox.push_alarm(AlarmAction::Run).is_none());
         assert_eq!(mailbox.take_calls().len(), 1);
         let running = mailbox.take_alarm().unwrap();
-        assert!(mailbox.push_alarm().is_none());
+        assert!(mailbox.push_alarm(AlarmAction::Run).is_none());
         running.finish();
         assert_eq!(done.try_recv(), Ok(()));
 
-        let mut postponed = mailbox.push_alarm().unwrap();
+        let mut postponed = mailbox.push_alarm(AlarmAction::Run).unwrap();
         drop(mailbox.pop());
         assert_eq!(
             postponed.try_recv(),
             Err(oneshot::error::TryRecvError::Closed)
         );
-        assert!(mailbox.push_alarm().is_some());
+        assert!(mailbox.push_alarm(AlarmAction::Run).is_some());
     }
 }

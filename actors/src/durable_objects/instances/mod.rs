@@ -55,7 +55,7 @@ pub(crate) use chain::Chain;
 use chain::Chains;
 pub(crate) use depth::Depth;
 pub(crate) use mailbox::Generation;
-use mailbox::{Mailbox, QueuedCall, Replacement};
+use mailbox::{AlarmAction, Mailbox, QueuedCall, Replacement};
 use metrics::{Metrics, Overload};
 use object::{Object, ObjectTask};
 use program::Programs;
@@ -210,7 +210,7 @@ impl Instances {
         }
         self.0.programs.resolve(database, key.class).await.ok()?;
         let memory = invoker.admission.namespace_memory(namespace);
-        let push = |mailbox: &mut Mailbox| Ok(mailbox.push_alarm());
+        let push = |mailbox: &mut Mailbox| Ok(mailbox.push_alarm(AlarmAction::Run));
         let done = self.post(invoker, database, key, memory, push).ok()??;
         done.await.ok()
     }
@@ -225,6 +225,7 @@ impl Instances {
         let content = match change {
             Maintenance::Delete => None,
             Maintenance::Import(content) => Some(content),
+            Maintenance::RetryAlarm => return self.retry_alarm(database, key).await,
         };
         let invoker = self.admit(database, key).await?;
         let memory = invoker.admission.namespace_memory(&database.namespace);
@@ -236,6 +237,18 @@ impl Instances {
             Ok(())
         })?;
         replaced.await.unwrap_or(Err(Rejected::NotOwner))
+    }
+
+    async fn retry_alarm(&self, database: &DatabaseId, key: ObjectKey) -> Result<bool, Rejected> {
+        let invoker = self.admit(database, key).await?;
+        self.0.programs.resolve(database, key.class).await?;
+        let memory = invoker.admission.namespace_memory(&database.namespace);
+        let push = |mailbox: &mut Mailbox| Ok(mailbox.push_alarm(AlarmAction::Retry));
+        // With `NotOwner`, the caller tries again.
+        let done = self
+            .post(invoker, database, key, memory, push)?
+            .ok_or(Rejected::NotOwner)?;
+        done.await.map(|()| true).map_err(|_| Rejected::NotOwner)
     }
 
     /// Takes no more calls, retires all objects, and waits for their last commits. Call it after running invocations

@@ -15,6 +15,7 @@ use super::instance::Instance;
 use super::lifetime::StopReason;
 use super::mailbox::AlarmJob;
 use super::metrics::{EventKind, EventResult};
+use crate::durable_objects::state::RunResult;
 use crate::invoke::nested::CallFailure;
 use crate::runtime::SocketEnd;
 use crate::runtime::gate::{self, Ticket};
@@ -60,7 +61,7 @@ impl Instance {
         &self,
         guest: &mut Guest,
         number: u32,
-        has_thrown: bool,
+        result: RunResult,
         message: Bytes,
         socket: Option<SocketEnd>,
     ) -> Result<(), NotRunning> {
@@ -75,7 +76,7 @@ impl Instance {
         match &mut event.origin {
             Origin::Call { body, .. } => *body = None,
             Origin::Alarm { run, .. } => {
-                self.state.end_alarm(*run, !has_thrown);
+                self.state.end_alarm(*run, result);
                 events.ended_alarm = Some(*run);
                 events.lifetime.alarm_started = None;
             }
@@ -84,7 +85,7 @@ impl Instance {
         events.send(self.gated(Output::Reply {
             event,
             message,
-            has_thrown,
+            has_thrown: result != RunResult::Succeeded,
             socket,
         }));
         Ok(())

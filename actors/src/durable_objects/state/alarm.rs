@@ -1,16 +1,28 @@
 //! An object's alarm. It stays stored while its handler runs, so that it runs again after a failover.
 
 use orama_proto::Timestamp;
+use orama_proto::limits::{DURABLE_ALARM_RETRIES_MAX, DURABLE_EXHAUSTED_ALARM_DAYS};
+use orama_proto::topology::Release;
 
 use super::ObjectState;
 use super::layer::{AlarmVersion, Layer};
 use super::overlay::Overlay;
 use crate::durable_objects::store::Alarm;
 
-/// As on Cloudflare.
-const RETRIES_MAX: u32 = 6;
 /// The delay doubles with each retry.
 const FIRST_RETRY_MS: i64 = 2000;
+/// The longest delay of an alarm that waits for a working release.
+const WAITING_RETRY_MAX_MS: i64 = 60_000;
+const EXHAUSTED_KEPT_MS: i64 = DURABLE_EXHAUSTED_ALARM_DAYS * 24 * 60 * 60 * 1000;
+
+/// How a run has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum RunResult {
+    Succeeded,
+    Failed,
+    /// The class has no handler, or its constructor has failed. That uses up no retry.
+    NotStarted,
+}
 
 /// One run of the alarm handler.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -28,7 +40,8 @@ pub(super) enum Ending {
     Replaced,
     Done,
     Retried,
-    Abandoned,
+    Waiting,
+    Exhausted,
 }
 
 impl AlarmRun {
@@ -37,7 +50,9 @@ impl AlarmRun {
     }
 
     fn of(current: AlarmVersion, now: i64) -> Option<Self> {
-        let alarm = current.alarm.filter(|alarm| alarm.due <= now)?;
+        let alarm = current
+            .alarm
+            .filter(|alarm| alarm.due <= now && !alarm.is_exhausted())?;
         Some(Self {
             scheduled_time: alarm.time,
             retry_count: alarm.attempts,
@@ -45,26 +60,46 @@ impl AlarmRun {
         })
     }
 
-    pub(super) fn end(self, overlay: &mut Overlay, succeeded: bool, now: i64) -> Ending {
+    pub(super) fn end(self, overlay: &mut Overlay, result: RunResult, now: i64) -> Ending {
         if overlay.alarm().generation != self.generation {
             return Ending::Replaced;
         }
-        if succeeded {
-            overlay.write_alarm(None);
-            return Ending::Done;
-        }
-        let retry = self.retry(now);
-        overlay.write_alarm(retry);
-        retry.map_or(Ending::Abandoned, |_| Ending::Retried)
+        let (alarm, ending) = match result {
+            RunResult::Succeeded => (None, Ending::Done),
+            RunResult::NotStarted => (Some(self.postponed(now)), Ending::Waiting),
+            RunResult::Failed if self.is_last() => (Some(self.failed(now)), Ending::Exhausted),
+            RunResult::Failed => (Some(self.failed(now)), Ending::Retried),
+        };
+        overlay.write_alarm(alarm);
+        ending
     }
 
-    /// The alarm after this run has failed. `None` after the last retry.
-    fn retry(self, now: i64) -> Option<Alarm> {
-        (self.retry_count < RETRIES_MAX).then(|| Alarm {
+    fn is_last(self) -> bool {
+        self.retry_count >= DURABLE_ALARM_RETRIES_MAX
+    }
+
+    /// The alarm after this run has failed.
+    fn failed(self, now: i64) -> Alarm {
+        let delay = if self.is_last() {
+            EXHAUSTED_KEPT_MS
+        } else {
+            FIRST_RETRY_MS << self.retry_count
+        };
+        Alarm {
             time: self.scheduled_time,
-            due: now.saturating_add(FIRST_RETRY_MS << self.retry_count),
+            due: now.saturating_add(delay),
             attempts: self.retry_count + 1,
-        })
+        }
+    }
+
+    /// The alarm after this run could not start. The delay grows with its lateness, so no count is stored.
+    fn postponed(self, now: i64) -> Alarm {
+        let lateness = now.saturating_sub(self.scheduled_time);
+        Alarm {
+            time: self.scheduled_time,
+            due: now.saturating_add((lateness / 4).clamp(FIRST_RETRY_MS, WAITING_RETRY_MAX_MS)),
+            attempts: self.retry_count,
+        }
     }
 }
 
@@ -90,20 +125,49 @@ impl ObjectState {
     }
 
     /// Deletes the alarm or schedules its retry, as a part of the open turn. After a trap, discard the turn first.
-    pub(crate) fn end_alarm(&self, run: AlarmRun, succeeded: bool) {
+    pub(crate) fn end_alarm(&self, run: AlarmRun, result: RunResult) {
         let now = now_ms();
         let mut inner = self.inner.lock();
         inner.running_alarm = None;
-        let succeeded = succeeded || !inner.retries_alarm;
-        let ending = run.end(&mut inner.turns.overlay, succeeded, now);
+        let result = if inner.retries_alarm {
+            result
+        } else {
+            RunResult::Succeeded
+        };
+        let ending = run.end(&mut inner.turns.overlay, result, now);
+        if ending == Ending::Exhausted && !self.keeps_exhausted_alarms() {
+            inner.turns.overlay.write_alarm(None);
+        }
         let next = inner.turns.overlay.alarm().alarm;
         drop(inner);
         match (ending, next) {
-            (Ending::Abandoned, _) => self.metrics.abandoned_alarms.inc(),
+            (Ending::Exhausted, _) => self.metrics.abandoned_alarms.inc(),
+            (Ending::Waiting, _) => self.metrics.unstarted_alarms.inc(),
             // It may have become due during the run, when it could not start.
             (Ending::Replaced, Some(next)) => self.lease.note_alarm(next.due),
             _ => {}
         }
+    }
+
+    /// An older owner would show such an alarm to its object.
+    fn keeps_exhausted_alarms(&self) -> bool {
+        self.meta.require_everywhere(Release::OBJECT_REPAIR).is_ok()
+    }
+
+    /// Schedules an exhausted alarm again, or deletes it once it has expired. Call it between turns.
+    pub(crate) fn settle_exhausted_alarm(&self, is_retried: bool, now: i64) {
+        self.update(|turns| {
+            let exhausted = turns.overlay.alarm().alarm.filter(|it| it.is_exhausted());
+            if let Some(Alarm { time, .. }) = exhausted.filter(|it| is_retried || it.due <= now) {
+                let renewed = Alarm {
+                    time,
+                    due: time,
+                    attempts: 0,
+                };
+                turns.overlay.write_alarm(is_retried.then_some(renewed));
+                turns.seal();
+            }
+        });
     }
 
     /// The write that counts a failed run of the stored alarm, if a run has started whose end is not committed.
@@ -114,10 +178,11 @@ impl ObjectState {
             return None;
         }
         let now = now_ms();
-        let alarm = AlarmRun::of(stored, now)?.retry(now);
-        if alarm.is_none() {
+        let alarm = AlarmRun::of(stored, now)?.failed(now);
+        if alarm.is_exhausted() {
             self.metrics.abandoned_alarms.inc();
         }
+        let alarm = Some(alarm).filter(|it| !it.is_exhausted() || self.keeps_exhausted_alarms());
         let mut layer = Layer::default();
         layer.set_alarm(Some(AlarmVersion { alarm, ..stored }));
         Some(layer)
@@ -130,7 +195,7 @@ impl ObjectState {
         let is_running = inner.running_alarm == Some(current.generation);
         current
             .alarm
-            .filter(|_| !is_running)
+            .filter(|alarm| !is_running && !alarm.is_exhausted())
             .map(|alarm| alarm.time)
     }
 

@@ -19,7 +19,9 @@ orama_proto::metrics! {
         pub(super) broken: Counters("orama_durable_object_commit_failures_total", &[("reason", &["lost", "rejected", "full", "commit_with"])]),
         /// Writes of Durable Objects that were rejected at a limit.
         pub(super) rejected_writes: Counters("orama_durable_object_writes_rejected_total", &[("limit", &["namespace", "turn", "value", "commit_with"])]),
-        /// Alarms of Durable Objects that were dropped because their last retry failed.
+        /// Times that an alarm had to wait, because its class has no handler or its constructor failed.
+        pub(super) unstarted_alarms: IntCounter("orama_durable_object_alarms_unstarted_total"),
+        /// Alarms of Durable Objects whose last retry failed.
         pub(super) abandoned_alarms: IntCounter("orama_durable_object_alarms_abandoned_total"),
     }
 }

@@ -29,9 +29,10 @@ use tokio::time::Instant;
 use super::ownership::ShardLease;
 use super::store::{AttachmentError, ObjectRow, StagedObject, Store};
 use crate::budget::Reservation;
+use crate::metadata::Metadata;
 use crate::runtime::gate::{GateBroken, InTransaction, OutputGate, Ticket};
 use crate::runtime::guest::Guest;
-pub(crate) use alarm::AlarmRun;
+pub(crate) use alarm::{AlarmRun, RunResult};
 pub(crate) use metrics::StateMetrics;
 use overlay::{Overlay, TransactionKind};
 use turns::{Turns, Verdicts};
@@ -58,6 +59,7 @@ pub(crate) struct Unreadable(SqlError);
 pub(crate) struct ObjectState {
     this: Weak<Self>,
     store: Store,
+    meta: Metadata,
     lease: ShardLease,
     key: ObjectKey,
     name: Option<String>,
@@ -92,6 +94,7 @@ impl ObjectState {
     /// of `memory`.
     pub(crate) async fn open(
         store: Store,
+        meta: Metadata,
         lease: ShardLease,
         key: ObjectKey,
         name: Option<String>,
@@ -107,6 +110,7 @@ impl ObjectState {
         Ok(Arc::new_cyclic(|this| Self {
             this: Weak::clone(this),
             store,
+            meta,
             lease,
             key,
             name,

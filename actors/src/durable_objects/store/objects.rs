@@ -1,6 +1,7 @@
 //! The rows of objects, and their alarms.
 
 use orama_proto::durable_objects::{ClassId, ObjectId, ObjectKey, Shard};
+use orama_proto::limits::DURABLE_ALARM_RETRIES_MAX;
 use orama_proto::sql::{DatabaseId, ReadOptions, SqlCode, SqlError};
 use serde::Deserialize;
 
@@ -35,10 +36,17 @@ pub(crate) struct StorageId(pub(super) i64);
 pub(crate) struct Alarm {
     /// The time that the object has set.
     pub(crate) time: i64,
-    /// When the next attempt runs.
+    /// When the next attempt runs, or when an exhausted alarm is deleted.
     pub(crate) due: i64,
     /// The attempts that have failed.
     pub(crate) attempts: u32,
+}
+
+impl Alarm {
+    /// Whether its last retry has failed. It is only kept for an administrator, and its object does not see it.
+    pub(crate) fn is_exhausted(self) -> bool {
+        self.attempts > DURABLE_ALARM_RETRIES_MAX
+    }
 }
 
 /// The committed state of an object that has values or an alarm.

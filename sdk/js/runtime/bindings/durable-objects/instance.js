@@ -26,7 +26,7 @@ import { deserialize } from "./values.js";
 const [KIND_OFFSET, FLAGS_OFFSET, MESSAGE_OFFSET] = [4, 5, 6];
 const HAS_CHAIN = 2;
 /** The outcomes of `durable_reply`. */
-const [SUCCEEDED, THREW] = [0, 1];
+const [SUCCEEDED, THREW, NO_HANDLER] = [0, 1, 2];
 
 /** @type {any} */
 let instance;
@@ -85,8 +85,8 @@ async function handle(id, event) {
   try {
     if (event[KIND_OFFSET] === ALARM_EVENT) {
       label = "alarm";
-      await runAlarm(JSON.parse(decode(event.subarray(MESSAGE_OFFSET))));
-      host.durable_reply(id, SUCCEEDED, "");
+      const outcome = await runAlarm(JSON.parse(decode(event.subarray(MESSAGE_OFFSET))));
+      host.durable_reply(id, outcome, "");
       return;
     }
     if (event[KIND_OFFSET] === SOCKET_EVENT) {
@@ -121,10 +121,13 @@ async function handle(id, event) {
 }
 
 /** @param {{ scheduledTime: number, retryCount: number }} alarm */
-function runAlarm({ scheduledTime, retryCount }) {
-  if (!lacksAlarmHandler()) return instance.alarm({ isRetry: retryCount > 0, retryCount, scheduledTime });
-  // A retry would not help.
-  host.log_error("an alarm is dropped, because the Durable Object's class has no alarm() handler");
+async function runAlarm({ scheduledTime, retryCount }) {
+  if (lacksAlarmHandler()) {
+    host.log_error("an alarm waits, because the Durable Object's class has no alarm() handler");
+    return NO_HANDLER;
+  }
+  await instance.alarm({ isRetry: retryCount > 0, retryCount, scheduledTime });
+  return SUCCEEDED;
 }
 
 /**

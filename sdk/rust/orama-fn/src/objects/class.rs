@@ -9,7 +9,7 @@ use super::values::{pack, unpack};
 use super::{http, FromJson, Object, ObjectRequest, ObjectSocket, SocketMessage};
 use crate::durable::text;
 use crate::frames;
-use crate::{log_error, object, Json, Response};
+use crate::{object, Json, Response};
 
 type Outcome<T = ()> = Result<T, String>;
 type Handler<T, Input, Output = ()> = Box<dyn Fn(&mut T, Input) -> Outcome<Output>>;
@@ -188,10 +188,7 @@ impl<T> Class<T> {
 
     fn handle_alarm(&self, instance: &mut T, message: &[u8]) -> Outcome {
         let Some(handler) = &self.alarm else {
-            // A retry would not help.
-            let reason = self.lacks("alarm handler");
-            log_error(&format!("an alarm is dropped, because {reason}"));
-            return Ok(());
+            return Err(self.lacks("alarm handler, so the alarm waits"));
         };
         let alarm = Json::parse(message)?;
         let milliseconds = u64::from_json(alarm["scheduledTime"].clone())?;
@@ -219,12 +216,18 @@ impl<T> Class<T> {
 /// A [`Class`] of any type.
 pub trait AnyClass {
     fn name(&self) -> &str;
+    #[doc(hidden)]
+    fn has_alarm_handler(&self) -> bool;
     fn construct(&self, object: Object) -> Outcome<EventHandler<'_>>;
 }
 
 impl<T> AnyClass for Class<T> {
     fn name(&self) -> &str {
         &self.name
+    }
+
+    fn has_alarm_handler(&self) -> bool {
+        self.alarm.is_some()
     }
 
     fn construct(&self, mut object: Object) -> Outcome<EventHandler<'_>> {

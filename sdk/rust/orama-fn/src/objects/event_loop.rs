@@ -12,6 +12,8 @@ use crate::host::{self, call, take_result};
 use crate::{log_error, Json};
 
 const TRIGGER_OBJECT: u32 = 7;
+/// An outcome of `durable_reply`.
+const NO_ALARM_HANDLER: u32 = 2;
 
 /// Runs the program as a Durable Object if the platform has started it as one, and then never returns. In an ordinary
 /// invocation it returns at once. So call it first in `main`: `objects::serve(&[&counter, &room])`.
@@ -24,13 +26,17 @@ pub fn serve(classes: &[&dyn AnyClass]) {
     };
     SEAL_TURN.set(Some(seal_turn));
     let description = Json::parse(&take_result(call!(durable_self()))).unwrap_or_default();
-    let construct = || construct(classes, &description);
+    let name = text(&description["class"]);
+    let Some(class) = classes.iter().find(|class| class.name() == name) else {
+        abort(&format!("the class {name} was not passed to `serve`"));
+    };
+    let construct = || construct(*class, &description);
     let mut handler = (description["constructFirst"] == Json::from(true)).then(construct);
     loop {
         let data = take_result(call!(durable_next_event()));
         let event = Event::parse(&data);
         if let Some(event) = &event {
-            run(handler.get_or_insert_with(construct), event);
+            run(*class, handler.get_or_insert_with(construct), event);
         }
         // Nothing runs between events, so the object is idle and may hibernate.
         seal(true);
@@ -40,23 +46,23 @@ pub fn serve(classes: &[&dyn AnyClass]) {
     }
 }
 
-fn construct<'a>(classes: &[&'a dyn AnyClass], description: &Json) -> EventHandler<'a> {
-    let name = text(&description["class"]);
-    let Some(class) = classes.iter().find(|class| class.name() == name) else {
-        abort(&format!("the class {name} was not passed to `serve`"));
-    };
+fn construct<'a>(class: &'a dyn AnyClass, description: &Json) -> EventHandler<'a> {
     let handler = class.construct(Object::new(description));
     let handler = handler.unwrap_or_else(|problem| abort(&problem));
     seal(false);
     handler
 }
 
-fn run(handler: &mut EventHandler<'_>, event: &Event<'_>) {
+fn run(class: &dyn AnyClass, handler: &mut EventHandler<'_>, event: &Event<'_>) {
     let result = handler(event);
     // Neither buffered output nor a failure that was handled may reach the next event.
     let _ = io::stdout().flush();
     crate::error::forget();
-    let outcome = u32::from(result.is_err());
+    let outcome = if event.kind == frames::ALARM_EVENT && !class.has_alarm_handler() {
+        NO_ALARM_HANDLER
+    } else {
+        u32::from(result.is_err())
+    };
     let Reply { message, socket } = result.unwrap_or_else(|problem| {
         log_error(&format!("the handler failed: {problem}"));
         let mut reply = Reply::default();
