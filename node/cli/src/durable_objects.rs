@@ -1,11 +1,13 @@
 //! `orama durable-object …`: lists, reads, exports and deletes Durable Objects.
 
+mod alarms;
+
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use orama_proto::Timestamp;
 use orama_proto::api::durable_objects::{
-    DurableClassList, DurableKeyPage, DurableObjectDeleted, DurableObjectPage,
+    DurableClassList, DurableKeyPage, DurableObjectDeleted, DurableObjectInfo, DurableObjectPage,
 };
 use serde_json::json;
 
@@ -57,6 +59,10 @@ pub enum DurableObjectCommand {
         #[arg(long)]
         force: bool,
     },
+    /// List the alarms of a class whose last retry has failed
+    ExhaustedAlarms(ClassArgs),
+    /// Schedule exhausted alarms again
+    RetryAlarm(alarms::RetryArgs),
     /// Reset an object, and permanently delete its keys, SQL database and alarm
     #[command(visible_alias = "rm")]
     Delete {
@@ -130,6 +136,8 @@ pub async fn run(app: &mut App, command: DurableObjectCommand) -> Result<()> {
             file,
             force,
         } => export(app, &client, &object, &file, force).await,
+        DurableObjectCommand::ExhaustedAlarms(class) => alarms::list(app, &client, &class).await,
+        DurableObjectCommand::RetryAlarm(args) => alarms::retry(app, &client, args).await,
         DurableObjectCommand::Delete { object, force } => {
             delete(app, &client, &object, force).await
         }
@@ -178,22 +186,29 @@ async fn classes(app: &mut App, client: &Client, function: Option<&str>) -> Resu
     ))
 }
 
-async fn objects(app: &mut App, client: &Client, class: &ClassArgs) -> Result<()> {
-    let path = class.path(&["objects"]);
+async fn all_pages(client: &Client, path: &[&str]) -> Result<Vec<DurableObjectInfo>> {
     let mut objects = Vec::new();
     let mut after = None::<String>;
     loop {
         let mut query = vec![("limit", PAGE_SIZE)];
         query.extend(after.as_deref().map(|after| ("after", after)));
-        let page: DurableObjectPage = client.get(&path, &query).await?.parse()?;
+        let page: DurableObjectPage = client.get(path, &query).await?.parse()?;
         objects.extend(page.objects);
         let Some(next) = page.next else { break };
         after = Some(next);
     }
+    Ok(objects)
+}
+
+fn time(millis: i64) -> Timestamp {
+    Timestamp(u64::try_from(millis).unwrap_or(0).saturating_mul(1000))
+}
+
+async fn objects(app: &mut App, client: &Client, class: &ClassArgs) -> Result<()> {
+    let objects = all_pages(client, &class.path(&["objects"])).await?;
     if app.out.json() {
         return app.out.value(&json!({ "objects": objects }));
     }
-    let time = |millis: i64| Timestamp(u64::try_from(millis).unwrap_or(0).saturating_mul(1000));
     let mut table = Table::new(&["ID", "BYTES", "ALARM", "FAILURES", "RETRY", "NAME"]);
     for object in objects {
         table.row([
@@ -201,7 +216,10 @@ async fn objects(app: &mut App, client: &Client, class: &ClassArgs) -> Result<()
             object.bytes.to_string(),
             last_used(object.alarm.map(time)),
             object.alarm_failures.to_string(),
-            last_used(object.alarm_retry.map(time)),
+            match object.exhausted_alarm {
+                Some(_) => "exhausted".to_owned(),
+                None => last_used(object.alarm_retry.map(time)),
+            },
             object.name.unwrap_or_default(),
         ]);
     }

@@ -52,10 +52,13 @@ pub struct DurableObjectInfo {
     pub bytes: u64,
     /// The time of its alarm, in Unix milliseconds.
     pub alarm: Option<i64>,
-    /// How many runs of that alarm have failed.
+    /// How many runs of that alarm have failed. At least 1 while it waits for a missing handler or a failing constructor.
     pub alarm_failures: u32,
     /// The time of the alarm's next attempt after a failed run, in Unix milliseconds.
     pub alarm_retry: Option<i64>,
+    /// The time of an alarm whose last retry has failed, in Unix milliseconds. `alarm` is then null.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exhausted_alarm: Option<i64>,
 }
 
 /// One page of the key-value storage of a Durable Object.

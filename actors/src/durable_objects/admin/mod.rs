@@ -8,6 +8,7 @@ use orama_proto::api::durable_objects::{
     DurableClass, DurableClassList, DurableObjectDeleted, DurableObjectInfo, DurableObjectPage,
 };
 use orama_proto::durable_objects::{ObjectId, ObjectKey, validate_classes};
+use orama_proto::limits::DURABLE_ALARM_RETRIES_MAX;
 use orama_proto::sql::DatabaseId;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
@@ -15,7 +16,9 @@ use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
 use super::DurableObjects;
 use super::ids::Ids;
 use super::instances::Maintenance;
-use super::store::{Class, ClassChange, ClassError, ClassSummary, ObjectRow, Usage};
+use super::store::{
+    Alarm, Class, ClassChange, ClassError, ClassSummary, ObjectRow, ObjectSummary, Usage,
+};
 use crate::database::api_error;
 use crate::metadata::Metadata;
 pub(super) use export::EXPORTS_PER_NAMESPACE;
@@ -34,6 +37,13 @@ pub struct ClassName {
 pub enum ObjectAddress {
     Id(ObjectId),
     Name(String),
+}
+
+/// Which objects of a class are listed.
+#[derive(Clone, Copy)]
+pub enum ObjectFilter {
+    All,
+    ExhaustedAlarms,
 }
 
 /// The objects of one namespace, for one request.
@@ -85,24 +95,21 @@ impl<'a> ObjectAdmin<'a> {
     pub async fn list(
         &self,
         name: &ClassName,
+        filter: ObjectFilter,
         after: Option<ObjectId>,
         limit: Option<u64>,
     ) -> Result<DurableObjectPage, ApiError> {
         let limit = page_size(limit)?;
         let class = self.class(name).await?;
         let store = &self.objects.store;
-        let found = store.objects(&self.database, class.id, after, limit + 1);
+        let failures_min = match filter {
+            ObjectFilter::All => 0,
+            ObjectFilter::ExhaustedAlarms => DURABLE_ALARM_RETRIES_MAX + 1,
+        };
+        let found = store.objects(&self.database, class.id, failures_min, after, limit + 1);
         let found = found.await.map_err(|error| api_error(&error))?;
         let has_more = found.len() > limit;
-        let page = found.into_iter().take(limit).map(|it| DurableObjectInfo {
-            id: it.id.to_string(),
-            name: it.name,
-            bytes: it.bytes,
-            alarm: it.alarm,
-            alarm_failures: it.attempts,
-            alarm_retry: it.due.filter(|_| it.attempts > 0),
-        });
-        let objects: Vec<DurableObjectInfo> = page.collect();
+        let objects = Vec::from_iter(found.into_iter().take(limit).map(describe_object));
         let next = objects.last().filter(|_| has_more).map(|it| it.id.clone());
         Ok(DurableObjectPage { objects, next })
     }
@@ -135,6 +142,15 @@ impl<'a> ObjectAdmin<'a> {
             id: key.id.to_string(),
             existed: self.maintain(key, &Maintenance::Delete).await?,
         })
+    }
+
+    /// Schedules an exhausted alarm again, with all its retries.
+    pub async fn retry_alarm(&self, key: ObjectKey) -> Result<(), ApiError> {
+        self.meta.require(Release::OBJECT_REPAIR)?;
+        if !self.row(key).await?.alarm.is_some_and(Alarm::is_exhausted) {
+            return Err(ApiError::not_found("the object has no exhausted alarm"));
+        }
+        self.maintain(key, &Maintenance::RetryAlarm).await.map(drop)
     }
 
     /// Deletes a class that its function no longer declares, with all its objects.
@@ -216,6 +232,20 @@ impl<'a> ObjectAdmin<'a> {
     /// The room that objects have in an empty database.
     fn limit_bytes(&self) -> u64 {
         self.objects.store.room(&self.database, Usage::default())
+    }
+}
+
+fn describe_object(object: ObjectSummary) -> DurableObjectInfo {
+    let is_exhausted = object.attempts > DURABLE_ALARM_RETRIES_MAX;
+    let failures = object.attempts.max(u32::from(object.due != object.alarm));
+    DurableObjectInfo {
+        id: object.id.to_string(),
+        name: object.name,
+        bytes: object.bytes,
+        alarm: object.alarm.filter(|_| !is_exhausted),
+        alarm_failures: failures,
+        alarm_retry: object.due.filter(|_| failures > 0 && !is_exhausted),
+        exhausted_alarm: object.alarm.filter(|_| is_exhausted),
     }
 }
 

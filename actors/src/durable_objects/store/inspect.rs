@@ -15,7 +15,7 @@ use crate::database::tables::{params, platform_query, read_rows};
 const TOTALS: &str =
     "SELECT class, count(*) AS objects, sum(bytes) AS bytes FROM _orama_actors GROUP BY class";
 pub(super) const OBJECTS: &str = "SELECT id, name, bytes, alarm, due, attempts FROM _orama_actors \
-    WHERE class = ?1 AND id > ?2 ORDER BY id LIMIT ?3";
+    WHERE class = ?1 AND id > ?2 AND attempts >= ?4 ORDER BY id LIMIT ?3";
 
 /// The pages that one read of an export returns.
 pub(crate) const EXPORT_BATCH_PAGES: usize = 4096;
@@ -79,11 +79,12 @@ impl Store {
         &self,
         database: &DatabaseId,
         class: ClassId,
+        alarm_failures_min: u32,
         after: Option<ObjectId>,
         limit: usize,
     ) -> Result<Vec<ObjectSummary>, SqlError> {
         let after = after.map_or_else(Vec::new, |id| id.0.to_vec());
-        let query = platform_query(OBJECTS, params![class.0, after, limit]);
+        let query = platform_query(OBJECTS, params![class.0, after, limit, alarm_failures_min]);
         self.rows(database, query, linearizable()).await
     }
 

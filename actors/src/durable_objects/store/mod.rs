@@ -47,7 +47,7 @@ pub(crate) use attachments::{AttachedSize, Attachment, AttachmentError};
 pub(crate) use classes::{Class, ClassChange, ClassError};
 pub(crate) use commit::{Changes, Commit, CommitError};
 pub(crate) use import::{StagedObject, StagedRows, Staging, StagingError};
-pub(crate) use inspect::{ClassSummary, EXPORT_BATCH_PAGES};
+pub(crate) use inspect::{ClassSummary, EXPORT_BATCH_PAGES, ObjectSummary};
 pub(crate) use objects::{Alarm, ObjectRow, StorageId};
 pub(crate) use shards::{Claim, ShardTable};
 pub(crate) use usage::{Usage, stored_size};

@@ -58,8 +58,8 @@ function objects(view, functionName, className) {
       {
         title: "Retry",
         class: "number optional",
-        cell: ({ alarm_failures, alarm_retry }) => [
-          alarm_failures > 0 && badge(`${alarm_failures} failed`, "warn"),
+        cell: ({ alarm_failures, alarm_retry, exhausted_alarm }) => [
+          alarm_failures > 0 && badge(exhausted_alarm ? "exhausted" : `${alarm_failures} failed`, "warn"),
           " ",
           ago(alarm_retry, "–"),
         ],

@@ -5,7 +5,7 @@ use actix_web::body::SizedStream;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use futures::stream;
-use orama_actors::durable_objects::admin::{ClassName, ObjectAddress, ObjectAdmin};
+use orama_actors::durable_objects::admin::{ClassName, ObjectAddress, ObjectAdmin, ObjectFilter};
 use orama_actors::reports::audit::AuditScope;
 use orama_proto::ApiError;
 use orama_proto::durable_objects::{ObjectId, ObjectKey};
@@ -65,12 +65,12 @@ impl Api {
         message("Class deleted")
     }
 
-    pub(super) async fn durable_objects(&self, call: &Call) -> HttpResult {
+    pub(super) async fn durable_objects(&self, call: &Call, filter: ObjectFilter) -> HttpResult {
         let query = call.request.query_string();
         let after = id_parameter(query, "after")?;
         let limit = path::number(query, "limit")?;
         let admin = self.object_admin(call).await?;
-        respond::ok(&admin.list(&class_name(call)?, after, limit).await?)
+        respond::ok(&admin.list(&class_name(call)?, filter, after, limit).await?)
     }
 
     pub(super) async fn delete_durable_object(&self, call: &Call) -> HttpResult {
@@ -79,6 +79,13 @@ impl Api {
         let admin = self.object_admin(call).await?;
         let key = find_object(&admin, call).await?;
         respond::ok(&admin.delete(key).await?)
+    }
+
+    pub(super) async fn retry_durable_alarm(&self, call: &Call) -> HttpResult {
+        let admin = self.object_admin(call).await?;
+        let key = find_object(&admin, call).await?;
+        admin.retry_alarm(key).await?;
+        message("Alarm scheduled")
     }
 
     pub(super) async fn durable_object_keys(&self, call: &Call) -> HttpResult {

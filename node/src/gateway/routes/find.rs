@@ -7,7 +7,7 @@ use super::{GET, ROUTES, Route};
 use crate::gateway::path;
 
 /// The number of segments in the longest pattern.
-pub(super) const SEGMENTS_MAX: usize = 7;
+pub(super) const SEGMENTS_MAX: usize = 8;
 /// A wildcard at the end of a pattern. It matches the rest of the path, which is passed to the function.
 const REST: &str = "{path}";
 

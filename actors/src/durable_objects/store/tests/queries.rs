@@ -79,10 +79,12 @@ async fn due_alarms_are_paged_and_limited_to_the_given_shards() {
     let class = db.key.class;
     let first = db
         .store
-        .objects(&db.database, class, None, 3)
+        .objects(&db.database, class, 0, None, 3)
         .await
         .unwrap();
-    let rest = db.store.objects(&db.database, class, Some(first[2].id), 3);
+    let rest = db
+        .store
+        .objects(&db.database, class, 0, Some(first[2].id), 3);
     assert_eq!(rest.await.unwrap().len(), 1);
 }
 

@@ -1,5 +1,6 @@
 //! Routes for managing Durable Objects.
 
+use orama_actors::durable_objects::admin::ObjectFilter;
 use orama_proto::api::Message;
 use orama_proto::api::durable_objects::{
     DurableClassList, DurableKeyPage, DurableObjectDeleted, DurableObjectPage,
@@ -22,9 +23,17 @@ pub(super) const ROUTES: &[Route] = &[
         .with(&[query("confirm", "Required: the class's name again.")])
         .returns("Permanently deletes a class with all its objects. Returns 409 while its function declares it.", &[(200, json::<Message>)]),
     on(GET, "/v1/durable-objects/classes/{function}/{class}/objects", READ, Audit::Read, LimitClass::Sql)
-        .calls("ListDurableObjects", handler!(|api, call| api.durable_objects(&call).await))
+        .calls("ListDurableObjects", handler!(|api, call| api.durable_objects(&call, ObjectFilter::All).await))
         .with(&[PAGE_SIZE, NEXT_PAGE])
         .returns("Lists the objects of a class that have stored data or an alarm.", &[(200, json::<DurableObjectPage>)]),
+    on(GET, "/v1/durable-objects/classes/{function}/{class}/exhausted-alarms", READ, Audit::Read, LimitClass::Sql)
+        .calls("ListExhaustedAlarms", handler!(|api, call| api.durable_objects(&call, ObjectFilter::ExhaustedAlarms).await))
+        .with(&[PAGE_SIZE, NEXT_PAGE])
+        .returns("Lists the objects of a class whose alarm has failed its last retry within 14 days.", &[(200, json::<DurableObjectPage>)]),
+    on(POST, "/v1/durable-objects/classes/{function}/{class}/object/alarm/retry", Owner, Audit::Request("durable_object.retry_alarm"), LimitClass::Standard)
+        .calls("RetryExhaustedAlarm", handler!(|api, call| api.retry_durable_alarm(&call).await))
+        .with(&[ID, NAME])
+        .returns("Schedules an exhausted alarm again, with all its retries. Returns 404 if the object has none.", &[(200, json::<Message>)]),
     on(DELETE, "/v1/durable-objects/classes/{function}/{class}/object", Owner, Audit::Request("durable_object.delete"), LimitClass::Standard)
         .calls("DeleteDurableObject", handler!(|api, call| api.delete_durable_object(&call).await))
         .with(&[ID, NAME])
