@@ -186,6 +186,12 @@ impl Holder {
         holder_bytes > 0 && self.fits(others, 0, bytes, Demand::Start)
     }
 
+    /// Whether a reservation would fit now.
+    pub(crate) fn has_room_for(&self, bytes: usize) -> bool {
+        let holder_bytes = self.used.load(Ordering::Relaxed);
+        self.fits(self.shared.held(), holder_bytes, bytes, Demand::Start)
+    }
+
     /// Counts a final rejection in the metrics.
     pub(crate) fn count_rejection(&self) {
         self.shared.rejected[self.kind as usize].inc();

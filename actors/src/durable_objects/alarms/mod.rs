@@ -37,8 +37,8 @@ struct Inner {
     ownership: Ownership,
     instances: Instances,
     metrics: Metrics,
-    /// The alarms of all namespaces that are running.
-    running: AtomicUsize,
+    /// The alarms of all namespaces that are running, and do not wait.
+    active: AtomicUsize,
 }
 
 /// Tells a scanner about the alarms that this node commits.
@@ -74,7 +74,7 @@ impl Alarms {
             ownership,
             instances,
             metrics: Metrics::register(registry)?,
-            running: AtomicUsize::new(0),
+            active: AtomicUsize::new(0),
         })))
     }
 

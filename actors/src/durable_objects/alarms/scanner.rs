@@ -28,7 +28,9 @@ const SCAN_GAP_MIN: Duration = Duration::from_millis(2);
 const REST_RATIO: u32 = 10;
 const REST_MAX: Duration = Duration::from_secs(5);
 const PAGE_ALARMS: usize = 256;
-/// The most alarms of a namespace that run at once on a node.
+/// How often running alarms are checked for whether they wait, while others are due.
+const SAMPLE_INTERVAL: Duration = Duration::from_millis(50);
+/// The most alarms of a namespace that run at once on a node. Neither limit counts those that wait for I/O or a timer.
 const NAMESPACE_RUNNING_MAX: usize = 32;
 /// With this many running alarms on a node, only namespaces that have none may start one.
 const NODE_RUNNING_MAX: usize = 256;
@@ -47,18 +49,34 @@ fn has_free_slot(namespace_running: usize, node_running: usize) -> bool {
         || (namespace_running < NAMESPACE_RUNNING_MAX && node_running < NODE_RUNNING_MAX)
 }
 
-/// An alarm that is running. It counts toward the node's limit until it is dropped.
+/// An alarm that is running.
 struct Run {
     alarms: Arc<Inner>,
     task: task::Id,
     delay: Duration,
     /// A scan has skipped the object meanwhile, perhaps for a new alarm.
     was_skipped: bool,
+    started: Instant,
+    /// Whether it counts toward the limits.
+    is_active: bool,
+}
+
+impl Run {
+    fn set_active(&mut self, is_active: bool) {
+        if std::mem::replace(&mut self.is_active, is_active) == is_active {
+            return;
+        }
+        if is_active {
+            self.alarms.active.fetch_add(1, Ordering::Relaxed);
+        } else {
+            self.alarms.active.fetch_sub(1, Ordering::Relaxed);
+        }
+    }
 }
 
 impl Drop for Run {
     fn drop(&mut self) {
-        self.alarms.running.fetch_sub(1, Ordering::Relaxed);
+        self.set_active(false);
         self.alarms.metrics.running.dec();
     }
 }
@@ -77,6 +95,7 @@ pub(super) struct Scanner {
     probed_index: Option<u64>,
     /// When stale shards are released, unless this node can run alarms before.
     release_at: Instant,
+    sampled_at: Instant,
 }
 
 impl Scanner {
@@ -90,6 +109,7 @@ impl Scanner {
             scan_at_ms: i64::MAX,
             rest_until: Instant::now(),
             probed_index: None,
+            sampled_at: Instant::now(),
             release_at: Instant::now() + RELEASE_INTERVAL,
         }
     }
@@ -134,6 +154,7 @@ impl Scanner {
     /// Plans a scan for the earliest alarm. A database that has not changed is not queried.
     async fn poll(&mut self, now: i64) -> Result<(), SqlError> {
         self.backoff.forget_old(Instant::now());
+        self.sample_runs();
         self.release_if_unable().await;
         if self.alarms.cluster.data().applied_to(&self.database) != self.probed_index {
             let earliest = self.probe(now).await?;
@@ -223,6 +244,30 @@ impl Scanner {
         }
     }
 
+    /// Finds the alarms that wait. A short wait does not count, because every alarm waits for its commit.
+    fn sample_runs(&mut self) {
+        if self.sampled_at.elapsed() < SAMPLE_INTERVAL {
+            return;
+        }
+        self.sampled_at = Instant::now();
+        for (key, run) in &mut self.runs {
+            let is_new = run.started.elapsed() < 2 * SAMPLE_INTERVAL;
+            run.set_active(is_new || !self.alarms.instances.is_waiting(&self.database, *key));
+        }
+    }
+
+    fn may_start_another(&mut self) -> bool {
+        self.sample_runs();
+        let running = self.runs.len();
+        let active = self.runs.values().filter(|run| run.is_active).count();
+        has_free_slot(active, self.alarms.active.load(Ordering::Relaxed))
+            && (running < NAMESPACE_RUNNING_MAX
+                || self
+                    .alarms
+                    .instances
+                    .has_room_for_alarm(&self.database, running))
+    }
+
     /// Waits for a concurrency slot and starts an alarm, unless it is running or paused. Returns whether it started.
     async fn start(&mut self, key: ObjectKey, due_ms: i64) -> bool {
         loop {
@@ -233,11 +278,11 @@ impl Scanner {
             if self.backoff.is_paused(key, Instant::now()) {
                 return false;
             }
-            if has_free_slot(self.runs.len(), self.alarms.running.load(Ordering::Relaxed)) {
+            if self.may_start_another() {
                 break;
             }
-            // The timeout notices the slots that other namespaces free.
-            let ended = tokio::time::timeout(POLL_INTERVAL, self.tasks.join_next()).await;
+            // The timeout notices alarms that wait, and the slots that other namespaces free.
+            let ended = tokio::time::timeout(SAMPLE_INTERVAL, self.tasks.join_next()).await;
             if let Ok(Some(ended)) = ended {
                 self.finish(ended);
             }
@@ -245,13 +290,15 @@ impl Scanner {
         let instances = self.alarms.instances.clone();
         let database = self.database.clone();
         let running = async move { (key, instances.run_alarm(&database, key).await) };
-        self.alarms.running.fetch_add(1, Ordering::Relaxed);
+        self.alarms.active.fetch_add(1, Ordering::Relaxed);
         self.alarms.metrics.running.inc();
         let run = Run {
             alarms: Arc::clone(&self.alarms),
             task: self.tasks.spawn(running).id(),
             delay: between(due_ms, now_ms()),
             was_skipped: false,
+            started: Instant::now(),
+            is_active: true,
         };
         self.runs.insert(key, run);
         true

@@ -33,7 +33,7 @@ use hashlink::LinkedHashSet;
 use orama_proto::api::{ActorInfo, NamespaceState};
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::invocation::ChainId;
-use orama_proto::limits::KIB;
+use orama_proto::limits::{KIB, MIB};
 use orama_proto::sql::DatabaseId;
 use orama_proto::topology::Release;
 use parking_lot::Mutex;
@@ -62,6 +62,8 @@ use program::Programs;
 
 /// The memory of a queued call besides its message, including the entry of an object that has no instance yet.
 const CALL_OVERHEAD_BYTES: usize = 4 * KIB;
+/// The memory of a namespace that waiting alarms leave to its calls.
+const CALLS_RESERVE_BYTES: usize = 64 * MIB;
 /// How many reset instances are remembered. A stub of a forgotten one reaches the next instance.
 const RESET_INSTANCES_MAX: usize = 4096;
 /// How long a node that stops waits for the running events and the last commits.
@@ -193,6 +195,28 @@ impl Instances {
             Some(()) => AlarmOutcome::Done,
             None => AlarmOutcome::Postponed,
         }
+    }
+
+    /// Whether the object's guest waits for I/O or a timer, and not for the CPU.
+    pub(crate) fn is_waiting(&self, database: &DatabaseId, key: ObjectKey) -> bool {
+        let objects = self.0.objects.lock();
+        let object = objects.get(&(database.clone(), key));
+        let activity = object.and_then(|it| it.activity.lock().upgrade());
+        activity.is_some_and(|it| it.is_waiting())
+    }
+
+    /// Whether one more object beside these running alarms would leave instances and memory for the namespace's calls.
+    pub(crate) fn has_room_for_alarm(&self, database: &DatabaseId, running: usize) -> bool {
+        self.0
+            .invoker
+            .get()
+            .and_then(Weak::upgrade)
+            .is_some_and(|invoker| {
+                let admission = &invoker.admission;
+                let memory = admission.namespace_memory(&database.namespace);
+                running < live_objects_max(admission.limits().running) / 2
+                    && memory.holder.has_room_for(CALLS_RESERVE_BYTES)
+            })
     }
 
     async fn try_alarm(&self, database: &DatabaseId, key: ObjectKey) -> Option<()> {

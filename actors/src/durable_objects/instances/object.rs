@@ -1,7 +1,7 @@
 //! An object that has work or sockets on this node, and the task that runs its instances one after another.
 
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -34,6 +34,7 @@ use crate::errors;
 use crate::invoke::Invoker;
 use crate::invoke::nested::CallFailure;
 use crate::invoke::worker::{Assignment, NamespaceMemory, Undelivered, WorkerMessage};
+use crate::runtime::slices::Activity;
 use crate::runtime::{Call, GUEST_BYTES, PreparedModule, Resident};
 
 /// How long an object waits for an instance and its memory, before its calls fail as overloaded. It outlasts the
@@ -53,6 +54,8 @@ pub(super) struct Object {
     pub(super) doorbell: Notify,
     /// Tells the task that its instance may have to stop.
     pub(super) attention: Arc<Notify>,
+    /// That of the live instance.
+    pub(super) activity: Mutex<Weak<Activity>>,
 }
 
 impl Object {
@@ -65,6 +68,7 @@ impl Object {
             sockets: Mutex::default(),
             doorbell: Notify::new(),
             attention: Arc::default(),
+            activity: Mutex::default(),
         }
     }
 
@@ -246,6 +250,8 @@ impl ObjectTask {
         let lease = node.acquire(&object.database, object.key).await?;
         let state = self.open(&lease, &memory).await?;
 
+        let activity = Arc::default();
+        *object.activity.lock() = Arc::downgrade(&activity);
         let call = Call {
             request_id,
             function,
@@ -261,7 +267,7 @@ impl ObjectTask {
             input: Bytes::new(),
             memory: Some(Arc::clone(&memory)),
             slow_lane: self.invoker.slow_lane(),
-            activity: None,
+            activity: Some(activity),
             long_requests: None,
         };
         let mut resident = self.invoker.runtime.resident(&module, call);
