@@ -32,6 +32,13 @@ impl SlotPool {
         }
     }
 
+    /// Whether the namespace's next request would wait.
+    pub(super) fn is_exhausted(&self, namespace: &Namespace) -> bool {
+        self.namespaces.for_key(namespace).available_permits() == 0
+            || self.node.available_permits() + self.reserved.for_key(namespace).available_permits()
+                == 0
+    }
+
     pub(super) async fn acquire(&self, namespace: &Namespace) -> Slots<'_> {
         // The semaphores are never closed.
         let own = self.namespaces.for_key(namespace).acquire_owned().await;

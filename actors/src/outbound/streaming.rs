@@ -4,6 +4,7 @@
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
@@ -11,7 +12,7 @@ use orama_proto::Namespace;
 use orama_proto::limits::FETCH_BODY_MAX_BYTES;
 use reqwest::header::LOCATION;
 use serde::{Deserialize, Serialize};
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 use wasmtime::Caller;
 
 use super::gzip::Gunzip;
@@ -29,6 +30,10 @@ use crate::runtime::waits::WaitKind;
 
 /// The header of a guest that decompresses gzip itself. No node sends it on. Older ones would reject a new field.
 const KEEP_GZIP: &str = "proxy-keep-gzip";
+
+/// An object's invocation never ends. So a body that it has not read for this long gives way to new requests.
+const UNREAD_GRACE: Duration = Duration::from_secs(5);
+const UNREAD_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// The JSON of a request.
 #[derive(Deserialize)]
@@ -74,6 +79,7 @@ pub(super) struct Pending {
     is_streamed: bool,
     length: Option<u64>,
     namespace: Namespace,
+    is_from_object: bool,
     span: Span,
     _memory: BufferReservation,
 }
@@ -129,6 +135,7 @@ impl Pending {
         Ok(Self {
             span: trace(caller.data(), &mut request),
             namespace: caller.data().function.namespace.clone(),
+            is_from_object: caller.data().kind.is_in_object(),
             redirect: head.redirect,
             is_streamed: head.stream,
             length: head.length,
@@ -203,6 +210,8 @@ async fn fetch(
     }
     let is_streamed = input.is_some();
     let redirect = pending.redirect;
+    let namespace = pending.namespace.clone();
+    let is_from_object = pending.is_from_object;
     let keeps_gzip = pending
         .request
         .headers
@@ -242,10 +251,22 @@ async fn fetch(
         running.record(&chunk);
         match chunk? {
             Some(chunk) if chunk.is_empty() => {}
-            Some(chunk) => frames.send(CHUNK, chunk).await?,
+            Some(chunk) => tokio::select! {
+                biased;
+                sent = frames.send(CHUNK, chunk) => sent?,
+                failed = until_slot_needed(&outbound, &namespace), if is_from_object => return Err(failed),
+            },
             None => return Ok(()),
         }
     }
+}
+
+async fn until_slot_needed(outbound: &Outbound, namespace: &Namespace) -> Failed {
+    sleep(UNREAD_GRACE).await;
+    while !outbound.slots.is_exhausted(namespace) {
+        sleep(UNREAD_CHECK_INTERVAL).await;
+    }
+    Failed("the response's body was cancelled, because it was left unread while other requests needed a connection".into())
 }
 
 pub(super) fn head(open_response: &OpenResponse<'_>) -> Vec<u8> {

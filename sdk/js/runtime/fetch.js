@@ -7,7 +7,7 @@ import { concat, decode, encode } from "./bytes.js";
 import { console } from "./console.js";
 import { acceptsGzip, gunzipped, isGzip } from "./gzip-body.js";
 import { afterDueTimers, isWorkers } from "./loop.js";
-import { Operation, inObject, readAhead } from "./operations.js";
+import { Operation, inObject } from "./operations.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Request, signalOf } from "./request.js";
 import { fetchedResponse, webSockets } from "./response.js";
@@ -156,7 +156,7 @@ async function streamed(operation, method, signal, upload) {
     },
   };
   const body = new ReadableStream(source, READ_AHEAD);
-  readAhead?.set(operation.descriptor, { stream: body, stop });
+  inObject?.trackBody(operation.descriptor, body, stop, upload);
   if (!isGzip(head)) return responseOf(head, body);
   const { "Content-Encoding": _, "Content-Length": length, ...headers } = head.headers;
   return responseOf({ ...head, headers }, gunzipped(body, head.status, length && Number(length[0])));

@@ -17,7 +17,7 @@ let passiveDescriptor;
 /**
  * Only in a Durable Object: the streams that read from a descriptor before they have a reader. Their waits must go on
  * during `blockConcurrencyWhile`. `stop` fails the stream and closes its descriptor.
- * @type {Map<number, { stream: ReadableStream, stop: (reason: unknown) => void }> | undefined}
+ * @type {Map<number, { source: import("./streams/source.js").Source, stop: (reason: unknown) => void }> | undefined}
  */
 export let readAhead;
 /** @returns {NonNullable<typeof readAhead>} */
@@ -31,6 +31,8 @@ export const trackReadAhead = () => (readAhead = new Map());
  *   not during a `blockConcurrencyWhile` that begins after this call.
  * @property {(descriptor: number) => void} neverHold Lets the current wait for a descriptor end during
  *   `blockConcurrencyWhile`. Its callback must reach the script only through `inOwnTurn`.
+ * @property {(descriptor: number, stream: ReadableStream, stop: (reason: unknown) => void, upload?: { hasEnded: boolean }) => void} trackBody
+ *   Adds a response's body to `readAhead`, and stops it if the script drops it unread.
  * @property {(first: any, args: any[]) => void} commitWith Implements the function of the module "orama".
  */
 /**

@@ -1,7 +1,7 @@
 // The bodies of requests and responses between a stub and its object. A small one is part of the message, and any
 // other is streamed through an operation.
 import { asBytes, isStream } from "../../body.js";
-import { readAhead } from "../../operations.js";
+import { inObject } from "../../operations.js";
 import { ByteSource } from "../../streams/byte-source.js";
 import { ReadableStream, sized } from "../../streams/readable.js";
 import { Upload } from "../../upload.js";
@@ -39,8 +39,8 @@ export function setLength(headers, length) {
  * @param {() => Promise<Uint8Array | undefined>} options.next
  * @param {(reason: unknown) => void} options.cancel
  * @param {number} [options.length]
- * @param {{ descriptor: number, bytes: number, stop: (reason: unknown) => void }} [options.ahead] How far to read the
- *   operation without a reader.
+ * @param {{ descriptor: number, bytes: number, stop: (reason: unknown) => void, upload?: Upload }} [options.ahead] How
+ *   far to read the operation without a reader.
  */
 export function incomingStream({ next, cancel, length, ahead }) {
   async function pull() {
@@ -54,6 +54,6 @@ export function incomingStream({ next, cancel, length, ahead }) {
 
   const source = new ByteSource(pull, cancel, ahead?.bytes ?? 0);
   const stream = sized(new ReadableStream(source.start()), length);
-  if (ahead) readAhead?.set(ahead.descriptor, { stream, stop: ahead.stop });
+  if (ahead) inObject?.trackBody(ahead.descriptor, stream, ahead.stop, ahead.upload);
   return stream;
 }

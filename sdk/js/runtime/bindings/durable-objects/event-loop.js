@@ -9,9 +9,9 @@ import { enterObject } from "../../loop.js";
 import { setObjectLoop, trackReadAhead, waiting } from "../../operations.js";
 import { report } from "../../report.js";
 import { advance as advanceStatements } from "../../sql-queue.js";
-import { stateOf } from "../../streams/readable.js";
 import { deferBlockingCalls } from "./blocking-calls.js";
 import { commitWith } from "./commit-with.js";
+import { trackBody } from "./dropped-bodies.js";
 import { errorMessage } from "./messages.js";
 import { atTurnEnd } from "./turn.js";
 
@@ -94,8 +94,8 @@ async function runLocked(callback, resolve) {
   const heldOperations = new Map(waiting);
   for (const [descriptor, waiter] of heldOperations) {
     // These run no code of the script, and the callback may depend on them.
-    const stream = readAhead.get(descriptor)?.stream;
-    if (neverHeld.has(waiter) || (stream && stateOf(stream).reads.length === 0)) heldOperations.delete(descriptor);
+    const source = readAhead.get(descriptor)?.source;
+    if (neverHeld.has(waiter) || source?.reads.length === 0) heldOperations.delete(descriptor);
   }
   const deadline = system.now() + LOCK_MAX_MS;
   const lock = { epoch: ++epoch, lastTimerId: shared.lastTimerId(), heldOperations, deadline };
@@ -232,11 +232,11 @@ function runOperations(descriptors) {
   }
 }
 
-/** An object has no end of an invocation, which would close the response bodies that its script has ignored. */
+/** Frees the descriptors of the response bodies that the script keeps, but does not read. */
 function cancelUnreadBodies() {
-  for (const [descriptor, { stream, stop }] of readAhead) {
+  for (const [descriptor, { source, stop }] of readAhead) {
     if (readAhead.size <= BODIES_SOFT_MAX) return;
-    if (stateOf(stream).reader || (waiting.has(descriptor) && readAhead.size <= BODIES_HARD_MAX)) continue;
+    if (source.reader || (waiting.has(descriptor) && readAhead.size <= BODIES_HARD_MAX)) continue;
     turn(() => stop(new TypeError("the response's body was cancelled, because too many bodies were left unread")));
   }
 }
@@ -263,7 +263,7 @@ function runTimers() {
 export function runLoop(takeEvent, callerLeft) {
   shared = enterObject();
   readAhead = trackReadAhead();
-  setObjectLoop({ commitWith, later, inOwnTurn, neverHold });
+  setObjectLoop({ commitWith, later, inOwnTurn, neverHold, trackBody });
   deferBlockingCalls(later);
   const mailbox = host.durable_mailbox_start();
   let hasMail = true;

@@ -93,19 +93,19 @@ async function exchange(connection, requestHead, content, { signal, isUpgrade })
   const operation = connection.start("fetch", message, upload !== undefined, isUpgrade);
   /** @type {{ reason: unknown } | undefined} Set if the signal aborts, or the request's body fails. */
   let stopped;
-  /** @type {ReadableStream | undefined} */
-  let stream;
+  /** @type {import("../../streams/source.js").Source | undefined} */
+  let source;
 
   const close = (/** @type {unknown} */ reason = undefined) => {
     operation.cancel();
     upload?.cancel(reason);
     signal?.removeEventListener("abort", abort);
     // Break the reference cycle, which would keep the stream's chunks until the next garbage collection.
-    stream = undefined;
+    source = undefined;
   };
   const stop = (/** @type {unknown} */ reason) => {
     stopped = { reason };
-    if (stream) stateOf(stream).fail(reason);
+    source?.fail(reason);
     close(reason);
   };
   const abort = () => stop(signal?.reason);
@@ -133,8 +133,9 @@ async function exchange(connection, requestHead, content, { signal, isUpgrade })
       return { head, body: head.body ? payload.slice() : null, webSocket };
     }
     setLength(head.headers, head.length);
-    const ahead = { descriptor: operation.descriptor, bytes: READ_AHEAD_BYTES, stop };
-    stream = incomingStream({ next, cancel: close, length: head.length, ahead });
+    const ahead = { descriptor: operation.descriptor, bytes: READ_AHEAD_BYTES, stop, upload };
+    const stream = incomingStream({ next, cancel: close, length: head.length, ahead });
+    source = stateOf(stream);
     return { head, body: stream };
   } catch (error) {
     close();
