@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Instant;
 
+use orama_proto::invocation::Lineage;
 use parking_lot::Mutex;
 
 use super::call::{BoxFuture, Outcome};
@@ -22,6 +23,8 @@ pub(crate) struct Extension {
     pub(crate) epilogue: Option<Epilogue>,
     /// Since when an object runs an event during which it takes no other.
     pub(super) exclusive_since: Option<Instant>,
+    /// What an object continues with after its next wait, unless an event starts first.
+    pub(crate) background_lineage: Option<Lineage>,
 }
 
 impl Guest {
@@ -32,6 +35,7 @@ impl Guest {
             deadline: Arc::clone(&deadline),
             epilogue: None,
             exclusive_since: None,
+            background_lineage: None,
         });
         deadline
     }

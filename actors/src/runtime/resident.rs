@@ -103,6 +103,7 @@ impl Guest {
     ) {
         if let Some(extension) = &mut self.extension {
             extension.exclusive_since = is_exclusive.then(Instant::now);
+            extension.background_lineage = None;
         }
         self.kind = kind;
         self.request_id = request_id;
@@ -114,6 +115,17 @@ impl Guest {
     pub(crate) fn end_event(&mut self) {
         if let Some(extension) = &mut self.extension {
             extension.exclusive_since = None;
+        }
+    }
+
+    /// Ends the lineage of an object's last event. Until the guest waits, it may still make that event's calls.
+    pub(super) fn enter_background(&mut self) {
+        if let Some(lineage) = self
+            .extension
+            .as_mut()
+            .and_then(|it| it.background_lineage.take())
+        {
+            self.lineage = lineage;
         }
     }
 

@@ -2,8 +2,9 @@
 //!
 //! An event's first turn has the depth of its caller, and an alarm starts a new chain. The host cannot tell which event
 //! a later turn belongs to, so that has the smallest depth of the events whose callers wait for a reply. Without such an
-//! event, the depth stays. A loop therefore ends unless other callers keep its object busy. With the largest depth,
-//! concurrent chains would deepen each other until harmless messages were rejected.
+//! event, it has the smallest depth since the object was last idle, so a call back does not deepen the timer that caused
+//! it. A loop therefore ends unless other callers or timers keep its object busy. With the largest depth, concurrent
+//! chains would deepen each other until harmless messages were rejected.
 
 use orama_proto::invocation::Lineage;
 use serde::{Deserialize, Serialize};

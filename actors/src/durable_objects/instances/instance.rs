@@ -32,6 +32,9 @@ use crate::runtime::guest::Guest;
 /// The shortest time between two records of a busy instance for lines that it logs outside any event.
 const BACKGROUND_RECORD_INTERVAL: Duration = Duration::from_millis(100);
 
+/// For the limits that count, this much background work is like one invocation.
+const BACKGROUND_COUNTS_INTERVAL: Duration = Duration::from_secs(1);
+
 pub(super) struct Instance {
     /// Random. A stub remembers it, so that a reset breaks the stub.
     pub(super) id: u64,
@@ -76,6 +79,9 @@ pub(super) struct Events {
     /// Whether only timers or background work keep it, so that it may be evicted after the grace.
     is_unattended: bool,
     next_background_record: Instant,
+    /// The smallest depth since the guest was last idle.
+    background_depth: Option<Depth>,
+    counts_reset_at: Instant,
 }
 
 impl Events {
@@ -101,6 +107,8 @@ impl Events {
             parked_bytes: None,
             is_unattended: false,
             next_background_record: now,
+            background_depth: None,
+            counts_reset_at: now,
         }
     }
 
@@ -117,6 +125,36 @@ impl Events {
         let abandoned = self.running.values().filter(|event| !event.is_awaited());
         self.unfinished >= DURABLE_RUNNING_EVENTS_MAX
             && abandoned.count() >= DURABLE_RUNNING_EVENTS_MAX / 2
+    }
+
+    /// Renews the limits that count for each invocation.
+    fn reset_counts(&mut self, guest: &mut Guest, now: Instant) {
+        self.counts_reset_at = now;
+        pubsub::reset_count(guest);
+        guest
+            .host_state
+            .get_or_default::<DatabaseUse>()
+            .logged_errors = 0;
+    }
+
+    /// Decides whose [depth](super::depth) and counts the guest's next turn has.
+    fn carry_limits(&mut self, guest: &mut Guest, is_idle: bool, now: Instant) {
+        let unreplied = self
+            .running
+            .values()
+            .filter(|event| event.is_awaited() && !event.is_streaming());
+        if let Some(depth) = Depth::smallest(unreplied.map(|event| event.depth)) {
+            depth.apply_to(&mut guest.lineage);
+        } else if is_idle {
+            self.background_depth = None;
+        } else {
+            if let Some((depth, extension)) = self.background_depth.zip(guest.extension.as_mut()) {
+                depth.apply_to(extension.background_lineage.insert(guest.lineage));
+            }
+            if now >= self.counts_reset_at + BACKGROUND_COUNTS_INTERVAL {
+                self.reset_counts(guest, now);
+            }
+        }
     }
 
     fn next_number(&mut self) -> u32 {
@@ -237,11 +275,9 @@ impl Instance {
         guest.begin_event(record.guest_request_id(), kind, !self.is_script);
         depth.apply_to(&mut guest.lineage);
         let chain = self.begin_chain(waiting, &mut encoded, guest);
-        pubsub::reset_count(guest);
-        guest
-            .host_state
-            .get_or_default::<DatabaseUse>()
-            .logged_errors = 0;
+        events.reset_counts(guest, record.started);
+        events.background_depth =
+            Depth::smallest(events.background_depth.into_iter().chain([depth]));
         events.is_guest_idle = false;
         self.set_unattended(events, false);
         events.lifetime.needed_at = record.started;
@@ -279,11 +315,7 @@ impl Instance {
             record.take_from(guest);
             self.recorder.end_background(record, None);
         }
-        let running = events.running.values();
-        let unreplied = running.filter(|event| event.is_awaited() && !event.is_streaming());
-        if let Some(depth) = Depth::smallest(unreplied.map(|event| event.depth)) {
-            depth.apply_to(&mut guest.lineage);
-        }
+        events.carry_limits(guest, is_idle, now);
         events.has_sealed = true;
         events.is_guest_idle = is_idle;
         let is_unattended = !is_idle

@@ -66,6 +66,7 @@ async fn poll_oneoff(
         Ok(subscriptions) => subscriptions,
         Err(errno) => return to_errno(Err(errno)),
     };
+    caller.data_mut().enter_background();
     let mut wait = subscriptions
         .iter()
         .map(|subscription| match subscription.ready {
