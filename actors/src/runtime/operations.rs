@@ -106,6 +106,11 @@ impl Frames {
         !is_left_open && !http.as_ref().is_some_and(|http| http.is_unawaited())
     }
 
+    /// Waits until the guest reads no more frames.
+    pub(crate) async fn closed(&self) {
+        self.sender.closed().await;
+    }
+
     /// Sends a frame, whose `kind` is not 0. Waits while the guest is behind with reading.
     pub(crate) async fn send(&self, kind: u8, data: impl Into<Bytes>) -> Result<(), Failed> {
         let data: Bytes = data.into();
@@ -142,6 +147,8 @@ pub(super) struct Descriptor {
     has_ended: bool,
     input: Option<InputWriter>,
     task: Option<AbortHandle>,
+    /// Whether its task continues when the guest finishes.
+    outlives_guest: bool,
     _open: GaugeGuard,
 }
 
@@ -259,9 +266,19 @@ impl Operations {
         open.is_some_and(|open| open.descriptors.remove(&descriptor).is_some())
     }
 
-    /// Cancels all operations, at the end of a call.
+    /// Keeps an operation running if the guest finishes without closing it. Its task must watch [`Frames::closed`].
+    pub(crate) fn let_outlive_guest(&mut self, descriptor: u32) {
+        if let Some(operation) = self.get(descriptor) {
+            operation.outlives_guest = true;
+        }
+    }
+
+    /// Cancels the operations at the end of a call.
     pub(super) fn close_all(&mut self) {
-        if let Some(open) = self.open.take() {
+        if let Some(mut open) = self.open.take() {
+            for operation in open.descriptors.values_mut().filter(|it| it.outlives_guest) {
+                operation.task = None;
+            }
             open.ending
                 .left_open
                 .get_or_init(|| open.descriptors.keys().copied().collect());
@@ -452,6 +469,7 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
         has_ended: false,
         input: None,
         task,
+        outlives_guest: false,
         _open: GaugeGuard::new(|metrics| &metrics.open),
     };
     open.descriptors.insert(number, descriptor);

@@ -162,7 +162,11 @@ async fn durable_call_start(
                 call.run(frames, Some(input))
             })
         }
-        Ok((call, false)) => operations::start(guest, |frames| call.run(frames, None)),
+        Ok((call, false)) => {
+            let descriptor = operations::start(guest, |frames| call.run(frames, None));
+            guest.operations.let_outlive_guest(descriptor);
+            descriptor
+        }
         Err(Failed(message)) => {
             let failure = CallFailure::permanent(message);
             calls.metrics.count_failure(&failure);

@@ -101,8 +101,13 @@ impl Position {
         self.holds(|line| line.waiting.range(self.number + 1..).next().is_some())
     }
 
+    /// Whether the call is in no mailbox, and has not started.
+    pub(super) fn is_waiting(&self) -> bool {
+        self.holds(|line| line.waiting.contains_key(&self.number))
+    }
+
     pub(super) fn delivered_to(&self, node: NodeId, generation: Generation) {
-        if self.holds(|line| line.waiting.contains_key(&self.number)) {
+        if self.is_waiting() {
             self.update(|line| {
                 line.delivered.insert(self.number, (node, generation));
             });

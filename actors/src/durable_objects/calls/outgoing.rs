@@ -1,13 +1,14 @@
 //! The task of a guest's call: finds the owner, sends the call until it starts, and gives the reply to the guest.
 
 use std::cell::Cell;
-use std::future::pending;
+use std::future::{pending, poll_fn};
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
 use orama_proto::durable_objects::{ObjectId, ObjectKey};
-use orama_proto::limits::DURABLE_OBJECT_NAME_MAX_BYTES;
+use orama_proto::limits::{DURABLE_OBJECT_NAME_MAX_BYTES, KIB};
 use orama_proto::{NodeId, RequestId};
 use tokio::sync::mpsc;
 
@@ -24,6 +25,9 @@ use crate::invoke::nested::reply::{Sender, send_chunk, send_failure, send_messag
 use crate::runtime::RequestBody;
 use crate::runtime::operations::{BufferReservation, Failed, Frames, Input};
 use crate::socket_pairs::SocketOffer;
+
+/// The memory of a call that has outlived its caller, besides its message.
+const UNAWAITED_CALL_BYTES: usize = 8 * KIB;
 
 type Body = Upload<Input, BufferReservation>;
 
@@ -78,11 +82,12 @@ impl OutgoingCall {
             biased;
             result = self.send(&frames, input.map(Upload::new)) => result,
             failure = self.overdue() => Err(failure),
+            () = self.delivered_without_caller(&frames) => return Ok(()),
         };
         let Err(failure) = result else {
             if self.received.get() == Received::Socket {
                 // The offer must last until the guest has taken the socket, and then closes the descriptor.
-                return pending().await;
+                frames.closed().await;
             }
             return Ok(());
         };
@@ -93,6 +98,27 @@ impl OutgoingCall {
         // This frees the message, and lets the next call go.
         drop(self);
         send_failure(frames, failure).await
+    }
+
+    /// Resolves when the caller has finished, and the call has reached the object's mailbox.
+    async fn delivered_without_caller(&self, frames: &Frames) {
+        frames.closed().await;
+        // Limits the calls that pile up while an object is unavailable.
+        let Ok(_memory) = frames.hold(UNAWAITED_CALL_BYTES) else {
+            self.calls
+                .metrics
+                .count_failure(&CallFailure::overloaded("there is no memory for the call"));
+            return;
+        };
+        // Only `send` moves the call, and the same task polls that first, so this needs no waker.
+        poll_fn(|_| {
+            if self.position.is_waiting() {
+                Poll::Pending
+            } else {
+                Poll::Ready(())
+            }
+        })
+        .await;
     }
 
     async fn overdue(&self) -> CallFailure {
