@@ -351,7 +351,7 @@ pub const MEMBER_META_MAX_BYTES: usize = 4 * KIB;
 /// Largest key of a Durable Object's key-value storage.
 pub const DURABLE_KEY_MAX_BYTES: usize = 2 * KIB;
 /// Largest serialized value of a Durable Object's key-value storage.
-pub const DURABLE_VALUE_MAX_BYTES: usize = 2_200_000;
+pub const DURABLE_VALUE_MAX_BYTES: usize = 8 * MIB;
 /// Most bytes that a Durable Object may write in one turn or transaction.
 pub const DURABLE_TURN_MAX_BYTES: usize = 32 * MIB;
 /// Most statements that `commitWith` may add to one turn or transaction. A send to a queue counts as two.

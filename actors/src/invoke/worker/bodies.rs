@@ -4,13 +4,14 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use orama_proto::limits::KIB;
 use orama_proto::{ApiError, ErrorCode, Namespace};
 use prometheus::{IntCounter, IntGauge, Opts, Registry};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, timeout_at};
 
-use crate::budget::{Holder, MemoryBudget, Reservation};
+use crate::budget::{Holder, MemoryBudget, Reservation, with_guard};
 use crate::keyed_semaphore::KeyedSemaphore;
 
 /// Bodies up to this size are not counted, because the number of connections limits them.
@@ -218,6 +219,11 @@ pub struct Share {
 }
 
 impl Share {
+    /// Keeps the share until the last copy or slice of `bytes` is dropped.
+    pub fn attach(self, bytes: Bytes) -> Bytes {
+        with_guard(bytes, self)
+    }
+
     pub fn bytes(&self) -> usize {
         self.node_permit.num_permits() * KIB
     }

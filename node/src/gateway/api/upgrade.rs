@@ -16,6 +16,7 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::http::HttpSummary;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
+use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, SOCKET_FRAME_MAX_BYTES};
 
 use super::function_socket::until_access_revoked;
 use super::outcome::Tracker;
@@ -83,7 +84,7 @@ impl Api {
         }
         // The handshake and the limits are checked first, so that no function sees a client that cannot stay.
         let Upgrade { frames, credential } = upgrade;
-        let limit = options.frame_max();
+        let limit = message_max(&function);
         let opened = self
             .sockets
             .open(&namespace, &call.request, frames, limit, &[]);
@@ -142,6 +143,15 @@ impl Api {
         });
         Ok(handshake)
     }
+}
+
+/// The largest message of a client: workerd's limit, unless one such message could use up the function's memory.
+fn message_max(function: &FunctionVersion) -> usize {
+    let spec = &function.spec;
+    if spec.options.ws_max_frame_bytes > 0 {
+        return spec.options.frame_max();
+    }
+    (spec.memory_limit_bytes() / 4).clamp(SOCKET_FRAME_MAX_BYTES, DURABLE_MESSAGE_MAX_BYTES)
 }
 
 /// Adds the function's headers to the handshake. Of the protocol's own headers it may set only the subprotocol.

@@ -2,14 +2,14 @@
 //! stream of actix-ws checks the length only after the whole frame, and keeps every fragment of an unfinished message
 //! in a separate buffer.
 
-use actix_http::ws::{OpCode, Parser};
+use actix_http::ws::{OpCode, Parser, ProtocolError};
 use actix_web::dev::Payload;
 use actix_ws::{AggregatedMessage, CloseCode, CloseReason};
 use bytes::BytesMut;
 use futures::{Stream, StreamExt, stream};
 use orama_actors::invoke::{Bodies, Share};
 
-use super::close_reason;
+use super::{FRAGMENT_BYTES, close_reason};
 
 /// A message with its memory reservation. Keep the reservation until the message is dropped.
 pub(crate) type Received = (AggregatedMessage, Option<Share>);
@@ -57,7 +57,7 @@ impl Messages {
             if let Err(reason) = self.reserve_memory(bodies).await {
                 return Some(Err(reason));
             }
-            let message = match Parser::parse(&mut self.buffer, true, self.limit) {
+            let message = match self.parse_frame() {
                 Ok(Some((is_final, kind, data))) => {
                     self.handle_frame(is_final, kind, data.unwrap_or_default())
                 }
@@ -77,6 +77,22 @@ impl Messages {
                 return Some(message);
             }
         }
+    }
+
+    /// Takes the next frame from the buffer, if it is complete.
+    fn parse_frame(&mut self) -> Result<Option<(bool, OpCode, Option<BytesMut>)>, ProtocolError> {
+        let length = payload_length(&self.buffer).unwrap_or(0);
+        let is_large = length > FRAGMENT_BYTES;
+        // The parser would allocate the announced length at once.
+        if is_large && self.buffer.len() < length {
+            return Ok(None);
+        }
+        let frame = Parser::parse(&mut self.buffer, true, self.limit)?;
+        if is_large && frame.is_some() {
+            // The rest shares the frame's allocation, and would keep it while the socket is idle.
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
+        Ok(frame)
     }
 
     /// Checks the length in the incoming frame's header, and reserves memory. Only bytes that have arrived are counted,

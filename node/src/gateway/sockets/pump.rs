@@ -17,6 +17,7 @@ use actix_ws::{AggregatedMessage, CloseCode, CloseReason};
 use futures::{Stream, stream};
 use orama_actors::invoke::Bodies;
 use orama_actors::runtime::{CloseFrame, SocketEnd, SocketMessage, SocketReceiver, SocketSender};
+use orama_proto::limits::SOCKET_FRAME_MAX_BYTES;
 use prometheus::IntGauge;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 
@@ -178,11 +179,17 @@ async fn forward(
     rules: &impl SocketRules,
     last_message: &Cell<Instant>,
 ) -> Result<(), CloseReason> {
-    for (message, _share) in messages {
+    for (message, mut share) in messages {
+        // The pair's queue takes one message beyond its window, so a large one stays charged there.
+        let kept = share.take_if(|it| it.bytes() > SOCKET_FRAME_MAX_BYTES);
+        let charged = |data| match kept {
+            Some(share) => share.attach(data),
+            None => data,
+        };
         let message = match message {
             _ if sender.is_closed() => break,
-            AggregatedMessage::Text(text) => SocketMessage::Text(text.into_bytes()),
-            AggregatedMessage::Binary(data) => SocketMessage::Binary(data),
+            AggregatedMessage::Text(text) => SocketMessage::Text(charged(text.into_bytes())),
+            AggregatedMessage::Binary(data) => SocketMessage::Binary(charged(data)),
             _ => continue,
         };
         last_message.set(Instant::now());

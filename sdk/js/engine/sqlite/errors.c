@@ -58,7 +58,7 @@ const char *write_rejection(int status) {
     case 2:
         return "a Durable Object can write at most 32 MiB in one turn or transaction";
     default:
-        return "a key can have at most 2 KiB, and a value 2.2 MB";
+        return "a key can have at most 2 KiB, and a value 8 MiB";
     }
 }
 

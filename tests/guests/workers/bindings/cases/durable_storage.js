@@ -84,7 +84,7 @@ export default {
   },
 
   "values that cannot be stored": inside(({ storage }) =>
-    outcomes([undefined, () => 1, Symbol(), Promise.resolve(), new WeakMap(), pattern(3_000_000)], (value) =>
+    outcomes([undefined, () => 1, Symbol(), Promise.resolve(), new WeakMap(), pattern(9_000_000)], (value) =>
       errorClass(() => storage.put("key", value)),
     ),
   ),
