@@ -2,7 +2,7 @@
 //! unfinished upload, and closing the TCP connection after a WebSocket's close handshake. Without the latter, each side
 //! would wait for the other (RFC 6455, section 7.1.1).
 
-use std::cell::Cell;
+use std::cell::{Cell, OnceCell};
 use std::io;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -15,6 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep, sleep};
 
 use super::body::{DRAIN_IDLE_TIMEOUT, DRAIN_MAX_BYTES, DRAIN_TIMEOUT};
+use super::sockets::Backlog;
 use super::traffic::Traffic;
 
 /// A client that stops reading its response is disconnected after one to two times this duration.
@@ -43,6 +44,8 @@ struct Requests {
     in_flight: Cell<u64>,
     /// Set when a WebSocket on this connection starts its close handshake.
     handshake: Cell<Option<CloseHandshake>>,
+    /// Set by a WebSocket upgrade.
+    backlog: OnceCell<Rc<Backlog>>,
     traffic: Traffic,
     /// Whether the client may still be sending a streamed body.
     is_uploading: Cell<bool>,
@@ -119,6 +122,14 @@ pub(super) fn traffic(request: &HttpRequest) -> Option<&Traffic> {
     Some(&request.conn_data::<Rc<Requests>>()?.traffic)
 }
 
+/// The unread messages of the WebSocket on a request's connection.
+pub(super) fn backlog(request: &HttpRequest) -> Rc<Backlog> {
+    let requests = request.conn_data::<Rc<Requests>>();
+    requests.map_or_else(Rc::default, |it| {
+        Rc::clone(it.backlog.get_or_init(Rc::default))
+    })
+}
+
 /// The progress of a WebSocket's close handshake.
 #[derive(Debug, Clone, Copy)]
 struct CloseHandshake {
@@ -150,6 +161,13 @@ impl<S> Connection<S> {
         if is_tls {
             data.insert(Encrypted);
         }
+    }
+
+    fn ignores_write_error(&self, cx: &mut Context<'_>) -> bool {
+        self.requests
+            .backlog
+            .get()
+            .is_some_and(|it| it.outlasts_client(cx))
     }
 
     /// Waits for the client to read, until the write timeout.
@@ -231,6 +249,14 @@ impl<S: AsyncRead + Unpin> AsyncRead for Connection<S> {
             let received = buffer.filled().len() - before;
             let in_request = this.requests.in_flight.get() > 0;
             this.requests.traffic.received(received, in_request);
+            if let Some(backlog) = this.requests.backlog.get() {
+                if received > 0 {
+                    backlog.note_received();
+                } else {
+                    // An error becomes the end of the stream, at which actix still passes its buffer on.
+                    return backlog.poll_drained(cx).map(Ok);
+                }
+            }
         }
         read
     }
@@ -245,6 +271,7 @@ impl<S: Socket> AsyncWrite for Connection<S> {
         let this = &mut *self;
         match Pin::new(&mut this.socket).poll_write(cx, bytes) {
             Poll::Pending => this.blocked(cx),
+            Poll::Ready(Err(_)) if this.ignores_write_error(cx) => Poll::Ready(Ok(bytes.len())),
             written => {
                 let written = ready!(written)?;
                 this.bytes_written += written as u64;
@@ -264,6 +291,7 @@ impl<S: Socket> AsyncWrite for Connection<S> {
         // TLS buffers the end of a response.
         match Pin::new(&mut self.socket).poll_flush(cx) {
             Poll::Pending => self.blocked(cx),
+            Poll::Ready(Err(_)) if self.ignores_write_error(cx) => Poll::Ready(Ok(())),
             flushed => flushed,
         }
     }

@@ -1,6 +1,7 @@
 //! The common part of all WebSockets. A handler provides a stream of outgoing frames, and a callback for the client's
 //! messages. The stream is polled only when earlier frames have been sent, so a slow client causes backpressure.
 
+mod backlog;
 mod messages;
 mod pump;
 mod restart_pacer;
@@ -26,12 +27,13 @@ use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
-use super::connection::ActiveRequest;
+use super::connection::{ActiveRequest, backlog};
 use messages::Messages;
 use pump::Pumps;
 use socket_credential::expired;
 use socket_limit::{LimitNames, SocketLimit};
 
+pub(super) use backlog::Backlog;
 pub(crate) use messages::Received;
 pub(crate) use pump::SocketRules;
 pub(crate) use socket_credential::SocketCredential;
@@ -202,7 +204,7 @@ impl Sockets {
             .map_err(|error| ApiError::validation(format!("this is a WebSocket: {error}")))?;
         let socket = Socket {
             session,
-            messages: Messages::new(body, limit),
+            messages: Messages::new(backlog(request).watch(body), limit),
             stopping: self.stopping.subscribe(),
             drain_timeout: self.drain_timeout,
             flush_timeout: Duration::ZERO,

@@ -28,7 +28,7 @@ use super::{
 };
 
 /// How long a slow application may take to read the messages of a client that has disconnected.
-const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const BACKLOG_TIMEOUT: Duration = Duration::from_secs(30);
 /// A suspension or a deletion also stops the function, whose Close may come first. It waits this long for the
 /// gateway's own reason, which tells the client not to reconnect.
 const DENIAL_TIMEOUT: Duration = Duration::from_millis(50);
