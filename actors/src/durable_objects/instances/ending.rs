@@ -123,7 +123,9 @@ impl Cause {
         };
         let outcome = match progress {
             Progress::Queued => "The call did not start",
-            _ if self.has_failed_attachment() => "The call's uncommitted turns were discarded",
+            _ if self.has_failed_attachment() || self.broken == Some(Broken::OverShare) => {
+                "The call's uncommitted turns were discarded"
+            }
             _ if is_confirmed => {
                 "The outcome of the call is unknown, and its unconfirmed writes were discarded"
             }

@@ -6,10 +6,11 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
+use parking_lot::Mutex;
 
 use super::holdings::{HeldShard, Phase};
 use super::namespace::NamespaceShards;
-use super::{AlarmNote, Lost};
+use super::{AlarmNote, Lost, Uncommitted};
 use crate::durable_objects::store::Usage;
 
 /// A shard is given up when its token cannot be read for this long, although the replica seems usable.
@@ -46,6 +47,10 @@ impl ShardLease {
     /// The namespace's usage, as of the last commit or confirmation on this node.
     pub(crate) fn usage(&self) -> Usage {
         *self.namespace.usage.lock()
+    }
+
+    pub(crate) fn uncommitted(&self) -> &Arc<Mutex<Uncommitted>> {
+        &self.namespace.uncommitted
     }
 
     pub(crate) fn note_usage(&self, usage: Usage) {

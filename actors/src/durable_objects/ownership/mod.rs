@@ -38,6 +38,7 @@ pub(crate) use lease::{ShardLease, WatchedLease};
 use liveness::Liveness;
 use metrics::Metrics;
 use namespace::NamespaceShards;
+pub(crate) use namespace::Uncommitted;
 use policy::{Decision, Readiness, Replica, View};
 
 /// Notes of alarms that the scheduler has not read yet. A dropped note delays its alarm until the next scan.

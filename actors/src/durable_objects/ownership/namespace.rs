@@ -20,11 +20,20 @@ const RELEASE_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 type ClaimWaiter = oneshot::Sender<Result<ShardLease, NotOwner>>;
 
+/// By how much the uncommitted writes on this node may grow a namespace's objects.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct Uncommitted {
+    pub(crate) open: u64,
+    /// The sealed turns, and the commits in flight.
+    pub(crate) sealed: u64,
+}
+
 pub(super) struct NamespaceShards {
     pub(super) database: DatabaseId,
     pub(super) services: Arc<Services>,
     pub(super) high_water: AtomicU64,
     pub(super) usage: Mutex<Usage>,
+    pub(super) uncommitted: Arc<Mutex<Uncommitted>>,
     /// The shard table as it was last read. It may be out of date, so it only guides calls and claims.
     pub(super) rows: Mutex<Vec<Option<Claim>>>,
     pub(super) reads: Mutex<Reads>,
@@ -46,6 +55,7 @@ impl NamespaceShards {
             services,
             high_water: AtomicU64::new(0),
             usage: Mutex::default(),
+            uncommitted: Arc::default(),
             rows: Mutex::default(),
             reads: Mutex::default(),
             holdings: Mutex::default(),

@@ -89,7 +89,7 @@ impl ObjectState {
         let mut inner = self.inner.lock();
         inner.row = row;
         inner.turns.overlay.committed();
-        inner.release_memory();
+        inner.release_unused();
         Ok(())
     }
 
@@ -102,14 +102,20 @@ impl ObjectState {
             token: self.lease.token(),
             previous: previous.as_ref(),
             changes: writes.changes(),
+            ceiling: self.ceiling_for(writes),
         };
         let timer = self.metrics.commit_seconds.start_timer();
         let result = self.store.commit(self.lease.database(), commit).await;
         timer.observe_duration();
+        if matches!(result, Err(CommitError::OverShare)) {
+            // This reads the usage, so that the next write fails in the guest.
+            let _ = self.lease.confirm().await;
+        }
         let committed = result.map_err(|error| match error {
             CommitError::Fenced => Broken::Lost,
             CommitError::Conflict | CommitError::Gone => Broken::Rejected,
             CommitError::Full => Broken::Full,
+            CommitError::OverShare => Broken::OverShare,
             CommitError::Attachment(error) => Broken::Attachment(error),
         })?;
         self.metrics.committed_bytes.inc_by(writes.bytes() as u64);
@@ -126,7 +132,7 @@ impl ObjectState {
         let reason = match broken {
             Broken::Lost => "lost",
             Broken::Rejected => "rejected",
-            Broken::Full => "full",
+            Broken::Full | Broken::OverShare => "full",
             Broken::Attachment(_) => "commit_with",
         };
         if self.broken.set(broken).is_err() {

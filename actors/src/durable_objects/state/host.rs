@@ -41,7 +41,7 @@ pub(crate) const FAMILY: &[Import] = &[
     // 0 begins a synchronous transaction, 1 begins an asynchronous one, 2 commits and 3 rolls back. Transactions nest,
     // and cover keys, the alarm and `durable_commit_with`. Before `durable_abort`, 4 keeps the turn up to its last
     // `durable_delete_all`, and 5 cancels the retry of a running alarm. Calls between 6 and 7 belong to earlier turns,
-    // and do not wait for the open one.
+    // and do not wait for the open one. Pages between 8 and 9 come from deletions, and may exceed the share.
     import!([own_state: go rust js_extended] async durable_transaction(op: u32) = transaction).since(Release::DURABLE_OBJECTS),
     // The time of the object's alarm in milliseconds since 1970, or -1 if none is set.
     import!([own_state: go rust js_extended] durable_get_alarm() -> i64 = get_alarm).since(Release::DURABLE_OBJECTS),
@@ -209,6 +209,7 @@ async fn transaction(mut caller: Caller<'_, Guest>, op: u32) -> HostResult<()> {
             caller.data_mut().gate = None;
         }
         7 => state.attach(caller.data_mut()),
+        8 | 9 => state.inner.lock().is_deleting = op == 8,
         _ => return Err(InvalidCall::Operation(op).into()),
     }
     Ok(())

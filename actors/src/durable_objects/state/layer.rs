@@ -2,7 +2,9 @@
 
 use bytes::Bytes;
 
-use crate::durable_objects::store::{Alarm, AttachedSize, Attachment, Changes, StagedRows};
+use crate::durable_objects::store::{
+    Alarm, AttachedSize, Attachment, Changes, StagedRows, stored_size,
+};
 
 /// The memory of an entry besides its key and value.
 const ENTRY_OVERHEAD: usize = 64;
@@ -18,6 +20,15 @@ pub(super) fn page_cost(page: Option<&Bytes>) -> usize {
     ENTRY_OVERHEAD + page.map_or(0, Bytes::len)
 }
 
+pub(super) fn stored_key_size(key: &[u8], value: Option<&Bytes>) -> u64 {
+    stored_size(key.len(), value.map_or(0, Bytes::len))
+}
+
+pub(super) fn stored_page_size(page: Option<&Bytes>) -> u64 {
+    const NUMBER_DIGITS_MAX: usize = 7;
+    stored_size(NUMBER_DIGITS_MAX, page.map_or(0, Bytes::len))
+}
+
 /// An object's alarm, and the write that set or deleted it. Two writes may set the same time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct AlarmVersion {
@@ -31,6 +42,11 @@ pub(super) struct Layer {
     alarm_generation: u64,
     /// The memory of the keys and pages.
     bytes: usize,
+    /// Their size in the database.
+    stored_bytes: u64,
+    deleted_pages: usize,
+    /// Set if an SQL deletion has needed new pages in a full namespace.
+    pub(super) may_exceed_share: bool,
     attached: AttachedSize,
     /// The number of attachments at the last [`Self::clear`].
     attached_at_clear: usize,
@@ -46,6 +62,8 @@ impl Layer {
         };
         self.alarm_generation = 0;
         self.bytes = 0;
+        self.stored_bytes = 0;
+        self.deleted_pages = 0;
         self.attached_at_clear = self.changes.attachments.len();
     }
 
@@ -65,6 +83,14 @@ impl Layer {
 
     pub(super) fn bytes(&self) -> usize {
         self.bytes + self.attached.bytes
+    }
+
+    pub(super) fn stored_bytes(&self) -> u64 {
+        self.stored_bytes
+    }
+
+    pub(super) fn deleted_pages(&self) -> usize {
+        self.deleted_pages
     }
 
     pub(super) fn attached(&self) -> AttachedSize {
@@ -91,8 +117,10 @@ impl Layer {
     /// Returns the entry that the layer had for the key.
     pub(super) fn set_key(&mut self, key: &Bytes, value: Written) -> Option<Written> {
         self.bytes += key_cost(key, value.as_ref());
+        self.stored_bytes += stored_key_size(key, value.as_ref());
         let previous = self.changes.keys.insert(key.clone(), value)?;
         self.bytes -= key_cost(key, previous.as_ref());
+        self.stored_bytes -= stored_key_size(key, previous.as_ref());
         Some(previous)
     }
 
@@ -100,13 +128,18 @@ impl Layer {
     pub(super) fn forget_key(&mut self, key: &Bytes) {
         if let Some(previous) = self.changes.keys.remove(key) {
             self.bytes -= key_cost(key, previous.as_ref());
+            self.stored_bytes -= stored_key_size(key, previous.as_ref());
         }
     }
 
     pub(super) fn set_page(&mut self, number: u32, page: Written) {
         self.bytes += page_cost(page.as_ref());
+        self.stored_bytes += stored_page_size(page.as_ref());
+        self.deleted_pages += usize::from(page.is_none());
         if let Some(previous) = self.changes.pages.insert(number, page) {
             self.bytes -= page_cost(previous.as_ref());
+            self.stored_bytes -= stored_page_size(previous.as_ref());
+            self.deleted_pages -= usize::from(previous.is_none());
         }
     }
 
@@ -139,6 +172,7 @@ impl Layer {
         for (number, page) in later.changes.pages {
             self.set_page(number, page);
         }
+        self.may_exceed_share |= later.may_exceed_share;
         self.attach(later.changes.attachments);
     }
 }

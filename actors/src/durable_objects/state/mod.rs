@@ -11,6 +11,7 @@ mod list;
 mod metrics;
 mod overlay;
 mod reads;
+mod share;
 #[cfg(test)]
 mod tests;
 mod turns;
@@ -35,6 +36,7 @@ use crate::runtime::guest::Guest;
 pub(crate) use alarm::{AlarmRun, RunResult};
 pub(crate) use metrics::StateMetrics;
 use overlay::{Overlay, TransactionKind};
+use share::UncommittedPart;
 use turns::{Turns, Verdicts};
 
 /// Why an object can commit nothing more. The text is for its callers.
@@ -46,7 +48,12 @@ pub(crate) enum Broken {
     Rejected,
     #[error("the Durable Object was reset because the namespace's database is full")]
     Full,
-    /// Unlike the others, it proves that the commit was not applied.
+    /// The commit was not applied.
+    #[error(
+        "the Durable Object was reset because the Durable Objects of this namespace have used up their share of its database: SQLITE_FULL"
+    )]
+    OverShare,
+    /// This too proves that the commit was not applied.
     #[error("the Durable Object was reset because {0}")]
     Attachment(AttachmentError),
 }
@@ -85,6 +92,9 @@ struct Inner {
     /// False if the guest aborts, and wants no retry of the running alarm.
     retries_alarm: bool,
     usage_read_at: Option<Instant>,
+    uncommitted: UncommittedPart,
+    /// Whether the pages that the guest writes come from statements that delete.
+    is_deleting: bool,
     /// Covers the overlay.
     memory: Reservation,
 }
@@ -107,6 +117,7 @@ impl ObjectState {
         }
         let name = name.or_else(|| row.as_ref()?.name.clone());
         let alarm = row.as_ref().and_then(|row| row.alarm);
+        let uncommitted = UncommittedPart::of(lease.uncommitted());
         Ok(Arc::new_cyclic(|this| Self {
             this: Weak::clone(this),
             store,
@@ -124,6 +135,8 @@ impl ObjectState {
                 started_alarm: None,
                 retries_alarm: true,
                 usage_read_at: None,
+                uncommitted,
+                is_deleting: false,
                 memory: memory.split(0),
             }),
             verdicts: watch::Sender::default(),
@@ -230,7 +243,7 @@ impl ObjectState {
     fn update<T>(&self, change: impl FnOnce(&mut Turns) -> T) -> T {
         let mut inner = self.inner.lock();
         let result = change(&mut inner.turns);
-        inner.release_memory();
+        inner.release_unused();
         let needs_committer =
             !inner.has_committer && inner.turns.needs_round() && !self.broken.initialized();
         inner.has_committer |= needs_committer;
@@ -251,8 +264,9 @@ impl ObjectState {
 }
 
 impl Inner {
-    /// Returns the memory that the overlay no longer needs to the node's budget.
-    fn release_memory(&mut self) {
+    /// Returns the memory and the part of the share that the overlay no longer needs.
+    fn release_unused(&mut self) {
+        self.uncommitted.set(self.turns.overlay.uncommitted());
         let excess = self
             .memory
             .bytes()

@@ -9,6 +9,7 @@ use bytes::Bytes;
 
 use super::layer::{AlarmVersion, Layer, Written, key_cost};
 use super::list::{Listing, Run};
+use crate::durable_objects::ownership::Uncommitted;
 use crate::durable_objects::store::{Alarm, Attachment, StagedRows};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -211,6 +212,17 @@ impl Overlay {
 
     pub(super) fn bytes(&self) -> usize {
         self.layers().map(Layer::bytes).sum::<usize>() + self.undo_bytes
+    }
+
+    pub(super) fn uncommitted(&self) -> Uncommitted {
+        Uncommitted {
+            open: self.open.stored_bytes(),
+            sealed: self.layers().skip(1).map(Layer::stored_bytes).sum(),
+        }
+    }
+
+    pub(super) fn exceed_share(&mut self) {
+        self.open.may_exceed_share = true;
     }
 
     /// Whether a sealed turn is not committed yet.

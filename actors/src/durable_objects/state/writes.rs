@@ -1,22 +1,17 @@
 //! The guest's writes and transactions, and their limits.
 
-use std::time::Duration;
-
 use bytes::Bytes;
-use orama_proto::limits::{DURABLE_TURN_MAX_BYTES, MIB};
-use tokio::time::Instant;
+use orama_proto::limits::{DURABLE_TURN_MAX_BYTES, KIB, MIB};
 
-use super::ObjectState;
-use super::layer::{Written, key_cost, page_cost};
+use super::layer::{Written, key_cost, page_cost, stored_key_size, stored_page_size};
 use super::overlay::{Overlay, TransactionKind};
+use super::{Inner, ObjectState};
 use crate::runtime::Stop;
 use crate::runtime::import::HostResult;
 
 /// Deletes and SQLite's rollbacks cannot be rejected, so they may pass the limit of a turn, up to this size.
 const TURN_STOP_BYTES: usize = 2 * DURABLE_TURN_MAX_BYTES;
 const TRANSACTION_DEPTH_MAX: usize = 1000;
-/// How often an object of a full namespace checks whether space was freed.
-const USAGE_REFRESH: Duration = Duration::from_millis(200);
 
 /// Why a write was rejected. The number is the status that the guest gets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,9 +39,10 @@ impl ObjectState {
         if !self.fits_turn(key_cost(&key, Some(&value))) {
             return Ok(Some(Rejection::TurnTooLarge));
         }
-        if self.is_full().await {
-            let stored = self.get(&key).await?;
-            if stored.is_none_or(|stored| stored.len() < value.len()) {
+        let size = stored_key_size(&key, Some(&value));
+        if !self.surely_fits_share(size) {
+            let added = size.saturating_sub(stored_key_size(&key, self.get(&key).await?.as_ref()));
+            if added > 0 && !self.fits_share(added).await {
                 return Ok(Some(Rejection::NamespaceFull));
             }
         }
@@ -63,21 +59,26 @@ impl ObjectState {
         Ok(exists)
     }
 
-    /// A page that this turn has written, or that stays as it is, is always accepted, so a rollback cannot fail.
+    /// A page that is deleted, that this turn has written, or that stays as it is, is always accepted, so a rollback cannot fail.
     pub(super) async fn write_page(
         &self,
         number: u32,
         page: Written,
     ) -> HostResult<Option<Rejection>> {
-        if !self.is_dirty(number) {
+        let size = stored_page_size(page.as_ref());
+        if page.is_some() && !self.is_dirty(number) {
             let fits_turn = self.fits_turn(page_cost(page.as_ref()));
-            if !fits_turn || (page.is_some() && self.is_full().await) {
+            if !fits_turn || !self.surely_fits_share(size) {
                 let stored = self.pages(number, 1).await?.pop().flatten();
+                let is_deleting = self.inner.lock().is_deleting;
                 if stored == page {
                     return Ok(None);
                 } else if !fits_turn {
                     return Ok(Some(Rejection::TurnTooLarge));
-                } else if stored.is_none() {
+                } else if is_deleting {
+                    // A search index first records what is deleted, and frees the room later.
+                    self.write(Overlay::exceed_share)?;
+                } else if stored.is_none() && !self.fits_share(size).await {
                     return Ok(Some(Rejection::NamespaceFull));
                 }
             }
@@ -126,14 +127,16 @@ impl ObjectState {
     }
 
     fn fits_turn(&self, bytes: usize) -> bool {
-        self.inner.lock().turns.overlay.turn_bytes() + bytes <= DURABLE_TURN_MAX_BYTES
+        self.inner.lock().turn_bytes() + bytes <= DURABLE_TURN_MAX_BYTES
     }
 
     /// Changes the open turn, and reserves its memory.
     pub(super) fn write(&self, change: impl FnOnce(&mut Overlay)) -> HostResult<()> {
         let mut inner = self.lock_intact()?;
         change(&mut inner.turns.overlay);
-        if inner.turns.overlay.turn_bytes() > TURN_STOP_BYTES {
+        let uncommitted = inner.turns.overlay.uncommitted();
+        inner.uncommitted.set(uncommitted);
+        if inner.turn_bytes() > TURN_STOP_BYTES {
             return Err(Misuse::TurnTooLarge.into());
         }
         if !inner.memory.grow_to(inner.turns.overlay.bytes()) {
@@ -141,33 +144,14 @@ impl ObjectState {
         }
         Ok(())
     }
+}
 
-    async fn is_full(&self) -> bool {
-        let seems_full = || {
-            // Uncommitted writes count too, or one turn could take all of a small database.
-            let mut usage = self.lease.usage();
-            usage.bytes += self.inner.lock().turns.overlay.bytes() as u64;
-            self.store.is_full(self.lease.database(), usage)
-        };
-        if !seems_full() {
-            return false;
-        }
-        // Commits report the usage, but a full namespace may have none after another node has freed space.
-        if self.may_refresh_usage() {
-            // A confirmation reads it too. If that fails, the instance is about to be reset.
-            let _ = Box::pin(self.lease.confirm()).await;
-        }
-        seems_full()
-    }
-
-    fn may_refresh_usage(&self) -> bool {
-        let mut inner = self.inner.lock();
-        let is_due = inner
-            .usage_read_at
-            .is_none_or(|at| at.elapsed() >= USAGE_REFRESH);
-        if is_due {
-            inner.usage_read_at = Some(Instant::now());
-        }
-        is_due
+impl Inner {
+    /// The size that counts toward the limit of a turn. Deleting all stored pages is free, so any table can be dropped.
+    fn turn_bytes(&self) -> usize {
+        let overlay = &self.turns.overlay;
+        let stored_bytes = self.row.as_ref().map_or(0, |row| row.bytes);
+        let stored_pages = usize::try_from(stored_bytes).unwrap_or(usize::MAX) / KIB;
+        overlay.turn_bytes() - overlay.open().deleted_pages().min(stored_pages) * page_cost(None)
     }
 }

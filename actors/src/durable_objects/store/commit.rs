@@ -22,7 +22,7 @@ use super::attachments::{Attachment, AttachmentError};
 use super::entries::{Entries, Entry, GUARD_POSITION, SINGLE_GUARDS, STAGED_GUARDS};
 use super::merge::is_too_expensive;
 use super::objects::{LOAD, StoredRow};
-use super::usage::OBJECT_BYTES;
+use super::usage::{CHECK_SHARE, OBJECT_BYTES};
 use super::{APPLIED, Alarm, ObjectRow, StagedRows, Store, Usage, local, number};
 use crate::database::tables::{
     Headroom, committed, params, platform_query, read_rows, returned_row, violating_statement,
@@ -63,6 +63,8 @@ pub(crate) struct Commit<'a> {
     /// The result of [`Store::load`] or of the last commit.
     pub(crate) previous: Option<&'a ObjectRow>,
     pub(crate) changes: &'a Changes,
+    /// Rejects the commit if it grows the object, and all objects then exceed this size.
+    pub(crate) ceiling: Option<u64>,
 }
 
 #[derive(Debug)]
@@ -85,6 +87,9 @@ pub(crate) enum CommitError {
     /// Even the reserve beyond the size limit is used up, or the leader's disk is full. Nothing was changed.
     #[error("the namespace's database is full")]
     Full,
+    /// Nothing was changed.
+    #[error("the Durable Objects have used up their share of the database")]
+    OverShare,
     #[error("the namespace was deleted")]
     Gone,
     /// Nothing was changed, and no attempt can be applied later.
@@ -127,11 +132,12 @@ impl Store {
         }
         match result {
             // The entry could still be applied after the object has restarted. Only a new token prevents that.
-            Err(CommitError::Full | CommitError::Conflict | CommitError::Attachment(_))
-                if attempt.may_have_duplicate =>
-            {
-                Err(CommitError::Fenced)
-            }
+            Err(
+                CommitError::Full
+                | CommitError::OverShare
+                | CommitError::Conflict
+                | CommitError::Attachment(_),
+            ) if attempt.may_have_duplicate => Err(CommitError::Fenced),
             result => result,
         }
     }
@@ -264,7 +270,17 @@ impl Attempt<'_> {
         let mut unknown_outcomes = 0;
         loop {
             let ops = self.entries.statements(&entry);
+            let share_check = self
+                .commit
+                .ceiling
+                .and_then(|_| ops.iter().rposition(|op| op.sql == CHECK_SHARE));
             let error = match self.store.write_with(self.database, ops, headroom).await {
+                Ok(written)
+                    if share_check.is_some()
+                        && violating_statement(&written.outcome) == share_check =>
+                {
+                    return Err(CommitError::OverShare);
+                }
                 Ok(written) => return Ok(written),
                 Err(error) => error,
             };

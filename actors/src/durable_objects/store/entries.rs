@@ -8,6 +8,7 @@ use orama_proto::sql::{SqlOp, SqlValue};
 
 use super::attachments::AttachedOps;
 use super::merge::DELETE_IF_EMPTY;
+use super::usage::CHECK_SHARE;
 use super::{Alarm, Commit, ObjectRow, StorageId, random_id};
 use crate::database::tables::{IntoSqlValue, params, platform_op};
 
@@ -235,6 +236,7 @@ impl<'a> Entries<'a> {
         if self.may_leave_nothing() && !self.keeps_empty_row() {
             ops.push(platform_op(DELETE_IF_EMPTY, params![storage]));
         }
+        ops.extend(self.share_check());
         ops.push(platform_op(SIZES, params![storage]));
         ops
     }
@@ -292,7 +294,17 @@ impl<'a> Entries<'a> {
         ops.push(platform_op(ADOPT, params![staging]));
         self.push_object(&mut ops);
         ops.push(platform_op(SET_UNMERGED, params![self.storage.0, staging]));
+        ops.extend(self.share_check());
         ops
+    }
+
+    fn share_check(&self) -> Option<SqlOp> {
+        let before = self.commit.previous.map_or(0, |row| row.bytes);
+        let ceiling = self.commit.ceiling?;
+        Some(platform_op(
+            CHECK_SHARE,
+            params![self.storage.0, ceiling, before],
+        ))
     }
 
     fn guard(&self) -> SqlOp {

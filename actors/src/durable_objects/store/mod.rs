@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `classes.rs` | `class`, `class_by_name`, `classes`, `applied_tags`, `change_classes` |
 //! | `shards.rs` | `shards`, `claim`, `release` |
-//! | `usage.rs` | `is_full` |
+//! | `usage.rs` | `room`, `has_room`, `ceiling` |
 //! | `objects.rs` | `load`, `due_alarms` |
 //! | `values.rs` | `get`, `list`, `pages` |
 //! | `commit.rs`, with `entries.rs`, `attachments.rs` and `merge.rs` | `commit` |

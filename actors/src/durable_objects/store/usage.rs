@@ -13,6 +13,38 @@ use crate::database::tables::{platform_query, read_rows};
 
 pub(super) const OBJECT_BYTES: &str = "SELECT bytes AS number FROM _orama_actor_usage WHERE id = 1";
 
+#[rustfmt::skip]
+macro_rules! total_size {
+    () => { "SELECT total(48 + 2 * length(v.key) + length(v.value) + min(length(v.value) / 3, 1024))" };
+}
+
+/// More than the pages that a turn can write. The limit keeps a huge deletion or import within an entry's budget.
+macro_rules! staged_keys {
+    () => {
+        "(SELECT key FROM _orama_actor_values WHERE storage = a.unmerged ORDER BY key LIMIT 33000)"
+    };
+}
+
+/// What merging adds to the object `a`.
+#[rustfmt::skip]
+macro_rules! unmerged_growth {
+    () => {
+        concat!(
+            "((", total_size!(), " FROM _orama_actor_values AS v WHERE v.storage = a.unmerged AND v.key IN ", staged_keys!(),
+            ") - (", total_size!(), " FROM _orama_actor_values AS v WHERE v.storage = a.storage AND v.key IN ", staged_keys!(), "))"
+        )
+    };
+}
+
+/// Fails if all objects exceed `?2` bytes, and the object `?1` has grown beyond `?3`.
+pub(super) const CHECK_SHARE: &str = concat!(
+    "UPDATE _orama_actor_usage SET bytes = NULL WHERE bytes + (SELECT total(",
+    unmerged_growth!(),
+    ") FROM _orama_actors AS a WHERE unmerged > 0) > ?2 AND (SELECT a.bytes + ",
+    unmerged_growth!(),
+    " FROM _orama_actors AS a WHERE storage = ?1) > ?3"
+);
+
 /// How long the measured size of a database is reused.
 const MEASUREMENT_TTL: Duration = Duration::from_secs(1);
 /// How long the measurement of an idle database stays in memory.
@@ -20,6 +52,14 @@ const MEASUREMENT_KEPT: Duration = Duration::from_secs(60);
 /// Objects stop growing this fraction of the size limit before the database is full. The rest takes the turns that
 /// were already accepted, and their staged rows.
 const MARGIN_DIVISOR: u64 = 16;
+
+/// The write that fills the share may exceed it by this fraction of the size limit, up to [`SLACK_MAX_BYTES`].
+const SLACK_DIVISOR: u64 = 32;
+const SLACK_MAX_BYTES: u64 = 256 << 10;
+
+fn slack(limit: u64) -> u64 {
+    (limit / SLACK_DIVISOR).min(SLACK_MAX_BYTES)
+}
 
 /// The space that a namespace's database uses.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -61,9 +101,17 @@ impl Store {
         usage.room(self.0.sql.max_bytes_of(&database.namespace))
     }
 
-    /// Whether the objects have used up their share, or the database is nearly at its size limit.
-    pub(crate) fn is_full(&self, database: &DatabaseId, usage: Usage) -> bool {
-        self.room(database, usage) == 0
+    /// Whether the objects may grow by `added`, within their share and below the size limit of the database.
+    pub(crate) fn has_room(&self, database: &DatabaseId, usage: Usage, added: u64) -> bool {
+        let limit = self.0.sql.max_bytes_of(&database.namespace);
+        let room = usage.room(limit);
+        room > 0 && added <= room + slack(limit)
+    }
+
+    /// The size that all objects together exceed only if several nodes have granted the same room.
+    pub(crate) fn ceiling(&self, database: &DatabaseId) -> u64 {
+        let limit = self.0.sql.max_bytes_of(&database.namespace);
+        Usage::default().room(limit) + 2 * slack(limit)
     }
 
     /// Completes the size of the objects with that of the rest of the database.

@@ -93,7 +93,7 @@ async fn commit_needs_the_token_and_the_previous_commit() {
 async fn full_namespace_can_fail_over_and_delete() {
     let mut db = Fixture::with_limit(2 << 20).await;
     let usage = db.commit(&fill_pages(2500, 1)).await.unwrap();
-    assert!(db.store.is_full(&db.database, usage));
+    assert!(!db.store.has_room(&db.database, usage, 0));
     db.claim(Some(TOKEN), TOKEN).await.unwrap();
     assert_eq!(db.commit(&clear()).await.unwrap().bytes, 0);
 }

@@ -73,6 +73,7 @@ impl Fixture {
 
     async fn commit(&mut self, changes: &Changes) -> Result<Usage, CommitError> {
         let commit = Commit {
+            ceiling: None,
             key: self.key,
             name: Some("name"),
             token: TOKEN,

@@ -2,12 +2,16 @@
 import { sqlite } from "orama:native";
 import { withoutLimitClause } from "./sql-limit.js";
 
-/** @typedef {import("orama:native").Statement & { isWorthKeeping?: boolean }} Statement */
+/** @typedef {import("orama:native").Statement & { isWorthKeeping?: boolean, deletes?: boolean }} Statement */
 
 const STATEMENTS_MAX = 100;
 const SQL_MAX_LENGTH = 8192;
 /** Most objects run these once, in their constructor. */
 const RUNS_ONCE = /^\s*(?:create|alter|drop|pragma)\b/i;
+const LEADING_COMMENTS = /^(?:\s+|--.*|\/\*[\s\S]*?\*\/)*/;
+/** It includes the commands with which an FTS5 index deletes rows or frees their room. */
+const DELETES =
+  /^(?:delete\b|drop\b|with\b.*\)\s*delete\s+from\b|insert\s+into\s+"?(\w+)"?\s*\(\s*"?\1\b[^)]*\)\s*(?:values\s*\(|select)\s*'(?:delete|optimize|merge)\b)/is;
 
 /**
  * @param {string} sql
@@ -23,6 +27,9 @@ function prepare(sql) {
     return sqlite.prepare(rewritten);
   }
 }
+
+/** The text of the statement. @param {string} sql @param {Statement} statement */
+const firstOf = (sql, { rest }) => sql.slice(0, sql.length - rest.length).replace(LEADING_COMMENTS, "");
 
 export class StatementCache {
   /** @type {Map<string, Statement>} The statements that are not running, from the least recently used. */
@@ -41,6 +48,7 @@ export class StatementCache {
     }
     const prepared = prepare(sql);
     prepared.isWorthKeeping = sql.length <= SQL_MAX_LENGTH && !RUNS_ONCE.test(sql);
+    if (prepared.writes) prepared.deletes = DELETES.test(firstOf(sql, prepared));
     return prepared;
   }
 

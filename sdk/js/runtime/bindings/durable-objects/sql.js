@@ -32,7 +32,7 @@ export class Database {
   execute(sql, parameters) {
     try {
       this.transactions.prepareForSql();
-      let statement = this.statements.take(sql);
+      let statement = this.#take(sql);
       while (statement.rest) {
         if (statement.parameters > 0)
           throw new Error(
@@ -42,7 +42,7 @@ export class Database {
         sqlite.reset(statement);
         this.statements.keep(sql, statement);
         sql = statement.rest;
-        statement = this.statements.take(sql);
+        statement = this.#take(sql);
       }
       if (statement.parameters !== parameters.length)
         throw new Error("Wrong number of parameter bindings for SQL query.");
@@ -52,6 +52,13 @@ export class Database {
       this.transactions.abortIfCritical(error);
       throw error;
     }
+  }
+
+  /** @param {string} sql */
+  #take(sql) {
+    const statement = this.statements.take(sql);
+    if (statement.writes) this.transactions.prepareForWrite(statement.deletes);
+    return statement;
   }
 
   size() {

@@ -1,5 +1,6 @@
 // Nested transactions over all of an object's storage. The host rolls back keys and the alarm, and SQLite its pages.
 import { host, sqlite } from "orama:native";
+import { BEGIN_DELETING, END_DELETING, tellHost } from "./turn.js";
 
 /** The operations of `durable_transaction`. */
 const [BEGIN_SYNC, BEGIN_ASYNC, COMMIT, ROLL_BACK] = [0, 1, 2, 3];
@@ -9,6 +10,9 @@ export class Transactions {
   depth = 0;
   /** How many of them SQLite has begun. It joins on first use, so that an object without SQL never opens it. */
   #sqlDepth = 0;
+  /** Whether SQLite's open transaction has a write that is no deletion. */
+  #mayGrow = false;
+  #isDeleting = false;
   #abort;
 
   /** @param {(error: unknown) => never} abort Resets the object, and discards its unconfirmed writes. */
@@ -70,7 +74,16 @@ export class Transactions {
   /** Opens the database, and makes it a part of the open transactions. */
   prepareForSql() {
     sqlite.open();
+    if (this.#sqlDepth === 0) this.#mayGrow = false;
     for (; this.#sqlDepth < this.depth; this.#sqlDepth++) sqlite.run(this.#sqlDepth ? "SAVEPOINT nested" : "BEGIN");
+  }
+
+  /** A transaction that only deletes may use new pages in a full namespace. @param {boolean} [deletes] */
+  prepareForWrite(deletes) {
+    this.#mayGrow = !deletes || (this.#sqlDepth > 0 && this.#mayGrow);
+    if (this.#isDeleting === !this.#mayGrow) return;
+    this.#isDeleting = !this.#mayGrow;
+    tellHost(this.#isDeleting ? BEGIN_DELETING : END_DELETING);
   }
 
   /**

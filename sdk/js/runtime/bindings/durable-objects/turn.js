@@ -4,6 +4,7 @@ import { host } from "orama:native";
 /** The operations of `durable_transaction` that older nodes lack. */
 export const [KEEP_DELETE_ALL, NO_ALARM_RETRY] = [4, 5];
 export const [BEGIN_EARLIER_CALLS, END_EARLIER_CALLS] = [6, 7];
+export const [BEGIN_DELETING, END_DELETING] = [8, 9];
 
 export let hasTurnOperations = false;
 
