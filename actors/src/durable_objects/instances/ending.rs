@@ -63,6 +63,10 @@ impl Cause {
         let because = match (self.reason, &self.error, &self.broken) {
             (StopReason::Storage, _, Some(broken))
             | (_, _, Some(broken @ Broken::Attachment(_))) => return broken.to_string(),
+            (StopReason::Failed, Some(error @ GuestError::Memory { .. }), _) => format!(
+                "it failed: {error}. If it was changing a large SQL table, move its rows to a new table in batches, \
+                 await storage.sync() after each, and drop the old table"
+            ),
             (StopReason::Failed, Some(error), _) => format!("it failed: {error}"),
             (StopReason::Failed, None, _) => "it exited".to_owned(),
             (StopReason::Storage, ..) => "its writes could not be confirmed".to_owned(),

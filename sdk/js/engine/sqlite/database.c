@@ -23,6 +23,7 @@ static int run_command(void *command) {
     is_trusted = true;
     int code = sqlite3_exec(database, ((Command *)command)->sql, keep_result, command, NULL);
     is_trusted = false;
+    zero_freed_pages();
     return code;
 }
 
@@ -37,6 +38,7 @@ static int open_database(void *unused) {
 static int close_database(void *unused) {
     sqlite3_close_v2(database);
     database = NULL;
+    zero_freed_pages();
     return SQLITE_OK;
 }
 

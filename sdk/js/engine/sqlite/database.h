@@ -19,6 +19,13 @@ const char *write_rejection(int status);
 // The host's status for the latest page that it rejected, or 0.
 extern int rejected_write;
 
+// The file's pages, from 0. These functions bypass SQLite's cache.
+#define PAGE_BYTES 1024
+int zero_page(uint32_t number);
+bool copy_page(uint32_t number, uint8_t *to);
+// Call it after anything that may end a transaction.
+void zero_freed_pages(void);
+
 // Restricts a script's SQL. `is_trusted` lifts the restrictions for the runtime's own statements.
 void restrict_sql(sqlite3 *connection);
 extern bool is_trusted;

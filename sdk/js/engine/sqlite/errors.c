@@ -56,7 +56,8 @@ const char *write_rejection(int status) {
     case 1:
         return "the Durable Objects of this namespace have used up their share of its database";
     case 2:
-        return "a Durable Object can write at most 32 MiB in one turn or transaction";
+        return "a Durable Object can write at most 32 MiB in one turn or transaction. To change a large table, "
+               "move its rows to a new table in batches, await storage.sync() after each, and drop the old table";
     default:
         return "a key can have at most 2 KiB, and a value 8 MiB";
     }

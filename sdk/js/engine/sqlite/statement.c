@@ -18,10 +18,16 @@ static int prepare_statement(void *argument) {
     return sqlite3_prepare_v2(database, (const char *)p->sql.start, p->sql.length, &p->statement, &p->rest);
 }
 
-static int step_statement(void *statement) { return sqlite3_step(statement); }
+static int step_statement(void *statement) {
+    int code = sqlite3_step(statement);
+    zero_freed_pages();
+    return code;
+}
+
 
 static int reset_statement(void *statement) {
     sqlite3_reset(statement);
+    zero_freed_pages();
     return sqlite3_clear_bindings(statement);
 }
 

@@ -3,7 +3,6 @@
 
 #include "database.h"
 
-#define PAGE_BYTES 1024
 // The most pages that the host reads at once, and how many are read at first. A small database has no more.
 #define WINDOW_MAX 32
 #define WINDOW_FIRST 8
@@ -54,6 +53,17 @@ static int write_page(uint32_t number, const uint8_t *page) {
     return SQLITE_OK;
 }
 
+int zero_page(uint32_t number) {
+    static const uint8_t zeros[PAGE_BYTES];
+    return write_page(number, zeros);
+}
+
+bool copy_page(uint32_t number, uint8_t *to) {
+    if (number >= page_count) return false;
+    memcpy(to, page_at(number), PAGE_BYTES);
+    return true;
+}
+
 static int read_file(sqlite3_file *file, void *to, int length, sqlite3_int64 offset) {
     uint32_t number = offset / PAGE_BYTES, within = offset % PAGE_BYTES;
     if (within + length > PAGE_BYTES) return SQLITE_IOERR_READ;
@@ -74,9 +84,8 @@ static int write_file(sqlite3_file *file, const void *page, int length, sqlite3_
 }
 
 static int truncate_file(sqlite3_file *file, sqlite3_int64 size) {
-    static const uint8_t zeros[PAGE_BYTES];
     for (; page_count > size / PAGE_BYTES; page_count--)
-        if (write_page(page_count - 1, zeros) != SQLITE_OK) return SQLITE_IOERR_TRUNCATE;
+        if (zero_page(page_count - 1) != SQLITE_OK) return SQLITE_IOERR_TRUNCATE;
     return SQLITE_OK;
 }
 
