@@ -65,8 +65,11 @@ impl Turns {
 
     pub(super) fn issue_ticket(&mut self) -> u64 {
         // An asynchronous transaction may await the output, so that cannot wait for the transaction's writes.
-        let in_async = self.overlay.transactions().next() == Some(TransactionKind::Async);
-        let needs_open_turn = !in_async && !self.overlay.open().is_empty();
+        // In a synchronous one, SQLite has not written its pages yet.
+        let needs_open_turn = match self.overlay.transactions().next() {
+            Some(kind) => kind == TransactionKind::Sync,
+            None => !self.overlay.open().is_empty(),
+        };
         // After a rollback the turn may be empty again, while earlier tickets still wait for its end.
         if !needs_open_turn && self.last_sealed == self.last_issued {
             self.last_sealed += 1;

@@ -205,7 +205,7 @@ impl World {
         let outermost = self.savepoints.first().map(|(kind, _)| *kind);
         let has_written = !self.turns.overlay.open().is_empty();
         assert!(has_written || self.current == self.sealed);
-        let needs_turn = has_written && outermost != Some(TransactionKind::Async);
+        let needs_turn = outermost.map_or(has_written, |kind| kind == TransactionKind::Sync);
         let waits = needs_turn || self.tickets.contains(&Stage::Open);
         self.tickets
             .push(if waits { Stage::Open } else { Stage::Sealed });

@@ -58,6 +58,7 @@ export class Database {
   #take(sql) {
     const statement = this.statements.take(sql);
     if (statement.writes) this.transactions.prepareForWrite(statement.deletes);
+    else if (statement.defersKeys) this.transactions.spanTurn();
     return statement;
   }
 

@@ -1,6 +1,6 @@
 // Nested transactions over all of an object's storage. The host rolls back keys and the alarm, and SQLite its pages.
 import { host, sqlite } from "orama:native";
-import { BEGIN_DELETING, END_DELETING, tellHost } from "./turn.js";
+import { BEGIN_DELETING, END_DELETING, atTurnEnd, hasTurnOperations, tellHost } from "./turn.js";
 
 /** The operations of `durable_transaction`. */
 const [BEGIN_SYNC, BEGIN_ASYNC, COMMIT, ROLL_BACK] = [0, 1, 2, 3];
@@ -13,6 +13,8 @@ export class Transactions {
   /** Whether SQLite's open transaction has a write that is no deletion. */
   #mayGrow = false;
   #isDeleting = false;
+  /** Whether the outermost one is that of `spanTurn`. */
+  #spansTurn = false;
   #abort;
 
   /** @param {(error: unknown) => never} abort Resets the object, and discards its unconfirmed writes. */
@@ -55,6 +57,36 @@ export class Transactions {
     }
     host.durable_transaction(ROLL_BACK);
     this.depth--;
+  }
+
+  /** Makes the rest of the turn one transaction, at whose end SQLite checks the deferred foreign keys. */
+  spanTurn() {
+    // An older node would release outputs before such a transaction commits.
+    if (this.depth > 0 || !hasTurnOperations) return;
+    this.begin("sync");
+    this.#spansTurn = true;
+    atTurnEnd.push(() => {
+      if (!this.#spansTurn) return;
+      this.#spansTurn = false;
+      try {
+        this.commit();
+      } catch (error) {
+        const { message } = /** @type {Error} */ (error);
+        const reason = message.includes("SQLITE_CONSTRAINT") ? "constraints were violated" : "its commit failed";
+        this.#abort(new Error(`the Durable Object was reset and its turn rolled back, because ${reason}: ${message}`));
+      }
+    });
+    this.prepareForSql();
+  }
+
+  /** Ends the transaction of `spanTurn`, whose SQL no longer matters. Throws inside any other. */
+  prepareForDeleteAll() {
+    if (this.depth > (this.#spansTurn ? 1 : 0)) throw new Error("Cannot call deleteAll() within a transaction");
+    if (!this.#spansTurn) return;
+    sqlite.run("ROLLBACK");
+    this.#sqlDepth = 0;
+    this.#spansTurn = false;
+    this.commit();
   }
 
   /** Runs the callback in a transaction, which is rolled back if it throws. */

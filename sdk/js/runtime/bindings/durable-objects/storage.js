@@ -230,7 +230,7 @@ class DurableObjectStorage extends StorageOperations {
   }
 
   async deleteAll() {
-    if (this.#transactions.depth > 0) throw new Error("Cannot call deleteAll() within a transaction");
+    this.#transactions.prepareForDeleteAll();
     this.#database.close();
     host.durable_delete_all();
     noteDeleteAll();
