@@ -48,6 +48,7 @@ pub mod manifest;
 pub mod metrics;
 pub mod name;
 pub mod node_settings;
+pub mod object_archive;
 mod platform_sql;
 pub mod quantities;
 pub mod quotas;

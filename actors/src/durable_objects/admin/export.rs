@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use orama_proto::durable_objects::ObjectKey;
-use orama_proto::limits::KIB;
+use orama_proto::object_archive::{PAGE_BYTES, stated_page_count};
 use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, ErrorCode};
 use tokio::sync::OwnedSemaphorePermit;
@@ -15,7 +15,6 @@ use crate::durable_objects::store::{EXPORT_BATCH_PAGES, ObjectRow, Store};
 
 /// The exports that a node runs at once for one namespace. Each holds a batch of pages in memory.
 pub(in crate::durable_objects) const EXPORTS_PER_NAMESPACE: usize = 4;
-const PAGE_BYTES: usize = KIB;
 const CHUNK_PAGES: u32 = 256;
 const START_ATTEMPTS: usize = 3;
 
@@ -84,13 +83,6 @@ fn changed() -> ApiError {
 
 fn file_bytes(page_count: u32) -> u64 {
     u64::from(page_count) * PAGE_BYTES as u64
-}
-
-/// The number of pages that an SQLite header states, if they have the size that objects use.
-fn stated_page_count(header: &[u8]) -> Option<u32> {
-    let page_bytes = u16::from_be_bytes(header.get(16..18)?.try_into().ok()?);
-    let count = u32::from_be_bytes(header.get(28..32)?.try_into().ok()?);
-    (usize::from(page_bytes) == PAGE_BYTES && count > 0).then_some(count)
 }
 
 /// Joins batches of stored pages, with zeros for the pages between them.
