@@ -62,7 +62,7 @@ use metrics::{Kind, Metrics};
 /// The size of a page of a database.
 pub(crate) const PAGE_BYTES: u64 = 4096;
 /// The timeout of copying a whole database.
-const EXPORT_TIMEOUT: Duration = Duration::from_secs(300);
+pub(crate) const EXPORT_TIMEOUT: Duration = Duration::from_secs(300);
 /// Extra time after the deadline to wait for the database's own error, which says whether a write may have happened.
 const DEADLINE_GRACE: Duration = Duration::from_millis(500);
 /// How long the leader of the metadata may take to say whether a namespace exists.

@@ -13,7 +13,7 @@ pub(crate) mod store;
 
 use std::sync::Arc;
 
-use orama_cluster::Cluster;
+use orama_cluster::{Cluster, DataGroups};
 use orama_proto::Namespace;
 use orama_proto::api::ActorInfo;
 use prometheus::Registry;
@@ -38,6 +38,7 @@ pub struct DurableObjects {
     instances: Instances,
     alarms: Alarms,
     pub(crate) calls: Arc<Calls>,
+    data: DataGroups,
     exports: Arc<KeyedSemaphore<Namespace>>,
 }
 
@@ -74,6 +75,7 @@ impl DurableObjects {
             instances,
             alarms,
             calls: Arc::new(calls),
+            data: cluster.data().clone(),
             exports: Arc::new(KeyedSemaphore::new(admin::EXPORTS_PER_NAMESPACE)),
         })
     }

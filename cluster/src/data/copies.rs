@@ -10,6 +10,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{GroupId, NodeId, boxed_future};
 use orama_sql::disk::{remove_dir, remove_file};
@@ -118,7 +119,7 @@ impl Copies {
 
     fn limiter(&self, copy_for: CopyFor) -> &Arc<ConcurrencyLimiter> {
         match copy_for {
-            CopyFor::Client | CopyFor::Backup => &self.for_clients,
+            CopyFor::Client | CopyFor::Backup | CopyFor::Object { .. } => &self.for_clients,
             CopyFor::Replica(_) => &self.for_replicas,
         }
     }
@@ -260,6 +261,19 @@ impl DataGroups {
         self.export_for(CopyFor::Backup, database, deadline).await
     }
 
+    /// Like [`Self::export`], for the archive of one Durable Object whose SQL database has at most `max_bytes`.
+    #[boxed_future]
+    pub async fn export_object(
+        &self,
+        database: &DatabaseId,
+        key: ObjectKey,
+        max_bytes: u64,
+        deadline: Instant,
+    ) -> Result<Export, DataError> {
+        self.export_for(CopyFor::Object { key, max_bytes }, database, deadline)
+            .await
+    }
+
     async fn export_for(
         &self,
         copy_for: CopyFor,
@@ -349,7 +363,7 @@ impl DataGroups {
         let unavailable = || DataError::Unavailable(group);
         let start_by = deadline.min(Instant::now() + BEGIN_TIMEOUT);
         match copy_for {
-            CopyFor::Client | CopyFor::Backup => {
+            CopyFor::Client | CopyFor::Backup | CopyFor::Object { .. } => {
                 let queue = replica.machine.queue_of(id);
                 let confirmed = replica.group.confirm_in(queue, start_by).await;
                 confirmed.map_err(|fault| DataError::from_read_fault(group, fault))?;
@@ -386,7 +400,13 @@ impl DataGroups {
             let copy = groups.0.copies.new_file(Some(permit));
             let copy = copy.map_err(|e| copy_error(&e))?;
             let began = Instant::now();
-            let backup = databases.backup(&id, copy.path()).map_err(|e| {
+            let backup = match copy_for {
+                CopyFor::Object { key, max_bytes } => {
+                    databases.archive_object(&id, key, max_bytes, copy.path())
+                }
+                _ => databases.backup(&id, copy.path()),
+            };
+            let backup = backup.map_err(|e| {
                 machine.queue_repair(&id);
                 copy_error(&e)
             })?;
@@ -401,6 +421,7 @@ impl DataGroups {
                 CopyFor::Backup => {
                     backup.bytes = make_readable(copy.path()).map_err(|e| copy_error(&e))?;
                 }
+                CopyFor::Object { .. } => groups.bill(&id, began),
                 CopyFor::Replica(_) => {}
             }
             Ok(Some(DatabaseCopy { copy, backup, at }))

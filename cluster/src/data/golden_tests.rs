@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use orama_proto::durable_objects::{ClassId, ObjectId, ObjectKey};
 use orama_proto::sql::{
     DatabaseId, OpDone, OpKind, ReadLevel, ReadOptions, Rows, SqlCode, SqlError, SqlHint,
     SqlLimits, SqlOp, SqlOutcome, SqlRules, SqlTransaction, SqlValue, StatementStats,
@@ -343,6 +344,16 @@ fn golden_data_requests() {
         ("copy-for-client", copy(CopyFor::Client)),
         ("copy-for-replica", copy(CopyFor::Replica(300))),
         ("copy-for-backup", copy(CopyFor::Backup)),
+        (
+            "copy-for-object",
+            copy(CopyFor::Object {
+                key: ObjectKey {
+                    class: ClassId(7),
+                    id: ObjectId([3; 32]),
+                },
+                max_bytes: 300,
+            }),
+        ),
         ("piece", chunk),
         ("release", Request::Release { token: 1 << 100 }),
     ];

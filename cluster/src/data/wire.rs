@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::{
     DatabaseId, ReadOptions, Rows, SqlError, SqlLimits, SqlOutcome, SqlTransaction, StatementStats,
 };
@@ -33,6 +34,8 @@ pub(super) enum CopyFor {
     Replica(u64),
     /// For a backup: the same as for a client, with the platform's own tables. Since release 0.2.5.
     Backup,
+    /// For a client: only the archive of one Durable Object. Since release 0.3.8.
+    Object { key: ObjectKey, max_bytes: u64 },
 }
 
 /// The purpose of a point-in-time copy of a database: export, query or restore.

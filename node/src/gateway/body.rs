@@ -103,6 +103,38 @@ pub(crate) async fn read_counted(
     reader.read(body, body_name).await
 }
 
+/// The chunks of a body that is not kept in memory, within the limits of [`read`].
+pub(crate) fn stream<'a, B: Chunks>(
+    headers: &HeaderMap,
+    body: &'a mut B,
+    limit: usize,
+    body_name: &'static str,
+) -> Result<impl Stream<Item = Result<Bytes, ApiError>> + use<'a, B>, ApiError> {
+    if content_length(headers).is_some_and(|length| length > limit) {
+        return Err(too_large(body_name, limit));
+    }
+    let started = Instant::now();
+    Ok(futures::stream::try_unfold(
+        (body, 0),
+        move |(body, received): (&mut B, usize)| async move {
+            let patience = time_limit(received)
+                .saturating_sub(started.elapsed())
+                .min(READ_TIMEOUT);
+            let next = timeout(patience, body.next())
+                .await
+                .map_err(|_| too_slow(started.elapsed()))?;
+            let Some(chunk) = next.transpose().map_err(|error| broken(&error))? else {
+                return Ok(None);
+            };
+            let received = received + chunk.len();
+            if received > limit {
+                return Err(too_large(body_name, limit));
+            }
+            Ok(Some((chunk, (body, received))))
+        },
+    ))
+}
+
 /// Reads one body.
 struct Reader<'a> {
     limit: usize,

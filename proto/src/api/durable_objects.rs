@@ -109,3 +109,12 @@ pub struct DurableObjectDeleted {
     /// Whether the object had stored data or an alarm.
     pub existed: bool,
 }
+
+/// The response after a Durable Object was imported.
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+pub struct DurableObjectImported {
+    /// The object's id.
+    pub id: String,
+    /// Whether the object had stored data or an alarm before.
+    pub replaced: bool,
+}

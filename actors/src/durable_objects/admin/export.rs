@@ -13,7 +13,7 @@ use super::ObjectAdmin;
 use crate::database::api_error;
 use crate::durable_objects::store::{EXPORT_BATCH_PAGES, ObjectRow, Store};
 
-/// The exports that a node runs at once for one namespace. Each holds a batch of pages in memory.
+/// The exports and imports that a node runs at once for one namespace. Each holds a batch of pages in memory.
 pub(in crate::durable_objects) const EXPORTS_PER_NAMESPACE: usize = 4;
 const CHUNK_PAGES: u32 = 256;
 const START_ATTEMPTS: usize = 3;
@@ -29,12 +29,17 @@ pub struct ObjectExport {
 }
 
 impl ObjectAdmin<'_> {
-    pub async fn export(&self, key: ObjectKey) -> Result<ObjectExport, ApiError> {
+    pub(super) fn transfer_permit(&self) -> Result<OwnedSemaphorePermit, ApiError> {
         let exports = self.objects.exports.for_key(&self.database.namespace);
-        let permit = exports.try_acquire_owned().map_err(|_| {
-            let message = format!("{EXPORTS_PER_NAMESPACE} objects are already being exported");
+        exports.try_acquire_owned().map_err(|_| {
+            let message =
+                format!("{EXPORTS_PER_NAMESPACE} objects are already being exported or imported");
             ApiError::new(ErrorCode::RateLimited, message).after(1.0)
-        })?;
+        })
+    }
+
+    pub async fn export(&self, key: ObjectKey) -> Result<ObjectExport, ApiError> {
+        let permit = self.transfer_permit()?;
         let store = &self.objects.store;
         for _ in 0..START_ATTEMPTS {
             let seen = self.row(key).await?;

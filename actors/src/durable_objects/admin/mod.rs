@@ -1,5 +1,6 @@
-//! Lists, reads, exports and deletes the objects of a namespace. Reads use committed rows, and wake no object.
+//! Lists, reads, exports, imports and deletes the objects of a namespace. Reads use committed rows, and wake no object.
 
+mod archive;
 mod export;
 mod graph;
 mod keys;
@@ -21,6 +22,7 @@ use super::store::{
 };
 use crate::database::api_error;
 use crate::metadata::Metadata;
+pub use archive::IMPORT_MEMORY_BYTES;
 pub(super) use export::EXPORTS_PER_NAMESPACE;
 pub use export::ObjectExport;
 

@@ -269,6 +269,15 @@ impl Databases {
 
     /// A fresh copy of a database in the file `to`, which is not synced. `None`: it does not exist.
     pub fn backup(&self, id: &DatabaseId, to: &Path) -> Result<Option<Backup>, SaveFault> {
+        self.copy_with(id, |slot| self.copy(slot, to, false))
+    }
+
+    /// Calls `copy` for a database that is complete, and again if its file was replaced meanwhile.
+    pub(super) fn copy_with(
+        &self,
+        id: &DatabaseId,
+        copy: impl Fn(&Slot) -> Result<Backup, SaveFault>,
+    ) -> Result<Option<Backup>, SaveFault> {
         loop {
             self.check_open()?;
             let slot = self.table.get(id).filter(|slot| slot.info.lock().named);
@@ -285,7 +294,7 @@ impl Databases {
             if let Err(why) = ready {
                 return Err(EngineFault::Damaged(why).into());
             }
-            match self.copy(&slot, to, false) {
+            match copy(&slot) {
                 // The copy may have been read without its write-ahead log.
                 _ if slot.retired() => continue,
                 Ok(backup) => return Ok(Some(backup)),

@@ -25,6 +25,7 @@ mod history;
 mod layout;
 mod manifest;
 mod metrics;
+mod object_archive;
 mod read;
 mod readers;
 mod replace;

@@ -1,21 +1,25 @@
-//! `/v1/durable-objects/*`: lists, reads, exports and deletes Durable Objects.
+//! `/v1/durable-objects/*`: lists, reads, exports, imports and deletes Durable Objects.
 
 use actix_web::HttpResponse;
 use actix_web::body::SizedStream;
+use actix_web::dev::Payload;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 use futures::stream;
-use orama_actors::durable_objects::admin::{ClassName, ObjectAddress, ObjectAdmin, ObjectFilter};
+use orama_actors::durable_objects::admin::{
+    ClassName, IMPORT_MEMORY_BYTES, ObjectAddress, ObjectAdmin, ObjectFilter,
+};
 use orama_actors::reports::audit::AuditScope;
 use orama_proto::ApiError;
 use orama_proto::durable_objects::{ObjectId, ObjectKey};
 
 use super::admin::message;
+use super::database::exported_file;
 use super::logs::reject_unknown_parameters;
 use super::{Api, HttpResult};
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
-use crate::gateway::{download, respond};
+use crate::gateway::{body, download, respond};
 
 fn class_name(call: &Call) -> Result<ClassName, ApiError> {
     Ok(ClassName {
@@ -96,6 +100,48 @@ impl Api {
         let admin = self.object_admin(call).await?;
         let key = find_object(&admin, call).await?;
         respond::ok(&admin.keys(key, &prefix, after.as_deref(), limit).await?)
+    }
+
+    pub(super) async fn export_object_archive(&self, call: &Call) -> HttpResult {
+        let admin = self.object_admin(call).await?;
+        let key = find_object(&admin, call).await?;
+        let export = admin.export_archive(key).await?;
+        Ok(exported_file(
+            export,
+            "application/x-tar",
+            &format!("{}.tar", key.id),
+        ))
+    }
+
+    pub(super) async fn import_object_archive(&self, mut call: Call) -> HttpResult {
+        let mut payload = call.body.take();
+        let result = self.import_from(&call, &mut payload).await;
+        body::drain(&mut payload).await;
+        result
+    }
+
+    async fn import_from(&self, call: &Call, payload: &mut Payload) -> HttpResult {
+        let query = call.request.query_string();
+        let headers = call.request.headers();
+        reject_unknown_parameters(query, &["id", "name"])?;
+        body::reject_encoding(headers)?;
+        let admin = self.object_admin(call).await?;
+        let key = find_object(&admin, call).await?;
+        let name = path::query(query, "name")?.map(String::from);
+        let limit = usize::try_from(admin.archive_max_bytes()).unwrap_or(usize::MAX);
+        let archive = body::stream(headers, payload, limit, "the archive")?;
+        let namespace = call.namespace()?;
+        let _memory = self
+            .platform
+            .bodies()
+            .for_namespace(&namespace)
+            .take(IMPORT_MEMORY_BYTES)
+            .await?;
+        respond::ok(
+            &admin
+                .import_archive(&class_name(call)?, key, name, archive)
+                .await?,
+        )
     }
 
     pub(super) async fn export_durable_object(&self, call: &Call) -> HttpResult {

@@ -63,7 +63,7 @@ pub(crate) fn module(_: &mut SchemaGenerator) -> Value {
     json!({"application/wasm": {}})
 }
 
-/// An archive of static assets.
+/// An archive of static assets, or of a Durable Object.
 pub(crate) fn archive(_: &mut SchemaGenerator) -> Value {
     json!({"application/x-tar": {}})
 }

@@ -52,6 +52,15 @@ fn with_client_hint(mut error: SqlError) -> SqlError {
 
 /// Returns a database as a file.
 pub(super) fn database_file(export: Export, namespace: &Namespace) -> HttpResponse {
+    exported_file(
+        export,
+        "application/vnd.sqlite3",
+        &format!("{namespace}.db"),
+    )
+}
+
+/// `name` is not escaped, so it may have only letters, digits, hyphens and dots.
+pub(super) fn exported_file(export: Export, content_type: &str, name: &str) -> HttpResponse {
     let bytes = export.bytes;
     let chunks = stream::unfold(export, |mut export| async move {
         let chunk = export.next().await.transpose()?;
@@ -59,9 +68,8 @@ pub(super) fn database_file(export: Export, namespace: &Namespace) -> HttpRespon
     });
     let body = SizedStream::new(bytes, chunks);
     let mut response = HttpResponse::with_body(StatusCode::OK, body).map_into_boxed_body();
-    download::set(&mut response, CONTENT_TYPE, "application/vnd.sqlite3");
-    // No escaping is needed: a namespace's name has only letters, digits and hyphens.
-    let file = format!("attachment; filename=\"{namespace}.db\"");
+    download::set(&mut response, CONTENT_TYPE, content_type);
+    let file = format!("attachment; filename=\"{name}\"");
     download::set(&mut response, CONTENT_DISPOSITION, &file);
     response
 }

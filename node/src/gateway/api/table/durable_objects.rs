@@ -3,7 +3,8 @@
 use orama_actors::durable_objects::admin::ObjectFilter;
 use orama_proto::api::Message;
 use orama_proto::api::durable_objects::{
-    DurableClassList, DurableKeyPage, DurableObjectDeleted, DurableObjectPage,
+    DurableClassList, DurableKeyPage, DurableObjectDeleted, DurableObjectImported,
+    DurableObjectPage,
 };
 
 use super::*;
@@ -49,4 +50,13 @@ pub(super) const ROUTES: &[Route] = &[
             "Downloads the SQL database of an object as an SQLite file, which does not include its keys. From 4 MiB, the response may be cut off if the object writes meanwhile.",
             &[(200, database)],
         ),
+    on(GET, "/v1/durable-objects/classes/{function}/{class}/object/archive", READ, Audit::Request("durable_object.export"), LimitClass::Sql)
+        .calls("ExportDurableObjectArchive", handler!(|api, call| api.export_object_archive(&call).await))
+        .with(&[ID, NAME])
+        .returns("Downloads one state of an object's SQL database, keys and alarm as a tar archive, also while it writes.", &[(200, archive)]),
+    on(PUT, "/v1/durable-objects/classes/{function}/{class}/object/archive", Owner, Audit::Request("durable_object.import"), LimitClass::Sql)
+        .calls("ImportDurableObjectArchive", handler!(|api, call| api.import_object_archive(call).await))
+        .with(&[ID, NAME])
+        .takes(archive)
+        .returns("Resets an object, and atomically replaces its SQL database, keys and alarm with those of an archive.", &[(200, json::<DurableObjectImported>)]),
 ];
