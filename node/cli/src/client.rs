@@ -193,6 +193,19 @@ impl Client {
         self.send(request.timeout(timeout).body(body)).await
     }
 
+    /// Sends a tar archive with PUT.
+    pub async fn put_archive(
+        &self,
+        path: &[&str],
+        query: &[(&str, &str)],
+        body: reqwest::Body,
+        timeout: Duration,
+    ) -> Result<Response> {
+        let request = self.build_request(Method::PUT, path, query)?;
+        let request = request.header(reqwest::header::CONTENT_TYPE, "application/x-tar");
+        self.send(request.timeout(timeout).body(body)).await
+    }
+
     /// Downloads a response of any length into a file. Returns its size.
     ///
     /// # Errors

@@ -1,8 +1,7 @@
-//! `orama durable-object …`: lists, reads, exports and deletes Durable Objects.
+//! `orama durable-object …`: lists, reads, exports, imports and deletes Durable Objects.
 
 mod alarms;
-
-use std::path::{Path, PathBuf};
+mod transfer;
 
 use clap::{Args, Subcommand};
 use orama_proto::Timestamp;
@@ -12,11 +11,8 @@ use orama_proto::api::durable_objects::{
 use serde_json::json;
 
 use crate::client::Client;
-use crate::error::{CliError, Result};
-use crate::interrupt::Interrupt;
-use crate::new_file::{PartialFile, Target, sync_file};
+use crate::error::Result;
 use crate::output::{last_used, printable};
-use crate::storage::TRANSFER_TIMEOUT;
 use crate::table::Table;
 use crate::usage::mebibytes;
 use crate::{App, prompt};
@@ -46,19 +42,13 @@ pub enum DurableObjectCommand {
         #[arg(long, default_value = "", hide_default_value = true)]
         prefix: String,
     },
-    /// Write the SQL database of an object to an SQLite file
+    /// Write the SQL database of an object to an SQLite file, or the whole object to an archive
     ///
-    /// The file holds one consistent state. It does not include the object's keys, which `keys` prints. From 4 MiB,
-    /// the export may fail if the object writes meanwhile.
-    Export {
-        #[command(flatten)]
-        object: ObjectArgs,
-        /// The file to write
-        file: PathBuf,
-        /// Replace the file if it exists
-        #[arg(long)]
-        force: bool,
-    },
+    /// The file holds one consistent state. Without --whole, it does not include the object's keys and alarm, and from
+    /// 4 MiB, the export may fail if the object writes meanwhile.
+    Export(transfer::ExportArgs),
+    /// Reset an object, and replace its SQL database, keys and alarm with an archive from `export --whole`
+    Import(transfer::ImportArgs),
     /// List the alarms of a class whose last retry has failed
     ExhaustedAlarms(ClassArgs),
     /// Schedule exhausted alarms again
@@ -131,11 +121,8 @@ pub async fn run(app: &mut App, command: DurableObjectCommand) -> Result<()> {
             (function, _) => classes(app, &client, function.as_deref()).await,
         },
         DurableObjectCommand::Keys { object, prefix } => keys(app, &client, &object, &prefix).await,
-        DurableObjectCommand::Export {
-            object,
-            file,
-            force,
-        } => export(app, &client, &object, &file, force).await,
+        DurableObjectCommand::Export(args) => transfer::export(app, &client, &args).await,
+        DurableObjectCommand::Import(args) => transfer::import(app, &client, &args).await,
         DurableObjectCommand::ExhaustedAlarms(class) => alarms::list(app, &client, &class).await,
         DurableObjectCommand::RetryAlarm(args) => alarms::retry(app, &client, args).await,
         DurableObjectCommand::Delete { object, force } => {
@@ -255,41 +242,6 @@ fn shortened(mut text: String) -> String {
         text.push('…');
     }
     text
-}
-
-async fn export(
-    app: &mut App,
-    client: &Client,
-    object: &ObjectArgs,
-    file: &Path,
-    force: bool,
-) -> Result<()> {
-    let target = Target::check(file, force, "object.db")?.private();
-    let mut interrupt = Interrupt::new()?;
-    let note = format!("{} was not written", file.display());
-    // Dropping the download removes the partial file.
-    let written = interrupt.run_with_note(download(client, object, &target), &note);
-    let bytes = written.await?;
-    let hint = "The file has the object's SQL tables, but not its keys: `durable-object keys` prints those.";
-    app.out.progress(hint);
-    app.out.wrote_file(file, bytes)
-}
-
-async fn download(client: &Client, object: &ObjectArgs, target: &Target) -> Result<u64> {
-    let (partial, mut writer) = PartialFile::create(target, "part")?;
-    let path = object.class.path(&["object", "export"]);
-    let query = [object.address()];
-    let received = client.download(&path, &query, &mut writer, &partial.0, TRANSFER_TIMEOUT);
-    let bytes = received.await.map_err(|error| {
-        let has_started = partial.0.metadata().is_ok_and(|file| file.len() > 0);
-        if has_started && matches!(error, CliError::Unreachable { .. }) {
-            return error.and("this also happens if the object writes during its export");
-        }
-        error
-    })?;
-    sync_file(writer, &partial.0)?;
-    partial.publish(target)?;
-    Ok(bytes)
 }
 
 async fn delete(app: &mut App, client: &Client, object: &ObjectArgs, force: bool) -> Result<()> {

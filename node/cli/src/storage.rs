@@ -155,7 +155,7 @@ pub(super) fn whole_seconds(text: &str) -> Result<u64, &'static str> {
 }
 
 /// A request body whose read errors name `path`.
-fn streamed_body(source: impl AsyncRead + Send + Unpin + 'static, path: &Path) -> Body {
+pub fn streamed_body(source: impl AsyncRead + Send + Unpin + 'static, path: &Path) -> Body {
     let chunks = stream::try_unfold((source, path.to_owned()), async |(mut source, path)| {
         let mut chunk = Vec::with_capacity(CHUNK_BYTES);
         let read = source.read_buf(&mut chunk).await;
