@@ -145,11 +145,14 @@ impl Ownership {
         };
         let mut owned = 0;
         for namespace in namespaces {
-            if self.check_open(&namespace.database).is_ok() {
-                owned += self.review(&namespace, idle_timeout);
+            let shards = if self.check_open(&namespace.database).is_ok() {
+                self.review(&namespace, idle_timeout)
             } else {
                 namespace.holdings.lock().close();
-            }
+                0
+            };
+            namespace.report_storage(shards > 0);
+            owned += shards;
         }
         let mut cached = self.0.namespaces.lock();
         cached.retain(|_, namespace| {

@@ -1,7 +1,7 @@
 //! Metrics of the ownership of shards.
 
 use orama_proto::metrics::Counters;
-use prometheus::{IntCounter, IntGauge};
+use prometheus::{GaugeVec, IntCounter, IntGauge};
 
 use super::holdings::{Ended, HandoverReason};
 use super::policy::ClaimReason;
@@ -12,6 +12,8 @@ orama_proto::metrics! {
         pub(super) owned: IntGauge("orama_durable_object_shards_owned"),
         /// Namespaces whose table of Durable Object shards this node has cached.
         pub(super) cached: IntGauge("orama_durable_object_shard_tables_cached"),
+        /// How much of their room in the database a namespace's Durable Objects use, while this node owns any. Writes fail at 1.
+        pub(super) storage: GaugeVec("orama_durable_object_storage_ratio", &["namespace"]),
         /// Shards of Durable Objects that this node claimed, by the reason why they had no owner.
         claims: Counters("orama_durable_object_shard_claims_total", &[("reason", &["free", "abandoned", "moved", "failover"])]),
         /// Shards of Durable Objects that this node handed over, by reason.

@@ -71,6 +71,27 @@ impl NamespaceShards {
         self.rows.lock().get(usize::from(shard.0)).copied()?
     }
 
+    pub(super) fn report_storage(&self, owns_shards: bool) {
+        let gauges = &self.services.metrics.storage;
+        let labels = [self.database.namespace.as_str()];
+        if !owns_shards {
+            // It fails if there is no such series.
+            let _ = gauges.remove_label_values(&labels);
+            return;
+        }
+        let usage = *self.usage.lock();
+        let room = self
+            .services
+            .store
+            .room(&self.database, Usage { bytes: 0, ..usage });
+        let ratio = if room == 0 {
+            1.0
+        } else {
+            usage.bytes as f64 / room as f64
+        };
+        gauges.with_label_values(&labels).set(ratio);
+    }
+
     /// A lease of a shard that is held, even if it is being handed over.
     pub(super) fn lease(self: &Arc<Self>, shard: Shard) -> Option<ShardLease> {
         let held = Arc::clone(self.holdings.lock().get(shard)?);
