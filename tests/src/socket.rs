@@ -3,6 +3,7 @@
 use futures::{SinkExt, StreamExt};
 use reqwest::header::HeaderMap;
 use serde_json::Value;
+use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest;
@@ -73,6 +74,25 @@ impl Socket {
             Err(Error::Http(response)) => Err(response.status().as_u16()),
             Err(error) => panic!("the socket cannot be opened: {error}"),
         }
+    }
+
+    /// Ends the TCP stream without a Close frame. Unlike dropping the socket, this discards no unsent bytes.
+    pub async fn half_close(&mut self) {
+        self.0
+            .get_mut()
+            .shutdown()
+            .await
+            .expect("an open connection");
+    }
+
+    /// Sends only the header of a binary frame with this length.
+    pub async fn announce(&mut self, length: usize) {
+        let header = [&[0x82, 0xff][..], &(length as u64).to_be_bytes(), &[0; 4]].concat();
+        self.0
+            .get_mut()
+            .write_all(&header)
+            .await
+            .expect("an open connection");
     }
 
     /// Sends a text.

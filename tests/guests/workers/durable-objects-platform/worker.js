@@ -3,7 +3,7 @@
 import { cache, commitWith } from "orama";
 import { mark } from "./probe.js";
 
-export { Probe } from "./probe.js";
+export { LifeCycleProbe as Probe } from "./life-cycle.js";
 
 const tasks = {
   uniqueId: (env) => `${env.PROBE.newUniqueId()}`,
@@ -19,6 +19,29 @@ const tasks = {
       results[number] = await env.PROBE.getByName(`${number}`).increment();
     }
     return results;
+  },
+
+  /** Calls the objects `PREFIX 0` to `PREFIX count - 1` in turn. */
+  async each(env, prefix, count, method, ...args) {
+    for (let number = 0; number < count; number++) await env.PROBE.getByName(`${prefix} ${number}`)[method](...args);
+  },
+
+  /** Calls one object `count` times, 50 at once. */
+  async repeat(env, name, count, method, ...args) {
+    const stub = env.PROBE.getByName(name);
+    for (let done = 0; done < count; done += 50) await Promise.all(Array.from({ length: 50 }, () => stub[method](...args)));
+  },
+
+  unawaited(env, name) {
+    const stub = env.PROBE.getByName(name);
+    stub.increment();
+    stub.insertMark(`called ${name}`);
+  },
+
+  async insertAndDelete(env, count) {
+    const stub = env.PROBE.getByName("a");
+    const pairs = Array.from({ length: count }, (_, row) => [stub.insertMark(`${row}`), stub.deleteMark(`${row}`)]);
+    await Promise.all(pairs.flat());
   },
 
   async commit(env, count) {
@@ -50,6 +73,7 @@ const tasks = {
 
 export default {
   async fetch(request, env) {
+    if (request.headers.has("upgrade")) return env.PROBE.getByName("room").fetch(request);
     const { name, id, method, args } = await request.json();
     try {
       if (!name && !id) return Response.json({ value: await tasks[method](env, ...args) });

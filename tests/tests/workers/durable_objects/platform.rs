@@ -1,6 +1,7 @@
 //! Objects as a part of the platform, on one node: faults, limits, restarts, backups and erasure.
 
 mod alarms;
+mod background;
 mod backups;
 mod commit_with;
 mod crashes;
@@ -16,6 +17,7 @@ use std::process::Command;
 
 use orama_tests::sql::Database;
 use orama_tests::{Node, Orama, Tenant, eventually};
+use reqwest::Method;
 use serde_json::{Value, json};
 
 use crate::projects::write;
@@ -24,6 +26,7 @@ const GUEST: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
     "/guests/workers/durable-objects-platform"
 );
+const CLASS: &str = "/v1/durable-objects/classes/app/Probe";
 const STOPS: &str = "orama_durable_object_stops_total";
 
 /// A client of the guest's Worker.
@@ -86,6 +89,7 @@ impl App {
             ("function.yaml", overrides),
             ("worker.js", read("worker.js")),
             ("probe.js", read("probe.js")),
+            ("life-cycle.js", read("life-cycle.js")),
         ];
         for (name, text) in files {
             write(orama.home(), &[(name, text.as_str())]);
@@ -161,6 +165,21 @@ impl App {
         .await;
     }
 
+    /// The entry of an object in a list of its class, or null.
+    async fn listed(&self, list: &str, name: &str) -> Value {
+        let page = self
+            .tenant
+            .get(&format!("{CLASS}/{list}"))
+            .await
+            .expect(200)
+            .json();
+        let mut objects = page["objects"].as_array().unwrap().iter();
+        objects
+            .find(|it| it["name"] == name)
+            .cloned()
+            .unwrap_or_default()
+    }
+
     async fn await_no_alarm(&self, name: &str) {
         eventually(async || {
             let is_gone = self.ask(name, "hasAlarm").await == false;
@@ -168,6 +187,14 @@ impl App {
         })
         .await;
     }
+}
+
+async fn limit_database(node: &Node, size: &str) {
+    let limits = json!({"limits": {"database_bytes": size}});
+    let path = "/v1/admin/namespaces/shop/limits";
+    node.admin(Method::PATCH, path, Some(limits))
+        .await
+        .expect(200);
 }
 
 fn operator(node: &Node) -> Orama {

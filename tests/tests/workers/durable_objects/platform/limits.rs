@@ -1,10 +1,9 @@
 //! The limits on a turn, on the objects' share of the database, and on a namespace's memory.
 
 use orama_tests::{Node, eventually};
-use reqwest::Method;
 use serde_json::json;
 
-use super::App;
+use super::{App, limit_database};
 
 const FULL: &[&str] = &["SQLITE_FULL", "share of its database"];
 
@@ -56,11 +55,7 @@ async fn await_room(app: &App) {
 async fn full_objects_leave_room_for_others_and_can_still_delete() {
     let mut node = Node::start().await;
     let app = App::create(&node, "shop").await;
-    let limits = json!({"limits": {"database_bytes": "4MiB"}});
-    let path = "/v1/admin/namespaces/shop/limits";
-    node.admin(Method::PATCH, path, Some(limits))
-        .await
-        .expect(200);
+    limit_database(&node, "4MiB").await;
     app.call("kept", "put", json!(["key", "value"])).await;
     fill(&app).await;
 

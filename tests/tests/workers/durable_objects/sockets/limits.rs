@@ -1,6 +1,6 @@
 //! The gateway's rules apply to an object's sockets, although no invocation runs for them.
 
-use orama_proto::limits::SOCKET_FRAME_MAX_BYTES;
+use orama_proto::limits::DURABLE_MESSAGE_MAX_BYTES;
 use orama_tests::Node;
 use orama_tests::durable_objects::rooms::{self, Room};
 use reqwest::Method;
@@ -33,8 +33,7 @@ async fn sockets_hold_no_slot_but_have_limits_and_need_their_access() {
     node.await_metric(CALLS, SOCKETS_MAX as f64).await;
 
     let mut verbose = participants.pop().unwrap();
-    let too_long = "x".repeat(SOCKET_FRAME_MAX_BYTES + 1);
-    verbose.socket.send(too_long).await;
+    verbose.socket.announce(DURABLE_MESSAGE_MAX_BYTES + 1).await;
     assert_eq!(verbose.receive().await, Err(Some(1009)));
     drop(verbose);
     node.await_metric(OPEN, participants.len() as f64).await;
