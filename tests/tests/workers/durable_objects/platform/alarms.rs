@@ -1,7 +1,9 @@
 //! An alarm runs without a request, whatever has happened to its object.
 
-use orama_tests::Node;
+use std::time::Duration;
+
 use orama_tests::clock::Clock;
+use orama_tests::{Node, eventually, size};
 use reqwest::Method;
 use serde_json::json;
 
@@ -80,15 +82,84 @@ async fn an_alarm_that_resets_its_object_is_retried() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "the retries take two minutes; `./check --full` runs it"]
-async fn an_alarm_is_dropped_after_six_retries() {
+async fn alarms_wait_for_a_working_release_and_can_be_retried_when_exhausted() {
+    const UNSTARTED: &str = "orama_durable_object_alarms_unstarted_total";
+    const EXHAUSTED: &str = "orama_durable_object_alarms_abandoned_total";
+    let clock = Clock::default();
+    let node = clock.install(Node::builder()).start().await;
+    let app = App::create(&node, "shop").await;
+    let mut seconds = 3600;
+    let mut skip_ahead_until = async |metric: &str, added: f64| {
+        let goal = node.metric(metric).await + added;
+        while node.metric(metric).await < goal {
+            seconds += 70;
+            clock.set_ahead(seconds);
+            tokio::time::sleep(Duration::from_millis(200)).await;
+        }
+    };
+    let faults = ["throw"; 7];
+    for name in ["retried", "expired"] {
+        app.call(name, "schedule", json!([3_600_000, faults])).await;
+    }
+    for release in ["no alarm handler", "throwing constructor"] {
+        app.tenant.set_secret("SECRET", release).await;
+        skip_ahead_until(UNSTARTED, 8.0).await;
+        assert_eq!(app.listed("objects", "retried").await["alarm_failures"], 1);
+    }
+
+    app.tenant.set_secret("SECRET", "fixed").await;
+    skip_ahead_until(EXHAUSTED, 2.0).await;
+    for name in ["retried", "expired"] {
+        assert_eq!(app.ask(name, "hasAlarm").await, false);
+        let listed = app.listed("exhausted-alarms", name).await;
+        assert!(
+            listed["alarm"].is_null() && listed["exhausted_alarm"].is_i64(),
+            "{listed}"
+        );
+        let mut marks = app.marks().await;
+        marks.retain(|mark| mark.contains(name));
+        let runs = (0..=6).map(|retry| format!("alarm of {name}, retry {retry}"));
+        assert_eq!(marks, Vec::from_iter(runs));
+    }
+
+    app.exec("DELETE FROM marks").await;
+    let retry = [
+        "durable-object",
+        "retry-alarm",
+        "app",
+        "Probe",
+        "--name",
+        "retried",
+    ];
+    app.cli().ok(&retry).await;
+    app.await_no_alarm("retried").await;
+    assert!(
+        app.cli()
+            .run(&retry)
+            .await
+            .all()
+            .contains("no exhausted alarm")
+    );
+    app.await_mark("alarm of retried, retry 0").await;
+    clock.set_ahead(seconds + 15 * 24 * 3600);
+    eventually(async || {
+        let listed = app.listed("exhausted-alarms", "expired").await;
+        listed.is_null().then_some(()).ok_or(listed.to_string())
+    })
+    .await;
+    assert_eq!(app.marks().await.len(), 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn waiting_alarms_delay_no_other() {
     let node = Node::start().await;
     let app = App::create(&node, "shop").await;
-    let faults = ["throw"; 8];
-    app.call("a", "schedule", json!([0, faults])).await;
-    let abandoned = "orama_durable_object_alarms_abandoned_total";
-    node.await_metric(abandoned, 1.0).await;
-    app.await_no_alarm("a").await;
-    let runs = (0..=6).map(|retry| format!("alarm of a, retry {retry}"));
-    assert_eq!(app.marks().await, Vec::from_iter(runs));
+    let waiting = size(50, 200);
+    app.task("each", json!(["waiting", waiting, "schedule", 0, ["hang"]]))
+        .await
+        .value();
+    app.call("last", "schedule", json!([0])).await;
+    app.await_mark("alarm of last, retry 0").await;
+    node.await_metric("orama_durable_object_alarms_running", f64::from(waiting))
+        .await;
 }
