@@ -9,6 +9,7 @@ mod engine;
 mod faults;
 mod lifecycle;
 mod limits;
+mod storage_size;
 mod turns;
 
 use std::fs;
