@@ -97,7 +97,7 @@ async fn deploy_drain_and_restarts_fail_no_call(cluster: &mut Cluster, shop: &Te
     assert!(failed.is_empty(), "of {} calls: {failed:#?}", calls.len());
 }
 
-async fn upgrade(cluster: &mut Cluster, i: usize) {
+pub(super) async fn upgrade(cluster: &mut Cluster, i: usize) {
     cluster.stop(i).await;
     let node = cluster.node_mut(i);
     node.reconfigure(|builder| builder.binary(orama_binary()));

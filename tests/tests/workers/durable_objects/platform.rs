@@ -1,6 +1,7 @@
 //! Objects as a part of the platform, on one node: faults, limits, restarts, backups and erasure.
 
 mod alarms;
+mod archives;
 mod background;
 mod backups;
 mod commit_with;
@@ -191,7 +192,7 @@ impl App {
 }
 
 async fn limit_database(node: &Node, size: &str) {
-    let limits = json!({"limits": {"database_bytes": size}});
+    let limits = json!({"limits": {"database_bytes": size}, "force": true});
     let path = "/v1/admin/namespaces/shop/limits";
     node.admin(Method::PATCH, path, Some(limits))
         .await
