@@ -16,6 +16,11 @@ async fn durable_objects_give_the_same_results_as_on_miniflare() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn random_programs_of_objects_give_the_same_results_as_on_miniflare() {
+    compare("durable_programs").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn websockets_give_the_same_results_as_on_miniflare() {
     compare("durable_sockets").await;
 }

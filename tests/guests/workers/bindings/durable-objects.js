@@ -90,7 +90,8 @@ export class Probe extends DurableObject {
     super(ctx, env);
     this.storage = ctx.storage;
     this.sql = ctx.storage.sql;
-    constructors[ctx.id.name?.split(" ")[0]]?.(this);
+    // On Miniflare, an object that its alarm wakes has no name.
+    constructors[ctx.id.name?.split(" ")[0] ?? ctx.storage.kv.get("constructor")]?.(this);
   }
 
   run(index, ...args) {

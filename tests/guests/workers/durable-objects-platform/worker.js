@@ -29,7 +29,8 @@ const tasks = {
   /** Calls one object `count` times, 50 at once. */
   async repeat(env, name, count, method, ...args) {
     const stub = env.PROBE.getByName(name);
-    for (let done = 0; done < count; done += 50) await Promise.all(Array.from({ length: 50 }, () => stub[method](...args)));
+    for (let done = 0; done < count; done += 50)
+      await Promise.all(Array.from({ length: 50 }, () => stub[method](...args)));
   },
 
   unawaited(env, name) {
