@@ -431,3 +431,81 @@ tests:
               description: >-
                 The node responds, but cannot do its work. `orama cluster status` describes the fault, and says whether
                 the other members have taken over.
+  # Only the cluster a has the faults of Durable Objects.
+  - interval: 1m
+    input_series:
+      - series: orama_durable_object_stops_total{cluster_id="a",reason="failed"}
+        values: 0+10x30
+      - series: orama_durable_object_stops_total{cluster_id="b",reason="idle"}
+        values: 0+10x30
+      - series: orama_durable_object_alarm_delay_seconds_bucket{cluster_id="a",le="30"}
+        values: 0+5x30
+      - series: orama_durable_object_alarm_delay_seconds_bucket{cluster_id="a",le="300"}
+        values: 0+10x30
+      - series: orama_durable_object_alarm_delay_seconds_bucket{cluster_id="a",le="+Inf"}
+        values: 0+10x30
+      - series: orama_durable_object_alarm_delay_seconds_bucket{cluster_id="b",le="30"}
+        values: 0+10x30
+      - series: orama_durable_object_alarm_delay_seconds_bucket{cluster_id="b",le="+Inf"}
+        values: 0+10x30
+      - series: orama_durable_object_alarms_unstarted_total{cluster_id="a"}
+        values: 0+1x30
+      - series: orama_durable_object_alarms_unstarted_total{cluster_id="b"}
+        values: 0 9x29
+      - series: orama_durable_object_alarms_abandoned_total{cluster_id="a"}
+        values: 0x10 1x19
+      - series: orama_durable_object_overloads_total{cluster_id="a",limit="memory"}
+        values: 0+1x30
+      - series: orama_durable_object_storage_ratio{cluster_id="a",namespace="shop"}
+        values: 0.9x30
+      - series: orama_durable_object_storage_ratio{cluster_id="a",namespace="blog"}
+        values: 0.5x30
+    alert_rule_test:
+      - alertname: OramaObjectResets
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a}
+            exp_annotations:
+              summary: "Durable Objects keep being reset"
+              description: >-
+                They crash, time out or cannot commit. The logs of their functions have the reason.
+      - alertname: OramaObjectAlarmsLate
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a}
+            exp_annotations:
+              summary: "A tenth of the alarms of Durable Objects start more than 30 s late"
+              description: >-
+                Check the CPU and memory of the replicas, and the limits of the namespaces.
+      - alertname: OramaObjectAlarmsWaiting
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a}
+            exp_annotations:
+              summary: "Alarms of Durable Objects wait for a working release"
+              description: >-
+                A class has no alarm handler, or its constructor fails. Fix the function, or roll it back.
+      - alertname: OramaObjectAlarmsExhausted
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a}
+            exp_annotations:
+              summary: "Alarms of Durable Objects have failed their last retry"
+              description: >-
+                Fix the cause, and run `orama durable-object retry-alarm` within 14 days.
+      - alertname: OramaObjectsOverloaded
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a}
+            exp_annotations:
+              summary: "Calls to Durable Objects are rejected"
+              description: >-
+                A queue is full, or a replica lacks memory or instances. The dashboard shows which.
+      - alertname: OramaObjectStorageNearLimit
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop}
+            exp_annotations:
+              summary: "The Durable Objects of shop use over 85% of their room"
+              description: >-
+                Delete data, or raise the namespace's limit with `orama namespace limits`.

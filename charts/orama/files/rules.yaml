@@ -483,6 +483,62 @@ groups:
             Clients are told to retry. Add nodes or raise --max-connections. For persistent WebSocket
             functions, which have one instance per client, raise --max-running.
 
+  - name: orama-durable-objects
+    rules:
+      - alert: OramaObjectResets
+        expr: >-
+          sum by (cluster_id) (rate(orama_durable_object_stops_total{reason=~"failed|storage|alarm_timeout|socket_timeout"}[5m])) > 0.05
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Durable Objects keep being reset"
+          description: >-
+            They crash, time out or cannot commit. The logs of their functions have the reason.
+      - alert: OramaObjectAlarmsLate
+        expr: >-
+          histogram_quantile(0.9, sum by (cluster_id, le) (rate(orama_durable_object_alarm_delay_seconds_bucket[5m]))) > 30
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "A tenth of the alarms of Durable Objects start more than 30 s late"
+          description: >-
+            Check the CPU and memory of the replicas, and the limits of the namespaces.
+      - alert: OramaObjectAlarmsWaiting
+        expr: >-
+          sum by (cluster_id) (rate(orama_durable_object_alarms_unstarted_total[5m])) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Alarms of Durable Objects wait for a working release"
+          description: >-
+            A class has no alarm handler, or its constructor fails. Fix the function, or roll it back.
+      - alert: OramaObjectAlarmsExhausted
+        expr: >-
+          sum by (cluster_id) (increase(orama_durable_object_alarms_abandoned_total[1h])) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "Alarms of Durable Objects have failed their last retry"
+          description: >-
+            Fix the cause, and run `orama durable-object retry-alarm` within 14 days.
+      - alert: OramaObjectsOverloaded
+        expr: >-
+          sum by (cluster_id) (rate(orama_durable_object_overloads_total[5m])) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Calls to Durable Objects are rejected"
+          description: >-
+            A queue is full, or a replica lacks memory or instances. The dashboard shows which.
+      - alert: OramaObjectStorageNearLimit
+        expr: >-
+          max by (cluster_id, namespace) (orama_durable_object_storage_ratio) > 0.85
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The Durable Objects of {{ $labels.namespace }} use over 85% of their room"
+          description: >-
+            Delete data, or raise the namespace's limit with `orama namespace limits`.
+
   - name: orama-tls
     rules:
       # A node without TLS reports 0.
