@@ -105,6 +105,14 @@ if [ "$mode" = --full ] && [ "$(cat .build/turbo/installed 2>/dev/null)" != "$tu
     npm install --prefix .build/turbo --silent --no-audit --no-fund --ignore-scripts "$turbo"
     echo "$turbo" >.build/turbo/installed
 fi
+# Libraries that are built on Durable Objects.
+libraries="agents@0.33.0 drizzle-orm@0.45.4 esbuild@0.28.2 partyserver@0.5.10 unenv@2.0.0-rc.24 ws@8.23.4 y-partyserver@2.2.0 yjs@13.6.33"
+if [ "$mode" = --full ] && [ "$(cat .build/object-libraries/installed 2>/dev/null)" != "$libraries" ]; then
+    mkdir -p .build/object-libraries
+    # shellcheck disable=SC2086
+    npm install --prefix .build/object-libraries --silent --no-audit --no-fund --ignore-scripts $libraries
+    echo "$libraries" >.build/object-libraries/installed
+fi
 # The proxies of the guides. Unpacked, because installing a package would start a web server on this machine.
 unpack() {
     part="$(mktemp -d)"

@@ -3,6 +3,7 @@
 mod admin;
 mod failover;
 mod languages;
+mod libraries;
 mod migrations;
 mod operations;
 mod platform;
