@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
+use futures::future::{Fuse, FusedFuture};
 use orama_proto::limits::{
     DURABLE_ALARM_MAX_SECONDS, DURABLE_BACKGROUND_MAX_SECONDS, DURABLE_IDLE_SECONDS,
     DURABLE_RETIRE_SECONDS,
@@ -108,6 +109,12 @@ impl Lifetime {
         self.stop.is_some()
     }
 
+    pub(super) fn retirement(&self) -> Option<StopReason> {
+        self.stop
+            .map(|(reason, _)| reason)
+            .filter(|it| it.is_retirement())
+    }
+
     /// The reason with the earliest deadline counts.
     pub(super) fn request_stop(&mut self, reason: StopReason, now: Instant) {
         let deadline = if reason.is_retirement() {
@@ -167,16 +174,23 @@ pub(super) async fn until_stopped(instance: &Instance) -> StopReason {
     let mut broken = pin!(instance.state.broken());
     let mut handover = pin!(instance.lease.stopping().fuse());
     let mut deleted = pin!(until_class_deleted(instance));
+    let mut closing = pin!(Fuse::terminated());
     loop {
         let next_check = match instance.review() {
             ControlFlow::Continue(next_check) => next_check,
             ControlFlow::Break(reason) => return reason,
         };
+        if closing.is_terminated()
+            && let Some(reason) = instance.reason_to_close_sockets()
+        {
+            closing.set(instance.leave_sockets(reason, false).fuse());
+        }
         tokio::select! {
             biased;
             _ = &mut broken => return StopReason::Storage,
             () = &mut deleted => return StopReason::Deleted,
             () = &mut handover => {}
+            () = &mut closing => {}
             Ok(()) = changes.changed() => {}
             () = instance.object.attention.notified() => {}
             () = tokio::time::sleep_until(next_check.into()) => {}

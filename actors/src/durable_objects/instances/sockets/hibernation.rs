@@ -127,7 +127,14 @@ impl Instance {
         }
     }
 
-    /// After the last commit, closes the sockets unless the instance was only evicted. Its messages leave the output
+    /// Set once only timers keep a retiring instance. It takes no more messages, so its peers must reconnect now.
+    pub(in super::super) fn reason_to_close_sockets(&self) -> Option<StopReason> {
+        let events = self.events.lock();
+        let reason = events.lifetime.retirement()?;
+        (events.unfinished == 0 && !self.object.sockets.lock().is_empty()).then_some(reason)
+    }
+
+    /// After the last event, closes the sockets unless the instance was only evicted. Its messages leave the output
     /// gate first, so neither the Close nor a message of the next instance overtakes them.
     pub(in super::super) async fn leave_sockets(&self, reason: StopReason, lacks_resources: bool) {
         let unsent = self.object.sockets.lock().unsent.clone();

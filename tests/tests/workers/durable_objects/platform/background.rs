@@ -14,12 +14,16 @@ async fn timers_have_their_grace_and_then_make_room() {
     const OBJECTS: usize = 52;
     let node = Node::builder().env("ORAMA_MAX_RUNNING", "8").start().await;
     let app = App::create(&node, "shop").await;
-    app.call("a", "saveLater", json!(["secret"])).await;
+    let mut socket = Socket::at(&node.url(), "/v1/invoke/shop/app")
+        .await
+        .unwrap();
+    app.call("room", "saveLater", json!(["secret"])).await;
     app.await_mark("holding secret").await;
     app.tenant.set_secret("SECRET", "new").await;
+    assert_eq!(socket.until_closed().await, Some(1012));
     app.exec("INSERT INTO marks VALUES ('release secret')")
         .await;
-    assert_eq!(app.ask("a", "afterHold").await["released"], "secret");
+    assert_eq!(app.ask("room", "afterHold").await["released"], "secret");
 
     app.task("each", json!(["signal", OBJECTS, "leave", "signal"]))
         .await
