@@ -2,13 +2,13 @@
 import { sqlite } from "orama:native";
 import { withoutLimitClause } from "./sql-limit.js";
 
-/** @typedef {import("orama:native").Statement & { isWorthKeeping?: boolean, deletes?: boolean, defersKeys?: boolean }} Statement */
+/** @typedef {import("orama:native").Statement & { isWorthKeeping?: boolean, deletes?: boolean, sets?: string }} Statement */
 
 const STATEMENTS_MAX = 100;
 const SQL_MAX_LENGTH = 8192;
 /** Most objects run these once, in their constructor. */
 const RUNS_ONCE = /^\s*(?:create|alter|drop|pragma)\b/i;
-const DEFERS_KEYS = /^pragma\b[^=(]*defer_foreign_keys\W*[=(]/i;
+const SETS_KEYS = /^pragma\b[^=(]*?((?:defer_)?foreign_keys)\W*[=(]/i;
 const LEADING_COMMENTS = /^(?:\s+|--.*|\/\*[\s\S]*?\*\/)*/;
 /** It includes the commands with which an FTS5 index deletes rows or frees their room. */
 const DELETES =
@@ -50,7 +50,9 @@ export class StatementCache {
     const prepared = prepare(sql);
     prepared.isWorthKeeping = sql.length <= SQL_MAX_LENGTH && !RUNS_ONCE.test(sql);
     if (prepared.writes) prepared.deletes = DELETES.test(firstOf(sql, prepared));
-    else prepared.defersKeys = DEFERS_KEYS.test(firstOf(sql, prepared));
+    else prepared.sets = SETS_KEYS.exec(firstOf(sql, prepared))?.[1].toLowerCase();
+    // SQLite applies these while it prepares them.
+    if (prepared.sets) prepared.isWorthKeeping = false;
     return prepared;
   }
 

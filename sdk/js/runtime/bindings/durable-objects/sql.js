@@ -58,7 +58,9 @@ export class Database {
   #take(sql) {
     const statement = this.statements.take(sql);
     if (statement.writes) this.transactions.prepareForWrite(statement.deletes);
-    else if (statement.defersKeys) this.transactions.spanTurn();
+    else if (statement.sets === "defer_foreign_keys") this.transactions.noteDeferral();
+    // SQLite ignores this one in a transaction, and a `DROP TABLE` would then cascade.
+    else if (statement.sets === "foreign_keys" && this.transactions.endSpan()) return this.statements.take(sql);
     return statement;
   }
 

@@ -15,6 +15,8 @@ export class Transactions {
   #isDeleting = false;
   /** Whether the outermost one is that of `spanTurn`. */
   #spansTurn = false;
+  /** Whether this turn has set `defer_foreign_keys` outside a transaction. */
+  #defersKeys = false;
   #abort;
 
   /** @param {(error: unknown) => never} abort Resets the object, and discards its unconfirmed writes. */
@@ -59,24 +61,40 @@ export class Transactions {
     this.depth--;
   }
 
-  /** Makes the rest of the turn one transaction, at whose end SQLite checks the deferred foreign keys. */
-  spanTurn() {
-    // An older node would release outputs before such a transaction commits.
-    if (this.depth > 0 || !hasTurnOperations) return;
-    this.begin("sync");
-    this.#spansTurn = true;
+  /** Remembers `defer_foreign_keys` for the rest of the turn. SQLite forgets it after the next statement. */
+  noteDeferral() {
+    // An older node would release outputs before the transaction of `spanTurn` commits.
+    if (this.depth > (this.#spansTurn ? 1 : 0) || !hasTurnOperations) return;
+    this.#defersKeys = Boolean(sqlite.run("PRAGMA defer_foreign_keys"));
     atTurnEnd.push(() => {
-      if (!this.#spansTurn) return;
-      this.#spansTurn = false;
-      try {
-        this.commit();
-      } catch (error) {
-        const { message } = /** @type {Error} */ (error);
-        const reason = message.includes("SQLITE_CONSTRAINT") ? "constraints were violated" : "its commit failed";
-        this.#abort(new Error(`the Durable Object was reset and its turn rolled back, because ${reason}: ${message}`));
-      }
+      this.#defersKeys = false;
+      this.endSpan();
     });
-    this.prepareForSql();
+  }
+
+  /** Makes the rest of the turn one transaction, at whose end SQLite checks the deferred foreign keys. */
+  #spanTurn() {
+    if (!sqlite.run("PRAGMA foreign_keys")) return;
+    if (this.depth === 0) {
+      this.begin("sync");
+      this.#spansTurn = true;
+      this.prepareForSql();
+    }
+    if (!sqlite.run("PRAGMA defer_foreign_keys")) sqlite.run("PRAGMA defer_foreign_keys = ON");
+  }
+
+  /** Commits the transaction of `spanTurn`. Returns false unless that is the only open one. */
+  endSpan() {
+    if (!this.#spansTurn || this.depth > 1) return false;
+    this.#spansTurn = false;
+    try {
+      this.commit();
+    } catch (error) {
+      const { message } = /** @type {Error} */ (error);
+      const reason = message.includes("SQLITE_CONSTRAINT") ? "constraints were violated" : "its commit failed";
+      this.#abort(new Error(`the Durable Object was reset and its turn rolled back, because ${reason}: ${message}`));
+    }
+    return true;
   }
 
   /** Ends the transaction of `spanTurn`, whose SQL no longer matters. Throws inside any other. */
@@ -112,6 +130,7 @@ export class Transactions {
 
   /** A transaction that only deletes may use new pages in a full namespace. @param {boolean} [deletes] */
   prepareForWrite(deletes) {
+    if (this.#defersKeys && !this.#spansTurn) this.#spanTurn();
     this.#mayGrow = !deletes || (this.#sqlDepth > 0 && this.#mayGrow);
     if (this.#isDeleting === !this.#mayGrow) return;
     this.#isDeleting = !this.#mayGrow;

@@ -118,6 +118,14 @@ export default {
     return [error.match(/constraints were violated: FOREIGN KEY/)?.[0], await readAll(again(env, stub))];
   },
 
+  "foreign_keys = OFF applies after defer_foreign_keys": inside(async ({ storage, sql }) => {
+    sql.exec(`CREATE TABLE p (id INTEGER PRIMARY KEY); CREATE TABLE c (p REFERENCES p ON DELETE CASCADE);
+      INSERT INTO p VALUES (1); INSERT INTO c VALUES (1)`);
+    await storage.sync();
+    sql.exec("PRAGMA defer_foreign_keys = ON; PRAGMA foreign_keys = OFF; DROP TABLE p");
+    return sql.exec("SELECT * FROM c").toArray();
+  }),
+
   "a value with 150,000 numbers": inside(async ({ storage }) => {
     await storage.put(
       "numbers",
