@@ -108,6 +108,13 @@ impl Store {
         room > 0 && added <= room + slack(limit)
     }
 
+    /// Whether a deletion may add pages. The limit is for a trigger that inserts more than was deleted.
+    pub(crate) fn has_room_to_delete(&self, database: &DatabaseId, usage: Usage) -> bool {
+        let limit = self.0.sql.max_bytes_of(&database.namespace);
+        let bytes = usage.bytes.saturating_sub(limit / MARGIN_DIVISOR);
+        Usage { bytes, ..usage }.room(limit) > 0
+    }
+
     /// The size that all objects together exceed only if several nodes have granted the same room.
     pub(crate) fn ceiling(&self, database: &DatabaseId) -> u64 {
         let limit = self.0.sql.max_bytes_of(&database.namespace);
