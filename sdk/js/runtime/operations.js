@@ -32,7 +32,7 @@ export const trackReadAhead = () => (readAhead = new Map());
  * @property {(descriptor: number) => void} neverHold Lets the current wait for a descriptor end during
  *   `blockConcurrencyWhile`. Its callback must reach the script only through `inOwnTurn`.
  * @property {(descriptor: number, stream: ReadableStream, stop: (reason: unknown) => void, upload?: { hasEnded: boolean }) => void} trackBody
- *   Adds a response's body to `readAhead`, and stops it if the script drops it unread.
+ *   Stops a body if the script drops it before its end. With a descriptor, it also adds it to `readAhead`.
  * @property {(first: any, args: any[]) => void} commitWith Implements the function of the module "orama".
  */
 /**

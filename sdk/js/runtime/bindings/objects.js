@@ -1,7 +1,7 @@
 // The host's object stores, on which KV and R2 are built.
 import { host } from "orama:native";
 import { bytesOf, concat, decode, encode } from "../bytes.js";
-import { Operation } from "../operations.js";
+import { Operation, inObject } from "../operations.js";
 import { ByteSource } from "../streams/byte-source.js";
 import { ReadableStream, sized, stateOf, streamOf } from "../streams/readable.js";
 
@@ -56,7 +56,10 @@ export function bodyOf({ content, version, size }, offset = 0, length = size) {
     controller.close();
     controller.byobRequest?.respond(0);
   }
-  return sized(new ReadableStream({ type: "bytes", pull, cancel: () => operation?.cancel() }), length);
+  const cancel = () => operation?.cancel();
+  const stream = sized(new ReadableStream({ type: "bytes", pull, cancel }), length);
+  inObject?.trackBody(0, stream, cancel);
+  return stream;
 }
 
 /**

@@ -139,6 +139,7 @@ export class ReadableStreamDefaultReader {
   constructor(stream) {
     this.#source = stateOf(stream);
     this.#closed = this.#source.lock();
+    this.#source.onReader?.(this, stream);
   }
 
   get closed() {
@@ -172,6 +173,7 @@ export class ReadableStreamBYOBReader {
     if (!(source instanceof ByteSource)) throw new TypeError("only a byte stream can have a BYOB reader");
     this.#source = source;
     this.#closed = source.lock(true);
+    source.onReader?.(this, stream);
   }
 
   get closed() {

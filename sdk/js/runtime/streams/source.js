@@ -11,6 +11,8 @@ export const released = () => invalidState("The reader is not attached to a stre
 
 /** The internal slots of a stream and its controller. Pipes, tees and bodies use them without a reader object. */
 export class Source {
+  /** @type {((reader: object, stream: object) => void) | undefined} Called when a script takes a reader. */
+  onReader;
   status = "readable";
   error;
   queue = new Queue();

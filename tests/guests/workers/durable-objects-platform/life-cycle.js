@@ -4,6 +4,7 @@ import { Probe, mark } from "./probe.js";
 
 export class LifeCycleProbe extends Probe {
   #kept = [];
+  #fetches = 0;
 
   constructor(ctx, env) {
     super(ctx, env);
@@ -24,6 +25,7 @@ export class LifeCycleProbe extends Probe {
   async fetchWithoutReading(url, keeps) {
     const response = await fetch(url, { signal: AbortSignal.timeout(3_600_000) });
     if (keeps) this.#kept.push(response.body.getReader());
+    else if (this.#fetches++ % 2) await response.body.getReader().read();
     return response.status;
   }
 
