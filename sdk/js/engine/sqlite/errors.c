@@ -3,6 +3,10 @@
 
 #define NAMED(code) {code, #code}
 
+#define LARGE_TABLE_ADVICE                                                                                             \
+    "To change a large table, move its rows to a new table in batches, await storage.sync() after each, and drop the " \
+    "old table"
+
 bool is_damaged;
 
 static const struct {
@@ -56,8 +60,7 @@ const char *write_rejection(int status) {
     case 1:
         return "the Durable Objects of this namespace have used up their share of its database";
     case 2:
-        return "a Durable Object can write at most 32 MiB in one turn or transaction. To change a large table, "
-               "move its rows to a new table in batches, await storage.sync() after each, and drop the old table";
+        return "a Durable Object can write at most 32 MiB in one turn or transaction. " LARGE_TABLE_ADVICE;
     default:
         return "a key can have at most 2 KiB, and a value 8 MiB";
     }
@@ -79,6 +82,7 @@ static char *message_of(int code, int extended) {
     sqlite3_str_appendf(text, ": %s", name_of(code) ?: "SQLITE_ERROR");
     if (extended != code && name_of(extended)) sqlite3_str_appendf(text, " (extended: %s)", name_of(extended));
     if (code == SQLITE_FULL && rejected_write) sqlite3_str_appendf(text, " (%s)", write_rejection(rejected_write));
+    if (code == SQLITE_NOMEM) sqlite3_str_appendall(text, " (" LARGE_TABLE_ADVICE ")");
     return sqlite3_str_finish(text);
 }
 
