@@ -34,5 +34,6 @@ pub mod services;
 mod socket_pairs;
 pub mod sockets;
 pub mod storage;
+pub mod tenant_limit;
 
 pub use platform::{Platform, PlatformOptions};

@@ -82,6 +82,7 @@ impl Metrics {
             (),
         )?
         .set(i64::try_from(warm_memory).unwrap_or(i64::MAX));
+        super::script::STACK_LIMIT.register_metrics("stacks", registry)?;
         super::operations::register_metrics(registry)?;
         super::socket_pair::register_metrics(registry)?;
         Self::register(registry)

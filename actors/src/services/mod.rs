@@ -39,7 +39,12 @@ impl ServiceCalls {
         Ok(Self {
             router,
             assets,
-            spare_slots: Arc::new(SpareSlots::new(node_slots, namespace_slots, used)),
+            spare_slots: Arc::new(SpareSlots::new(
+                node_slots,
+                namespace_slots,
+                used,
+                registry,
+            )?),
             metrics,
         })
     }

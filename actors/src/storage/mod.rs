@@ -38,14 +38,13 @@ use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::topology::NodeState;
 use orama_proto::{Namespace, NodeId};
 use prometheus::Registry;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 pub use errors::api_error;
 
 use crate::database::{Sql, SqlCaller};
-use crate::keyed_semaphore::KeyedSemaphore;
 use crate::last_uses::LastUses;
 use crate::metadata::NamespaceFlag;
+use crate::tenant_limit::{Permit, TenantLimit};
 use handover::FileHandover;
 use metrics::Metrics;
 use objects::ReadSessions;
@@ -136,8 +135,7 @@ struct Inner {
     sql: Sql,
     max_bytes: u64,
     metrics: Metrics,
-    uploads: Arc<Semaphore>,
-    upload_shares: KeyedSemaphore<Namespace>,
+    uploads: Arc<TenantLimit>,
     unfinished: Unfinished,
     read_sessions: ReadSessions,
     uses: Arc<LastUses>,
@@ -163,8 +161,12 @@ impl Storage {
             unfinished: Unfinished::new(metrics.unfinished.clone()),
             read_sessions: ReadSessions::new(metrics.kv_read_sessions.clone()),
             metrics,
-            uploads: Arc::new(Semaphore::new(UPLOADS_MAX)),
-            upload_shares: KeyedSemaphore::new(UPLOADS_PER_NAMESPACE),
+            uploads: TenantLimit::register(
+                "uploads",
+                UPLOADS_MAX,
+                UPLOADS_PER_NAMESPACE,
+                registry,
+            )?,
             uses,
             url_keys,
         })))
@@ -282,18 +284,12 @@ fn check_name(name: &str) -> Result<(), StorageError> {
     }
 }
 
-/// One of the node's upload slots, within the share of a namespace.
-struct UploadSlot {
-    _share: OwnedSemaphorePermit,
-    _node: OwnedSemaphorePermit,
-}
-
 /// An upload in progress. Dropped before its end, it leaves nothing behind.
 pub struct Upload {
     storage: Storage,
     writer: Writer,
     room: Room,
-    slot: Option<UploadSlot>,
+    slot: Option<Permit>,
     is_restore: bool,
 }
 
@@ -348,17 +344,9 @@ impl Upload {
 }
 
 impl Inner {
-    async fn upload_slot(&self, namespace: &Namespace) -> Result<UploadSlot, StorageError> {
-        let acquire = async {
-            // The share comes first, so that a namespace's excess does not queue ahead of other namespaces.
-            let share = self.upload_shares.for_key(namespace).acquire_owned();
-            Some(UploadSlot {
-                _share: share.await.ok()?,
-                _node: Arc::clone(&self.uploads).acquire_owned().await.ok()?,
-            })
-        };
-        let slot = tokio::time::timeout(SLOT_TIMEOUT, acquire).await;
-        slot.ok().flatten().ok_or(StorageError::Busy)
+    async fn upload_slot(&self, namespace: &Namespace) -> Result<Permit, StorageError> {
+        let slot = tokio::time::timeout(SLOT_TIMEOUT, self.uploads.acquire(namespace)).await;
+        slot.map_err(|_| StorageError::Busy)
     }
 
     async fn set_flag(

@@ -107,7 +107,8 @@ const ACTORS: &str = "
     keyed_semaphore:
     last_uses:
     media_type:
-    runtime: budget keyed_semaphore
+    tenant_limit: keyed_semaphore
+    runtime: budget keyed_semaphore tenant_limit
     errors: runtime
     hostfn: runtime
     metadata: errors
@@ -115,17 +116,17 @@ const ACTORS: &str = "
     admission: instrumentation runtime
     assets: budget errors hostfn keyed_semaphore media_type runtime
     database: errors hostfn instrumentation runtime
-    outbound: hostfn instrumentation keyed_semaphore runtime
+    outbound: hostfn instrumentation runtime tenant_limit
     cache: database errors hostfn metadata runtime
     secrets: errors hostfn last_uses metadata runtime
-    storage: database errors hostfn keyed_semaphore last_uses media_type metadata runtime
-    invoke: admission budget errors hostfn instrumentation keyed_semaphore outbound runtime secrets
+    storage: database errors hostfn last_uses media_type metadata runtime tenant_limit
+    invoke: admission budget errors hostfn instrumentation keyed_semaphore outbound runtime secrets tenant_limit
     socket_pairs: budget hostfn invoke runtime
     push: database errors hostfn metadata outbound runtime secrets
     sockets: budget admission cache database errors hostfn instrumentation runtime
     auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets storage
     events: admission database errors hostfn instrumentation invoke metadata runtime
-    durable_objects: admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime socket_pairs
+    durable_objects: admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime socket_pairs tenant_limit
     services: assets errors hostfn invoke runtime socket_pairs
     reports: database instrumentation invoke metadata storage
     admin: admission auth database durable_objects errors instrumentation invoke metadata reports runtime secrets storage

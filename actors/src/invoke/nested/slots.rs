@@ -1,18 +1,17 @@
 //! The concurrency slots of callees. Callers may hold all slots of a namespace, so no callee depends on a free one.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use orama_proto::Namespace;
 use orama_proto::invocation::Principal;
-use parking_lot::Mutex;
-use prometheus::IntGauge;
+use prometheus::{IntGauge, Registry};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 use crate::admission::quotas::Running;
 use crate::invoke::worker::{Invoker, Request, Slot};
 use crate::runtime::guest::Guest;
+use crate::tenant_limit::{Permit, TenantLimit};
 
 /// Even a node with a few slots has this many spare ones.
 const SPARE_MIN: usize = 16;
@@ -71,7 +70,7 @@ pub(crate) enum CalleeSlot {
         _quota: Option<Running>,
     },
     Spare {
-        _spare: Spare,
+        _spare: Permit,
     },
 }
 
@@ -161,65 +160,28 @@ impl CalleeSlot {
 
 /// Slots beyond the concurrency limits, for callees that cannot use their caller's slot. Waiting for a regular slot
 /// could deadlock, because callers may hold all of them.
-pub(crate) struct SpareSlots {
-    node_max: usize,
-    namespace_max: usize,
-    used: Mutex<Used>,
-    gauge: IntGauge,
-}
-
-#[derive(Default)]
-struct Used {
-    total: usize,
-    /// Has no entry of 0.
-    namespaces: HashMap<Namespace, usize>,
-}
-
-pub(crate) struct Spare {
-    slots: Arc<SpareSlots>,
-    namespace: Namespace,
-}
+pub(crate) struct SpareSlots(Arc<TenantLimit>);
 
 impl SpareSlots {
     /// The node has as many as its pool has instances for nested calls, and a namespace up to half of its own limit.
-    pub(crate) fn new(node_slots: usize, namespace_slots: usize, gauge: IntGauge) -> Self {
-        Self {
-            node_max: (node_slots / 2).max(SPARE_MIN),
-            namespace_max: (namespace_slots / 2).max(SPARE_MIN),
-            used: Mutex::default(),
-            gauge,
-        }
+    pub(crate) fn new(
+        node_slots: usize,
+        namespace_slots: usize,
+        gauge: IntGauge,
+        registry: &Registry,
+    ) -> prometheus::Result<Self> {
+        let node_max = (node_slots / 2).max(SPARE_MIN);
+        let namespace_max = (namespace_slots / 2).max(SPARE_MIN);
+        let limit = TenantLimit::register("spare_slots", node_max, namespace_max, registry)?;
+        limit.report_use(gauge);
+        Ok(Self(limit))
     }
 
     /// `quota` is the operator's limit on the namespace's concurrency.
-    fn try_acquire(self: &Arc<Self>, namespace: &Namespace, quota: usize) -> Option<Spare> {
-        let namespace_max = self.namespace_max.min((quota / 2).max(SPARE_MIN));
-        let mut used = self.used.lock();
-        let of_namespace = used.namespaces.get(namespace).copied().unwrap_or(0);
-        if used.total >= self.node_max || of_namespace >= namespace_max {
-            return None;
-        }
-        used.total += 1;
-        used.namespaces.insert(namespace.clone(), of_namespace + 1);
-        self.gauge.inc();
-        Some(Spare {
-            slots: Arc::clone(self),
-            namespace: namespace.clone(),
-        })
-    }
-}
-
-impl Drop for Spare {
-    fn drop(&mut self) {
-        let mut used = self.slots.used.lock();
-        used.total -= 1;
-        if let Some(count) = used.namespaces.get_mut(&self.namespace) {
-            *count -= 1;
-            if *count == 0 {
-                used.namespaces.remove(&self.namespace);
-            }
-        }
-        self.slots.gauge.dec();
+    fn try_acquire(&self, namespace: &Namespace, quota: usize) -> Option<Permit> {
+        self.0
+            .try_acquire_within(namespace, (quota / 2).max(SPARE_MIN))
+            .ok()
     }
 }
 
@@ -228,28 +190,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn spare_slots_are_bounded_for_a_namespace_and_for_the_node() {
-        let gauge = IntGauge::new("used", "help").unwrap();
-        let slots = Arc::new(SpareSlots::new(100, 40, gauge.clone()));
-        let take_all = |name: &str| {
-            let namespace = Namespace::parse(name).unwrap();
-            Vec::from_iter(std::iter::from_fn(|| {
-                slots.try_acquire(&namespace, usize::MAX)
-            }))
-        };
-        let taken = ["one", "two", "three"].map(take_all);
-        assert_eq!(taken.each_ref().map(Vec::len), [20, 20, 10]);
-        assert_eq!(gauge.get(), 50);
-        drop(taken);
-        assert_eq!(gauge.get(), 0);
-        assert!(slots.used.lock().namespaces.is_empty());
-        assert_eq!(take_all("three").len(), 20);
-    }
-
-    #[test]
     fn a_concurrency_quota_bounds_the_spare_slots() {
         let gauge = IntGauge::new("used", "help").unwrap();
-        let slots = Arc::new(SpareSlots::new(2048, 1024, gauge));
+        let slots = SpareSlots::new(2048, 1024, gauge, &Registry::new()).unwrap();
         let namespace = Namespace::parse("shop").unwrap();
         for (quota, expected) in [(2, SPARE_MIN), (100, 50), (5000, 512)] {
             let taken = Vec::from_iter(std::iter::from_fn(|| slots.try_acquire(&namespace, quota)));

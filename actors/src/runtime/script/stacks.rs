@@ -3,17 +3,15 @@
 //! wasmtime has one stack limit for all guests, and cannot report how much of it is used. So the limit stays small,
 //! and an engine that nears it continues on another fiber. Only such an invocation pays for that memory.
 
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 
-use orama_proto::Namespace;
-use tokio::sync::Semaphore;
 use wasmtime::{Caller, Instance, TypedFunc};
 
 use super::super::engine::{SPARE_STACKS, STACKS_PER_INSTANCE};
 use super::super::guest::Guest;
 use super::super::import::{Import, import};
 use super::super::warm_memory;
-use crate::keyed_semaphore::KeyedSemaphore;
+use crate::tenant_limit::TenantLimit;
 
 pub(crate) const FAMILY: &[Import] =
     &[import!([no_effect] async call_on_new_stack(argument: u32) -> u32 = call)];
@@ -21,10 +19,9 @@ pub(crate) const FAMILY: &[Import] =
 /// The export that runs on the new stack.
 const CONTINUE: &str = "orama_continue";
 
-/// Without these limits, deep recursion could take the stacks that the pool needs to start instances.
-static NODE_PERMITS: Semaphore = Semaphore::const_new(SPARE_STACKS as usize);
-static NAMESPACE_PERMITS: LazyLock<KeyedSemaphore<Namespace>> =
-    LazyLock::new(|| KeyedSemaphore::new(SPARE_STACKS as usize / 2));
+/// Without this limit, deep recursion could take the stacks that the pool needs to start instances.
+pub(crate) static LIMIT: LazyLock<Arc<TenantLimit>> =
+    LazyLock::new(|| TenantLimit::new(SPARE_STACKS as usize, SPARE_STACKS as usize / 2));
 
 /// The additional stacks of one instance.
 #[derive(Default)]
@@ -49,13 +46,10 @@ impl Stacks {
 async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<u32> {
     let guest = caller.data_mut();
     let in_use = guest.stacks.in_use;
-    let namespace_permits = NAMESPACE_PERMITS.for_key(&guest.function.namespace);
     let (Some(engine), true) = (guest.stacks.engine, in_use < STACKS_PER_INSTANCE) else {
         return Ok(0);
     };
-    let (Ok(_namespace_permit), Ok(_node_permit)) =
-        (namespace_permits.try_acquire(), NODE_PERMITS.try_acquire())
-    else {
+    let Ok(_permit) = LIMIT.try_acquire(&guest.function.namespace) else {
         tracing::debug!(namespace = %guest.function.namespace, "no stack is free for a deep recursion");
         return Ok(0);
     };

@@ -23,7 +23,8 @@ use crate::database::tables::{GuardedTransaction, Headroom, params, platform_op}
 use crate::metadata::NamespaceFlag;
 use crate::storage::record::DATABASE_TIMEOUT;
 use crate::storage::unfinished::{Room, Share};
-use crate::storage::{FileRecord, Inner, SALT_BYTES, Storage, StorageError, UploadSlot};
+use crate::storage::{FileRecord, Inner, SALT_BYTES, Storage, StorageError};
+use crate::tenant_limit::Permit;
 
 /// The limit for recording a part. [`Guard::Quota`] checks the quota instead, because it rolls the whole write back.
 const NO_LIMIT: u64 = u64::MAX;
@@ -173,7 +174,7 @@ pub struct ObjectWriter<'a> {
     inline: Vec<u8>,
     /// The file that holds larger content, and the quota at its start.
     file: Option<(Writer, Room)>,
-    slot: Option<UploadSlot>,
+    slot: Option<Permit>,
 }
 
 impl Storage {
