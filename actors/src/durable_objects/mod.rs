@@ -49,11 +49,18 @@ impl DurableObjects {
         meta: &Metadata,
         sql: &Sql,
         bodies: Arc<BodyMemory>,
+        live_max: usize,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         let store = Store::new(sql.clone(), registry)?;
         let ownership = Ownership::new(cluster, store.clone(), registry)?;
-        let instances = Instances::new(store.clone(), ownership.clone(), meta.clone(), registry)?;
+        let instances = Instances::new(
+            store.clone(),
+            ownership.clone(),
+            meta.clone(),
+            live_max,
+            registry,
+        )?;
         let alarms = Alarms::new(
             cluster,
             store.clone(),

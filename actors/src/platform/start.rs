@@ -186,8 +186,14 @@ impl Platform {
         let bodies =
             BodyMemory::register("requests", options.body_memory_bytes, &budget, registry)?;
         let bodies = Arc::new(bodies);
-        let durable_objects =
-            DurableObjects::new(&cluster, &meta, &sql, Arc::clone(&bodies), registry)?;
+        let durable_objects = DurableObjects::new(
+            &cluster,
+            &meta,
+            &sql,
+            Arc::clone(&bodies),
+            live_objects_max(options.max_running),
+            registry,
+        )?;
         let service_calls = ServiceCalls::new(
             router.clone(),
             Arc::clone(&assets),

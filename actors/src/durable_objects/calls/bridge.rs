@@ -16,13 +16,13 @@ use orama_proto::Namespace;
 use orama_proto::limits::KIB;
 use prometheus::{IntCounter, IntGauge, Registry};
 use tokio::runtime::Handle;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::sync::watch;
 
 use crate::budget::with_guard;
 use crate::invoke::BodyMemory;
 use crate::invoke::nested::CallFailure;
-use crate::keyed_semaphore::KeyedSemaphore;
 use crate::runtime::{CloseFrame, SocketEnd, SocketMessage, SocketReceiver, SocketSender};
+use crate::tenant_limit::{Permit, TenantLimit};
 
 /// Leaves a quarter of the channel's streams to calls.
 const BRIDGES_MAX: usize = STREAMS_MAX / 4 * 3;
@@ -77,8 +77,7 @@ impl Broken {
 
 /// The bridges of a node.
 pub(super) struct Bridges {
-    slots: Arc<Semaphore>,
-    namespace_slots: KeyedSemaphore<Namespace>,
+    slots: Arc<TenantLimit>,
     bodies: Arc<BodyMemory>,
     /// Not a thread of guests, where one that computes would delay the sockets of others.
     runtime: Handle,
@@ -94,8 +93,12 @@ impl Bridges {
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         Ok(Self {
-            slots: Arc::new(Semaphore::new(BRIDGES_MAX)),
-            namespace_slots: KeyedSemaphore::new(BRIDGES_PER_NAMESPACE),
+            slots: TenantLimit::register(
+                "object_bridges",
+                BRIDGES_MAX,
+                BRIDGES_PER_NAMESPACE,
+                registry,
+            )?,
             bodies,
             runtime: Handle::current(),
             sending: watch::Sender::new(()),
@@ -105,18 +108,12 @@ impl Bridges {
 
     /// Call it before the object gets the upgrade, so that it accepts no socket that cannot be bridged.
     pub(super) fn reserve(self: &Arc<Self>, namespace: &Namespace) -> Result<Bridge, CallFailure> {
-        let reject = |holder: &str| {
+        let slot = self.slots.try_acquire(namespace).map_err(|full| {
             self.metrics.rejected.inc();
-            CallFailure::overloaded(&format!(
-                "the {holder} has too many WebSockets between nodes"
-            ))
-        };
-        let namespace_slot = self.namespace_slots.for_key(namespace).try_acquire_owned();
-        let namespace_slot = namespace_slot.map_err(|_| reject("namespace"))?;
-        let slot = Arc::clone(&self.slots).try_acquire_owned();
+            CallFailure::overloaded(&format!("{full} has too many WebSockets between nodes"))
+        })?;
         Ok(Bridge {
-            _slot: slot.map_err(|_| reject("node"))?,
-            _namespace_slot: namespace_slot,
+            _slot: slot,
             bridges: Arc::clone(self),
             namespace: namespace.clone(),
         })
@@ -132,8 +129,7 @@ impl Bridges {
 pub(super) struct Bridge {
     bridges: Arc<Bridges>,
     namespace: Namespace,
-    _slot: OwnedSemaphorePermit,
-    _namespace_slot: OwnedSemaphorePermit,
+    _slot: Permit,
 }
 
 impl Bridge {
@@ -247,7 +243,10 @@ mod tests {
         };
         let busy = reserve_all("busy");
         assert_eq!(busy.len(), BRIDGES_PER_NAMESPACE);
-        assert_eq!(reserve_all("other").len(), BRIDGES_MAX - busy.len());
+        assert_eq!(
+            reserve_all("other").len(),
+            (BRIDGES_MAX - busy.len()) / 4 * 3
+        );
         assert_eq!(bridges.metrics.rejected.get(), 2);
         assert!(bridges.all_closed().now_or_never().is_some());
     }

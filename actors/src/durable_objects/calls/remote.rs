@@ -6,12 +6,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::FutureExt;
 use orama_cluster::Cluster;
-use orama_cluster::mesh::channel::{Channel, Stream, StreamError, StreamReceiver, StreamSender};
+use orama_cluster::mesh::channel::{
+    Channel, STREAMS_MAX, Stream, StreamError, StreamReceiver, StreamSender,
+};
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{Namespace, NodeId};
 use prometheus::Registry;
-use tokio::sync::{OwnedSemaphorePermit, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::timeout;
 
 use super::bridge::{Bridges, Side};
@@ -23,24 +25,26 @@ use crate::durable_objects::instances::{
 };
 use crate::invoke::BodyMemory;
 use crate::invoke::nested::CallFailure;
-use crate::keyed_semaphore::KeyedSemaphore;
 use crate::runtime::operations::{Failed, Frames};
 use crate::runtime::{SocketEnd, socket_pair};
+use crate::tenant_limit::{Permit, TenantLimit};
 
-/// A quarter of the streams that bridges leave to calls, so that one namespace leaves room for others.
-const STREAMS_PER_NAMESPACE: usize = 4_096;
+/// The streams that bridges leave to calls.
+const CALLS_MAX: usize = STREAMS_MAX / 4;
 /// A call can start once its request and the guest's message have arrived.
 const CALL_MESSAGES: u64 = 2;
 /// How long a node that stops waits for its sockets' Close frames, and then for the channel to deliver them.
 const FLUSH_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Limits each namespace's calls between this node and others, in both directions.
-pub(super) struct StreamSlots(KeyedSemaphore<Namespace>);
+pub(super) struct StreamSlots(Arc<TenantLimit>);
 
 impl StreamSlots {
-    pub(super) fn take(&self, namespace: &Namespace) -> Result<OwnedSemaphorePermit, CallFailure> {
-        let slot = self.0.for_key(namespace).try_acquire_owned();
-        slot.map_err(|_| CallFailure::overloaded("the namespace has too many calls between nodes"))
+    pub(super) fn take(&self, namespace: &Namespace) -> Result<Permit, CallFailure> {
+        let slot = self.0.try_acquire(namespace);
+        slot.map_err(|full| {
+            CallFailure::overloaded(&format!("{full} has too many calls between nodes"))
+        })
     }
 }
 
@@ -109,7 +113,12 @@ impl Remote {
         let Some(mesh) = cluster.mesh() else {
             return Ok(None);
         };
-        let slots = Arc::new(StreamSlots(KeyedSemaphore::new(STREAMS_PER_NAMESPACE)));
+        let slots = Arc::new(StreamSlots(TenantLimit::register(
+            "object_calls",
+            CALLS_MAX,
+            CALLS_MAX / 2,
+            registry,
+        )?));
         let bridges = Arc::new(Bridges::new(Arc::clone(&bodies), registry)?);
         let incoming = Arc::new(Incoming {
             instances,
@@ -335,10 +344,10 @@ mod tests {
 
     #[test]
     fn namespace_has_a_limited_number_of_streams() {
-        let slots = StreamSlots(KeyedSemaphore::new(1));
+        let slots = StreamSlots(TenantLimit::new(4, 1));
         let [busy, other] = ["busy", "other"].map(|name| Namespace::parse(name).unwrap());
         let _slot = slots.take(&busy).unwrap();
-        assert!(slots.take(&busy).unwrap_err().overloaded);
+        assert!(slots.take(&busy).is_err_and(|it| it.overloaded));
         assert!(slots.take(&other).is_ok());
     }
 }

@@ -1,6 +1,5 @@
 //! Limits the live objects of the node and of each namespace, and evicts idle ones for instances and for memory.
 
-use std::collections::HashMap;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -8,18 +7,17 @@ use std::time::Duration;
 use hashlink::LinkedHashMap;
 use orama_proto::Namespace;
 use parking_lot::Mutex;
+use prometheus::Registry;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use super::lifetime::RETIRE_GRACE;
 use crate::budget::IdleMemory;
 use crate::keyed_semaphore::KeyedSemaphore;
+use crate::tenant_limit::{Permit, TenantLimit};
 
 /// The range of the limit on live objects. Each takes 4 GiB of address space, and eight memory mappings.
 const LIVE_OBJECTS_RANGE: (usize, usize) = (64, 6_144);
-/// A namespace may have this multiple of the instances that stay free. That is three quarters for a single one.
-const FREE_MULTIPLE_MAX: usize = 3;
-
 /// How often an object that cannot start looks for one whose grace has ended.
 const EVICTION_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -43,8 +41,6 @@ struct Unattended {
 
 #[derive(Default)]
 struct Usage {
-    live: usize,
-    by_namespace: HashMap<Namespace, usize>,
     /// By instance id, the least recently used first.
     parked: LinkedHashMap<u64, Parked>,
     /// In the same order.
@@ -53,6 +49,7 @@ struct Usage {
 }
 
 pub(super) struct Capacity {
+    limit: Arc<TenantLimit>,
     usage: Mutex<Usage>,
     /// Notified when an instance has ended, or can be evicted.
     changed: Notify,
@@ -60,35 +57,31 @@ pub(super) struct Capacity {
     queues: KeyedSemaphore<Namespace>,
 }
 
-impl Default for Capacity {
-    fn default() -> Self {
-        Self {
-            usage: Mutex::default(),
-            changed: Notify::new(),
-            queues: KeyedSemaphore::new(1),
-        }
-    }
-}
-
 /// Permission for one live instance.
 pub(super) struct InstanceSlot {
     capacity: Arc<Capacity>,
-    namespace: Namespace,
+    /// Released before the waiters are woken.
+    permit: Option<Permit>,
 }
 
 impl Capacity {
-    /// Waits for one of the node's `max` instances, and evicts idle objects to get it.
-    pub(super) async fn acquire(
-        self: &Arc<Self>,
-        namespace: &Namespace,
-        max: usize,
-    ) -> InstanceSlot {
+    pub(super) fn register(max: usize, registry: &Registry) -> prometheus::Result<Arc<Self>> {
+        Ok(Arc::new(Self {
+            limit: TenantLimit::register("live_objects", max, max - max / 4, registry)?,
+            usage: Mutex::default(),
+            changed: Notify::new(),
+            queues: KeyedSemaphore::new(1),
+        }))
+    }
+
+    /// Waits for one of the node's instances, and evicts idle objects to get it.
+    pub(super) async fn acquire(self: &Arc<Self>, namespace: &Namespace) -> InstanceSlot {
         let queue = self.queues.for_key(namespace);
         let _first = queue.acquire().await;
         loop {
             let mut changed = pin!(self.changed.notified());
             changed.as_mut().enable();
-            if let Some(slot) = self.try_acquire(namespace, max) {
+            if let Some(slot) = self.try_acquire(namespace) {
                 return slot;
             }
             if self.evict() || self.evict_unattended(namespace) {
@@ -99,19 +92,13 @@ impl Capacity {
         }
     }
 
-    fn try_acquire(self: &Arc<Self>, namespace: &Namespace, max: usize) -> Option<InstanceSlot> {
+    fn try_acquire(self: &Arc<Self>, namespace: &Namespace) -> Option<InstanceSlot> {
         let mut usage = self.usage.lock();
-        let own = usage.by_namespace.get(namespace).copied().unwrap_or(0);
-        let free = max.saturating_sub(usage.live);
-        if free == 0 || own > (free - 1) * FREE_MULTIPLE_MAX {
-            usage.has_waiters = true;
-            return None;
-        }
-        usage.live += 1;
-        usage.by_namespace.insert(namespace.clone(), own + 1);
+        let permit = self.limit.try_acquire(namespace).ok();
+        usage.has_waiters |= permit.is_none();
         Some(InstanceSlot {
+            permit: Some(permit?),
             capacity: Arc::clone(self),
-            namespace: namespace.clone(),
         })
     }
 
@@ -210,13 +197,7 @@ impl Capacity {
 impl Drop for InstanceSlot {
     fn drop(&mut self) {
         let mut usage = self.capacity.usage.lock();
-        usage.live -= 1;
-        if let Some(own) = usage.by_namespace.get_mut(&self.namespace) {
-            *own -= 1;
-            if *own == 0 {
-                usage.by_namespace.remove(&self.namespace);
-            }
-        }
+        self.permit = None;
         self.capacity.wake_waiters(&mut usage);
     }
 }
@@ -228,30 +209,29 @@ mod tests {
     use super::*;
     use crate::budget::MemoryBudget;
 
-    fn fill(capacity: &Arc<Capacity>, namespace: &str, max: usize) -> Vec<InstanceSlot> {
+    fn fill(capacity: &Arc<Capacity>, namespace: &str) -> Vec<InstanceSlot> {
         let namespace = Namespace::parse(namespace).unwrap();
-        std::iter::from_fn(|| capacity.try_acquire(&namespace, max)).collect()
+        std::iter::from_fn(|| capacity.try_acquire(&namespace)).collect()
     }
 
     #[test]
     fn namespace_gets_a_thousand_objects_by_default_and_leaves_room_for_others() {
-        let capacity = Arc::<Capacity>::default();
-        let max = live_objects_max(2048);
-        let first = fill(&capacity, "first", max);
-        let second = fill(&capacity, "second", max);
+        let capacity = Capacity::register(live_objects_max(2048), &Registry::new()).unwrap();
+        let first = fill(&capacity, "first");
+        let second = fill(&capacity, "second");
         assert_eq!(first.len(), 1152);
         assert_eq!(second.len(), 288);
         drop((first, second));
-        assert!(capacity.usage.lock().by_namespace.is_empty());
+        assert_eq!(capacity.limit.used(), 0);
     }
 
     #[tokio::test]
     async fn waiting_object_evicts_the_least_recently_used() {
-        let budget = MemoryBudget::register(800, &prometheus::Registry::new()).unwrap();
-        let capacity = Arc::<Capacity>::default();
+        let budget = MemoryBudget::register(800, &Registry::new()).unwrap();
+        let capacity = Capacity::register(4, &Registry::new()).unwrap();
         let namespace = Namespace::parse("shop").unwrap();
-        let mut slots = fill(&capacity, "shop", 4);
-        let mut waiting = pin!(capacity.acquire(&namespace, 4));
+        let mut slots = fill(&capacity, "shop");
+        let mut waiting = pin!(capacity.acquire(&namespace));
         assert!(waiting.as_mut().now_or_never().is_none());
 
         let evicted = Arc::new(Notify::new());

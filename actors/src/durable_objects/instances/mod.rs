@@ -108,6 +108,7 @@ impl Instances {
         store: Store,
         ownership: Ownership,
         meta: Metadata,
+        live_max: usize,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         Ok(Self(Arc::new(Inner {
@@ -119,7 +120,7 @@ impl Instances {
             objects: Mutex::default(),
             emptied: Notify::new(),
             is_stopping: AtomicBool::new(false),
-            capacity: Arc::default(),
+            capacity: Capacity::register(live_max, registry)?,
             chains: Chains::default(),
             reset_instances: Mutex::default(),
             metrics: Metrics::register(registry)?,

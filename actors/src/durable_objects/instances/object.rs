@@ -15,7 +15,7 @@ use prometheus::IntGauge;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::{Instant, sleep, timeout_at};
 
-use super::capacity::{InstanceSlot, live_objects_max};
+use super::capacity::InstanceSlot;
 use super::instance::{Events, Instance};
 use super::lifetime::{self, StopReason};
 use super::mailbox::{Mailbox, Replacement};
@@ -302,11 +302,7 @@ impl ObjectTask {
     ) -> Result<(InstanceSlot, Arc<Reservation>), Rejected> {
         let metrics = &self.node.metrics;
         let deadline = Instant::now() + START_TIMEOUT;
-        let max = live_objects_max(self.invoker.admission.limits().running);
-        let slot = self
-            .node
-            .capacity
-            .acquire(&self.object.database.namespace, max);
+        let slot = self.node.capacity.acquire(&self.object.database.namespace);
         let slot = timeout_at(deadline, slot).await;
         let slot = slot.map_err(|_| metrics.reject(Overload::Instances))?;
         let holder = &self.object.memory.holder;
