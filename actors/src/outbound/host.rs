@@ -86,7 +86,12 @@ async fn fetch(
     let deadline = timed_from + outbound.timeout;
     let exchange = async {
         let result = outbound
-            .send_until(&function.namespace, request, deadline)
+            .send_until(
+                &outbound.slots.requests,
+                &function.namespace,
+                request,
+                deadline,
+            )
             .await;
         let status = result.as_ref().map(|response| response.status);
         span.end_fetch(status.map_err(|failure| failure.problem.error_type()));

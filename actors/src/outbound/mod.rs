@@ -33,10 +33,11 @@ use tokio::sync::OnceCell;
 use tokio::time::{Instant, timeout_at};
 
 use crate::runtime::operations::Input;
+use crate::tenant_limit::{Permit, TenantLimit};
 use gzip::Gunzip;
 use metrics::Metrics;
 use resolver::{Lookup, Resolver};
-use slots::{SlotPool, Slots};
+use slots::Slots;
 
 pub use egress::{AllowRule, BlockedAddress, Egress};
 pub use failure::{Failure, Problem};
@@ -94,16 +95,16 @@ tokio::task_local! {
 }
 
 /// A response whose head has arrived.
-struct OpenResponse<'a> {
+struct OpenResponse {
     response: reqwest::Response,
     /// The requested host, for error messages.
     host: String,
     redirected: bool,
     gunzip: Option<Box<Gunzip>>,
-    _slots: Slots<'a>,
+    slot: Permit,
 }
 
-impl OpenResponse<'_> {
+impl OpenResponse {
     /// The next part of the body.
     async fn chunk(&mut self) -> Result<Option<Bytes>, Failure> {
         let status = self.response.status().as_u16();
@@ -142,7 +143,7 @@ pub struct Outbound {
     /// For bodies of unknown length. It reuses no connection, because after an HTTP/1.0 response hyper speaks HTTP/1.0,
     /// and silently drops such a body.
     client_without_pool: OnceCell<Client>,
-    slots: SlotPool,
+    slots: Slots,
     /// The timeout of a request.
     timeout: Duration,
     stall_timeout: Duration,
@@ -172,31 +173,33 @@ impl Outbound {
             client: OnceCell::new(),
             client_for_streams: OnceCell::new(),
             client_without_pool: OnceCell::new(),
-            slots: SlotPool::new(),
+            slots: Slots::register(registry)?,
             timeout: Duration::from_secs(FETCH_MAX_SECS),
             stall_timeout: upload::STALL_TIMEOUT,
             metrics: Metrics::register(registry)?,
         })
     }
 
-    /// Sends a request and reads the whole response. Waits while the namespace or the node has too many
+    /// Sends the node's own request and reads the response. Waits while the namespace or the node has too many
     /// requests in progress. Dropping the future cancels the request.
     ///
     /// # Errors
     /// No complete response arrived. An HTTP error status is not an error.
     pub async fn send(&self, namespace: &Namespace, request: Request) -> Result<Response, Failure> {
         let deadline = Instant::now() + self.timeout;
-        self.send_until(namespace, request, deadline).await
+        self.send_until(&self.slots.platform, namespace, request, deadline)
+            .await
     }
 
     async fn send_until(
         &self,
+        limit: &Arc<TenantLimit>,
         namespace: &Namespace,
         request: Request,
         deadline: Instant,
     ) -> Result<Response, Failure> {
         let mut running = self.metrics.begin();
-        let result = self.exchange(namespace, request, deadline).await;
+        let result = self.exchange(limit, namespace, request, deadline).await;
         running.record(&result);
         result
     }
@@ -225,12 +228,13 @@ impl Outbound {
     /// limits the wait for a slot, and in [`Mode::Buffered`] also the wait for the response.
     async fn begin(
         &self,
+        limit: &Arc<TenantLimit>,
         namespace: &Namespace,
         request: Request,
         input: Option<Input>,
         mode: Mode,
         deadline: Instant,
-    ) -> Result<OpenResponse<'_>, Failure> {
+    ) -> Result<OpenResponse, Failure> {
         let method = method(&request.method)?;
         let url = url(&request.url)?;
         let mut headers = headers::parse(&request.headers)?;
@@ -269,7 +273,7 @@ impl Outbound {
             Err(_) => return Err(Failure::new(0, Problem::Timeout)),
         }
 
-        let _slots = self.slots(namespace, start_by).await?;
+        let slot = acquire_slot(limit, namespace, start_by).await?;
 
         let (client, kind, idle_per_host) = if may_use_http2(mode, &host, input.as_ref()) {
             (&self.client, Mode::Buffered, IDLE_PER_HOST)
@@ -322,24 +326,19 @@ impl Outbound {
             host,
             redirected,
             gunzip: None,
-            _slots,
+            slot,
         })
-    }
-
-    async fn slots(&self, namespace: &Namespace, deadline: Instant) -> Result<Slots<'_>, Failure> {
-        timeout_at(deadline, self.slots.acquire(namespace))
-            .await
-            .map_err(|_| Failure::new(0, Problem::Busy))
     }
 
     async fn exchange(
         &self,
+        limit: &Arc<TenantLimit>,
         namespace: &Namespace,
         request: Request,
         deadline: Instant,
     ) -> Result<Response, Failure> {
         let mut open_response = self
-            .begin(namespace, request, None, Mode::Buffered, deadline)
+            .begin(limit, namespace, request, None, Mode::Buffered, deadline)
             .await?;
         open_response.gunzip = Gunzip::for_response(&mut open_response.response);
         let status = open_response.response.status().as_u16();
@@ -375,6 +374,16 @@ impl Outbound {
             not_set_up()
         })
     }
+}
+
+async fn acquire_slot(
+    limit: &Arc<TenantLimit>,
+    namespace: &Namespace,
+    deadline: Instant,
+) -> Result<Permit, Failure> {
+    timeout_at(deadline, limit.acquire(namespace))
+        .await
+        .map_err(|_| Failure::new(0, Problem::Busy))
 }
 
 /// Whether a request may share an HTTP/2 connection with other namespaces.

@@ -1,86 +1,119 @@
 //! Limits the outbound requests and sockets that are open at once.
 
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
 use orama_proto::Namespace;
-use orama_proto::limits::{FETCHES_MAX, FETCHES_PER_NAMESPACE};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
+use orama_proto::limits::{FETCHES_MAX, FETCHES_PER_NAMESPACE, KIB};
+use prometheus::Registry;
+use rustix::process::{Resource, getrlimit};
+use tokio::time::timeout;
 
-use crate::keyed_semaphore::KeyedSemaphore;
+use super::{Failure, OpenResponse};
+use crate::runtime::operations::{BufferReservation, Frames};
+use crate::tenant_limit::{Permit, TenantLimit};
 
-/// The requests that each namespace may have in progress beyond [`FETCHES_MAX`].
-const FETCHES_RESERVED: usize = 8;
+/// Lasting connections get the open file limit divided by this, up to [`LASTING_MAX`].
+const FILE_LIMIT_DIVISOR: u64 = 4;
+const LASTING_MAX: u64 = 32_768;
+/// A response that brings nothing for this long leaves the slots of requests.
+const QUIET_AFTER: Duration = Duration::from_millis(100);
+/// The memory of a quiet connection, and of its gzip decoder.
+const CONNECTION_BYTES: usize = 32 * KIB;
+const GUNZIP_BYTES: usize = 64 * KIB;
+/// A quiet response that brings more at once is a request again.
+const QUIET_BURST_MAX_BYTES: usize = 16 * KIB;
+/// hyper's read buffer grows with the bursts up to this size.
+const READ_BUFFER_MAX_BYTES: usize = 408 * KIB;
 
-pub(super) struct SlotPool {
-    pub(super) namespaces: KeyedSemaphore<Namespace>,
-    node: Semaphore,
-    /// Used while the node's slots are taken, because other namespaces' streams may hold those for an hour.
-    reserved: KeyedSemaphore<Namespace>,
+pub(super) struct Slots {
+    /// The requests of functions.
+    pub(super) requests: Arc<TenantLimit>,
+    /// The node's own requests for a namespace, such as for OIDC keys and push.
+    pub(super) platform: Arc<TenantLimit>,
+    /// Sockets and quiet responses, whose buffers count as their invocation's memory.
+    lasting: Arc<TenantLimit>,
 }
 
-/// A slot of the namespace, and either one of the node or a reserved one.
-pub(super) struct Slots<'a> {
-    _namespace: Option<OwnedSemaphorePermit>,
-    _node: Option<SemaphorePermit<'a>>,
-    _reserved: Option<OwnedSemaphorePermit>,
+impl Slots {
+    pub(super) fn register(registry: &Registry) -> prometheus::Result<Self> {
+        let files = getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX);
+        let lasting = (files / FILE_LIMIT_DIVISOR).min(LASTING_MAX) as usize;
+        let requests =
+            |name| TenantLimit::register(name, FETCHES_MAX, FETCHES_PER_NAMESPACE, registry);
+        Ok(Self {
+            requests: requests("outbound_requests")?,
+            platform: requests("platform_requests")?,
+            lasting: TenantLimit::register(
+                "outbound_connections",
+                lasting,
+                lasting - lasting / 4,
+                registry,
+            )?,
+        })
+    }
+
+    /// Exchanges the slot of a request for that of a lasting connection. Returns whether there was one.
+    pub(super) fn make_lasting(&self, namespace: &Namespace, slot: &mut Permit) -> bool {
+        self.lasting
+            .try_acquire(namespace)
+            .map(|lasting| *slot = lasting)
+            .is_ok()
+    }
 }
 
-impl SlotPool {
-    pub(super) fn new() -> Self {
+/// Reads a streaming response, which holds the slot of a request only while its body flows.
+pub(super) struct BodyReader<'a> {
+    slots: &'a Slots,
+    namespace: &'a Namespace,
+    /// The bytes since the last pause.
+    burst: usize,
+    largest_burst: usize,
+    /// Set while the response counts as a lasting connection.
+    quiet_memory: Option<BufferReservation>,
+}
+
+impl<'a> BodyReader<'a> {
+    pub(super) fn new(slots: &'a Slots, namespace: &'a Namespace) -> Self {
         Self {
-            namespaces: KeyedSemaphore::new(FETCHES_PER_NAMESPACE),
-            node: Semaphore::new(FETCHES_MAX),
-            reserved: KeyedSemaphore::new(FETCHES_RESERVED),
+            slots,
+            namespace,
+            burst: 0,
+            largest_burst: 0,
+            quiet_memory: None,
         }
     }
 
-    /// Whether the namespace's next request would wait.
-    pub(super) fn is_exhausted(&self, namespace: &Namespace) -> bool {
-        self.namespaces.for_key(namespace).available_permits() == 0
-            || self.node.available_permits() + self.reserved.for_key(namespace).available_permits()
-                == 0
-    }
-
-    pub(super) async fn acquire(&self, namespace: &Namespace) -> Slots<'_> {
-        // The semaphores are never closed.
-        let own = self.namespaces.for_key(namespace).acquire_owned().await;
-        let mut slots = Slots {
-            _namespace: own.ok(),
-            _node: self.node.try_acquire().ok(),
-            _reserved: None,
-        };
-        if slots._node.is_none() {
-            let reserved = self.reserved.for_key(namespace);
-            tokio::select! {
-                biased;
-                permit = self.node.acquire() => slots._node = permit.ok(),
-                permit = reserved.acquire_owned() => slots._reserved = permit.ok(),
+    pub(super) async fn chunk(
+        &mut self,
+        response: &mut OpenResponse,
+        frames: &Frames,
+    ) -> Result<Option<Bytes>, Failure> {
+        if self.quiet_memory.is_some() && self.burst > QUIET_BURST_MAX_BYTES {
+            response.slot = self.slots.requests.acquire(self.namespace).await;
+            self.quiet_memory = None;
+        }
+        let chunk = match timeout(QUIET_AFTER, response.chunk()).await {
+            Ok(chunk) => chunk?,
+            Err(_) => {
+                self.pause(response, frames);
+                response.chunk().await?
             }
+        };
+        self.burst += chunk.as_ref().map_or(0, Bytes::len);
+        Ok(chunk)
+    }
+
+    fn pause(&mut self, response: &mut OpenResponse, frames: &Frames) {
+        self.largest_burst = self.largest_burst.max(std::mem::take(&mut self.burst));
+        if self.quiet_memory.is_none() {
+            let decoder = response.gunzip.as_ref().map_or(0, |_| GUNZIP_BYTES);
+            let memory = frames
+                .hold(CONNECTION_BYTES + decoder + self.largest_burst.min(READ_BUFFER_MAX_BYTES));
+            self.quiet_memory = memory
+                .ok()
+                .filter(|_| self.slots.make_lasting(self.namespace, &mut response.slot));
         }
-        slots
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::FutureExt;
-
-    use super::*;
-
-    /// Takes the namespace's slots until it would have to wait.
-    fn take_all<'a>(pool: &'a SlotPool, name: &str) -> Vec<Slots<'a>> {
-        let namespace = Namespace::parse(name).unwrap();
-        std::iter::from_fn(|| pool.acquire(&namespace).now_or_never()).collect()
-    }
-
-    #[test]
-    fn a_namespace_gets_slots_while_others_hold_all_of_the_node() {
-        let pool = SlotPool::new();
-        let busy = ["aa", "bb", "cc", "dd"].map(|name| take_all(&pool, name));
-        assert!(busy.iter().all(|it| it.len() == FETCHES_PER_NAMESPACE));
-        let quiet = take_all(&pool, "quiet");
-        assert_eq!(quiet.len(), FETCHES_RESERVED);
-        assert_eq!(take_all(&pool, "other").len(), FETCHES_RESERVED);
-        drop(busy);
-        let rest = take_all(&pool, "quiet");
-        assert_eq!(quiet.len() + rest.len(), FETCHES_PER_NAMESPACE);
     }
 }

@@ -18,6 +18,7 @@ use wasmtime::Caller;
 use super::gzip::Gunzip;
 use super::host::{NOT_IN_CALL, TEXT_MAX_BYTES, json, lists, trace};
 use super::metrics::Running;
+use super::slots::BodyReader;
 use super::{Failure, Mode, OpenResponse, Outbound, Request};
 use crate::hostfn::bytes::{bytes, text};
 use crate::instrumentation::telemetry::Span;
@@ -78,7 +79,7 @@ pub(super) struct Pending {
     redirect: Redirect,
     is_streamed: bool,
     length: Option<u64>,
-    namespace: Namespace,
+    pub(super) namespace: Namespace,
     is_from_object: bool,
     span: Span,
     _memory: BufferReservation,
@@ -152,7 +153,7 @@ impl Pending {
         frames: &Frames,
         input: Option<Input>,
         mode: Mode,
-    ) -> Result<(OpenResponse<'a>, Running<'a>), Failure> {
+    ) -> Result<(OpenResponse, Running<'a>), Failure> {
         let _slot = match input {
             Some(_) => None,
             None => frames.slot().await,
@@ -160,7 +161,14 @@ impl Pending {
         let mut running = outbound.metrics.begin();
         let deadline = Instant::now() + outbound.timeout;
         let open_response = outbound
-            .begin(&self.namespace, self.request, input, mode, deadline)
+            .begin(
+                &outbound.slots.requests,
+                &self.namespace,
+                self.request,
+                input,
+                mode,
+                deadline,
+            )
             .await;
         running.record(&open_response);
         let status = open_response
@@ -246,8 +254,9 @@ async fn fetch(
     if is_head_request || matches!(status, 204 | 304) {
         return Ok(());
     }
+    let mut reader = BodyReader::new(&outbound.slots, &namespace);
     loop {
-        let chunk = open_response.chunk().await;
+        let chunk = reader.chunk(&mut open_response, &frames).await;
         running.record(&chunk);
         match chunk? {
             Some(chunk) if chunk.is_empty() => {}
@@ -263,13 +272,13 @@ async fn fetch(
 
 async fn until_slot_needed(outbound: &Outbound, namespace: &Namespace) -> Failed {
     sleep(UNREAD_GRACE).await;
-    while !outbound.slots.is_exhausted(namespace) {
+    while !outbound.slots.requests.is_reached(namespace) {
         sleep(UNREAD_CHECK_INTERVAL).await;
     }
     Failed("the response's body was cancelled, because it was left unread while other requests needed a connection".into())
 }
 
-pub(super) fn head(open_response: &OpenResponse<'_>) -> Vec<u8> {
+pub(super) fn head(open_response: &OpenResponse) -> Vec<u8> {
     let status = open_response.response.status();
     json(&ResponseHead {
         status: status.as_u16(),

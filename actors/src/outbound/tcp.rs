@@ -23,13 +23,14 @@ use wasmtime::Caller;
 
 use super::host::NOT_IN_CALL;
 use super::ports::{PortPolicy, TcpPorts};
-use super::{CONNECT_TIMEOUT, Failure, Outbound, Problem, Slots, members};
+use super::{CONNECT_TIMEOUT, Failure, Outbound, Problem, members};
 use crate::hostfn::bytes::{bytes, text};
 use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
 use crate::runtime::operations::{self, Failed, Frames};
+use crate::tenant_limit::Permit;
 
 const CONNECTED: u8 = 1;
 const READ: u8 = 2;
@@ -74,20 +75,20 @@ impl Tcp {
         }
     }
 
-    async fn dial(&self, tenant: &Namespace, to: &str) -> Result<(TcpStream, Slots<'_>), Failure> {
+    async fn dial(&self, tenant: &Namespace, to: &str) -> Result<(TcpStream, Permit), Failure> {
         let outbound = &self.outbound;
         let url = super::url(&format!("http://{to}"))?;
         let host = members::host(&url);
         let port = url.port().unwrap_or(80);
         self.ports.check(port).await?;
         let deadline = Instant::now() + outbound.timeout;
-        let slots = outbound.slots(tenant, deadline).await?;
+        let slot = super::acquire_slot(&outbound.slots.requests, tenant, deadline).await?;
         let resolved = members::resolve_host(outbound.lookup, host).await;
         let mut cause = "its name cannot be resolved".to_owned();
         for address in outbound.egress.allowed_addresses(host, resolved)? {
             let connecting = TcpStream::connect(SocketAddr::new(address, port));
             cause = match timeout(CONNECT_TIMEOUT, connecting).await {
-                Ok(Ok(stream)) => return Ok((stream, slots)),
+                Ok(Ok(stream)) => return Ok((stream, slot)),
                 Ok(Err(error)) => error.to_string(),
                 Err(_) => "timed out".into(),
             };
@@ -174,7 +175,8 @@ async fn start(mut caller: Caller<'_, Guest>, tcp: Arc<Tcp>, address: Slice) -> 
         let dialled = tcp.dial(&namespace, &address?).await;
         running.record(&dialled);
         drop(slot);
-        let (stream, _slots) = dialled?;
+        let (stream, mut slot) = dialled?;
+        tcp.outbound.slots.make_lasting(&namespace, &mut slot);
         let result = tcp.run(stream, (reads, others), &frames).await;
         result.map_err(|error| Failed(format!("the connection failed: {error}")))
     });

@@ -13,7 +13,6 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
 use super::*;
-use crate::keyed_semaphore::KeyedSemaphore;
 
 /// How a test server handles a request.
 pub(crate) enum Reply {
@@ -449,7 +448,7 @@ async fn namespace_at_its_limit_does_not_block_others() {
     })
     .await;
     let mut client = client();
-    client.slots.namespaces = KeyedSemaphore::new(1);
+    client.slots.platform = TenantLimit::new(4, 1);
     let client = Arc::new(client);
     let first_client = client.clone();
     let url = upstream.url("/silent");

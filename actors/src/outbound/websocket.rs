@@ -107,8 +107,9 @@ async fn run(
         (SEC_WEBSOCKET_KEY.to_string(), key.clone()),
         (SEC_WEBSOCKET_VERSION.to_string(), "13".to_owned()),
     ]);
-    // `open_response` keeps the concurrency slots until the connection ends.
-    let (open_response, _running) = pending
+    let namespace = pending.namespace.clone();
+    // `open_response` keeps the slot until the connection ends.
+    let (mut open_response, _running) = pending
         .send(&outbound, &frames, None, Mode::WebSocket)
         .await?;
     let status = open_response.response.status();
@@ -121,6 +122,9 @@ async fn run(
         )));
     }
     let _incoming_message = frames.hold(MESSAGE_MAX_BYTES)?;
+    outbound
+        .slots
+        .make_lasting(&namespace, &mut open_response.slot);
     frames.send(HEAD, head(&open_response)).await?;
     let connection = open_response.response.upgrade().await;
     let connection = connection.map_err(|_| format!("the connection to {host} was lost"))?;

@@ -35,7 +35,14 @@ async fn put(outbound: &Outbound, server: &TcpListener, input: Input) -> Result<
         follows_redirects: true,
     };
     let deadline = Instant::now() + outbound.timeout;
-    let begin = outbound.begin(&namespace, request(server), Some(input), mode, deadline);
+    let begin = outbound.begin(
+        &outbound.slots.requests,
+        &namespace,
+        request(server),
+        Some(input),
+        mode,
+        deadline,
+    );
     let open_response = begin.await?;
     Ok(open_response.response.status().as_u16())
 }
@@ -165,7 +172,12 @@ async fn buffered_request_can_wait_longer_than_the_usual_timeout() {
         socket.write_all(RESPONSE).await.unwrap();
         socket
     };
-    let sent = outbound.send_until(&namespace, request(&server), deadline);
+    let sent = outbound.send_until(
+        &outbound.slots.requests,
+        &namespace,
+        request(&server),
+        deadline,
+    );
     let (response, _socket) = tokio::join!(sent, peer);
     assert_eq!(response.unwrap().status, 201);
 }
