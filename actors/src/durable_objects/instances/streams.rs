@@ -178,6 +178,8 @@ impl ReplyStream {
         let was_reset = |_| Failed("the Durable Object was reset".to_owned());
         head_sent.await.map_err(was_reset)?;
         while !self.is_complete {
+            // The input counts a chunk's memory until the next one is asked for.
+            drop(self.reply.reserve().await);
             let chunk = tokio::select! {
                 chunk = input.next() => chunk.transpose()?,
                 () = self.reply.closed() => None,

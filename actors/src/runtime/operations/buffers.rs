@@ -82,6 +82,10 @@ impl Buffers {
 }
 
 impl BufferReservation {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// Keeps the reservation until the last copy or slice of `bytes` is dropped.
     pub(crate) fn attach(self, bytes: Bytes) -> Bytes {
         Bytes::from_owner(Counted {

@@ -67,7 +67,7 @@ struct Pipe {
     unread_since: Option<Instant>,
     reader: Option<Waker>,
     writer: Option<Waker>,
-    /// For `buffer`, and for the previous one, which the reader is working on.
+    /// For `buffer`, and for the previous one, which the reader is working on. An idle input has none.
     memory: Option<BufferReservation>,
     /// In a Durable Object, the ticket of the latest write or of the end. It covers the earlier writes too.
     ticket: Option<Ticket>,
@@ -168,6 +168,9 @@ impl Pipe {
         match self.end.clone() {
             Some(end) => Poll::Ready(end.err().map(Err)),
             None => {
+                if self.unread == 0 {
+                    self.memory = None;
+                }
                 self.reader = Some(cx.waker().clone());
                 Poll::Pending
             }
@@ -260,9 +263,13 @@ impl InputWriter {
         if bytes.is_empty() {
             return Ok(0);
         }
-        if pipe.memory.is_none() {
-            let length = pipe.length.unwrap_or(u64::MAX);
-            let size = length.min(2 * ROOM_BYTES as u64) as usize;
+        let size = 2
+            * (pipe.buffer.len() + bytes.len())
+                .next_power_of_two()
+                .min(ROOM_BYTES);
+        let size = pipe.length.unwrap_or(u64::MAX).min(size as u64) as usize;
+        if pipe.memory.as_ref().is_none_or(|it| it.bytes() < size) {
+            pipe.memory = None;
             match self.buffers.hold(size) {
                 Ok(memory) => pipe.memory = Some(memory),
                 Err(failed) => pipe.finish(Err(InputError::NoMemory(failed))),

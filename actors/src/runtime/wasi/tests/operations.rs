@@ -250,7 +250,11 @@ async fn inputs_count_against_the_memory_limit() {
     let limit = h.store.data().account.limit_mb() as usize * 1024 * 1024;
     for _ in 0..=limit / (2 * ROOM as usize) {
         let (fd, _) = h.start_collector(b"", None);
-        if h.write(fd, b"x").await == Err(Errno::PIPE) {
+        let mut written = Ok(0);
+        for _ in 0..ROOM / 16_384 {
+            written = h.write(fd, &[7; 16_384]).await;
+        }
+        if written == Err(Errno::PIPE) {
             let frame = h.wait_and_read(fd, 200).await;
             assert!(frame[5..].starts_with(b"memory limit exceeded"));
             return;
