@@ -366,6 +366,8 @@ pub const DURABLE_MAILBOX_CALLS_MAX: usize = 4_000;
 pub const DURABLE_MAILBOX_MAX_BYTES: usize = 128 * MIB;
 /// Most events of a Durable Object that have started and have no reply yet.
 pub const DURABLE_RUNNING_EVENTS_MAX: usize = 2_000;
+/// The most open response streams of an object. They do not count as running events.
+pub const DURABLE_STREAMS_MAX: usize = 4_096;
 /// A Durable Object that has nothing to do is evicted after this many seconds.
 pub const DURABLE_IDLE_SECONDS: u64 = 10;
 /// A Durable Object is evicted this many seconds after its last event, even if it has timers.

@@ -19,7 +19,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::buf::Chain;
 use bytes::{Buf, Bytes};
-use orama_proto::limits::KIB;
+use orama_proto::limits::{DURABLE_STREAMS_MAX, KIB};
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 use tokio::task::AbortHandle;
@@ -38,7 +38,7 @@ pub(crate) use input::{Closed, Input, InputError, InputWatcher};
 use metrics::GaugeGuard;
 pub(super) use metrics::register as register_metrics;
 
-/// The maximum number of open descriptors of an invocation. With a timer, they fit into one call of `poll_oneoff`.
+/// The maximum number of open descriptors of an invocation. An object has more, for its streams.
 pub(crate) const OPEN_MAX: usize = 1000;
 /// The maximum number of operations of an invocation that hold a [`Frames::slot`].
 pub(crate) const RUNNING_MAX: usize = 32;
@@ -447,9 +447,14 @@ fn end(sender: &mpsc::UnboundedSender<Option<Frame>>, result: Result<(), Failed>
 
 fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) -> u32 {
     let number = FIRST_DESCRIPTOR + guest.operations.started;
+    let streams_max = if guest.kind.is_in_object() {
+        DURABLE_STREAMS_MAX
+    } else {
+        0
+    };
     let open = state(guest);
     // Guests treat descriptors as signed numbers.
-    if open.descriptors.len() >= OPEN_MAX || number > i32::MAX as u32 {
+    if open.descriptors.len() >= OPEN_MAX + streams_max || number > i32::MAX as u32 {
         metrics::rejected("descriptors");
         return 0;
     }

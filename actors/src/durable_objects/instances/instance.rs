@@ -57,6 +57,8 @@ pub(super) struct Events {
     last_number: u32,
     /// The running events, and those whose reply waits at the output gate.
     pub(super) unfinished: usize,
+    /// The running events that stream their reply.
+    pub(super) streams: usize,
     /// The events whose reply did not pass the output gate.
     pub(super) unconfirmed: Vec<Event>,
     /// The run of the alarm that has ended, until its end is committed.
@@ -95,6 +97,7 @@ impl Events {
             running: HashMap::new(),
             last_number: 0,
             unfinished: 0,
+            streams: 0,
             unconfirmed: Vec::new(),
             ended_alarm: None,
             has_progressed: false,
@@ -120,11 +123,14 @@ impl Events {
         }
     }
 
+    pub(super) fn is_at_limit(&self) -> bool {
+        self.unfinished >= DURABLE_RUNNING_EVENTS_MAX + self.streams
+    }
+
     /// Whether no event can start, and that is largely because of events that may never end.
     fn is_clogged(&self) -> bool {
         let abandoned = self.running.values().filter(|event| !event.is_awaited());
-        self.unfinished >= DURABLE_RUNNING_EVENTS_MAX
-            && abandoned.count() >= DURABLE_RUNNING_EVENTS_MAX / 2
+        self.is_at_limit() && abandoned.count() >= DURABLE_RUNNING_EVENTS_MAX / 2
     }
 
     /// Renews the limits that count for each invocation.
@@ -191,9 +197,7 @@ impl Instance {
             // The constructor may have cancelled the event that it ran for.
             guest.end_event();
         }
-        while events.unfinished < DURABLE_RUNNING_EVENTS_MAX
-            && self.object.mailbox.lock().queued() > 0
-        {
+        while !events.is_at_limit() && self.object.mailbox.lock().queued() > 0 {
             if guest.operations.is_worn_out() {
                 self.stop(&mut events, StopReason::WornOut);
             }

@@ -164,7 +164,7 @@ impl Instance {
         self.recorder.end(event.record, error);
 
         let mut events = self.events.lock();
-        if events.unfinished == DURABLE_RUNNING_EVENTS_MAX {
+        if events.is_at_limit() {
             self.object.doorbell.notify_one();
         }
         events.unfinished -= 1;

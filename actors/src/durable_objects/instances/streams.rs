@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::StreamExt;
+use orama_proto::limits::DURABLE_STREAMS_MAX;
 use tokio::sync::{mpsc, oneshot};
 
 use super::event::Origin;
@@ -94,6 +95,13 @@ impl Instance {
         message: Bytes,
     ) -> Result<u32, NotRunning> {
         let reply = self.begin_stream(guest, number, message.len())?;
+        if self.events.lock().streams > DURABLE_STREAMS_MAX {
+            let failure = CallFailure::overloaded(&format!(
+                "it has {DURABLE_STREAMS_MAX} open streams, the limit"
+            ));
+            self.end_stream(number, 0, Some(failure));
+            return Ok(0);
+        }
         let (sent, head_sent) = oneshot::channel();
         let descriptor = operations::start_with_input(guest, Bytes::new(), None, |_, input| {
             let stream = ReplyStream {
@@ -137,7 +145,12 @@ impl Instance {
                 guest.end_event();
                 event.record.take_from(guest);
                 event.record.output_size = head_size as u64;
-                Ok(reply.clone())
+                let reply = reply.clone();
+                if events.is_at_limit() {
+                    self.object.doorbell.notify_one();
+                }
+                events.streams += 1;
+                Ok(reply)
             }
             _ => Err(NotRunning(number)),
         }
@@ -149,6 +162,7 @@ impl Instance {
         let Some(mut event) = events.running.remove(&number) else {
             return;
         };
+        events.streams -= 1;
         event.record.output_size += bytes_sent;
         // A complete body has passed the gate already, but an error is an output too.
         let ticket = failure.is_some().then(|| self.state.ticket());

@@ -3,6 +3,7 @@
 use std::task::Poll;
 use std::time::Duration;
 
+use orama_proto::limits::DURABLE_STREAMS_MAX;
 use wasmtime::Caller;
 
 use super::clock::Clock;
@@ -19,7 +20,9 @@ pub(super) const TABLE: &[Import] = &[
 ];
 
 /// The maximum number of subscriptions of one call: enough to read and write every operation, with stdin and a timer.
-const SUBSCRIPTIONS_MAX: u32 = 2048;
+const SUBSCRIPTIONS_MAX: u32 = 10_240;
+const _: () =
+    assert!(2 * (operations::OPEN_MAX + DURABLE_STREAMS_MAX + 1) <= SUBSCRIPTIONS_MAX as usize);
 const SUBSCRIPTION_BYTES: u32 = 48;
 const EVENT_BYTES: u32 = 32;
 const ABSOLUTE: u16 = 1;

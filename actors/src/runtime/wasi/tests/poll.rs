@@ -114,7 +114,7 @@ async fn poll_reports_ready_standard_streams() {
 async fn poll_rejects_invalid_arguments() {
     let mut h = Harness::new(b"").await;
     let end = u64::from(END);
-    for count in [0, 2049, u64::from(u32::MAX)] {
+    for count in [0, 10_241, u64::from(u32::MAX)] {
         assert_eq!(
             h.call("poll_oneoff", &[0, 1024, count, 900]).await,
             Errno::INVAL
