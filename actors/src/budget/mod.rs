@@ -10,6 +10,7 @@
 mod guarded;
 mod idle;
 mod recent;
+mod resting;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -23,6 +24,7 @@ use tokio::sync::{Mutex, Notify};
 pub(crate) use guarded::with_guard;
 pub(crate) use idle::IdleMemory;
 pub(crate) use recent::RecentPeak;
+pub(crate) use resting::{RestingMemory, Woken};
 
 /// After a new reservation, a holder's total may be at most this multiple of the remaining free memory.
 const FREE_MULTIPLE_MAX: usize = 3;
@@ -31,6 +33,8 @@ const FREE_MULTIPLE_MAX: usize = 3;
 #[derive(Debug, Clone, Copy)]
 enum Demand {
     Start,
+    /// One of many waiting instances continues. It leaves room for new work, such as its own calls.
+    Wake,
     /// A running function needs more. It may use any free memory, because a rejection would stop it.
     Growth,
 }
@@ -60,6 +64,10 @@ struct Shared {
     used: AtomicUsize,
     /// The part of `used` that idle instances hold.
     idle: AtomicUsize,
+    /// The part of `used` that waiting instances hold.
+    resting: AtomicUsize,
+    /// Asks the instance that has waited longest to pack itself.
+    shortage: Notify,
     evictors: parking_lot::RwLock<Vec<idle::Evict>>,
     /// The number of holders that wait for memory. It is usually zero, which lets a release skip the notification.
     waiting: AtomicUsize,
@@ -103,6 +111,8 @@ impl MemoryBudget {
             total,
             used: AtomicUsize::new(0),
             idle: AtomicUsize::new(0),
+            resting: AtomicUsize::new(0),
+            shortage: Notify::new(),
             evictors: parking_lot::RwLock::default(),
             waiting: AtomicUsize::new(0),
             freed: Notify::new(),
@@ -137,6 +147,8 @@ pub(crate) struct Holder {
     used: AtomicUsize,
     /// Held by the first caller that waits; the others queue behind it.
     wait_queue: Mutex<()>,
+    /// Its waiting instances, which are not a part of `used`.
+    resting: resting::Account,
 }
 
 impl Holder {
@@ -146,6 +158,7 @@ impl Holder {
             kind,
             used: AtomicUsize::new(0),
             wait_queue: Mutex::new(()),
+            resting: resting::Account::default(),
         })
     }
 
@@ -166,14 +179,22 @@ impl Holder {
     /// order.
     pub(crate) async fn wait_for(self: &Arc<Self>, bytes: usize) -> Reservation {
         let _first = self.wait_queue.lock().await;
+        self.retry_when_freed(|| self.reserve(bytes)).await
+    }
+
+    async fn retry_when_freed<T>(&self, attempt: impl Fn() -> Option<T>) -> T {
+        if let Some(reserved) = attempt() {
+            return reserved;
+        }
         let _waiting = WaiterGuard::new(&self.shared.waiting);
+        self.shared.shortage.notify_one();
         loop {
             let freed = self.shared.freed.notified();
             tokio::pin!(freed);
             // Registered before the check, so that memory freed in between is not missed.
             freed.as_mut().enable();
-            if let Some(reservation) = self.reserve(bytes) {
-                return reservation;
+            if let Some(reserved) = attempt() {
+                return reserved;
             }
             freed.await;
         }
@@ -202,9 +223,16 @@ impl Holder {
         let Some(free) = self.shared.total.checked_sub(needed) else {
             return false;
         };
+        let resting = self.resting.bytes();
+        let available = self.max_bytes().saturating_sub(resting);
+        // Growth needs room beyond this, also when waiting instances have most of the holder's limit.
+        let to_start = free
+            .saturating_mul(FREE_MULTIPLE_MAX)
+            .min(available - available / 7);
         let limit = match demand {
-            Demand::Start => free.saturating_mul(FREE_MULTIPLE_MAX),
-            Demand::Growth => self.max_bytes(),
+            Demand::Start => to_start,
+            Demand::Wake => to_start / 4 * 3,
+            Demand::Growth => available,
         };
         holder_bytes.saturating_add(extra_bytes) <= limit
     }
@@ -238,6 +266,9 @@ impl Holder {
         }
         if is_reserved {
             self.used.fetch_add(extra_bytes, Ordering::Relaxed);
+            if shared.is_short() {
+                shared.shortage.notify_one();
+            }
         }
         is_reserved
     }

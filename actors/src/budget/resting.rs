@@ -1,0 +1,254 @@
+//! The memory of instances that wait for a long time.
+//!
+//! It does not count toward a holder's share for new work, so idle connections block no short request. It has shares of
+//! its own instead: one for admitting a connection, and a larger one for those that grow later.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{Demand, FREE_MULTIPLE_MAX, Holder, Reservation, Shared, WaiterGuard};
+
+/// A wake fails if no instance of its holder could wake for this long. Those that are awake may be waiting for it.
+const WAKE_TIMEOUT: Duration = Duration::from_secs(30);
+/// After this long, the first in the queue takes any free memory.
+const WAKE_PATIENCE: Duration = Duration::from_secs(1);
+/// Wakes precede new work until they have this fraction of the budget.
+const WAKE_PRIORITY_DIVISOR: usize = 64;
+
+/// The waiting instances of one holder.
+#[derive(Default)]
+pub(super) struct Account {
+    bytes: AtomicUsize,
+    /// The memory of those that have woken, and not rested again.
+    woken: AtomicUsize,
+    wakers: AtomicUsize,
+    /// Held by the first that waits to wake. It has the time of the last wake.
+    wake_queue: Mutex<Option<Instant>>,
+}
+
+impl Account {
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes.load(Ordering::Relaxed)
+    }
+}
+
+impl Shared {
+    /// Whether somebody waits for memory, or half of one holder's limit is reserved.
+    pub(super) fn is_short(&self) -> bool {
+        self.held() > self.total / 8 * 3 || self.waiting.load(Ordering::Relaxed) > 0
+    }
+}
+
+/// The charge of a waiting instance, which is released when this is dropped.
+pub(crate) struct RestingMemory {
+    holder: Arc<Holder>,
+    bytes: usize,
+}
+
+/// Counts an instance as woken until it is dropped.
+pub(crate) struct Woken {
+    holder: Arc<Holder>,
+    bytes: usize,
+}
+
+impl Reservation {
+    /// Gives back what was reserved beyond `bytes`, and lets the function's next invocation reserve less.
+    pub(crate) fn shrink_to(&self, bytes: usize) {
+        if self.bytes() > bytes {
+            drop(self.split(self.bytes() - bytes));
+            if let Some(recent) = self.recent.get() {
+                recent.record(bytes);
+            }
+        }
+    }
+
+    /// Resolves when waiting instances should be packed, for the one that has waited longest first.
+    pub(crate) async fn shortage(&self) {
+        let shared = &self.holder.shared;
+        loop {
+            let mut asked = pin!(shared.shortage.notified());
+            asked.as_mut().enable();
+            if shared.is_short() {
+                break;
+            }
+            asked.await;
+        }
+        shared.shortage.notify_one();
+    }
+
+    /// Whether other instances of the holder wait for memory to continue.
+    pub(crate) fn has_wakers(&self) -> bool {
+        self.holder.resting.wakers.load(Ordering::Relaxed) > 0
+    }
+
+    /// Whether the holder's waiting instances leave room for another connection.
+    pub(crate) fn admits_connection(&self) -> bool {
+        let shared = &self.holder.shared;
+        let free = (shared.total / 16 * 13).saturating_sub(shared.resting.load(Ordering::Relaxed));
+        self.holder.resting.bytes() <= free * FREE_MULTIPLE_MAX
+    }
+
+    /// Whether the holder's waiting instances have more than a quarter of the budget.
+    pub(crate) fn rests_heavily(&self) -> bool {
+        self.holder.resting.bytes() > self.holder.shared.total / 4
+    }
+
+    /// Keeps `bytes` as the charge of a waiting instance and releases the rest, unless that exceeds a share.
+    pub(crate) fn rest(&self, bytes: usize) -> Option<RestingMemory> {
+        let holder = &self.holder;
+        let shared = &holder.shared;
+        let bytes = bytes.min(self.bytes());
+        if holder.resting.bytes() + bytes > shared.total / 4 * 3
+            || shared.resting.load(Ordering::Relaxed) + bytes > shared.total / 8 * 7
+        {
+            return None;
+        }
+        holder.resting.bytes.fetch_add(bytes, Ordering::Relaxed);
+        shared.resting.fetch_add(bytes, Ordering::Relaxed);
+        holder.used.fetch_sub(bytes, Ordering::Relaxed);
+        holder.release(self.bytes.swap(0, Ordering::Relaxed) - bytes);
+        Some(RestingMemory {
+            holder: Arc::clone(holder),
+            bytes,
+        })
+    }
+
+    /// Turns the charge of a waiting instance into a reservation of `bytes` again. If this returns `None` or is
+    /// cancelled, the charge stays as it is.
+    pub(crate) async fn wake(&self, resting: &mut RestingMemory, bytes: usize) -> Option<Woken> {
+        let holder = &self.holder;
+        let missing = bytes.saturating_sub(resting.bytes);
+        if missing > 0 && !holder.take_to_wake(missing).await {
+            holder.count_rejection();
+            return None;
+        }
+        let kept = resting.take();
+        holder.used.fetch_add(kept, Ordering::Relaxed);
+        self.bytes.fetch_add(kept + missing, Ordering::Relaxed);
+        holder.resting.woken.fetch_add(missing, Ordering::Relaxed);
+        Some(Woken {
+            holder: Arc::clone(holder),
+            bytes: missing,
+        })
+    }
+}
+
+impl Holder {
+    async fn take_to_wake(&self, bytes: usize) -> bool {
+        let since = Instant::now();
+        let _waker = WaiterGuard::new(&self.resting.wakers);
+        let mut last_wake = self.resting.wake_queue.lock().await;
+        let beside_new_work = self.retry_when_freed(|| {
+            let has_priority = self.resting.woken.load(Ordering::Relaxed)
+                < self.shared.total / WAKE_PRIORITY_DIVISOR;
+            let demand = if has_priority {
+                Demand::Growth
+            } else {
+                Demand::Wake
+            };
+            self.take(bytes, demand).then_some(())
+        });
+        let take = async {
+            if timeout(WAKE_PATIENCE, beside_new_work).await.is_err() {
+                self.retry_when_freed(|| self.take(bytes, Demand::Growth).then_some(()))
+                    .await;
+            }
+        };
+        let deadline = last_wake.map_or(since, |at| at.max(since)) + WAKE_TIMEOUT;
+        let is_taken = timeout_at(deadline, take).await.is_ok();
+        if is_taken {
+            *last_wake = Some(Instant::now());
+        }
+        is_taken
+    }
+}
+
+impl RestingMemory {
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Empties the charge. Its bytes are still reserved on the node.
+    fn take(&mut self) -> usize {
+        self.holder
+            .resting
+            .bytes
+            .fetch_sub(self.bytes, Ordering::Relaxed);
+        self.holder
+            .shared
+            .resting
+            .fetch_sub(self.bytes, Ordering::Relaxed);
+        std::mem::take(&mut self.bytes)
+    }
+}
+
+impl Drop for RestingMemory {
+    fn drop(&mut self) {
+        let bytes = self.take();
+        self.holder.shared.release(bytes);
+    }
+}
+
+impl Drop for Woken {
+    fn drop(&mut self) {
+        self.holder
+            .resting
+            .woken
+            .fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::future::join_all;
+
+    use super::*;
+    use crate::budget::MemoryBudget;
+
+    const AWAKE: usize = 100;
+    const PACKED: usize = 10;
+
+    fn fill(holder: &Arc<Holder>) -> Vec<(Reservation, RestingMemory)> {
+        let connect = || {
+            let memory = holder
+                .reserve(AWAKE)
+                .filter(Reservation::admits_connection)?;
+            let resting = memory.rest(PACKED)?;
+            Some((memory, resting))
+        };
+        std::iter::from_fn(connect).collect()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn all_instances_wake_in_turn_and_block_no_request() {
+        let budget = MemoryBudget::register(16_000, &prometheus::Registry::new()).unwrap();
+        let holders = [(); 3].map(|()| budget.holder());
+        let connections = holders.each_ref().map(fill);
+        assert_eq!(connections.each_ref().map(Vec::len), [976, 244, 61]);
+        let [first, others @ ..] = connections;
+        let rested = join_all(first.into_iter().map(async |(memory, mut resting)| {
+            let _woken = memory.wake(&mut resting, AWAKE).await.unwrap();
+            assert_eq!(memory.bytes(), AWAKE);
+            assert!(holders.iter().all(|holder| holder.has_room_for(AWAKE)));
+            tokio::time::sleep(Duration::from_millis(900)).await;
+            memory.rest(PACKED).unwrap()
+        }));
+        drop((rested.await, others));
+        assert_eq!(budget.shared.held(), 0);
+        assert_eq!(budget.shared.resting.load(Ordering::Relaxed), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_wake_fails_if_no_memory_becomes_free() {
+        let budget = MemoryBudget::register(16_000, &prometheus::Registry::new()).unwrap();
+        let mut connections = fill(&budget.holder());
+        let (memory, resting) = &mut connections[0];
+        assert!(memory.wake(resting, 8_000).await.is_none());
+        assert_eq!((memory.bytes(), resting.bytes()), (0, PACKED));
+    }
+}
