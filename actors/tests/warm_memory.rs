@@ -73,6 +73,7 @@ async fn run(runtime: &Runtime, module: &Arc<PreparedModule>) {
         slow_lane: Arc::default(),
         activity: None,
         long_requests: None,
+        connections: None,
     };
     runtime.run(module, call).await.result.unwrap();
 }

@@ -113,6 +113,7 @@ impl Engine {
             slow_lane: Arc::clone(&self.slow_lane),
             activity: None,
             long_requests: None,
+            connections: None,
         }
     }
 

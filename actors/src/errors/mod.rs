@@ -68,6 +68,11 @@ pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionN
             describe(error.to_string()),
         ),
         GuestError::RequestBody(error) => error.clone().into(),
+        // The function has already started, so a retry would run it twice.
+        GuestError::Connection(limit) => ApiError {
+            retryable: false,
+            ..(*limit).into()
+        },
         GuestError::NodeMemory => {
             // Not retryable: the function has already started, so a retry would run it twice.
             unavailable_without_retry(describe(error.to_string()))

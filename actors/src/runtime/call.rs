@@ -16,6 +16,7 @@ use super::HttpExchange;
 use super::request_body::BodyError;
 use super::slices::{Activity, SlowLane};
 use super::time_limit::{LongRequestLimit, LongRequests};
+use super::waiting::{ConnectionLimit, Connections};
 use crate::budget::Reservation;
 
 pub struct Call {
@@ -40,6 +41,8 @@ pub struct Call {
     pub activity: Option<Arc<Activity>>,
     /// Set if the call may last longer than its function's timeout.
     pub long_requests: Option<Arc<LongRequests>>,
+    /// Set if the call may become a stream, a socket or a long poll.
+    pub connections: Option<Arc<Connections>>,
 }
 
 impl Call {
@@ -81,6 +84,9 @@ pub enum GuestError {
     /// The node had no more memory for the guest, because others use it.
     #[error("this node has no more memory for it now; its side effects so far are not rolled back")]
     NodeMemory,
+    /// Its stream or socket could not stay open.
+    #[error(transparent)]
+    Connection(ConnectionLimit),
     /// The guest failed because its streamed request body did, or did not fit into its memory.
     #[error(transparent)]
     RequestBody(BodyError),

@@ -18,8 +18,9 @@ pub(crate) const MAX_MEMORY_BYTES: usize = MEMORY_MAX_MB as usize * MIB;
 pub(crate) const MAX_TABLE_ELEMENTS: usize = 65_536;
 /// The stack of a guest; using more is a trap.
 pub(crate) const WASM_STACK_BYTES: usize = 512 * 1024;
-/// The stack of the fiber on which a guest runs. It has room for the guest's stack and for host functions.
-pub(super) const FIBER_STACK_BYTES: usize = 1024 * 1024;
+/// The stack of the fiber on which a guest runs. It has room for the guest's stack and for host functions. Its
+/// lower half is never used, so that `release_stack_below` is safe at any depth.
+pub(super) const FIBER_STACK_BYTES: usize = 3 * WASM_STACK_BYTES;
 /// The stack with [`Tuning::FastCompilation`], whose frames are many times as large. Unused pages take no memory.
 const DEVELOPMENT_STACK_BYTES: usize = 32 * WASM_STACK_BYTES;
 /// The limits on additional stacks for deep recursion (see `script/stacks.rs`): per instance, and per node.

@@ -3,6 +3,7 @@
 mod upgrade;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -14,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::Notify;
 
 use super::request_body::RequestBody;
+use crate::tenant_limit::Permit;
 pub(crate) use upgrade::AcceptedSocket;
 use upgrade::Upgrade;
 
@@ -91,6 +93,8 @@ struct State {
     survives: bool,
     peer: Option<Arc<str>>,
     upgrade: Option<Box<Upgrade>>,
+    /// Held in place of a concurrency slot, until the guest ends.
+    connection: Option<Permit>,
 }
 
 /// The request and response state that all attempts of an invocation share. It allocates no buffer until a guest sends
@@ -103,6 +107,7 @@ pub struct HttpExchange {
     body: Option<Arc<RequestBody>>,
     streams: bool,
     is_upgrade: bool,
+    is_connection: AtomicBool,
     state: Mutex<State>,
     readable: Notify,
     writable: Notify,
@@ -148,6 +153,22 @@ impl HttpExchange {
 
     pub(crate) fn streams(&self) -> bool {
         self.streams
+    }
+
+    /// Whether the guest counts as a waiting instance, and needs no concurrency slot. Only its own task changes this.
+    pub(crate) fn is_connection(&self) -> bool {
+        self.is_connection.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn begin_connection(&self, permit: Permit) {
+        self.state.lock().connection = Some(permit);
+        self.is_connection.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn end_connection(&self) {
+        if self.is_connection() {
+            self.state.lock().connection = None;
+        }
     }
 
     /// The request body, if it is streamed.

@@ -9,6 +9,7 @@ use super::guest::{Guest, Stdout};
 use super::output::{DETAIL_MAX_BYTES, LineStream, panic_text, tail_text};
 use super::request_body::RequestBody;
 use super::time_limit::LongRequestLimit;
+use super::waiting::ConnectionLimit;
 
 /// Host functions return one of these to end the guest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -21,6 +22,8 @@ pub(crate) enum Stop {
     Timeout,
     #[error("the node has no more memory for the guest")]
     NodeMemory,
+    #[error(transparent)]
+    Connection(ConnectionLimit),
     #[error("the request body did not arrive completely")]
     RequestBody,
     #[error("handle returned a result that is not in its memory")]
@@ -75,6 +78,7 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
         Some(Stop::Exit(0)) => return Ok(()),
         Some(Stop::Timeout) => return Err(GuestError::Timeout { after }),
         Some(Stop::NodeMemory) => return Err(GuestError::NodeMemory),
+        Some(Stop::Connection(limit)) => return Err(GuestError::Connection(*limit)),
         Some(Stop::OutputTooLarge) => {
             return Err(GuestError::OutputTooLarge {
                 limit: OUTPUT_MAX_BYTES,

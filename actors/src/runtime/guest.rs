@@ -28,6 +28,7 @@ use super::request_body::RequestBody;
 use super::reuse::Mailbox;
 use super::script::Stacks;
 use super::slices::{Activity, Lane};
+use super::waiting::{Connections, Sleeper};
 use super::waits::Waits;
 use super::wasi::Stdio;
 
@@ -165,6 +166,10 @@ pub(crate) struct Guest {
     pub(crate) lane: Lane,
     pub(crate) activity: Option<Arc<Activity>>,
     pub(crate) account: MemoryAccount,
+    /// Set if it may be packed while it waits.
+    pub(super) connections: Option<Arc<Connections>>,
+    /// Set after its first long wait.
+    pub(super) sleeper: Option<Box<Sleeper>>,
     pub(crate) memory: Option<Memory>,
     pub(crate) allocator: Allocator,
     /// The SQL that the guest is waiting for. It is logged on a timeout.
@@ -239,6 +244,7 @@ impl Guest {
         self.account.set_reservation(None);
         self.http_request = None;
         self.activity = None;
+        self.sleeper = None;
         self.stdin = Bytes::new();
         self.host_state = HostState::default();
     }
@@ -276,6 +282,8 @@ impl Guest {
             ),
             lane: Lane::new(call.slow_lane),
             activity: call.activity,
+            connections: call.connections,
+            sleeper: None,
             request_id: call.request_id,
             function: call.function,
             principal: call.principal,

@@ -1,5 +1,6 @@
 //! Tracks a guest's memory: its limit, its peak, and whether it hit the limit.
 
+use std::cell::Cell;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -17,6 +18,9 @@ pub(crate) const GUEST_BYTES: usize = MIB;
 /// A result up to this size counts as a part of [`GUEST_BYTES`].
 const UNCOUNTED_OUTPUT: usize = 16 * KIB;
 
+/// An element of a table, with its part of the references to functions.
+const TABLE_ELEMENT_BYTES: usize = 16;
+
 /// Limits and counts the linear memory of one instance.
 #[derive(Default)]
 pub(crate) struct MemoryAccount {
@@ -28,6 +32,9 @@ pub(crate) struct MemoryAccount {
     linear: usize,
     /// The most memory that its additional stacks could take at once.
     stacks: usize,
+    table_elements: usize,
+    /// The largest result that the host has kept for it.
+    output: Cell<usize>,
     /// The size that it started with, in bytes.
     initial: usize,
     /// The largest size that it had, in bytes.
@@ -55,6 +62,20 @@ impl MemoryAccount {
 
     pub(super) fn set_reservation(&mut self, reserved: Option<Arc<Reservation>>) {
         self.reserved = reserved;
+        self.output.set(0);
+    }
+
+    pub(super) fn reservation(&self) -> Option<&Arc<Reservation>> {
+        self.reserved.as_ref()
+    }
+
+    pub(super) fn bytes_with_output(&self) -> usize {
+        self.bytes() + self.output.get()
+    }
+
+    /// Its tables and its result, which stay when it is packed.
+    pub(super) fn host_bytes(&self) -> usize {
+        self.table_elements * TABLE_ELEMENT_BYTES + self.output.get()
     }
 
     /// The memory of the instance, without a result.
@@ -82,7 +103,10 @@ impl MemoryAccount {
     pub(crate) fn keep(&self, output: usize) -> Result<(), Stop> {
         match output {
             0..=UNCOUNTED_OUTPUT => Ok(()),
-            _ => self.reserve(self.linear + output),
+            _ => {
+                self.output.set(self.output.get().max(output));
+                self.reserve(self.linear + output)
+            }
         }
     }
 
@@ -158,7 +182,11 @@ impl ResourceLimiter for MemoryAccount {
         desired: usize,
         maximum: Option<usize>,
     ) -> Result<bool, wasmtime::Error> {
-        Ok(desired <= super::engine::MAX_TABLE_ELEMENTS
-            && maximum.is_none_or(|maximum| desired <= maximum))
+        let is_allowed = desired <= super::engine::MAX_TABLE_ELEMENTS
+            && maximum.is_none_or(|maximum| desired <= maximum);
+        if is_allowed {
+            self.table_elements = self.table_elements.max(desired);
+        }
+        Ok(is_allowed)
     }
 }

@@ -40,6 +40,7 @@ pub(crate) mod tests;
 mod ticker;
 mod time_limit;
 mod validate;
+mod waiting;
 pub(crate) mod waits;
 mod warm_memory;
 mod wasi;
@@ -83,6 +84,8 @@ pub use socket_pair::{
 };
 pub(crate) use time_limit::SocketLimits;
 pub use time_limit::{LongRequestLimit, LongRequests};
+pub(crate) use waiting::PACKED_MIN_BYTES;
+pub use waiting::{ConnectionLimit, Connections};
 
 use crate::budget::MemoryBudget;
 use cache::Cache;

@@ -255,9 +255,12 @@ impl Operations {
         self.started > i32::MAX as u32 / 2
     }
 
+    pub(super) fn count(&self) -> usize {
+        self.open.as_ref().map_or(0, |open| open.descriptors.len())
+    }
+
     pub(super) fn any_open(&self) -> bool {
-        let open = self.open.as_ref();
-        open.is_some_and(|open| !open.descriptors.is_empty())
+        self.count() > 0
     }
 
     /// Cancels an operation. Returns whether it was open.

@@ -44,6 +44,10 @@ pub(crate) struct Log {
 }
 
 impl Log {
+    pub(super) fn memory_bytes(&self) -> usize {
+        self.bytes + self.lines.capacity() * size_of::<LogLine>()
+    }
+
     /// Adds a line of any bytes, cut at its limit. A full log drops and counts it.
     pub(crate) fn push_bytes(&mut self, level: LogLevel, message: &[u8]) {
         // Cut before converting: a guest may hand over its whole memory.

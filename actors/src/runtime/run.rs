@@ -283,6 +283,9 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         }
     }
     guest.operations.close_all();
+    if let Some(http) = &guest.http_request {
+        http.end_connection();
+    }
     guest.stderr.flush(&mut guest.log);
     let (returned, result) = match run_result {
         Ok(returned) => (returned, Ok(())),

@@ -21,6 +21,7 @@ use rustix::time::{ClockId, clock_gettime};
 use super::HttpExchange;
 use super::call::Call;
 use super::failure::Failure;
+use super::waiting::packing_cpu_time;
 pub(crate) use sockets::SocketLimits;
 use sockets::{SocketSlots, SocketWatch};
 
@@ -237,7 +238,7 @@ impl Drop for LongRequest {
     }
 }
 
-/// The CPU time of a guest's polls. Its operations are tasks of their own, so they are not included.
+/// The CPU time of a guest's polls. Its operations are tasks of their own, so they are not included. Nor is packing.
 #[derive(Default)]
 struct CpuUse {
     polls: u32,
@@ -246,7 +247,11 @@ struct CpuUse {
 
 impl CpuUse {
     fn measure<T>(&mut self, poll: impl FnOnce() -> T) -> T {
-        let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+        let now = || {
+            let of_thread =
+                Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
+            of_thread.saturating_sub(packing_cpu_time())
+        };
         let before = (self.polls >= UNMEASURED_POLLS).then(now);
         self.polls = self.polls.saturating_add(1);
         let output = poll();

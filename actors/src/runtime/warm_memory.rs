@@ -10,7 +10,8 @@ use std::time::{Duration, Instant};
 
 use orama_proto::limits::{KIB, MIB};
 use rustix::mm::{Advice, madvise};
-use wasmtime::{Caller, Engine, Func, PoolingAllocatorMetrics, Store, TypedFunc};
+use rustix::param::page_size;
+use wasmtime::{Engine, PoolingAllocatorMetrics, Store};
 
 use super::engine::{FIBER_STACK_BYTES, WASM_STACK_BYTES};
 use super::guest::Guest;
@@ -35,6 +36,8 @@ const TABLE_MAX_BYTES: usize = 64 * KIB;
 pub(super) struct WarmShares {
     /// For the table of each slot.
     pub(super) table: usize,
+    /// For all tables together, unless very many slots were used.
+    tables: usize,
     /// For all linear memories together.
     memories: usize,
     /// The maximum for one linear memory.
@@ -46,11 +49,14 @@ impl WarmShares {
         // Rounds down to whole pages, because the pool would round up.
         let pages = |bytes: usize| bytes / HOST_PAGE * HOST_PAGE;
         let slots = slots.max(1) as usize;
-        let table = pages((limit / 4 / slots).min(TABLE_MAX_BYTES));
-        let memories = limit - table * slots;
+        // Most slots are only for waiting instances. If their tables take more than a quarter, memories get less.
+        let table = pages((limit / 4 * 3 / slots).min(TABLE_MAX_BYTES));
+        let tables = (table * slots).min(limit / 4);
+        let memories = limit - tables;
         let memory = (memories / MANY_SLOTS).clamp(SLOT_USUAL_BYTES, SLOT_MAX_BYTES);
         Self {
             table,
+            tables,
             memories,
             memory: pages(memory.min(memories / FEW_SLOTS)),
         }
@@ -122,7 +128,10 @@ impl WarmMemory {
         } else {
             self.shares.memories
         };
-        let free = limit.saturating_sub(pool.unused_memory_bytes_resident());
+        let excess = pool
+            .unused_table_bytes_resident()
+            .saturating_sub(self.shares.tables);
+        let free = limit.saturating_sub(pool.unused_memory_bytes_resident() + excess);
         let free_slots = free.checked_div(self.shares.memory).unwrap_or(0);
         // Claim only half of the free space, because other threads may be claiming it too.
         allowance.store(free_slots / 2, Ordering::Relaxed);
@@ -131,12 +140,15 @@ impl WarmMemory {
 }
 
 /// Gives the pages of a guest's memory back to the kernel. The guest must not run again.
-#[allow(unsafe_code)]
 pub(super) fn release_pages(store: &mut Store<Guest>) {
-    let Some(memory) = store.data().memory else {
-        return;
-    };
-    let bytes = memory.data_mut(store);
+    if let Some(memory) = store.data().memory {
+        discard(memory.data_mut(store));
+    }
+}
+
+/// Resets whole pages of a guest's memory to its module's image, or to zeros. Returns whether the kernel has done so.
+#[allow(unsafe_code)]
+pub(super) fn discard(bytes: &mut [u8]) -> bool {
     // SAFETY: `bytes` is borrowed exclusively, and is whole pages of a private mapping of the pool. The mapping
     // stays as it is. Only its contents change, to zeros and to the module's image, as a write through `bytes`
     // could change them, and as the pool does itself in the same way when the instance is dropped.
@@ -150,6 +162,7 @@ pub(super) fn release_pages(store: &mut Store<Guest>) {
     if let Err(error) = released {
         tracing::debug!(%error, "the memory of an instance stays resident");
     }
+    released.is_ok()
 }
 
 /// Returns the free pages of mimalloc and of the C heap, which SQLite uses, to the kernel. Neither does that while the
@@ -176,25 +189,26 @@ pub(crate) async fn keep_heaps_trimmed() {
     }
 }
 
-/// Creates a function that returns the unused pages of the fiber on which it runs to the kernel.
+/// The most that a guest and its host functions use of a fiber's stack.
+pub(super) const USED_STACK_MAX_BYTES: usize = WASM_STACK_BYTES + 64 * KIB;
+
+/// Returns the unused pages of the calling fiber's stack to the kernel, and the address at which they end. Only a host
+/// function may call it.
 #[allow(unsafe_code)]
-pub(super) fn stack_releaser(
-    caller: &mut Caller<'_, Guest>,
-) -> wasmtime::Result<TypedFunc<(), ()>> {
+#[inline(never)]
+pub(super) fn release_stack_below() -> usize {
     /// Room for the frames of `madvise` itself.
     const MARGIN: usize = 16 * KIB;
-    const _: () = assert!(WASM_STACK_BYTES + 16 * MARGIN <= FIBER_STACK_BYTES);
-    let release = Func::wrap(&mut *caller, || {
-        let mut here = 0_u8;
-        let here = std::hint::black_box(&raw mut here);
-        let start = |here: usize| (here - MARGIN - WASM_STACK_BYTES) / HOST_PAGE * HOST_PAGE;
-        let start = here.map_addr(start).cast();
-        // SAFETY: this store is async and no guest can reach this function, so it runs at the top of a new fiber.
-        // The range is within that fiber's stack, and below all of its frames.
-        let released = unsafe { madvise(start, WASM_STACK_BYTES, Advice::LinuxDontNeed) };
-        if let Err(error) = released {
-            tracing::debug!(%error, "a stack stays resident");
-        }
-    });
-    release.typed(&*caller)
+    const _: () = assert!(2 * USED_STACK_MAX_BYTES + 16 * MARGIN <= FIBER_STACK_BYTES);
+    let mut here = 0_u8;
+    let here = std::hint::black_box(&raw mut here);
+    let end = (here.addr() - MARGIN) / page_size() * page_size();
+    let start = here.with_addr(end - USED_STACK_MAX_BYTES).cast();
+    // SAFETY: all stores are async, so host functions and their futures run on a fiber. Its stack is more than twice
+    // what can be in use, so the range is within it, and below all of its frames.
+    let released = unsafe { madvise(start, USED_STACK_MAX_BYTES, Advice::LinuxDontNeed) };
+    if let Err(error) = released {
+        tracing::debug!(%error, "a stack stays resident");
+    }
+    end
 }

@@ -269,6 +269,7 @@ impl ObjectTask {
             slow_lane: self.invoker.slow_lane(),
             activity: Some(activity),
             long_requests: None,
+            connections: None,
         };
         let mut resident = self.invoker.runtime.resident(&module, call);
         state.attach(resident.guest());

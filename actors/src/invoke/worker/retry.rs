@@ -19,6 +19,7 @@ pub(super) fn is_retryable(error: &GuestError) -> bool {
         | GuestError::LongRequest(_)
         | GuestError::Memory { .. }
         | GuestError::NodeMemory
+        | GuestError::Connection(_)
         | GuestError::RequestBody(_)
         | GuestError::OutputTooLarge { .. } => false,
     }

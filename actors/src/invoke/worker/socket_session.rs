@@ -194,6 +194,7 @@ fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Byt
         slow_lane: Arc::clone(&invoker.workers.here().slow_lane),
         activity: None,
         long_requests: None,
+        connections: None,
     }
 }
 

@@ -21,8 +21,8 @@ pub(super) use bundle::Bundle;
 use dispatcher::DISPATCHER;
 pub(super) use dispatcher::Dispatcher;
 pub(crate) use env_reads::EnvReads;
-pub(super) use stacks::LIMIT as STACK_LIMIT;
 pub(crate) use stacks::{FAMILY as STACK_FAMILY, Stacks};
+pub(super) use stacks::{LIMIT as STACK_LIMIT, release as release_spare_stack};
 pub(crate) use state::Description;
 pub(super) use top_level::state_after_top_level;
 

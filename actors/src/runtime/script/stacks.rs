@@ -5,7 +5,7 @@
 
 use std::sync::{Arc, LazyLock};
 
-use wasmtime::{Caller, Instance, TypedFunc};
+use wasmtime::{AsContextMut, Caller, Func, Instance, StoreContextMut, TypedFunc};
 
 use super::super::engine::{SPARE_STACKS, STACKS_PER_INSTANCE};
 use super::super::guest::Guest;
@@ -65,17 +65,20 @@ async fn call(mut caller: Caller<'_, Guest>, argument: u32) -> wasmtime::Result<
     // Release a stack only if it was full. The innermost stack stays resident, because a loop may re-enter it on every
     // iteration.
     if std::mem::replace(&mut stacks.was_full, true) {
-        release(&mut caller).await?;
+        release(&mut caller.as_context_mut()).await?;
     }
     result.map(|()| 1)
 }
 
 /// Returns the pages of the stack that was just left to the kernel. A store reuses that stack for its next fiber.
-async fn release(caller: &mut Caller<'_, Guest>) -> wasmtime::Result<()> {
-    let release = match caller.data().stacks.release.clone() {
+pub(crate) async fn release(store: &mut StoreContextMut<'_, Guest>) -> wasmtime::Result<()> {
+    let release = match store.data().stacks.release.clone() {
         Some(release) => release,
-        None => warm_memory::stack_releaser(caller)?,
+        None => Func::wrap(&mut *store, || {
+            warm_memory::release_stack_below();
+        })
+        .typed(&*store)?,
     };
-    caller.data_mut().stacks.release = Some(release.clone());
-    release.call_async(caller, ()).await
+    store.data_mut().stacks.release = Some(release.clone());
+    release.call_async(store, ()).await
 }

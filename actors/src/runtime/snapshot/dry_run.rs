@@ -477,5 +477,6 @@ pub(crate) fn anonymous_call(name: &FunctionName) -> Result<Call, String> {
         slow_lane: Arc::default(),
         activity: None,
         long_requests: None,
+        connections: None,
     })
 }

@@ -152,6 +152,7 @@ pub(crate) fn call(input: &[u8], lane: Arc<SlowLane>) -> Call {
         slow_lane: lane,
         activity: None,
         long_requests: None,
+        connections: None,
     }
 }
 
