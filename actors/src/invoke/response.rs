@@ -14,7 +14,7 @@ use crate::runtime::guest::{Guest, GuestResponse};
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
 use crate::runtime::waits::WaitKind;
-use crate::runtime::{HttpExchange, ResponsePart, slices};
+use crate::runtime::{HttpExchange, ResponsePart, Stop, slices};
 
 /// The longest JSON of headers.
 const HEADERS_MAX_BYTES: usize = 64 * KIB;
@@ -141,6 +141,12 @@ pub(crate) fn read_headers(
 /// Appends to the body of the response. Returns 1, or logs the error and returns 0.
 async fn stream(mut caller: Caller<'_, Guest>, data: Slice) -> HostResult<u32> {
     let http = caller.data().http_request.clone();
+    if begins_subscription(caller.data()) {
+        caller
+            .data()
+            .become_connection()
+            .map_err(Stop::Connection)?;
+    }
     let mut response = caller.data_mut().http.take();
     let appended = match (http.filter(|http| http.streams()), &mut response) {
         (_, None) => Err("call set_http_response first, to set the status and headers".to_owned()),
@@ -150,6 +156,25 @@ async fn stream(mut caller: Caller<'_, Guest>, data: Slice) -> HostResult<u32> {
     };
     caller.data_mut().http = response;
     Ok(or_warn(&mut caller, "stream_http_response", appended).map_or(0, |()| 1))
+}
+
+/// Whether the guest is about to answer a GET with an event stream. At a limit, its client can still get a status.
+fn begins_subscription(guest: &Guest) -> bool {
+    #[derive(Deserialize)]
+    struct Request<'a> {
+        method: &'a str,
+    }
+    let (Some(http), Some(response)) = (&guest.http_request, &guest.http) else {
+        return false;
+    };
+    let is_event_stream = |(name, value): &(String, String)| {
+        name.eq_ignore_ascii_case("content-type") && value.starts_with("text/event-stream")
+    };
+    let is_get = |json| serde_json::from_str(json).is_ok_and(|it: Request<'_>| it.method == "GET");
+    http.streams()
+        && !http.has_begun()
+        && response.head.headers.iter().any(is_event_stream)
+        && http.request.as_deref().is_some_and(is_get)
 }
 
 /// Sends the unsent head and body, and then `data`. The guest blocks while the client does not read.

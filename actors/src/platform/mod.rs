@@ -4,6 +4,7 @@ mod erasure;
 mod host;
 mod lifecycle;
 mod options;
+mod pool_size;
 mod start;
 mod test_host;
 
@@ -176,10 +177,5 @@ impl Platform {
     /// The memory for request bodies. A handler reserves a share of it before it reads a body.
     pub fn bodies(&self) -> &BodyMemory {
         &self.0.invoker.bodies
-    }
-
-    /// How many WebSocket clients may have an instance of their own at once.
-    pub fn socket_instances_max(&self) -> usize {
-        start::socket_instances(self.0.invoker.admission.limits().running)
     }
 }

@@ -11,6 +11,7 @@ use orama_proto::{RequestId, boxed_future};
 use prometheus::{IntCounter, Registry};
 use tokio::sync::Semaphore;
 
+use super::pool_size::PoolSize;
 use super::{
     HostForTests, HostServices, Platform, PlatformOptions, Services, StartError, host_functions,
 };
@@ -45,24 +46,12 @@ use crate::reports::platform_db::PlatformDb;
 use crate::reports::stats::Statistics;
 use crate::reports::storage_usage::StorageUsage;
 use crate::reports::usage::Usage;
-use crate::runtime::{self, ModuleLimits, Runtime, RuntimeOptions};
+use crate::runtime::{Connections, ModuleLimits, Runtime, RuntimeOptions};
 use crate::secrets::vault::{VaultError, VaultOptions, Vaults};
 use crate::secrets::{MasterKeys, Secrets};
 use crate::services::ServiceCalls;
 use crate::sockets::Clients;
 use crate::storage::Storage;
-
-/// The minimum number of instances for nested calls.
-const NESTED_INSTANCES_MIN: usize = 16;
-
-/// The maximum number of instances for persistent WebSockets. Each takes 4 GiB of address space.
-const SOCKET_INSTANCES_MAX: usize = 4_096;
-
-/// The largest pool. It takes 112 of the 128 TiB of address space that a process has.
-const POOL_INSTANCES_MAX: usize = 28_672;
-
-/// Extra instances for building snapshots.
-const SNAPSHOT_INSTANCES: usize = 16;
 
 /// How long a node that starts tries to create the cluster's keys, and the pause between two tries.
 const KEYS_TIMEOUT: Duration = Duration::from_secs(30);
@@ -223,7 +212,8 @@ impl Platform {
         };
         let host_for_tests = HostForTests::new(&services);
         let host_functions = host_functions(services);
-        let max_instances = instances(options.max_running, memory);
+        let pool = PoolSize::for_process(options.max_running, memory);
+        let max_instances = pool.instances;
         let module_memory = usize::try_from(options.module_memory).unwrap_or(usize::MAX);
         let runtime = Runtime::new(
             RuntimeOptions {
@@ -266,17 +256,17 @@ impl Platform {
             confirmations: Confirmations::register(registry)?,
             runtime,
             modules,
-            admission: Admission::new(limits.clone(), Arc::clone(&budget), Arc::clone(&metrics)),
+            admission: Admission::new(limits, Arc::clone(&budget), Arc::clone(&metrics)),
             bodies,
             cpu,
             quotas: quotas.clone(),
             long_requests: worker::long_request_rules(
                 options.max_request_duration,
-                &limits,
                 cluster.meta().clone(),
                 quotas.clone(),
                 registry,
             )?,
+            connections: Connections::register(pool.waiting, registry)?,
             workers: Workers::new(),
             telemetry,
             journal: journal.clone(),
@@ -380,25 +370,6 @@ impl Platform {
         log_master_keys(&status.active, &status.wrapped_by);
         Ok(platform)
     }
-}
-
-/// The size of the instance pool. It exceeds the concurrency slots, because nested calls, idle WebSocket instances and
-/// Durable Objects hold no slot of their own. It is capped at the number of instances that fit in the memory budget.
-fn instances(slots: usize, memory: usize) -> u32 {
-    // For the instruction benchmark: Valgrind lacks the address space for the smallest regular pool.
-    if let Ok(Ok(count)) = std::env::var("TEST_ORAMA_INSTANCES").map(|count| count.parse()) {
-        return count;
-    }
-    let nested = (slots / 2).max(NESTED_INSTANCES_MIN);
-    let needed = slots + nested + socket_instances(slots) + live_objects_max(slots);
-    let needed = needed.min(POOL_INSTANCES_MAX);
-    let max_in_budget = memory / runtime::GUEST_BYTES + SNAPSHOT_INSTANCES;
-    u32::try_from(needed.min(max_in_budget)).unwrap_or(u32::MAX)
-}
-
-/// The number of instances for persistent WebSockets on a node with this many concurrency slots.
-pub(super) fn socket_instances(slots: usize) -> usize {
-    (slots / 2).clamp(NESTED_INSTANCES_MIN, SOCKET_INSTANCES_MAX)
 }
 
 /// Starts a dedicated thread for actors, so that they do not compete with request handling.

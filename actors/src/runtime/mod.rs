@@ -82,7 +82,6 @@ pub use slices::{Activity, SlowLane};
 pub use socket_pair::{
     CloseFrame, SendError, SocketEnd, SocketMessage, SocketReceiver, SocketSender, socket_pair,
 };
-pub(crate) use time_limit::SocketLimits;
 pub use time_limit::{LongRequestLimit, LongRequests};
 pub(crate) use waiting::PACKED_MIN_BYTES;
 pub use waiting::{ConnectionLimit, Connections};

@@ -2,10 +2,10 @@
 //! memory between the calls.
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use tokio::time::timeout;
-use wasmtime::{Instance, ModuleExport, Store};
+use tokio::time::{sleep, timeout};
+use wasmtime::{AsContextMut, Instance, ModuleExport, Store};
 
 use super::call::{Call, Outcome};
 use super::failure::{Failure, Stop};
@@ -13,6 +13,7 @@ use super::guest::{Deadline, Guest, Stdout};
 use super::output::LineStream;
 use super::prepared::{PreparedModule, SocketExports};
 use super::run::{INITIALIZE_TIMEOUT, call, finish, function, len32, new_store};
+use super::waiting::{ConnectionLimit, Sleeper};
 use super::warm_memory;
 use crate::budget::Reservation;
 use orama_proto::invocation::LogLevel;
@@ -33,6 +34,7 @@ pub struct Session {
     exports: SocketExports,
     /// A guest that trapped, exited or was stopped during a call cannot be called again.
     is_alive: bool,
+    sleeper: Option<Box<Sleeper>>,
     /// Declared last, so that it is released after the instance.
     _memory: Option<Arc<Reservation>>,
 }
@@ -44,12 +46,15 @@ impl Session {
         // The first message is passed to an export, so stdin is empty.
         let hello = std::mem::take(&mut call.input);
         let memory = call.memory.clone();
+        // It is packed only between its calls.
+        let connections = call.connections.take();
         let stdout = Stdout::Log(LineStream::new(LogLevel::Info));
         let guest = Guest::new(call, module.allocator(), stdout, module.headroom);
         let mut store = new_store(module.pre.module().engine(), guest);
         let initialized = begin(module, &mut store).await;
         let mut session = match initialized {
             Ok((instance, exports)) => Self {
+                sleeper: connections.and_then(|it| Sleeper::new(store.data(), it)),
                 store,
                 instance,
                 exports,
@@ -70,7 +75,29 @@ impl Session {
         self.is_alive
     }
 
-    /// Calls the guest's export for an event. The code 0 keeps the connection open.
+    /// Waits until the node needs the instance's memory, and packs it. The next event cancels this.
+    pub(crate) async fn rest(&mut self) -> Result<(), ConnectionLimit> {
+        let Some(sleeper) = self.sleeper.as_mut().filter(|it| it.is_awake()) else {
+            return Ok(());
+        };
+        sleep(sleeper.patience()).await;
+        sleeper.shrink(self.store.data());
+        sleeper.until_needed(Duration::ZERO).await;
+        Box::pin(sleeper.rest(self.store.as_context_mut(), false)).await
+    }
+
+    /// Waits for the memory of a packed instance. After an error, the instance cannot be called.
+    pub(crate) async fn reserve(&mut self) -> Result<(), ConnectionLimit> {
+        if let Some(sleeper) = self.sleeper.as_mut().filter(|it| !it.is_awake()) {
+            Box::pin(sleeper.reserve())
+                .await
+                .inspect_err(|_| self.is_alive = false)?;
+        }
+        Ok(())
+    }
+
+    /// Calls the guest's export for an event. The code 0 keeps the connection open. After a rest, call
+    /// [`Self::reserve`] first.
     pub(super) async fn deliver(&mut self, event: ClientEvent, mut call: Call) -> (i32, Outcome) {
         let input = std::mem::take(&mut call.input);
         self.store.data_mut().take(call);
@@ -105,6 +132,12 @@ impl Session {
         input: &[u8],
         returns_code: bool,
     ) -> Result<i32, Failure> {
+        if let Some(sleeper) = self.sleeper.as_mut().filter(|it| !it.is_awake()) {
+            Box::pin(sleeper.unpack(self.store.as_context_mut()))
+                .await
+                .map_err(Failure::Run)?;
+            self.store.set_epoch_deadline(1);
+        }
         let instance = &self.instance;
         let store = &mut self.store;
         let len = len32(input.len());

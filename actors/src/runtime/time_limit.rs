@@ -22,8 +22,7 @@ use super::HttpExchange;
 use super::call::Call;
 use super::failure::Failure;
 use super::waiting::packing_cpu_time;
-pub(crate) use sockets::SocketLimits;
-use sockets::{SocketSlots, SocketWatch};
+use sockets::SocketWatch;
 
 /// How often a request that is past its timeout is checked.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -50,7 +49,7 @@ type CurrentVersion = dyn Fn(&FunctionVersion) -> Option<u64> + Send + Sync;
 pub struct LongRequests {
     max_duration: Duration,
     current_version: Box<CurrentVersion>,
-    socket_slots: SocketSlots,
+    sockets: sockets::Metrics,
     is_draining: AtomicBool,
     past_timeout: IntGauge,
 }
@@ -60,7 +59,7 @@ impl LongRequests {
     /// its timeout only while there is one.
     pub(crate) fn new(
         max_duration: Duration,
-        socket_limits: SocketLimits,
+
         current_version: impl Fn(&FunctionVersion) -> Option<u64> + Send + Sync + 'static,
         registry: &Registry,
     ) -> Result<Arc<Self>, prometheus::Error> {
@@ -73,7 +72,7 @@ impl LongRequests {
         Ok(Arc::new(Self {
             max_duration,
             current_version: Box::new(current_version),
-            socket_slots: SocketSlots::register(socket_limits, registry)?,
+            sockets: sockets::Metrics::register(registry)?,
             is_draining: AtomicBool::new(false),
             past_timeout,
         }))
@@ -118,7 +117,7 @@ impl TimeLimit {
                 rules: Arc::clone(rules),
                 function: Arc::clone(&call.function),
                 http: call.http_request.clone(),
-                socket: SocketWatch::of(rules, &call.function, call.http_request.as_ref()),
+                socket: SocketWatch::of(rules, call),
                 is_past_timeout: false,
             }),
         }

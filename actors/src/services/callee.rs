@@ -1,6 +1,8 @@
 //! The callee's invocation. It is a job of a background thread, so it outlives its caller and the caller's connection.
 
+use std::future::poll_fn;
 use std::sync::Arc;
+use std::task::Poll;
 
 use bytes::Bytes;
 use orama_proto::ApiError;
@@ -138,7 +140,14 @@ impl Supervisor<'_> {
         if let Some(reply) = self.reply.take() {
             let _ = reply.send(Ok(Response::InExchange));
         }
-        std::future::pending().await
+        // This needs no waker, because the same task polls the guest first.
+        poll_fn(|_| {
+            if http.is_connection() {
+                self.slot.release();
+            }
+            Poll::Pending
+        })
+        .await
     }
 }
 

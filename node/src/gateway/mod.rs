@@ -150,10 +150,9 @@ pub fn start(
         registry,
     )?;
     let connections = options.workers * options.max_connections;
-    let instances = platform.socket_instances_max();
+
     let sockets = Arc::new(Sockets::register(
         connections,
-        instances,
         options.drain_timeout,
         registry,
     )?);

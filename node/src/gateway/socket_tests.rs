@@ -71,7 +71,7 @@ fn node_at(addr: SocketAddr) -> Node {
     let health = Health::starting();
     let registry = Registry::new();
     let metrics = Metrics::register(&registry).unwrap();
-    let sockets = Arc::new(Sockets::register(64, 1, Duration::from_secs(30), &registry).unwrap());
+    let sockets = Arc::new(Sockets::register(64, Duration::from_secs(30), &registry).unwrap());
     let fake = Arc::new(Fake::new());
     let pipeline_options = PipelineOptions {
         base_domain: None,

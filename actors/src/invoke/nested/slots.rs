@@ -145,6 +145,19 @@ impl CalleeSlot {
         Some(Self::Spare { _spare: spare })
     }
 
+    /// For a callee that has become a connection. It still counts toward the concurrency quota.
+    pub(crate) fn release(&mut self) {
+        match self {
+            Self::Own { slot, .. } => *slot = None,
+            Self::Borrowed { .. } | Self::Spare { .. } => {
+                *self = Self::Own {
+                    slot: None,
+                    _quota: None,
+                }
+            }
+        }
+    }
+
     pub(crate) fn is_borrowed(&self) -> bool {
         matches!(self, Self::Borrowed { .. })
     }

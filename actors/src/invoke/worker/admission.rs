@@ -111,8 +111,7 @@ impl Admission {
         self.metrics.running.inc();
         Slot {
             memory: Arc::new(memory),
-            _node: node,
-            _tenant: tenant,
+            permits: Some((node, tenant)),
             ticket,
         }
     }
@@ -362,14 +361,25 @@ fn no_memory(holder: &Holder, bytes: usize) -> Rejection {
 pub(crate) struct Slot {
     pub(super) memory: Arc<Reservation>,
     // Fields are dropped in this order. The ticket comes last, because it may remove the namespace's entry.
-    _node: Permit,
-    _tenant: Permit,
+    /// Those of the node and of the namespace.
+    permits: Option<(Permit, Permit)>,
     ticket: Ticket,
+}
+
+impl Slot {
+    /// Lets another invocation run, and keeps only the memory.
+    pub(super) fn release(&mut self) {
+        if self.permits.take().is_some() {
+            self.ticket.admission.metrics.running.dec();
+        }
+    }
 }
 
 impl Drop for Slot {
     fn drop(&mut self) {
-        self.ticket.admission.metrics.running.dec();
+        if self.permits.is_some() {
+            self.ticket.admission.metrics.running.dec();
+        }
     }
 }
 

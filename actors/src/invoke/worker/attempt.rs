@@ -1,6 +1,7 @@
 //! Runs the attempts of one invocation: limits, retries, and a record of each attempt.
 
-use std::future::Future;
+use std::future::{Future, poll_fn};
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -85,7 +86,7 @@ impl Attempts<'_> {
         let mut last_error = None;
         let mut queued_since = self.request.queued_since.get().copied();
         for number in first..=last {
-            let slot = match slot.take() {
+            let mut slot = match slot.take() {
                 Some(slot) => Some(slot),
                 None if self.request.in_callers_slot => None,
                 None => {
@@ -110,7 +111,19 @@ impl Attempts<'_> {
                 }
             };
             let mut open = OpenAttempt::new(self, number, queued_since.take());
-            let result = attempt(open.span.id_within(&self.request.id), memory).await;
+            let result = {
+                let mut guest = pin!(attempt(open.span.id_within(&self.request.id), memory));
+                poll_fn(|cx| {
+                    let poll = guest.as_mut().poll(cx);
+                    if let (Some(slot), Some(http)) = (&mut slot, &self.request.http_request)
+                        && http.is_connection()
+                    {
+                        slot.release();
+                    }
+                    poll
+                })
+                .await
+            };
             drop(slot);
             let mut outcome = match result {
                 Err(unavailable) => {

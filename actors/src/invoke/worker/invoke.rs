@@ -34,7 +34,7 @@ use crate::instrumentation::journal::Journal;
 use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::{OfferResult, Reason, Router};
 use crate::invoke::{Invoke, InvokeOutput};
-use crate::runtime::{Call, LongRequests, PartialOutcome, Runtime};
+use crate::runtime::{Call, Connections, LongRequests, PartialOutcome, Runtime};
 
 /// Everything that invocations use. All threads share it, and nothing in it is locked while a guest runs.
 pub struct Invoker {
@@ -47,6 +47,7 @@ pub struct Invoker {
     pub(crate) bodies: Arc<BodyMemory>,
     pub(crate) quotas: Quotas,
     pub(crate) long_requests: Arc<LongRequests>,
+    pub(crate) connections: Arc<Connections>,
     pub(crate) workers: Workers,
     pub(crate) journal: Journal,
     pub(crate) telemetry: Telemetry,
@@ -301,6 +302,9 @@ impl Invoker {
                 slow_lane: Arc::clone(&worker.slow_lane),
                 activity: None,
                 long_requests: self.long_requests_for(request).cloned(),
+                connections: request
+                    .may_wait_long()
+                    .then(|| Arc::clone(&self.connections)),
             };
             let mut outcome = if !cost.wants_sample() && !worker.takes_sample() {
                 let guest = pin!(self.runtime.run_cancellable(&module, call, &partial));

@@ -8,16 +8,15 @@ use orama_proto::function::FunctionVersion;
 use orama_proto::invocation_kind::Timeout;
 use prometheus::Registry;
 
-use super::admission::Limits;
 use super::invoke::Invoker;
 use super::request::Request;
 use crate::admission::quotas::Quotas;
-use crate::runtime::{HttpExchange, LongRequests, SocketLimits};
+use crate::runtime::{HttpExchange, LongRequests};
 
 /// The node's rules for long requests. A deploy does not end those of the replaced version, but closes their sockets.
 pub(crate) fn long_request_rules(
     max_duration: Duration,
-    limits: &Limits,
+
     meta: MetaStore,
     quotas: Quotas,
     registry: &Registry,
@@ -29,12 +28,7 @@ pub(crate) fn long_request_rules(
         let own_canary = canary.filter(|canary| canary.version == function.version);
         Some(own_canary.or(stable)?.version)
     };
-    // Sockets last for a long time, so half of the slots are kept for other invocations.
-    let sockets = SocketLimits {
-        node: limits.running.div_ceil(2),
-        namespace: limits.per_namespace.min(limits.running).div_ceil(2),
-    };
-    LongRequests::new(max_duration, sockets, current_version, registry)
+    LongRequests::new(max_duration, current_version, registry)
 }
 
 impl Invoker {

@@ -8,7 +8,7 @@ use orama_proto::http::HttpSummary;
 use orama_proto::invocation::{
     InvocationRecord, InvocationStatus, Lineage, Principal, SocketEvent, Trigger,
 };
-use orama_proto::invocation_kind::InvocationKind;
+use orama_proto::invocation_kind::{InvocationKind, Timeout};
 use orama_proto::{RequestId, Timestamp};
 
 use crate::errors;
@@ -49,6 +49,12 @@ impl Request {
         let stream = self.function.spec.options.stream;
         let client = self.streaming_client();
         client.is_some_and(|http| stream || http.is_upgrade()) || self.streamed_bytes().is_some()
+    }
+
+    /// Whether it may become a stream, a socket or a long poll.
+    pub(super) fn may_wait_long(&self) -> bool {
+        self.kind.timeout() == Timeout::Request
+            && (self.function.spec.options.long_requests || self.streaming_client().is_some())
     }
 
     /// How much of a streamed body the guest has read.

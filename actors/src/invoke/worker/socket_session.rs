@@ -9,7 +9,7 @@ use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{Lineage, Principal, SocketEvent, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
-use orama_proto::{ApiError, ClientId, RequestId};
+use orama_proto::{ApiError, ClientId, Namespace, RequestId};
 use serde_json::json;
 use tokio::sync::Mutex;
 
@@ -18,12 +18,13 @@ use super::attempt::Attempts;
 use super::invoke::Invoker;
 use super::request::Request;
 use super::resolve::seen_by_guest;
-use crate::admission::cpu::billed;
+use crate::admission::cpu::{bill_polls, billed};
 use crate::admission::queue::Waiter;
 use crate::budget::Reservation;
 use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
-use crate::runtime::{Call, ClientEvent, Outcome, PartialOutcome, Session};
+use crate::runtime::{Call, ClientEvent, ConnectionLimit, Outcome, PartialOutcome, Session};
+use crate::tenant_limit::Permit;
 
 /// The result of a handler after which the instance is intact.
 pub struct Handled<T> {
@@ -44,6 +45,23 @@ pub struct SocketSession {
 }
 
 impl SocketSession {
+    /// Permission for one more session, before its client gets the response to its upgrade.
+    pub fn admit(invoker: &Invoker, namespace: &Namespace) -> Result<Permit, ConnectionLimit> {
+        let memory = invoker.admission.namespace_memory(namespace);
+        invoker
+            .connections
+            .admit(namespace, memory.holder.reserve(0).as_ref())
+    }
+
+    /// Lets the node pack the instance until the next event. Resolves only if the connection must end.
+    pub async fn rest(&self) -> ConnectionLimit {
+        let mut session = self.session.lock().await;
+        match bill_polls(&self.account, pin!(session.rest())).await {
+            Ok(()) => std::future::pending().await,
+            Err(limit) => limit,
+        }
+    }
+
     /// Creates an instance and passes it the client's identity and subprotocol. Returns `None` if it rejects the
     /// client.
     pub async fn open(
@@ -72,6 +90,7 @@ impl SocketSession {
             let module = module.map_err(unavailable)?;
             let mut call = call(invoker, id, &request, &hello);
             call.memory = memory;
+            call.connections = Some(Arc::clone(&invoker.connections));
             let guest = pin!(invoker.runtime.open_session(&module, call));
             let (session, outcome) = billed(&account, guest).await;
             *opened.lock().await = session;
@@ -124,6 +143,8 @@ impl SocketSession {
         principal: &Arc<Principal>,
         input: Bytes,
     ) -> Result<Handled<bool>, ApiError> {
+        // This comes before the concurrency slot, which other invocations can use meanwhile.
+        self.session.lock().await.reserve().await?;
         let without_slot = event == ClientEvent::Close;
         let invoker = &self.invoker;
         let function = &self.function;

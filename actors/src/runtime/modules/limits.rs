@@ -22,7 +22,7 @@ const FILE_LIMIT_DIVISOR: usize = 4;
 const MAPPINGS_PER_FILE: usize = 3;
 /// Mappings for threads, heaps and databases.
 const OTHER_MAPPINGS: usize = 4_096;
-/// The files that may be mapped although a full instance pool would leave no room. It is rarely full.
+/// The files for which the instance pool leaves room.
 const MAPPED_FILES_MIN: usize = 1_024;
 /// The kernel's default for `vm.max_map_count`.
 const DEFAULT_MAPPINGS_MAX: usize = 65_530;
@@ -37,19 +37,33 @@ pub struct ModuleLimits {
 }
 
 impl ModuleLimits {
+    /// The largest pool that leaves mappings for modules. A process that runs out of them aborts.
+    pub(crate) fn mappable_instances() -> usize {
+        let free =
+            mappings_max().saturating_sub(OTHER_MAPPINGS + MAPPED_FILES_MIN * MAPPINGS_PER_FILE);
+        (1..=u16::MAX)
+            .take_while(|count| engine::mappings((*count).into()) <= free)
+            .count()
+            .max(1)
+    }
+
     /// Allows as many files as this process can open and map beside a pool of `max_instances`.
     pub fn for_process(bytes: usize, max_instances: u32) -> Self {
         let open_files = getrlimit(Resource::Nofile).current;
         let open_files = open_files.and_then(|limit| usize::try_from(limit).ok());
-        let mappings = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok();
-        let mappings = mappings.and_then(|text| text.trim().parse().ok());
         let files = files_max(
             open_files.unwrap_or(usize::MAX),
-            mappings.unwrap_or(DEFAULT_MAPPINGS_MAX),
+            mappings_max(),
             max_instances,
         );
         Self { bytes, files }
     }
+}
+
+fn mappings_max() -> usize {
+    let mappings = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok();
+    let mappings = mappings.and_then(|text| text.trim().parse().ok());
+    mappings.unwrap_or(DEFAULT_MAPPINGS_MAX)
 }
 
 fn files_max(open_files: usize, mappings: usize, max_instances: u32) -> usize {

@@ -8,7 +8,7 @@ use rustix::time::{ClockId, clock_gettime};
 
 use super::*;
 use crate::runtime::{
-    GuestError, HttpExchange, LongRequestLimit, LongRequests, SocketLimits, socket_pair,
+    Connections, GuestError, HttpExchange, LongRequestLimit, LongRequests, socket_pair,
 };
 
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -17,19 +17,11 @@ const HOUR: Duration = Duration::from_secs(3600);
 fn long_call(node: &Node, max_duration: Duration, is_served: bool) -> Call {
     let manifest = Manifest::parse("name: f\ntimeout: 1\nlong_requests: true").unwrap();
     let registry = prometheus::Registry::new();
-    let limits = SocketLimits {
-        node: 8,
-        namespace: 8,
-    };
-    let rules = LongRequests::new(
-        max_duration,
-        limits,
-        move |_| is_served.then_some(1),
-        &registry,
-    );
+    let rules = LongRequests::new(max_duration, move |_| is_served.then_some(1), &registry);
     Call {
         function: Arc::new(version(manifest.spec)),
         long_requests: Some(rules.unwrap()),
+        connections: Connections::register(8, &registry).ok(),
         ..node.call(b"")
     }
 }

@@ -1,73 +1,24 @@
 //! The limits of a guest that keeps running for a WebSocket that it has accepted.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use orama_proto::Namespace;
 use orama_proto::function::FunctionVersion;
-use parking_lot::Mutex;
-use prometheus::{IntCounter, IntGauge, Registry};
+use prometheus::{IntCounter, IntGauge};
 
 use super::LongRequests;
-use crate::runtime::{CloseFrame, HttpExchange};
+use crate::budget::Reservation;
+use crate::runtime::{Call, CloseFrame, Connections, HttpExchange};
 
 /// Sockets close this long before the node's limit, so that the guest can still handle the Close and succeed.
 const CLOSE_MARGIN: Duration = Duration::from_secs(2);
 
 orama_proto::metrics! {
-    struct Metrics {
-        /// Invocations that hold a concurrency slot for a WebSocket that they have accepted.
+    pub(super) struct Metrics {
+        /// Invocations that keep their instance for a WebSocket that they have accepted.
         open: IntGauge("orama_invocations_with_websocket"),
-        /// WebSockets closed with 1013 because such invocations held half of the slots of their namespace or the node.
+        /// WebSockets closed with 1013 because their namespace or the node had too many waiting instances.
         rejected: IntCounter("orama_invocations_with_websocket_rejected_total"),
-    }
-}
-
-/// How many concurrency slots may be held for sockets.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct SocketLimits {
-    pub(crate) node: usize,
-    pub(crate) namespace: usize,
-}
-
-/// Counts the concurrency slots that are held for sockets.
-pub(super) struct SocketSlots {
-    limits: SocketLimits,
-    counts: Mutex<HashMap<Namespace, usize>>,
-    metrics: Metrics,
-}
-
-impl SocketSlots {
-    pub(super) fn register(limits: SocketLimits, registry: &Registry) -> prometheus::Result<Self> {
-        Ok(Self {
-            limits,
-            counts: Mutex::default(),
-            metrics: Metrics::register(registry)?,
-        })
-    }
-
-    fn take(&self, namespace: &Namespace) -> bool {
-        let mut counts = self.counts.lock();
-        let own = counts.get(namespace).copied().unwrap_or(0);
-        if own >= self.limits.namespace || counts.values().sum::<usize>() >= self.limits.node {
-            self.metrics.rejected.inc();
-            return false;
-        }
-        counts.insert(namespace.clone(), own + 1);
-        self.metrics.open.inc();
-        true
-    }
-
-    fn release(&self, namespace: &Namespace) {
-        let mut counts = self.counts.lock();
-        if let Some(count) = counts.get_mut(namespace) {
-            *count -= 1;
-            if *count == 0 {
-                counts.remove(namespace);
-            }
-        }
-        self.metrics.open.dec();
     }
 }
 
@@ -78,17 +29,19 @@ pub(super) struct SocketWatch {
     http: Arc<HttpExchange>,
     /// It differs from the guest's version if the client has asked for an older one.
     current_at_start: Option<u64>,
-    has_slot: bool,
+    connections: Arc<Connections>,
+    memory: Option<Arc<Reservation>>,
+    is_admitted: bool,
 }
 
 impl SocketWatch {
     /// `None` unless the request is an upgrade.
-    pub(super) fn of(
-        rules: &Arc<LongRequests>,
-        function: &Arc<FunctionVersion>,
-        http: Option<&Arc<HttpExchange>>,
-    ) -> Option<Box<Self>> {
-        let http = http.filter(|http| http.is_upgrade())?;
+    pub(super) fn of(rules: &Arc<LongRequests>, call: &Call) -> Option<Box<Self>> {
+        let http = call
+            .http_request
+            .as_ref()
+            .filter(|http| http.is_upgrade())?;
+        let function = &call.function;
         let current_at_start = if http.follows_deploys() {
             Some(function.version)
         } else {
@@ -99,20 +52,31 @@ impl SocketWatch {
             function: Arc::clone(function),
             http: Arc::clone(http),
             current_at_start,
-            has_slot: false,
+            connections: call.connections.clone()?,
+            memory: call.memory.clone(),
+            is_admitted: false,
         }))
     }
 
     /// Counts the guest as soon as it serves a socket.
     pub(super) fn admit(&mut self) {
-        if self.has_slot || !self.http.serves_socket() {
+        if self.is_admitted || !self.http.serves_socket() {
             return;
         }
-        self.has_slot = self.rules.socket_slots.take(&self.function.namespace);
-        if !self.has_slot {
-            let reason = "too many invocations hold a WebSocket; try again";
-            let frame = CloseFrame::new(CloseFrame::TRY_LATER, reason);
-            self.http.close_accepted(&frame);
+        match self
+            .connections
+            .admit(&self.function.namespace, self.memory.as_deref())
+        {
+            Ok(permit) => {
+                self.is_admitted = true;
+                self.http.begin_connection(permit);
+                self.rules.sockets.open.inc();
+            }
+            Err(limit) => {
+                self.rules.sockets.rejected.inc();
+                self.http
+                    .close_accepted(&CloseFrame::new(CloseFrame::TRY_LATER, limit.to_string()));
+            }
         }
     }
 
@@ -147,8 +111,8 @@ impl SocketWatch {
 
 impl Drop for SocketWatch {
     fn drop(&mut self) {
-        if self.has_slot {
-            self.rules.socket_slots.release(&self.function.namespace);
+        if self.is_admitted {
+            self.rules.sockets.open.dec();
         }
     }
 }
@@ -158,7 +122,9 @@ mod tests {
     use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
     use futures::FutureExt;
+    use orama_proto::Namespace;
     use orama_proto::function::FunctionSpec;
+    use prometheus::Registry;
 
     use super::*;
     use crate::runtime::tests::version;
@@ -169,13 +135,9 @@ mod tests {
     /// Rules under which the current version is in `current`, where 0 stands for none.
     fn rules(current: &Arc<AtomicU64>) -> Arc<LongRequests> {
         let current = Arc::clone(current);
-        let limits = SocketLimits {
-            node: 3,
-            namespace: 2,
-        };
         let current_version =
             move |_: &FunctionVersion| Some(current.load(Relaxed)).filter(|version| *version > 0);
-        LongRequests::new(HOUR, limits, current_version, &Registry::new()).unwrap()
+        LongRequests::new(HOUR, current_version, &Registry::new()).unwrap()
     }
 
     /// The watch of version 2, which serves a socket, and a function that reads the client's close code.
@@ -194,7 +156,11 @@ mod tests {
         let mut function = version(FunctionSpec::default());
         function.namespace = Namespace::parse(namespace).unwrap();
         function.version = 2;
-        let mut watch = SocketWatch::of(rules, &Arc::new(function), Some(http)).unwrap();
+        let mut call = crate::runtime::snapshot::anonymous_call(&function.name).unwrap();
+        call.function = Arc::new(function);
+        call.http_request = Some(Arc::clone(http));
+        call.connections = Connections::register(1, &Registry::new()).ok();
+        let mut watch = SocketWatch::of(rules, &call).unwrap();
         let (client, server) = socket_pair("shop");
         let accepted = http.accept_socket(&server.sender);
         http.switch_protocols(Vec::new(), client);
@@ -229,17 +195,6 @@ mod tests {
         rules.begin_drain();
         watch.check(HOUR);
         assert_eq!(close_code(), Some(1012));
-    }
-
-    #[test]
-    fn sockets_get_only_a_part_of_the_slots() {
-        let rules = rules(&Arc::new(AtomicU64::new(2)));
-        let mut served = ["shop", "shop", "shop", "blog", "blog"].map(|name| serve(&rules, name));
-        let codes = served.each_mut().map(|(_, close_code)| close_code());
-        assert_eq!(codes, [None, None, Some(1013), None, Some(1013)]);
-        drop(served);
-        assert!(rules.socket_slots.counts.lock().is_empty());
-        assert_eq!(rules.socket_slots.metrics.open.get(), 0);
     }
 
     #[test]

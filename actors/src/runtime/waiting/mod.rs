@@ -43,12 +43,18 @@ pub enum ConnectionLimit {
     Memory,
 }
 
+impl ConnectionLimit {
+    pub fn scope(self) -> Full {
+        match self {
+            Self::Count(full) => full,
+            Self::Memory => Full::Namespace,
+        }
+    }
+}
+
 impl From<ConnectionLimit> for ApiError {
     fn from(limit: ConnectionLimit) -> Self {
-        match limit {
-            ConnectionLimit::Count(full) => full.error(limit.to_string()),
-            ConnectionLimit::Memory => Full::Namespace.error(limit.to_string()),
-        }
+        limit.scope().error(limit.to_string())
     }
 }
 

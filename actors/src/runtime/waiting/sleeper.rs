@@ -13,7 +13,6 @@ use wasmtime::{Memory, StoreContextMut};
 use super::pages::{PIECE_BYTES, Piece, private_pages};
 use super::{ConnectionLimit, Connections};
 use crate::budget::{Reservation, RestingMemory, Woken};
-use crate::runtime::failure::Stop;
 use crate::runtime::guest::{Allocator, Guest};
 use crate::runtime::script::release_spare_stack;
 use crate::runtime::warm_memory::{USED_STACK_MAX_BYTES, discard, release_stack_below};
@@ -228,7 +227,7 @@ impl Sleeper {
     }
 
     /// Waits until the instance has its whole size reserved again.
-    pub(crate) async fn reserve(&mut self) -> Result<(), Stop> {
+    pub(crate) async fn reserve(&mut self) -> Result<(), ConnectionLimit> {
         if let Some(charge) = &mut self.charge {
             self.waking_since = charge.is_packed.then(Instant::now);
             self.woken = self
@@ -237,7 +236,7 @@ impl Sleeper {
                 .await;
             if self.woken.is_none() {
                 self.connections.metrics.no_memory.inc();
-                return Err(Stop::Connection(ConnectionLimit::Memory));
+                return Err(ConnectionLimit::Memory);
             }
             self.charge = None;
         }

@@ -3,15 +3,19 @@
 use std::task::Poll;
 use std::time::Duration;
 
+use futures::FutureExt;
 use orama_proto::limits::DURABLE_STREAMS_MAX;
-use wasmtime::Caller;
+use tokio::time::{Instant, sleep_until, timeout_at};
+use wasmtime::{AsContextMut, Caller};
 
 use super::clock::Clock;
 use super::stdio::Stream;
 use super::{Errno, to_errno};
+use crate::runtime::Stop;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
+use crate::runtime::waiting::Sleeper;
 use crate::runtime::waits::WaitKind;
 use crate::runtime::{operations, slices};
 
@@ -23,6 +27,10 @@ pub(super) const TABLE: &[Import] = &[
 const SUBSCRIPTIONS_MAX: u32 = 10_240;
 const _: () =
     assert!(2 * (operations::OPEN_MAX + DURABLE_STREAMS_MAX + 1) <= SUBSCRIPTIONS_MAX as usize);
+/// A request that is neither a stream nor a socket may be packed after it has waited this much longer.
+const LONG_POLL_AFTER: Duration = Duration::from_secs(1);
+/// While its namespace has no room for a connection, a stream ends if it pauses for this long.
+const UNADMITTED_PAUSE_MAX: Duration = Duration::from_secs(2);
 const SUBSCRIPTION_BYTES: u32 = 48;
 const EVENT_BYTES: u32 = 32;
 const ABSOLUTE: u16 = 1;
@@ -86,10 +94,20 @@ async fn poll_oneoff(
             caller.data_mut().suspend_deadline();
         }
         // The sleep needs no cap, because the function's timeout ends it, or the eviction of an object.
-        let sleep = tokio::time::sleep(Duration::from_nanos(wait));
-        if is_sleep {
-            slices::wait_as(&mut caller, WaitKind::Other, sleep).await;
-        } else if wait_for_operations(&mut caller, &subscriptions, sleep).await {
+        let now = Instant::now();
+        let timeout = Duration::from_nanos(wait);
+        let patience = caller.data().patience().filter(|it| *it < timeout);
+        let mut is_ready = wait_for(
+            &mut caller,
+            &subscriptions,
+            sleep_until(now + patience.unwrap_or(timeout)),
+        )
+        .await;
+        if !is_ready && patience.is_some() {
+            // Boxed, so that the future of a short wait stays small.
+            is_ready = Box::pin(wait_long(&mut caller, &subscriptions, now + timeout)).await?;
+        }
+        if is_ready {
             wait = 0;
         }
         if rests || wait == 0 && caller.data().has_timeout_per_turn() {
@@ -110,12 +128,75 @@ impl Subscription {
     }
 }
 
-/// Returns whether a descriptor became readable or writable before `sleep` ended.
-async fn wait_for_operations(
+/// Like [`wait_for`], but the instance is packed meanwhile if the node needs its memory.
+async fn wait_long(
     caller: &mut Caller<'_, Guest>,
     subscriptions: &[Subscription],
-    sleep: tokio::time::Sleep,
+    deadline: Instant,
+) -> wasmtime::Result<bool> {
+    let guest = caller.data_mut();
+    let sleeper = guest
+        .sleeper
+        .take()
+        .or_else(|| Sleeper::new(guest, guest.connections.clone()?));
+    let Some(mut sleeper) = sleeper else {
+        return Ok(wait_for(caller, subscriptions, sleep_until(deadline)).await);
+    };
+    let http = guest.http_request.as_ref();
+    let is_open_stream = http.is_some_and(|http| http.is_stream() && http.stream_end().is_none());
+    if is_open_stream && guest.become_connection().is_err() {
+        // A page that streams may only be waiting for its next part.
+        let limit = Instant::now() + UNADMITTED_PAUSE_MAX;
+        let is_ready = wait_for(caller, subscriptions, sleep_until(deadline.min(limit))).await;
+        if is_ready || deadline <= limit {
+            return Ok(is_ready);
+        }
+        caller
+            .data()
+            .become_connection()
+            .map_err(Stop::Connection)?;
+    }
+    let guest = caller.data();
+    let is_connection = guest
+        .http_request
+        .as_ref()
+        .is_some_and(|http| http.is_connection());
+    let delay = if is_connection {
+        Duration::ZERO
+    } else {
+        LONG_POLL_AFTER
+    };
+    if is_connection {
+        sleeper.shrink(guest);
+    }
+    let needed = timeout_at(deadline, sleeper.until_needed(delay)).map(drop);
+    let mut is_ready = wait_for(caller, subscriptions, needed).await;
+    if !is_ready && Instant::now() < deadline {
+        let rested = sleeper.rest(caller.as_context_mut(), true).await;
+        if is_connection {
+            rested.map_err(Stop::Connection)?;
+        }
+        is_ready = wait_for(caller, subscriptions, sleep_until(deadline)).await;
+        slices::wait_in_session(caller, sleeper.reserve())
+            .await
+            .map_err(Stop::Connection)?;
+        sleeper.unpack(caller.as_context_mut()).await?;
+        caller.as_context_mut().set_epoch_deadline(1);
+    }
+    caller.data_mut().sleeper = Some(sleeper);
+    Ok(is_ready)
+}
+
+/// Returns whether a descriptor became readable or writable before `sleep` ended. It does not touch the guest's memory.
+async fn wait_for(
+    caller: &mut Caller<'_, Guest>,
+    subscriptions: &[Subscription],
+    sleep: impl Future<Output = ()>,
 ) -> bool {
+    if subscriptions.iter().all(|it| it.descriptor().is_none()) {
+        slices::wait_as(caller, WaitKind::Other, sleep).await;
+        return false;
+    }
     operations::update_accounts(caller.data_mut());
     // This future owns the operations while it waits, so stopping the guest still cancels them.
     let mut open = std::mem::take(&mut caller.data_mut().operations);

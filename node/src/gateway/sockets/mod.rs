@@ -3,15 +3,16 @@
 
 mod backlog;
 mod messages;
+mod metrics;
 mod pump;
 mod restart_pacer;
 mod socket_credential;
-mod socket_limit;
 #[cfg(test)]
 mod tests;
 
 use std::cell::Cell;
 use std::pin::pin;
+use std::sync::Arc;
 use std::time::Duration;
 
 use actix_web::dev::Payload;
@@ -21,6 +22,8 @@ use actix_ws::{AggregatedMessage, CloseCode, CloseReason, Closed, Item, Message,
 use bytes::Bytes;
 use futures::{FutureExt, SinkExt, Stream, StreamExt};
 use orama_actors::invoke::Bodies;
+use orama_actors::runtime::ConnectionLimit;
+use orama_actors::tenant_limit::{Full, Permit, TenantLimit};
 use orama_proto::limits::KIB;
 use orama_proto::{ApiError, Namespace};
 use prometheus::Registry;
@@ -29,15 +32,14 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 use super::connection::{ActiveRequest, backlog};
 use messages::Messages;
+use metrics::{InstancePermit, Metrics};
 use pump::Pumps;
 use socket_credential::expired;
-use socket_limit::{LimitNames, SocketLimit};
 
 pub(super) use backlog::Backlog;
 pub(crate) use messages::Received;
 pub(crate) use pump::SocketRules;
 pub(crate) use socket_credential::SocketCredential;
-pub(crate) use socket_limit::SocketPermit;
 
 /// The pause before the first frame, because clients begin to listen a moment after the socket is open and lose
 /// earlier frames.
@@ -53,33 +55,13 @@ const FRAGMENT_BYTES: usize = 64 * KIB;
 /// The timeout of sending the last frame.
 const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
-const SOCKETS: LimitNames = LimitNames {
-    resource: "WebSockets",
-    open: ("orama_websockets_open", "Open WebSocket connections."),
-    rejected: (
-        "orama_websockets_refused_total",
-        "WebSockets rejected by the connection limit of their namespace or of the node.",
-    ),
-};
-const INSTANCES: LimitNames = LimitNames {
-    resource: "WebSockets with an instance of their own",
-    open: (
-        "orama_websocket_instances",
-        "Function instances that are dedicated to one WebSocket.",
-    ),
-    rejected: (
-        "orama_websocket_instances_refused_total",
-        "WebSockets rejected by the limit on dedicated function instances.",
-    ),
-};
-
 /// All WebSockets of a gateway.
 pub struct Sockets {
     stopping: watch::Sender<bool>,
     /// How long a stopping node waits for its connections.
     drain_timeout: Duration,
-    slots: SocketLimit,
-    instances: SocketLimit,
+    slots: Arc<TenantLimit>,
+    metrics: Metrics,
     pumps: Pumps,
 }
 
@@ -91,7 +73,7 @@ pub(crate) struct Socket {
     drain_timeout: Duration,
     /// How long frames are still sent when the node stops.
     flush_timeout: Duration,
-    _permit: SocketPermit,
+    _permit: Permit,
     /// Marks the connection as being in use.
     _active_request: ActiveRequest,
 }
@@ -130,7 +112,7 @@ pub(crate) struct EndedSocket {
     /// Whether the client has sent its close frame.
     client_closed: bool,
     stopping: bool,
-    _permit: SocketPermit,
+    _permit: Permit,
     active_request: ActiveRequest,
 }
 
@@ -156,30 +138,45 @@ impl EndedSocket {
 
 impl Sockets {
     /// Creates the socket limits and registers their metrics. `connections` is the gateway's connection limit,
-    /// `instances` limits dedicated function instances, and `drain_timeout` is the shutdown timeout.
+    /// and `drain_timeout` is the shutdown timeout.
     pub(crate) fn register(
         connections: usize,
-        instances: usize,
+
         drain_timeout: Duration,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         // A quarter of the connections is reserved for plain HTTP requests.
         let sockets = (connections / 4 * 3).max(1);
+        let slots = TenantLimit::register("websockets", sockets, (sockets / 2).max(1), registry)?;
+        let metrics = Metrics::register(registry)?;
+        slots.report_use(metrics.open.clone());
+        slots.report_rejections(Full::LABELS.map(|it| metrics.rejected.with_label_values(&[it])));
         Ok(Self {
             stopping: watch::Sender::new(false),
             drain_timeout,
-            slots: SocketLimit::register(&SOCKETS, sockets, registry)?,
-            instances: SocketLimit::register(&INSTANCES, instances, registry)?,
+            slots,
+            metrics,
             pumps: Pumps::register(registry)?,
         })
     }
 
-    /// Takes a permit for a function instance that is dedicated to one client.
-    ///
-    /// # Errors
-    /// 429 and 503 when there are too many.
-    pub(crate) fn instance(&self, namespace: &Namespace) -> Result<SocketPermit, ApiError> {
-        self.instances.take(namespace)
+    /// Counts the admission or rejection of an instance that is dedicated to one client.
+    pub(crate) fn count_instance(
+        &self,
+        admitted: Result<Permit, ConnectionLimit>,
+    ) -> Result<InstancePermit, ApiError> {
+        let permit = admitted.inspect_err(|limit| {
+            let scope = Full::LABELS[limit.scope() as usize];
+            self.metrics
+                .instances_rejected
+                .with_label_values(&[scope])
+                .inc();
+        })?;
+        self.metrics.instances.inc();
+        Ok(InstancePermit {
+            _permit: permit,
+            gauge: self.metrics.instances.clone(),
+        })
     }
 
     /// Accepts a WebSocket upgrade. Incoming messages may have at most `limit` bytes. The response selects the first
@@ -202,13 +199,18 @@ impl Sockets {
             empty.and_then(|empty| actix_ws::handle_with_protocols(request, empty, protocols));
         let (response, session, _) = opened
             .map_err(|error| ApiError::validation(format!("this is a WebSocket: {error}")))?;
+        let at_limit = |full: Full| {
+            full.error(format!(
+                "{full} is at its limit of WebSockets, which grows with --max-connections"
+            ))
+        };
         let socket = Socket {
             session,
             messages: Messages::new(backlog(request).watch(body), limit),
             stopping: self.stopping.subscribe(),
             drain_timeout: self.drain_timeout,
             flush_timeout: Duration::ZERO,
-            _permit: self.slots.take(namespace)?,
+            _permit: self.slots.try_acquire(namespace).map_err(at_limit)?,
             _active_request: ActiveRequest::begin(request),
         };
         Ok((response, socket))

@@ -33,7 +33,7 @@ static LEAVE_RECEIVED: AtomicUsize = AtomicUsize::new(0);
 /// sending, and `/leave` responds slowly.
 async fn serve() -> (SocketAddr, Arc<Sockets>) {
     let sockets =
-        Arc::new(Sockets::register(8, 1, Duration::from_secs(30), &Registry::new()).unwrap());
+        Arc::new(Sockets::register(8, Duration::from_secs(30), &Registry::new()).unwrap());
     let registry = Registry::new();
     let budget = MemoryBudget::register(64 * MIB, &registry).unwrap();
     let memory = BodyMemory::register("tests", MIB, &budget, &registry).unwrap();
@@ -163,7 +163,7 @@ async fn socket_exchanges_messages_in_order_and_closes_cleanly() {
     client.close(None).await.unwrap();
     assert_eq!(close_code(&mut client).await, None);
     // Its slot is free again.
-    while sockets.slots.open() > 0 {
+    while sockets.slots.used() > 0 {
         sleep(Duration::from_millis(1)).await;
     }
 }

@@ -23,7 +23,7 @@ use crate::invoke::router::peers::ConnectedPeer;
 use crate::invoke::worker::{self, Admission, Confirmations, Invoker, Limits, Modules, Workers};
 use crate::invoke::{BodyMemory, Invoke, InvokeOutput};
 use crate::platform::HostServices;
-use crate::runtime::{Compiler, LongRequests, ModuleLimits, Runtime, RuntimeOptions, SocketLimits};
+use crate::runtime::{Compiler, Connections, LongRequests, ModuleLimits, Runtime, RuntimeOptions};
 
 pub(super) struct Node {
     pub(super) id: NodeId,
@@ -112,13 +112,9 @@ impl Node {
             admission: Admission::new(limits, memory, Arc::clone(&metrics)),
             cpu,
             quotas: crate::admission::quotas::Quotas::default(),
-            long_requests: LongRequests::new(
-                Duration::from_secs(3600),
-                SocketLimits::default(),
-                |_| Some(1),
-                &registry,
-            )
-            .unwrap(),
+            long_requests: LongRequests::new(Duration::from_secs(3600), |_| Some(1), &registry)
+                .unwrap(),
+            connections: Connections::register(16, &registry).unwrap(),
             workers: Workers::new(),
             telemetry: crate::instrumentation::telemetry::Telemetry::default(),
             journal,

@@ -41,6 +41,7 @@ const REPLACEMENT_SPREAD: Duration = Duration::from_secs(10);
 /// The minimum time between two checks of the function while the metadata changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
+const NO_MEMORY: &str = "the namespace's sockets have used up their share of --memory-limit";
 const UNAVAILABLE: &str = "the function is no longer available to this client";
 
 /// A data frame from the client.
@@ -102,7 +103,10 @@ impl Api {
         let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
         let is_stamped = delivery.as_deref() == Some("stamped");
         let instance = if options.ws_persistent {
-            Some(self.sockets.instance(&namespace)?)
+            Some(
+                self.sockets
+                    .count_instance(SocketSession::admit(platform.invoker(), &namespace))?,
+            )
         } else {
             None
         };
@@ -346,6 +350,10 @@ impl Session {
                     continue;
                 }
                 next = self.next(&mut frames, &is_stopping) => next,
+                _ = instance.rest() => {
+                    self.client.close(TRY_AGAIN_LATER, NO_MEMORY);
+                    break "handler_error";
+                }
             };
             let frame = match next {
                 Ok(frame) => frame,

@@ -13,8 +13,8 @@ use crate::projects::write;
 const SOURCE: &str = include_str!("../../../../guests/scripts/socket-echo.js");
 const PUBLIC: &str = "public: true\nown_auth: true\nsite: true\nreuse: true";
 const SERVING: &str = "orama_invocations_with_websocket";
-/// A namespace gets three quarters of the 16 slots, and its sockets half of those.
-const SERVING_MAX: usize = 6;
+/// A namespace gets three quarters of the 24 connections that come with 16 slots.
+const SERVING_MAX: usize = 18;
 
 struct App {
     node: Node,
@@ -86,7 +86,7 @@ async fn a_function_serves_sockets_without_an_object() {
     only_the_applications_credentials_reach_it(&app).await;
     a_private_function_needs_a_credential(&app).await;
     revocation_closes_the_sockets_of_a_key(&app).await;
-    sockets_get_half_of_the_slots(&app).await;
+    sockets_have_a_limit_of_their_own(&app).await;
     a_socket_outlasts_the_timeout_but_not_a_deploy(&app).await;
 }
 
@@ -203,7 +203,7 @@ async fn revocation_closes_the_sockets_of_a_key(app: &App) {
     assert_eq!(kept.exchange("kept").await, "kept");
 }
 
-async fn sockets_get_half_of_the_slots(app: &App) {
+async fn sockets_have_a_limit_of_their_own(app: &App) {
     app.node.await_metric(SERVING, 0.0).await;
     let mut sockets = Vec::new();
     for _ in 0..SERVING_MAX {
