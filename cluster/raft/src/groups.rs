@@ -194,6 +194,11 @@ impl Groups {
         self.inner.storage.log.commit_age()
     }
 
+    /// Limits the durable entries that all groups together keep in memory.
+    pub fn limit_log_cache(&self, bytes: usize) {
+        self.inner.storage.log.limit_cache(bytes);
+    }
+
     /// Whether a node has lost entries that it acknowledged to this leader, so its directory is an older copy.
     pub fn lost_acknowledged(&self, node: NodeId) -> bool {
         let running = self.inner.running.lock();

@@ -116,6 +116,12 @@ pub(super) struct Connection {
 }
 
 impl Connection {
+    /// Frees the cached pages.
+    pub(super) fn release_cache(&self) {
+        // It fails only for a connection that is closed.
+        let _ = self.conn.release_memory();
+    }
+
     /// The raw connection, for uncached internal statements. During an entry or a read they have only a tenant's
     /// permissions.
     pub(super) fn sql(&self) -> &rusqlite::Connection {

@@ -41,6 +41,10 @@ pub(crate) struct Reader {
 }
 
 impl Reader {
+    pub(crate) fn release_cache(&self) {
+        self.conn.release_cache();
+    }
+
     pub(crate) fn open(path: &Path) -> Result<Self, EngineFault> {
         Connection::reader(path).map(|conn| Self { conn })
     }

@@ -92,6 +92,10 @@ enum Batch {
 }
 
 impl Writer {
+    pub(crate) fn release_cache(&self) {
+        self.conn.release_cache();
+    }
+
     /// Opens or creates the file. With `check`, it first runs `quick_check`.
     pub(crate) fn open(path: &Path, check: bool) -> Result<Self, EngineFault> {
         let conn = Connection::writer(path)?;

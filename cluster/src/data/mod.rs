@@ -185,6 +185,8 @@ pub(crate) struct DataOptions {
     pub(crate) compact_every: Duration,
     /// How much history each database keeps.
     pub(crate) history: orama_sql::HistoryOptions,
+    /// The memory of the connections to all databases.
+    pub(crate) connection_bytes: usize,
 }
 
 impl DataOptions {
@@ -198,6 +200,7 @@ impl DataOptions {
             compare_every: Duration::from_secs(3),
             compact_every: Duration::from_secs(10),
             history: orama_sql::HistoryOptions::default(),
+            connection_bytes: usize::MAX,
         }
     }
 }
@@ -270,7 +273,8 @@ impl DataGroups {
             machines: RwLock::default(),
             turn: AtomicUsize::new(0),
             counters: orama_sql::Metrics::register(registry)?,
-            databases: DatabasesOptions::default().with_history(options.history),
+            databases: DatabasesOptions::for_memory(options.connection_bytes)
+                .with_history(options.history),
             limiter: Arc::new(ConcurrencyLimiter::new(
                 limiter::READS,
                 metrics.reads_waiting.clone(),

@@ -121,6 +121,8 @@ pub struct ClusterOptions {
     pub snapshot_every: u64,
     /// How much history each database keeps for point-in-time recovery.
     pub database_history: orama_sql::HistoryOptions,
+    /// The memory for database connections and for the newest entries of the Raft log.
+    pub storage_cache_bytes: usize,
     /// How long deleted data may stay in this node's files.
     pub erasure_deadline: Duration,
     /// Memory for the caches of all namespaces.
@@ -145,6 +147,7 @@ impl Default for ClusterOptions {
             max_staleness: None,
             snapshot_every: 5_000,
             database_history: orama_sql::HistoryOptions::default(),
+            storage_cache_bytes: usize::MAX,
             erasure_deadline: Erasure::DEFAULT_DEADLINE,
             live_bytes: orama_proto::limits::CACHE_MEMORY_BYTES as u64,
             ready_within: Duration::from_secs(10),

@@ -79,6 +79,8 @@ impl StartingNode {
             ready_within: self.options.ready_within,
             heartbeat: self.options.raft_heartbeat,
         };
+        self.groups
+            .limit_log_cache(self.options.storage_cache_bytes / 4);
         let machine = Arc::<MetaMachine>::default();
         let backend = Arc::clone(&machine) as Arc<dyn orama_raft::Machine>;
         let backend = orama_raft::Backend::Pairs(backend);
@@ -89,6 +91,7 @@ impl StartingNode {
             .map_err(open_error)?;
         let meta = MetaStore::new(group.clone(), machine);
         let mut options = DataOptions::new(self.databases.clone(), group_options);
+        options.connection_bytes = self.options.storage_cache_bytes / 4 * 3;
         options.history = self.options.database_history;
         options.drop_every = options.drop_every.min(self.options.erasure_deadline / 8);
         let data = DataGroups::new(

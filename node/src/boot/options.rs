@@ -43,6 +43,7 @@ pub(super) fn cluster_options(config: &mut Config) -> ClusterOptions {
         raft_heartbeat: config.settings.raft_heartbeat,
         max_staleness: config.settings.max_credential_staleness,
         erasure_deadline: config.settings.erasure_deadline,
+        storage_cache_bytes: usize::try_from(config.memory.storage).unwrap_or(usize::MAX),
         live_bytes: config.memory.cache,
         ..ClusterOptions::default()
     }

@@ -10,7 +10,10 @@ use super::resources;
 
 /// The memory of an idle node, and a reserve for the kernel.
 const NODE_BYTES: u64 = 160 * MIB as u64;
-/// The node also gets `total / NODE_DIVISOR`, for loaded modules, database connections and buffers.
+/// The part of the caches of storage that [`NODE_BYTES`] includes, and the most that they get.
+const INCLUDED_STORAGE_BYTES: u64 = 64 * MIB as u64;
+const STORAGE_MAX_BYTES: u64 = 2 << 30;
+/// The node also gets `total / NODE_DIVISOR`, for loaded modules and buffers, and as much for the caches of storage.
 const NODE_DIVISOR: u64 = 16;
 /// The budget is at least `total / MIN_BUDGET_DIVISOR`, regardless of the settings.
 const MIN_BUDGET_DIVISOR: u64 = 8;
@@ -27,6 +30,8 @@ pub struct MemoryLayout {
     pub cache: u64,
     /// The most that loaded modules take of the node's own share.
     pub modules: u64,
+    /// For database connections and the newest entries of the Raft log.
+    pub storage: u64,
 }
 
 pub(super) fn layout(settings: &Settings, is_cache_set: bool) -> MemoryLayout {
@@ -38,12 +43,19 @@ pub(super) fn layout(settings: &Settings, is_cache_set: bool) -> MemoryLayout {
         settings.cache_memory.min(total / 8)
     };
     let rest = total.saturating_sub(NODE_BYTES + total / NODE_DIVISOR + cache);
-    let warm = settings.warm_memory.unwrap_or(rest / 4);
+    let storage = (total / NODE_DIVISOR).min(STORAGE_MAX_BYTES);
+    let extra_storage = storage.saturating_sub(INCLUDED_STORAGE_BYTES);
+    let warm = settings
+        .warm_memory
+        .unwrap_or((rest / 4).saturating_sub(extra_storage));
     MemoryLayout {
-        budget: rest.saturating_sub(warm).max(total / MIN_BUDGET_DIVISOR),
+        budget: rest
+            .saturating_sub(warm.saturating_add(extra_storage))
+            .max(total / MIN_BUDGET_DIVISOR),
         warm,
         cache,
         modules: total / NODE_DIVISOR,
+        storage,
     }
 }
 
@@ -72,8 +84,10 @@ mod tests {
                 warm,
                 cache,
                 modules,
+                storage,
             } = divide(total, None, None);
-            let shares = budget + warm + cache + modules;
+            let shares =
+                budget + warm + cache + modules + storage.saturating_sub(INCLUDED_STORAGE_BYTES);
             assert!(shares + NODE_BYTES <= total, "{total}");
             assert!(budget > total / 4 && warm > total / 16, "{total}");
         }
@@ -85,7 +99,7 @@ mod tests {
     fn configured_shares_reduce_the_budget_down_to_a_minimum() {
         let shares = divide(2048 * MB, Some(64 * MB), Some(1024 * MB));
         assert_eq!((shares.cache, shares.warm), (64 * MB, 1024 * MB));
-        assert_eq!(shares.budget, (2048 - 160 - 128 - 64 - 1024) * MB);
+        assert_eq!(shares.budget, (2048 - 160 - 128 - 64 - 64 - 1024) * MB);
         assert_eq!(divide(1024 * MB, None, Some(64 << 30)).budget, 128 * MB);
     }
 }

@@ -23,7 +23,7 @@ mod writer;
 use std::collections::HashMap;
 use std::io;
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use orama_proto::GroupId;
@@ -62,6 +62,7 @@ pub struct RaftLog {
     queue: Queue,
     groups: Arc<Mutex<HashMap<GroupId, GroupLog>>>,
     halt: HaltReason,
+    cache_bytes: Arc<OnceLock<usize>>,
 }
 
 impl RaftLog {
@@ -85,6 +86,7 @@ impl RaftLog {
             engine,
             queue,
             groups: Arc::default(),
+            cache_bytes: Arc::default(),
             halt,
         })
     }
@@ -108,7 +110,20 @@ impl RaftLog {
         let tail = self.engine.tail(group)?;
         let log = GroupLog::new(group, self.engine.clone(), self.queue.clone(), tail);
         groups.insert(group, log.clone());
+        self.divide_cache(&groups);
         Ok(log)
+    }
+
+    /// Limits the durable entries that all groups together keep in memory. Only the first call counts.
+    pub fn limit_cache(&self, bytes: usize) {
+        self.cache_bytes.get_or_init(|| bytes);
+        self.divide_cache(&self.groups.lock());
+    }
+
+    fn divide_cache(&self, groups: &HashMap<GroupId, GroupLog>) {
+        for log in groups.values() {
+            log.set_cache_share(self.cache_bytes.get().map(|bytes| bytes / groups.len()));
+        }
     }
 
     /// Whether nothing was ever written for a group, or all of it was erased.

@@ -64,6 +64,10 @@ impl GroupLog {
         }
     }
 
+    pub(super) fn set_cache_share(&self, bytes: Option<usize>) {
+        self.tail.lock().share = bytes;
+    }
+
     /// The last purged position, and the position of the last entry.
     pub fn ends(&self) -> (Option<Position>, Option<Position>) {
         let tail = self.tail.lock();

@@ -23,6 +23,8 @@ pub(super) struct Tail {
     /// The newest entries, without gaps, and the size of each record.
     recent: BTreeMap<u64, (RaftEntry, usize)>,
     bytes: usize,
+    /// The group's part of the node's cache, if that is limited.
+    pub(super) share: Option<usize>,
     /// Entries below this index are on disk.
     durable: u64,
     /// The group was erased, so this handle rejects writes.
@@ -78,7 +80,7 @@ impl Tail {
     /// Marks the entries up to `index` as durable, and evicts durable entries while the cache is too large.
     pub(super) fn durable_through(&mut self, index: u64) {
         self.durable = self.durable.max(index + 1);
-        while self.bytes > RECENT_BYTES
+        while self.bytes > self.share.map_or(RECENT_BYTES, |it| it.min(RECENT_BYTES))
             && let Some(first) = self.recent.first_entry()
             && *first.key() < self.durable
         {

@@ -26,6 +26,11 @@ const CONNECTIONS_MIN: usize = 8;
 const FILES_PER_CONNECTION: u64 = 3;
 /// Database connections get the open file limit divided by this. The rest is for clients, peers, logs and blobs.
 const FILE_LIMIT_DIVISOR: u64 = 2;
+/// The memory of a connection's full page cache, and of the connection without it.
+const CACHE_BYTES: usize = 2 << 20;
+const CONNECTION_BYTES: usize = 128 << 10;
+/// A writer that is busy when it should free its cache gets this many chances.
+const RELEASE_ATTEMPTS: usize = 8;
 /// Running out of file descriptors is logged at most this often.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -41,6 +46,8 @@ pub struct DatabasesOptions {
 pub(super) struct Node {
     writers_max: usize,
     pub(super) readers_max: usize,
+    /// How many of the writers, and of the idle readers, keep their page cache.
+    pub(super) caches_max: usize,
     /// The last number that was given to a group.
     groups: AtomicU64,
     writers: Mutex<Writers>,
@@ -58,10 +65,26 @@ struct Writers {
 impl DatabasesOptions {
     /// Limits the numbers of open writers and readers.
     pub fn new(writers_max: usize, readers_max: usize) -> Self {
+        Self::with_caches(writers_max, readers_max, usize::MAX)
+    }
+
+    /// Limits the connections by the open file limit, and by their memory. Half of that is for page caches.
+    pub fn for_memory(bytes: usize) -> Self {
+        let (writers, readers) = bounds(getrlimit(Resource::Nofile).current);
+        let third = (bytes / 2 / CONNECTION_BYTES / 3).max(CONNECTIONS_MIN);
+        Self::with_caches(
+            writers.min(2 * third),
+            readers.min(third),
+            (bytes / 4 / CACHE_BYTES).max(2),
+        )
+    }
+
+    fn with_caches(writers_max: usize, readers_max: usize, caches_max: usize) -> Self {
         Self {
             node: Arc::new(Node {
                 writers_max: writers_max.max(1),
                 readers_max: readers_max.max(1),
+                caches_max,
                 groups: AtomicU64::new(0),
                 writers: Mutex::default(),
                 readers: Pool::default(),
@@ -81,8 +104,7 @@ impl DatabasesOptions {
 impl Default for DatabasesOptions {
     /// Derives the limits from the process's current open file limit.
     fn default() -> Self {
-        let (writers, readers) = bounds(getrlimit(Resource::Nofile).current);
-        Self::new(writers, readers)
+        Self::for_memory(usize::MAX)
     }
 }
 
@@ -150,6 +172,20 @@ impl Node {
 }
 
 impl Writers {
+    /// Frees the caches of the writers that have just left the `kept` most recently used.
+    fn release_caches(&self, kept: usize) {
+        if self.slots.len() <= kept {
+            return;
+        }
+        for (_, slot) in self.slots.values().rev().skip(kept).take(RELEASE_ATTEMPTS) {
+            if let Some(work) = slot.work.try_lock()
+                && let Some(writer) = &work.writer
+            {
+                writer.release_cache();
+            }
+        }
+    }
+
     /// Removes up to `excess` idle writers, the least recently used first.
     fn close(&mut self, mut excess: usize, closing: &mut Vec<Option<Box<Writer>>>) {
         if excess == 0 {
@@ -203,6 +239,7 @@ impl Handles {
             writers.slots.insert(work.last_use, used);
             let excess = writers.slots.len().saturating_sub(self.node.writers_max);
             writers.close(excess, &mut closing);
+            writers.release_caches(self.node.caches_max);
         });
         self.metrics.evicted.inc_by(closing.len() as u64);
     }

@@ -280,6 +280,9 @@ impl PooledReader<'_> {
             reader,
             since: Instant::now(),
         });
+        if let Some(older) = pool.idle.iter().rev().nth(readers.node.caches_max) {
+            older.reader.release_cache();
+        }
         // The idle connection still counts as open.
         self.counted = false;
     }
