@@ -33,6 +33,7 @@ pub mod durable_objects;
 pub mod gate;
 pub mod guests;
 pub mod history;
+pub mod idle;
 mod node;
 pub mod prometheus;
 pub mod raw;

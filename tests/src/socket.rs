@@ -1,6 +1,6 @@
 //! A WebSocket client for functions and other endpoints.
 
-use futures::{SinkExt, StreamExt};
+use futures::{FutureExt, SinkExt, StreamExt};
 use reqwest::header::HeaderMap;
 use serde_json::Value;
 use tokio::io::AsyncWriteExt;
@@ -60,6 +60,13 @@ impl Socket {
         let protocol = headers.get("sec-websocket-protocol");
         let protocol = protocol.and_then(|name| name.to_str().ok().map(str::to_owned));
         Ok((socket, protocol))
+    }
+
+    /// Keeps an idle socket open, which the node closes after unanswered pings.
+    pub fn answer_pings(&mut self) {
+        while let Some(message) = tokio::task::unconstrained(self.0.next()).now_or_never() {
+            assert!(matches!(message, Some(Ok(Message::Ping(_)))), "{message:?}");
+        }
     }
 
     /// Sets headers of the handshake, and returns the socket with the headers of the response.
