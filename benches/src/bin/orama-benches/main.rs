@@ -10,6 +10,7 @@ mod cold_start;
 mod durable_objects;
 mod events;
 mod fetch;
+mod idle;
 mod instructions;
 mod invocation;
 mod javascript;
@@ -77,6 +78,7 @@ const PAGE: &[Benchmark] = &[
     ("durable_objects/sockets", || {
         Box::pin(durable_objects::sockets::section())
     }),
+    ("idle", || Box::pin(idle::section())),
     ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
     ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
 ];

@@ -185,7 +185,7 @@ async fn frames(function: &Exchange, bare: &BaselineServer) -> anyhow::Result<St
 }
 
 /// Returns the resident memory of a process, in KiB.
-fn resident_kib(process: u32) -> anyhow::Result<f64> {
+pub(crate) fn resident_kib(process: u32) -> anyhow::Result<f64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status"))?;
     let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:"));
     let kib = line.and_then(|line| line.split_whitespace().next());
