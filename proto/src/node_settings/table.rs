@@ -126,7 +126,7 @@ settings! {
         optional(size(64 * MIB..=TIB, "must be a size from 64MiB to 1024GiB such as 256MiB"));
     /// Memory kept warm from finished invocations for reuse, in bytes or with KiB, MiB, GiB; more memory makes
     /// invocations faster
-    warm_memory: flag("SIZE").shown_as("a quarter of the memory left after the node and the caches") => Option<u64>,
+    warm_memory: flag("SIZE").shown_as("up to a quarter of the memory left after the node and the caches") => Option<u64>,
         optional(size(..=TIB, "must be a size up to 1024GiB such as 1073741824, 512MiB or 2GiB"));
     /// Memory for the caches of all namespaces; a single namespace may use half of it
     cache_memory: flag("SIZE").default("256MiB").shown_as("{default}, or an eighth of the memory limit") => u64,
