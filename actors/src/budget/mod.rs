@@ -66,6 +66,8 @@ struct Shared {
     idle: AtomicUsize,
     /// The part of `used` that waiting instances hold.
     resting: AtomicUsize,
+    /// The buffers of their operations, which have reservations of their own.
+    resting_buffers: AtomicUsize,
     /// Asks the instance that has waited longest to pack itself.
     shortage: Notify,
     evictors: parking_lot::RwLock<Vec<idle::Evict>>,
@@ -112,6 +114,7 @@ impl MemoryBudget {
             used: AtomicUsize::new(0),
             idle: AtomicUsize::new(0),
             resting: AtomicUsize::new(0),
+            resting_buffers: AtomicUsize::new(0),
             shortage: Notify::new(),
             evictors: parking_lot::RwLock::default(),
             waiting: AtomicUsize::new(0),

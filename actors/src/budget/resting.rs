@@ -9,13 +9,13 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{Instant, timeout_at};
 
 use super::{Demand, FREE_MULTIPLE_MAX, Holder, Reservation, Shared, WaiterGuard};
 
 /// A wake fails if no instance of its holder could wake for this long. Those that are awake may be waiting for it.
 const WAKE_TIMEOUT: Duration = Duration::from_secs(30);
-/// After this long, the first in the queue takes any free memory.
+/// After this long, the first in the queue takes any free memory, or lets the others pass.
 const WAKE_PATIENCE: Duration = Duration::from_secs(1);
 /// Wakes precede new work until they have this fraction of the budget.
 const WAKE_PRIORITY_DIVISOR: usize = 64;
@@ -24,6 +24,9 @@ const WAKE_PRIORITY_DIVISOR: usize = 64;
 #[derive(Default)]
 pub(super) struct Account {
     bytes: AtomicUsize,
+    buffers: AtomicUsize,
+    /// The most that one of them needs to wake, since the last time that there were none.
+    largest: AtomicUsize,
     /// The memory of those that have woken, and not rested again.
     woken: AtomicUsize,
     wakers: AtomicUsize,
@@ -32,12 +35,21 @@ pub(super) struct Account {
 }
 
 impl Account {
+    fn bytes_with_buffers(&self) -> usize {
+        self.bytes() + self.buffers.load(Ordering::Relaxed)
+    }
+
     pub(super) fn bytes(&self) -> usize {
         self.bytes.load(Ordering::Relaxed)
     }
 }
 
 impl Shared {
+    /// The memory of waiting instances up to which the node admits connections.
+    pub(super) fn connections_max(&self) -> usize {
+        self.total / 16 * 13
+    }
+
     /// Whether somebody waits for memory, or half of one holder's limit is reserved.
     pub(super) fn is_short(&self) -> bool {
         self.held() > self.total / 8 * 3 || self.waiting.load(Ordering::Relaxed) > 0
@@ -48,6 +60,7 @@ impl Shared {
 pub(crate) struct RestingMemory {
     holder: Arc<Holder>,
     bytes: usize,
+    buffers: usize,
 }
 
 /// Counts an instance as woken until it is dropped.
@@ -57,14 +70,9 @@ pub(crate) struct Woken {
 }
 
 impl Reservation {
-    /// Gives back what was reserved beyond `bytes`, and lets the function's next invocation reserve less.
-    pub(crate) fn shrink_to(&self, bytes: usize) {
-        if self.bytes() > bytes {
-            drop(self.split(self.bytes() - bytes));
-            if let Some(recent) = self.recent.get() {
-                recent.record(bytes);
-            }
-        }
+    /// See [`Holder::startable`].
+    pub(crate) fn startable(&self, estimate: usize) -> usize {
+        self.holder.startable(estimate)
     }
 
     /// Resolves when waiting instances should be packed, for the one that has waited longest first.
@@ -89,8 +97,12 @@ impl Reservation {
     /// Whether the holder's waiting instances leave room for another connection.
     pub(crate) fn admits_connection(&self) -> bool {
         let shared = &self.holder.shared;
-        let free = (shared.total / 16 * 13).saturating_sub(shared.resting.load(Ordering::Relaxed));
-        self.holder.resting.bytes() <= free * FREE_MULTIPLE_MAX
+        let all =
+            shared.resting.load(Ordering::Relaxed) + shared.resting_buffers.load(Ordering::Relaxed);
+        let free = shared.connections_max().saturating_sub(all);
+        let own = self.holder.resting.bytes_with_buffers();
+        own <= free * FREE_MULTIPLE_MAX
+            && own + self.holder.resting.largest.load(Ordering::Relaxed) <= shared.connections_max()
     }
 
     /// Whether the holder's waiting instances have more than a quarter of the budget.
@@ -113,6 +125,7 @@ impl Reservation {
         holder.used.fetch_sub(bytes, Ordering::Relaxed);
         holder.release(self.bytes.swap(0, Ordering::Relaxed) - bytes);
         Some(RestingMemory {
+            buffers: 0,
             holder: Arc::clone(holder),
             bytes,
         })
@@ -139,6 +152,19 @@ impl Reservation {
 }
 
 impl Holder {
+    /// Caps an estimate at what can start beside the waiting instances, which may stay for hours.
+    pub(crate) fn startable(&self, estimate: usize) -> usize {
+        let resting = self.shared.resting.load(Ordering::Relaxed)
+            + self.shared.resting_buffers.load(Ordering::Relaxed);
+        if resting == 0 {
+            return estimate;
+        }
+        let own = self
+            .max_bytes()
+            .saturating_sub(self.resting.bytes_with_buffers());
+        estimate.min(own.min(self.shared.total.saturating_sub(resting)) / 2)
+    }
+
     async fn take_to_wake(&self, bytes: usize) -> bool {
         let since = Instant::now();
         let _waker = WaiterGuard::new(&self.resting.wakers);
@@ -153,36 +179,58 @@ impl Holder {
             };
             self.take(bytes, demand).then_some(())
         });
-        let take = async {
-            if timeout(WAKE_PATIENCE, beside_new_work).await.is_err() {
-                self.retry_when_freed(|| self.take(bytes, Demand::Growth).then_some(()))
-                    .await;
-            }
-        };
         let deadline = last_wake.map_or(since, |at| at.max(since)) + WAKE_TIMEOUT;
-        let is_taken = timeout_at(deadline, take).await.is_ok();
-        if is_taken {
+        if timeout_at(
+            deadline.min(Instant::now() + WAKE_PATIENCE),
+            beside_new_work,
+        )
+        .await
+        .is_ok()
+            || self.take(bytes, Demand::Growth)
+        {
             *last_wake = Some(Instant::now());
+            return true;
         }
-        is_taken
+        drop(last_wake);
+        let growth = self.retry_when_freed(|| self.take(bytes, Demand::Growth).then_some(()));
+        timeout_at(deadline, growth).await.is_ok()
     }
 }
 
 impl RestingMemory {
     pub(crate) fn bytes(&self) -> usize {
-        self.bytes
+        self.bytes + self.buffers
+    }
+
+    /// Makes new connections leave room for the instance's buffers, and for its wake.
+    pub(crate) fn keep_room(&mut self, buffers: usize, awake_bytes: usize) {
+        self.buffers += buffers;
+        self.holder
+            .resting
+            .buffers
+            .fetch_add(buffers, Ordering::Relaxed);
+        self.holder
+            .shared
+            .resting_buffers
+            .fetch_add(buffers, Ordering::Relaxed);
+        self.holder
+            .resting
+            .largest
+            .fetch_max(awake_bytes.saturating_sub(self.bytes), Ordering::Relaxed);
     }
 
     /// Empties the charge. Its bytes are still reserved on the node.
     fn take(&mut self) -> usize {
-        self.holder
-            .resting
-            .bytes
-            .fetch_sub(self.bytes, Ordering::Relaxed);
-        self.holder
-            .shared
-            .resting
-            .fetch_sub(self.bytes, Ordering::Relaxed);
+        let Holder {
+            resting, shared, ..
+        } = &*self.holder;
+        let buffers = std::mem::take(&mut self.buffers);
+        resting.buffers.fetch_sub(buffers, Ordering::Relaxed);
+        shared.resting_buffers.fetch_sub(buffers, Ordering::Relaxed);
+        shared.resting.fetch_sub(self.bytes, Ordering::Relaxed);
+        if resting.bytes.fetch_sub(self.bytes, Ordering::Relaxed) == self.bytes {
+            resting.largest.store(0, Ordering::Relaxed);
+        }
         std::mem::take(&mut self.bytes)
     }
 }
@@ -224,7 +272,7 @@ mod tests {
         std::iter::from_fn(connect).collect()
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn all_instances_wake_in_turn_and_block_no_request() {
         let budget = MemoryBudget::register(16_000, &prometheus::Registry::new()).unwrap();
         let holders = [(); 3].map(|()| budget.holder());
@@ -235,7 +283,7 @@ mod tests {
             let _woken = memory.wake(&mut resting, AWAKE).await.unwrap();
             assert_eq!(memory.bytes(), AWAKE);
             assert!(holders.iter().all(|holder| holder.has_room_for(AWAKE)));
-            tokio::time::sleep(Duration::from_millis(900)).await;
+            tokio::time::sleep(Duration::from_millis(1)).await;
             memory.rest(PACKED).unwrap()
         }));
         drop((rested.await, others));
@@ -243,12 +291,30 @@ mod tests {
         assert_eq!(budget.shared.resting.load(Ordering::Relaxed), 0);
     }
 
-    #[tokio::test(start_paused = true)]
-    async fn a_wake_fails_if_no_memory_becomes_free() {
+    #[tokio::test]
+    async fn a_wake_that_cannot_fit_lets_others_pass() {
         let budget = MemoryBudget::register(16_000, &prometheus::Registry::new()).unwrap();
         let mut connections = fill(&budget.holder());
-        let (memory, resting) = &mut connections[0];
-        assert!(memory.wake(resting, 8_000).await.is_none());
-        assert_eq!((memory.bytes(), resting.bytes()), (0, PACKED));
+        let [large, small] = connections.first_chunk_mut().unwrap();
+        tokio::select! {
+            biased;
+            _ = large.0.wake(&mut large.1, 8_000) => panic!("it has held up the other"),
+            passed = small.0.wake(&mut small.1, AWAKE) => assert!(passed.is_some()),
+        }
+        assert_eq!((large.0.bytes(), large.1.bytes()), (0, PACKED));
+    }
+
+    #[test]
+    fn connections_leave_room_for_buffers_the_largest_sleeper_and_any_estimate() {
+        for (buffers, awake_bytes, expected) in [(5_000, 0, 475), (0, 8_010, 500)] {
+            let budget = MemoryBudget::register(16_000, &prometheus::Registry::new()).unwrap();
+            let holder = budget.holder();
+            let _buffers = holder.reserve(buffers).unwrap();
+            let mut first = holder.reserve(AWAKE).unwrap().rest(PACKED).unwrap();
+            first.keep_room(buffers, awake_bytes);
+            let connections = fill(&holder);
+            assert_eq!(connections.len(), expected);
+            assert!(holder.reserve(holder.startable(14_000)).is_some());
+        }
     }
 }

@@ -259,6 +259,10 @@ impl Operations {
         self.open.as_ref().map_or(0, |open| open.descriptors.len())
     }
 
+    pub(super) fn buffer_bytes(&self) -> usize {
+        self.open.as_ref().map_or(0, |open| open.buffers.used())
+    }
+
     pub(super) fn any_open(&self) -> bool {
         self.count() > 0
     }

@@ -81,7 +81,7 @@ impl Session {
             return Ok(());
         };
         sleep(sleeper.patience()).await;
-        sleeper.shrink(self.store.data());
+
         sleeper.until_needed(Duration::ZERO).await;
         Box::pin(sleeper.rest(self.store.as_context_mut(), false)).await
     }

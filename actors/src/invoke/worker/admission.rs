@@ -102,7 +102,7 @@ impl Admission {
     ) -> Option<Slot> {
         let (ticket, slots, memory) = self.enter(namespace).ok()?;
         let tenant = slots.try_acquire()?;
-        let memory = memory.reserve(bytes)?;
+        let memory = memory.reserve(memory.startable(bytes))?;
         let node = Arc::clone(&self.node).try_acquire()?;
         Some(self.new_slot(node, tenant, memory, ticket))
     }
@@ -132,6 +132,7 @@ impl Admission {
         };
         let holder = Arc::clone(&tenant.memory);
         drop(tenants);
+        let bytes = holder.startable(bytes);
         match holder.reserve(bytes) {
             Some(memory) => Ok(Some(Arc::new(memory))),
             None => {
@@ -217,6 +218,7 @@ impl Admission {
                 permit.ok_or(Rejection::NamespaceBusy)?
             }
         };
+        let bytes = holder.startable(bytes);
         let memory = match holder.reserve(bytes) {
             Some(reservation) => reservation,
             None => {

@@ -51,6 +51,10 @@ impl Buffers {
         }
     }
 
+    pub(super) fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
     /// Updates the limit of the buffers from the size of the guest's linear memory.
     pub(super) fn follow(&self, account: &MemoryAccount) {
         let allowance = (self.limit_mb as usize * MIB).saturating_sub(account.peak);

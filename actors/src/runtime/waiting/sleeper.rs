@@ -29,6 +29,8 @@ const PACKED_MAX_BYTES: usize = 8 * MIB;
 /// Other tasks run after this many bytes were packed or unpacked.
 const YIELD_BYTES: usize = 2 * MIB;
 
+/// A stream this young may be a page, which still needs all that it has reserved. Later it wakes with its own size.
+const GROWING_FOR: Duration = Duration::from_secs(10);
 /// How long an instance waits before it rests, so that packing takes little of the CPU.
 const PATIENCE: Duration = Duration::from_millis(100);
 const PATIENCE_PER_MIB: Duration = Duration::from_millis(20);
@@ -56,6 +58,9 @@ struct Charge {
     bytes: usize,
     /// What it needs to continue.
     awake_bytes: usize,
+    /// What it had reserved, which is the recent peak of its function.
+    reserved_bytes: usize,
+    has_responded: bool,
     is_packed: bool,
     connections: Arc<Connections>,
 }
@@ -74,6 +79,7 @@ pub(crate) struct Sleeper {
     connections: Arc<Connections>,
     memory: Memory,
     reserved: Arc<Reservation>,
+    since: Instant,
     pieces: Vec<Piece>,
     charge: Option<Charge>,
     woken: Option<Woken>,
@@ -105,6 +111,7 @@ impl Sleeper {
             connections,
             memory: guest.memory?,
             reserved: Arc::clone(guest.account.reservation()?),
+            since: Instant::now(),
             pieces: Vec::new(),
             charge: None,
             woken: None,
@@ -125,14 +132,9 @@ impl Sleeper {
         }
     }
 
-    /// Releases the memory that was reserved only because other invocations had needed it.
-    pub(crate) fn shrink(&mut self, guest: &Guest) {
-        self.woken = None;
-        self.reserved.shrink_to(guest.account.bytes_with_output());
-    }
-
     /// Resolves when the node needs the instance's memory, but not before `delay`.
-    pub(crate) async fn until_needed(&self, delay: Duration) {
+    pub(crate) async fn until_needed(&mut self, delay: Duration) {
+        self.woken = None;
         if self.connections.verifies {
             return;
         }
@@ -156,7 +158,12 @@ impl Sleeper {
         is_on_fiber: bool,
     ) -> Result<(), ConnectionLimit> {
         let guest = store.data();
-        let awake_bytes = self.reserved.bytes();
+        let awake_bytes = guest.account.bytes_with_output();
+        let reserved_bytes = self.reserved.bytes();
+        let has_responded = guest
+            .http_request
+            .as_ref()
+            .is_none_or(|http| http.has_begun());
         let has_other_fibers =
             guest.stacks.is_nested() || matches!(guest.allocator, Allocator::Busy);
         let mut packed = None;
@@ -178,16 +185,19 @@ impl Sleeper {
             let host =
                 HOST_BYTES + OPERATION_BYTES * guest.operations.count() + guest.log.memory_bytes();
             let page_tables = self.memory.data_size(&store) / PAGE_TABLE_DIVISOR;
-            (packed + stack + host + page_tables + guest.account.host_bytes()).max(PACKED_MIN_BYTES)
+            (packed + stack + host + page_tables + guest.account.host_bytes())
+                .max(PACKED_MIN_BYTES)
+                .min(awake_bytes)
         });
         let metrics = &self.connections.metrics;
-        let Some(memory) = self.reserved.rest(bytes) else {
+        let Some(mut memory) = self.reserved.rest(bytes) else {
             if !self.reserved.rests_heavily() {
                 return Ok(());
             }
             metrics.no_memory.inc();
             return Err(ConnectionLimit::Memory);
         };
+        memory.keep_room(store.data().operations.buffer_bytes(), awake_bytes);
         let is_packed = packed.is_some();
         metrics.bytes.add(memory.bytes() as i64);
         metrics.packed.add(is_packed.into());
@@ -196,6 +206,8 @@ impl Sleeper {
             bytes: memory.bytes(),
             memory,
             awake_bytes,
+            reserved_bytes,
+            has_responded,
             is_packed,
             connections: Arc::clone(&self.connections),
         });
@@ -230,9 +242,15 @@ impl Sleeper {
     pub(crate) async fn reserve(&mut self) -> Result<(), ConnectionLimit> {
         if let Some(charge) = &mut self.charge {
             self.waking_since = charge.is_packed.then(Instant::now);
+            let may_grow = !charge.has_responded || self.since.elapsed() < GROWING_FOR;
+            let expected = if may_grow {
+                self.reserved.startable(charge.reserved_bytes)
+            } else {
+                0
+            };
             self.woken = self
                 .reserved
-                .wake(&mut charge.memory, charge.awake_bytes)
+                .wake(&mut charge.memory, charge.awake_bytes.max(expected))
                 .await;
             if self.woken.is_none() {
                 self.connections.metrics.no_memory.inc();

@@ -166,9 +166,6 @@ async fn wait_long(
     } else {
         LONG_POLL_AFTER
     };
-    if is_connection {
-        sleeper.shrink(guest);
-    }
     let needed = timeout_at(deadline, sleeper.until_needed(delay)).map(drop);
     let mut is_ready = wait_for(caller, subscriptions, needed).await;
     if !is_ready && Instant::now() < deadline {
