@@ -35,6 +35,8 @@ enum Demand {
     Start,
     /// One of many waiting instances continues. It leaves room for new work, such as its own calls.
     Wake,
+    /// Running work sends a message. It has a little more room, because new work may have taken all of its own.
+    Message,
     /// A running function needs more. It may use any free memory, because a rejection would stop it.
     Growth,
 }
@@ -178,6 +180,12 @@ impl Holder {
             .then(|| Reservation::new(self, bytes))
     }
 
+    /// Reserves memory for a queued message, if it is free now.
+    pub(crate) fn reserve_message(self: &Arc<Self>, bytes: usize) -> Option<Reservation> {
+        self.take(bytes, Demand::Message)
+            .then(|| Reservation::new(self, bytes))
+    }
+
     /// Waits until memory can be reserved, for callers that hold none yet. Callers of one holder are served in
     /// order.
     pub(crate) async fn wait_for(self: &Arc<Self>, bytes: usize) -> Reservation {
@@ -235,6 +243,7 @@ impl Holder {
         let limit = match demand {
             Demand::Start => to_start,
             Demand::Wake => to_start / 4 * 3,
+            Demand::Message => (to_start + self.shared.total / 32).min(available),
             Demand::Growth => available,
         };
         holder_bytes.saturating_add(extra_bytes) <= limit

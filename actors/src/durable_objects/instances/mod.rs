@@ -154,7 +154,7 @@ impl Instances {
         programs.resolve(&call.database, call.key.class).await?;
         let memory = invoker.admission.namespace_memory(&call.database.namespace);
         let bytes = call.message.len() + CALL_OVERHEAD_BYTES;
-        let Some(reservation) = memory.holder.reserve(bytes) else {
+        let Some(reservation) = memory.holder.reserve_message(bytes) else {
             memory.holder.count_rejection();
             return Err(inner.metrics.reject(Overload::Memory));
         };

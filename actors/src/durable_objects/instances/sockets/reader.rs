@@ -52,7 +52,7 @@ pub(super) async fn run(object: Arc<Object>, id: u32, mut receiver: SocketReceiv
             return;
         };
         let holder = &object.memory.holder;
-        let Some(memory) = holder.reserve(message.size() + MESSAGE_OVERHEAD_BYTES) else {
+        let Some(memory) = holder.reserve_message(message.size() + MESSAGE_OVERHEAD_BYTES) else {
             holder.count_rejection();
             let cause = CloseCause::Overloaded;
             break (SocketMessage::Close(cause.frame()), cause);
