@@ -136,6 +136,13 @@ impl MemoryBudget {
             (),
         )?;
         limit.set(gauge(total));
+        let limit = IntGauge::register(
+            registry,
+            "orama_runtime_waiting_memory_limit_bytes",
+            "Upper limit of orama_runtime_waiting_memory_bytes for new connections. One namespace gets 3/4 of it.",
+            (),
+        )?;
+        limit.set(gauge(budget.shared.connections_max()));
         Ok(Arc::new(budget))
     }
 

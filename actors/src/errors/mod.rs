@@ -71,6 +71,7 @@ pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionN
         // The function has already started, so a retry would run it twice.
         GuestError::Connection(limit) => ApiError {
             retryable: false,
+            retry_after: None,
             ..(*limit).into()
         },
         GuestError::NodeMemory => {

@@ -482,6 +482,14 @@ groups:
           description: >-
             Clients are told to retry. Add nodes or raise --max-connections. For persistent WebSocket
             functions, which have one instance per client, raise --max-running.
+      - alert: OramaIdleConnectionsRefused
+        expr: increase(orama_runtime_waiting_memory_refused_total[15m]) > 0
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "{{ $labels.instance }} has no memory for more streams and sockets"
+          description: >-
+            The idle connections of a namespace have used up their share. Add nodes or memory.
 
   - name: orama-durable-objects
     rules:
