@@ -14,6 +14,9 @@ use crate::runtime::warm_memory::discard;
 /// The part of a memory that is packed at once. It is a multiple of every page size.
 pub(super) const PIECE_BYTES: usize = 512 * KIB;
 
+/// The start of a page is stored as it is, so that unpacking writes before it reads. That saves a page fault.
+const PLAIN_BYTES: usize = size_of::<u128>();
+
 // The bits of an entry of `/proc/self/pagemap`.
 const PRESENT: u64 = 1 << 63;
 const SWAPPED: u64 = 1 << 62;
@@ -82,7 +85,10 @@ impl Piece {
             let copy = index * size..(index + 1) * size;
             let image = &part[page * size..][..size];
             if changes[copy.clone()] != *image {
-                xor(&mut changes[copy.clone()], image);
+                xor(
+                    &mut changes[copy.clone()][PLAIN_BYTES..],
+                    &image[PLAIN_BYTES..],
+                );
                 changes.copy_within(copy, offsets.len() * size);
                 offsets.push(start + page * size);
             }
@@ -100,7 +106,12 @@ impl Piece {
         let mut changes = vec![0; self.unpacked_bytes()];
         lz4_flex::block::decompress_into(&self.compressed, &mut changes)?;
         for (offset, change) in self.offsets.iter().zip(changes.chunks_exact(page_size())) {
-            xor(&mut memory[*offset..][..change.len()], change);
+            let page = &mut memory[*offset..][..change.len()];
+            page[..PLAIN_BYTES].copy_from_slice(&change[..PLAIN_BYTES]);
+            xor(
+                std::hint::black_box(&mut page[PLAIN_BYTES..]),
+                &change[PLAIN_BYTES..],
+            );
         }
         Ok(())
     }
