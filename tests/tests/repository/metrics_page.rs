@@ -103,6 +103,20 @@ async fn metrics_reference_lists_every_metric() {
         .await;
     let reply = tenant.invoke("one", "").await.expect(200);
     orama_tests::await_record(&tenant, "one", &reply.request_id()).await;
+    // The objects' share has no series until the node owns one.
+    orama_tests::idle::deploy_worker(&tenant).await;
+    orama_tests::eventually(async || {
+        tenant
+            .get("/v1/invoke/shop/streams?kind=say")
+            .await
+            .expect(200);
+        let has_series = node
+            .metrics_text()
+            .await
+            .contains("orama_durable_object_storage_ratio{");
+        has_series.then_some(()).ok_or("no share of objects".into())
+    })
+    .await;
     // Limit metrics have no series until a namespace has a limit.
     let limits = Some(serde_json::json!({"limits": {"requests": "1/s"}}));
     let limited = node.admin(reqwest::Method::PATCH, "/v1/admin/limits", limits);
