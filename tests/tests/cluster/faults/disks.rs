@@ -115,7 +115,8 @@ async fn one_bad_disk_harms_nobody_and_a_shared_fault_sheds_nobody() {
     options.small_disks = (0..NODES).map(|i| (i, 400)).collect();
     options.allowed.extend(
         [
-            "disk is full",
+            "is full",
+            "No space left",
             "its file is missing",
             "No such file",
             "unable to open",
