@@ -95,6 +95,8 @@ gates! {
     RECORD_ORIGINS = (0, 3, 7);
     /// Exports and imports whole Durable Objects, and keeps their exhausted alarms.
     OBJECT_REPAIR = (0, 3, 8);
+    /// Stores each static asset once, however many versions have it.
+    SHARED_ASSETS = (0, 3, 9);
 }
 
 impl Release {
