@@ -21,6 +21,10 @@ impl ContentId {
         Self(sha256(bytes))
     }
 
+    pub fn from_digest(digest: [u8; 32]) -> Self {
+        Self(digest)
+    }
+
     pub fn digest(&self) -> &[u8; 32] {
         &self.0
     }

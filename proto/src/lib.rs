@@ -12,6 +12,7 @@
 
 pub mod api;
 pub mod asset_archive;
+pub mod asset_pieces;
 pub mod asset_routing;
 pub mod asset_rules;
 pub mod audit;

@@ -14,6 +14,24 @@ pub struct PagesStored {
     pub proof: Option<String>,
 }
 
+/// The response to `GET /v1/functions/{function}/pages/pieces`.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct PagesPieces {
+    /// The content id of the archive.
+    pub cid: String,
+    /// The pieces, in order.
+    pub pieces: Vec<PagesPiece>,
+}
+
+/// One file of an archive, or a few small ones.
+#[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+pub struct PagesPiece {
+    /// The content id of the piece.
+    pub cid: String,
+    /// Its position in the archive, in bytes.
+    pub offset: usize,
+}
+
 /// A custom domain that points at a namespace's site.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
