@@ -1,30 +1,39 @@
 //! File operations of the blob store. Everything here blocks.
 
+mod shared;
+
 use std::collections::HashSet;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use bytes::Bytes;
 use orama_proto::ContentId;
+use orama_proto::asset_pieces;
+use orama_proto::limits::KIB;
 use parking_lot::{Mutex, MutexGuard};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
-use super::layout::{Header, OpenBlob, Split};
+use super::layout::{OpenBlob, Split};
 use super::metrics::Metrics;
+use super::piece_table::{self, PieceTable};
 use super::{BLOB_MAX_BYTES, BlobError, CORRUPT_KEPT};
 use orama_sql::disk::{leaves_free, make_dir, make_subdir, remove_file, sync_dir};
 
 /// The number of locks. It is large enough that two blobs in use at once seldom share a lock.
 const STRIPES: usize = 64;
+/// A smaller archive is stored whole.
+const PIECES_FROM_BYTES: usize = 32 * KIB;
 
 /// Directories and locks of the store.
-#[derive(Debug)]
 pub(super) struct Files {
+    /// Whether archives are stored in pieces. Until all members can read those, this node may return to its old release.
+    pub(super) may_store_pieces: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     dir: PathBuf,
     /// A blob's lock is held while its file is written, set aside or removed, which serializes these operations.
     stripes: Vec<Mutex<()>>,
@@ -40,9 +49,16 @@ pub(super) struct Files {
     metrics: Metrics,
 }
 
+impl std::fmt::Debug for Files {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        self.dir.fmt(f)
+    }
+}
+
 impl Files {
     pub(super) fn open(dir: &Path, reserve: u64, metrics: Metrics) -> io::Result<Self> {
         let files = Self {
+            may_store_pieces: OnceLock::new(),
             dir: dir.to_owned(),
             reserve,
             allocation: Mutex::new(()),
@@ -94,58 +110,36 @@ impl Files {
         let path = self.path(cid);
         let _guard = self.lock(cid);
         let set_aside = |problem: &str| self.set_aside_blob(cid, &path, problem);
-        let is_stored = self.refresh_if_equal(cid, &path, bytes, set_aside);
-        if is_stored.map_err(to_blob_error)? {
+        if is_equal(self.read(cid, &path), bytes, set_aside).map_err(to_blob_error)? {
+            refresh(&path).map_err(to_blob_error)?;
+            sync_dir(path.parent().unwrap_or(&self.dir)).map_err(to_blob_error)?;
             return Ok(false);
         }
-        let written = match Split::new(cid, bytes) {
-            Some(split) => self.write_split(&path, &split),
-            None => self.write(&path, bytes),
+        let written = if let Some(split) = Split::new(cid, bytes) {
+            self.write_split(
+                &path,
+                &split.own,
+                [(split.shared_id, &*split.shared)].into(),
+            )
+        } else if bytes.len() >= PIECES_FROM_BYTES
+            && self.may_store_pieces.get().is_some_and(|check| check())
+            && let Some(pieces) = asset_pieces::cut(bytes)
+        {
+            let parts = pieces.iter().map(|it| (it.id, &bytes[it.range.clone()]));
+            self.write_split(&path, &piece_table::encode(cid, &pieces), parts.collect())
+        } else {
+            self.write(&path, bytes)
         };
         written.map(|()| true).map_err(to_blob_error)
     }
 
-    /// Whether these bytes are already stored. A matching file is fsynced and gets a new mtime. A different file is set
-    /// aside.
-    fn refresh_if_equal(
-        &self,
-        cid: ContentId,
-        path: &Path,
-        bytes: &[u8],
-        set_aside: impl FnOnce(&str) -> io::Result<()>,
-    ) -> io::Result<bool> {
-        match self.read(cid, path) {
-            // The whole file is compared, so that a corrupt file cannot make a deploy succeed.
-            Ok(existing) if existing == bytes => {
-                refresh(path)?;
-                sync_dir(path.parent().unwrap_or(&self.dir))?;
-                return Ok(true);
-            }
-            Err(e) if e.kind() == ErrorKind::NotFound => {}
-            Ok(existing) => set_aside(&format!("hashes to {}", ContentId::of(&existing)))?,
-            Err(e) if is_damage(&e) => set_aside(&format!("cannot be read: {e}"))?,
-            // Keep the file: other errors (descriptors, memory, permissions) do not mean that it is damaged.
-            Err(e) => return Err(e),
-        }
-        Ok(false)
-    }
-
-    /// Writes a split blob. The shared part is made durable first, because the blob's own file refers to it.
-    fn write_split(&self, path: &Path, split: &Split) -> io::Result<()> {
-        let mut puts = self.split_puts.lock();
-        *puts += 1;
-        let id = split.shared_id;
-        let shared = self.shared_path(split.shared_id);
-        let set_aside = |problem: &str| self.set_aside(id, &shared, problem);
-        if !self.refresh_if_equal(id, &shared, &split.shared, set_aside)? {
-            self.write(&shared, &split.shared)?;
-        }
-        self.write(path, &split.own)
+    fn temp_path(&self) -> PathBuf {
+        let number = self.next_temp.fetch_add(1, Ordering::Relaxed);
+        self.temp_dir().join(number.to_string())
     }
 
     fn write(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let number = self.next_temp.fetch_add(1, Ordering::Relaxed);
-        let temp = self.temp_dir().join(number.to_string());
+        let temp = self.temp_path();
         let written = self
             .create_temp(&temp, bytes.len() as u64)
             .and_then(|file| write_synced(file, bytes))
@@ -159,7 +153,22 @@ impl Files {
 
     /// Reads at most one byte past the size limit, because a longer file is corrupt anyway.
     fn read(&self, cid: ContentId, path: &Path) -> io::Result<Vec<u8>> {
-        OpenBlob::open(cid, path, &self.shared_dir())?.read(0, BLOB_MAX_BYTES + 1)
+        Ok(self.read_range(cid, path, 0, BLOB_MAX_BYTES + 1)?.0)
+    }
+
+    /// Also returns the blob's size.
+    fn read_range(
+        &self,
+        cid: ContentId,
+        path: &Path,
+        offset: u64,
+        len: usize,
+    ) -> io::Result<(Vec<u8>, u64)> {
+        if let Some(table) = PieceTable::open(cid, path)? {
+            return Ok((table.read(&self.shared_dir(), offset, len)?, table.size()?));
+        }
+        let stored = OpenBlob::open(cid, path, &self.shared_dir())?;
+        Ok((stored.read(offset, len)?, stored.size()))
     }
 
     /// Creates a temporary file and allocates `bytes` for it, unless that would use the disk's reserve.
@@ -219,8 +228,15 @@ impl Files {
     }
 
     pub(super) fn size(&self, cid: ContentId) -> Result<Option<u64>, BlobError> {
-        match OpenBlob::open(cid, &self.path(cid), &self.shared_dir()) {
-            Ok(stored) => Ok(Some(stored.size())),
+        let path = self.path(cid);
+        let size = PieceTable::open(cid, &path).and_then(|table| match table {
+            Some(table) => table
+                .check_complete(&self.shared_dir())
+                .and_then(|()| table.size()),
+            None => Ok(OpenBlob::open(cid, &path, &self.shared_dir())?.size()),
+        });
+        match size {
+            Ok(size) => Ok(Some(size)),
             Err(e) if e.kind() == ErrorKind::IsADirectory => Ok(None),
             Err(e) if e.kind() == ErrorKind::NotFound => Ok(None),
             Err(e) => Err(failure(cid, e)),
@@ -234,8 +250,7 @@ impl Files {
         offset: u64,
         len: usize,
     ) -> Result<(Vec<u8>, u64), BlobError> {
-        OpenBlob::open(cid, &self.path(cid), &self.shared_dir())
-            .and_then(|stored| Ok((stored.read(offset, len)?, stored.size())))
+        self.read_range(cid, &self.path(cid), offset, len)
             .map_err(|e| read_failure(cid, e))
     }
 
@@ -251,27 +266,6 @@ impl Files {
 
     pub(super) fn has_space(&self, bytes: u64) -> bool {
         leaves_free(&self.dir, bytes, self.reserve)
-    }
-
-    /// Sets aside whichever file of a blob is damaged: the shared part or the blob's own file. If it is the shared
-    /// part, the own file is kept, so that restoring the shared part repairs every blob that uses it.
-    fn set_aside_blob(&self, cid: ContentId, path: &Path, problem: &str) -> io::Result<()> {
-        let Ok(Some(id)) = shared_part(cid, path) else {
-            return self.set_aside(cid, path, problem);
-        };
-        let _guard = self.split_puts.lock();
-        let shared = self.shared_path(id);
-        match self.read(id, &shared).map(|bytes| ContentId::of(&bytes)) {
-            Ok(found) if found != id => self.set_aside(id, &shared, &format!("hashes to {found}")),
-            Ok(_) => match self.read(cid, path) {
-                // Another blob's put has repaired the shared part meanwhile.
-                Ok(bytes) if ContentId::of(&bytes) == cid => Ok(()),
-                _ => self.set_aside(cid, path, problem),
-            },
-            Err(e) if e.kind() == ErrorKind::NotFound => Ok(()),
-            Err(e) if is_damage(&e) => self.set_aside(id, &shared, problem),
-            Err(e) => Err(e),
-        }
     }
 
     /// Moves a damaged file aside for inspection, so that it is no longer read as a blob.
@@ -320,36 +314,27 @@ impl Files {
     }
 
     pub(super) fn sweep(&self, keep: &HashSet<ContentId>, min_age: Duration) -> io::Result<u64> {
-        let split_puts = *self.split_puts.lock();
-        let mut unused_parts = list(&self.shared_dir())?;
         let mut removed = 0;
-        for shard in fs::read_dir(&self.dir)? {
-            let shard = shard?;
-            // Shards have two letters; the other directories have more.
-            if shard.file_name().len() != 2 || !shard.file_type()?.is_dir() {
-                continue;
-            }
-            for (cid, path) in list(&shard.path())? {
-                if !keep.contains(&cid) && self.remove_if_old(cid, &path, min_age)? {
-                    removed += 1;
-                } else if !unused_parts.is_empty() {
-                    match shared_part(cid, &path) {
-                        Ok(used) => unused_parts.retain(|(id, _)| Some(*id) != used),
-                        // Keep all shared parts, because the unreadable blob might need any of them.
-                        Err(_) => unused_parts.clear(),
-                    }
-                }
+        for (cid, path) in self.list_blobs()? {
+            if !keep.contains(&cid) && self.remove_if_old(cid, &path, min_age)? {
+                removed += 1;
             }
         }
         self.metrics.swept.inc_by(removed);
-        // If a split blob was stored during the scan, it may need one of these parts, so leave them for the next sweep.
-        let puts_now = self.split_puts.lock();
-        if *puts_now == split_puts {
-            for (_, path) in unused_parts {
-                remove_file(&path)?;
+        self.sweep_shared()?;
+        Ok(removed)
+    }
+
+    fn list_blobs(&self) -> io::Result<Vec<(ContentId, PathBuf)>> {
+        let mut blobs = Vec::new();
+        for shard in fs::read_dir(&self.dir)? {
+            let shard = shard?;
+            // Shards have two letters; the other directories have more.
+            if shard.file_name().len() == 2 && shard.file_type()?.is_dir() {
+                blobs.extend(list(&shard.path())?);
             }
         }
-        Ok(removed)
+        Ok(blobs)
     }
 
     /// Removes a blob that is at least `min_age` old. The blob's lock prevents a race with a put that resets its age.
@@ -386,10 +371,22 @@ fn read_failure(cid: ContentId, error: io::Error) -> BlobError {
     }
 }
 
-/// The shared part that a blob's file refers to.
-fn shared_part(cid: ContentId, path: &Path) -> io::Result<Option<ContentId>> {
-    let header = Header::read(cid, &File::open(path)?)?;
-    Ok(header.map(|header| header.shared_id))
+/// Whether a file has these bytes. A different file is set aside.
+fn is_equal(
+    read: io::Result<Vec<u8>>,
+    bytes: &[u8],
+    set_aside: impl FnOnce(&str) -> io::Result<()>,
+) -> io::Result<bool> {
+    match read {
+        // The whole file is compared, so that a corrupt file cannot make a deploy succeed.
+        Ok(existing) if existing == bytes => return Ok(true),
+        Err(e) if e.kind() == ErrorKind::NotFound => {}
+        Ok(existing) => set_aside(&format!("hashes to {}", ContentId::of(&existing)))?,
+        Err(e) if is_damage(&e) => set_aside(&format!("cannot be read: {e}"))?,
+        // Keep the file: other errors (descriptors, memory, permissions) do not mean that it is damaged.
+        Err(e) => return Err(e),
+    }
+    Ok(false)
 }
 
 /// The files of a directory that are named by a content id.

@@ -6,6 +6,7 @@ mod files;
 mod layout;
 mod metrics;
 mod net;
+mod piece_table;
 #[cfg(test)]
 pub(crate) mod small_disk;
 #[cfg(test)]
@@ -28,6 +29,7 @@ pub use self::net::{BlobNet, TooFewCopies};
 
 use self::files::Files;
 use self::metrics::Metrics;
+use self::piece_table::PieceTable;
 use orama_sql::disk::BULK_RESERVED_BYTES;
 
 /// Largest blob: twice the largest module.
@@ -141,6 +143,35 @@ impl BlobStore {
         }
         let read = move |files: &Files| files.read_at(cid, offset, BLOB_CHUNK_BYTES);
         self.with_blob(cid, read).await
+    }
+
+    /// Up to `len` bytes at `offset`. The caller must verify them.
+    pub async fn read_range(
+        &self,
+        cid: ContentId,
+        offset: usize,
+        len: usize,
+    ) -> Result<Vec<u8>, BlobError> {
+        let read = move |files: &Files| files.read_at(cid, offset as u64, len);
+        Ok(self.with_blob(cid, read).await?.0)
+    }
+
+    /// For each archive of static assets, the bytes that it shares with none before it. `None` if one is not here.
+    pub async fn added_bytes(&self, archives: Vec<ContentId>) -> Option<Vec<u64>> {
+        let measure = move |files: &Files| {
+            let mut seen = HashSet::new();
+            let added = archives.into_iter().map(|cid| {
+                let path = files.path(cid);
+                let mut parts = vec![(cid, path.metadata()?.len())];
+                if let Some(table) = PieceTable::open(cid, &path)? {
+                    parts.extend(table.pieces()?);
+                }
+                parts.retain(|(id, _)| seen.insert(*id));
+                Ok(parts.iter().map(|(_, bytes)| bytes).sum())
+            });
+            added.collect::<io::Result<Vec<u64>>>()
+        };
+        self.blocking(measure).await.ok()?.ok()
     }
 
     /// Verifies and fsyncs the blob, and resets its age for [`BlobStore::sweep`], as a repeated put would.

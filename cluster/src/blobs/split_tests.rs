@@ -1,4 +1,4 @@
-//! Scripts that share their engine, on real files.
+//! Scripts that share their engine, and archives that share their files, on real files.
 
 use std::fs;
 use std::path::PathBuf;
@@ -114,6 +114,36 @@ fn a_blob_that_looks_like_a_split_file_is_read_as_it_is() {
     assert_eq!(files.get(cid).unwrap(), lookalike);
 }
 
+/// An archive with one file of each size. Only the first depends on the version.
+fn site(version: u8, sizes: &[usize]) -> (ContentId, Vec<u8>) {
+    let content = |index: usize| vec![if index == 0 { version } else { index as u8 }; sizes[index]];
+    let files = (0..sizes.len()).map(|index| (format!("{index}.bin"), content(index)));
+    let archive = orama_proto::asset_archive::pack(&files.collect()).unwrap();
+    (ContentId::of(&archive), archive)
+}
+
+#[test]
+fn a_file_is_stored_once_and_removed_with_its_last_archive() {
+    let (dir, files) = open();
+    let [whole, first, second] = [0, 1, 2].map(|version| site(version, &[5_000; 250]));
+    files.put(whole.0, &whole.1).unwrap();
+    assert!(shared_parts(&dir).is_empty());
+
+    files.may_store_pieces.get_or_init(|| Box::new(|| true));
+    files.put(first.0, &first.1).unwrap();
+    let count = shared_parts(&dir).len();
+    files.put(second.0, &second.1).unwrap();
+    assert_eq!(shared_parts(&dir).len(), count + 1);
+    files
+        .sweep(&[whole.0, second.0].into(), Duration::ZERO)
+        .unwrap();
+    assert_eq!(shared_parts(&dir).len(), count);
+    assert_eq!(files.get(whole.0).unwrap(), whole.1);
+    assert_eq!(files.get(second.0).unwrap(), second.1);
+    files.sweep(&HashSet::new(), Duration::ZERO).unwrap();
+    assert!(shared_parts(&dir).is_empty());
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 32, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
 
@@ -136,6 +166,37 @@ proptest! {
         let is_detected = matches!(files.get(cid), Err(BlobError::Corrupt { .. } | BlobError::Missing(_)));
         prop_assert!(is_detected);
         prop_assert_eq!(shared_parts(&dir).len(), 1);
+        files.put(cid, &bytes).unwrap();
+        prop_assert_eq!(files.get(cid).unwrap(), bytes);
+    }
+
+    #[test]
+    fn pieces_serve_ranges_and_a_put_repairs_any_damage(
+        mut sizes in prop::collection::vec(0..9_000_usize, 0..8),
+        offset in 0..80_000_usize,
+        len in 0..30_000_usize,
+        is_in_table: bool,
+        is_truncated: bool,
+        damaged in any::<prop::sample::Index>(),
+    ) {
+        let (dir, files) = open();
+        files.may_store_pieces.get_or_init(|| Box::new(|| true));
+        sizes.push(33_000);
+        let (cid, bytes) = site(1, &sizes);
+        files.put(cid, &bytes).unwrap();
+        let expected: Vec<u8> = bytes.iter().copied().skip(offset).take(len).collect();
+        prop_assert_eq!(files.read_at(cid, offset as u64, len).unwrap(), (expected, bytes.len() as u64));
+
+        let path = if is_in_table { files.path(cid) } else { damaged.get(&shared_parts(&dir)).clone() };
+        let mut content = fs::read(&path).unwrap();
+        if is_truncated {
+            content.truncate(damaged.index(content.len()));
+        } else {
+            *damaged.get_mut(&mut content) ^= 1;
+        }
+        fs::write(path, content).unwrap();
+        prop_assert!(files.get(cid).is_err());
+        prop_assert_eq!(files.size(cid).unwrap(), None);
         files.put(cid, &bytes).unwrap();
         prop_assert_eq!(files.get(cid).unwrap(), bytes);
     }
