@@ -65,7 +65,7 @@ async fn fetch(
             json!({"status": status})
         }
         AssetResponse::File(status, (file, asset)) => {
-            json!({"status": status, "file": file, "size": asset.content.len()})
+            json!({"status": status, "file": file, "size": asset.size})
         }
     };
     response["headers"] = json!(headers);
@@ -77,8 +77,18 @@ async fn read(mut caller: Caller<'_, Guest>, cache: Cache, file: Slice, from: i6
     let Some(assets) = load(&mut caller, &cache, &format!("/{file}")).await else {
         return Ok(0);
     };
-    let asset = assets.file(&file);
-    let rest = asset.and_then(|(_, asset)| asset.content.get(usize::try_from(from).ok()?..));
+    let Some((_, asset)) = assets.file(&file) else {
+        return Ok(0);
+    };
+    let content = slices::wait_in_session(&mut caller, Box::pin(cache.content(asset))).await;
+    let content = or_warn(
+        &mut caller,
+        "assets",
+        content.map_err(|error| error.to_string()),
+    );
+    let rest = content
+        .as_ref()
+        .and_then(|it| it.bytes.get(usize::try_from(from).ok()?..));
     let chunk = rest.and_then(|rest| rest.chunks(CHUNK_BYTES).next());
     return_bytes(&mut caller, chunk.unwrap_or_default()).await
 }

@@ -15,7 +15,7 @@ use actix_web::http::{Method, StatusCode};
 use bytes::Bytes;
 use futures::{Stream, stream};
 use orama_actors::assets::routing::{AssetRequest, AssetResponse, runs_worker_first};
-use orama_actors::assets::{Asset, Assets, cache_control};
+use orama_actors::assets::{Asset, AssetCache, Assets, cache_control};
 use orama_actors::media_type;
 use orama_proto::ApiError;
 use orama_proto::asset_routing::AssetRouting;
@@ -27,7 +27,7 @@ use super::Api;
 use crate::gateway::download::{Download, set};
 use crate::gateway::headers::{CONTENT_ENCODING, RANGE};
 use crate::gateway::pipeline::Call;
-use crate::gateway::respond::{OwnHeaders, WorkerSite};
+use crate::gateway::respond::{self, OwnHeaders, WorkerSite};
 use crate::gateway::routes::RouteKind;
 use crate::gateway::{path, request_head};
 
@@ -37,7 +37,8 @@ const NOT_FOUND: &str = "404.html";
 const CHUNK_BYTES: usize = 64 * KIB;
 
 /// The static assets of the version that a request is for.
-pub(super) struct Site {
+pub(super) struct Site<'a> {
+    cache: &'a AssetCache,
     assets: Assets,
     function: Arc<FunctionVersion>,
 }
@@ -75,15 +76,19 @@ impl Api {
         &self,
         call: &Call,
         function: &Arc<FunctionVersion>,
-    ) -> Result<Site, ApiError> {
+    ) -> Result<Site<'_>, ApiError> {
         let path = path::decode(own_path(call), false).unwrap_or_default();
         let assets = self.platform.assets().for_path(function, &path).await?;
         let function = Arc::clone(function);
-        Ok(Site { assets, function })
+        Ok(Site {
+            cache: self.platform.assets(),
+            assets,
+            function,
+        })
     }
 }
 
-impl Site {
+impl Site<'_> {
     /// The response to a request, unless the function must handle it.
     pub(super) async fn serve(&self, call: &Call) -> Option<HttpResponse> {
         if let Some(routing) = self.routing() {
@@ -105,7 +110,7 @@ impl Site {
                     .file(&path)
                     .or_else(|| self.file(&format!("{path}/")))?;
                 return Some(match status {
-                    404 => self.not_found(call, asset),
+                    404 => self.not_found(call, asset).await,
                     _ => self.asset(call, asset).await,
                 });
             }
@@ -137,7 +142,7 @@ impl Site {
         let mut response = match request
             .before_function(mode.is_some_and(|mode| mode == "navigate"))?
         {
-            AssetResponse::File(404, (_, asset)) => return Some(self.not_found(call, asset)),
+            AssetResponse::File(404, (_, asset)) => return Some(self.not_found(call, asset).await),
             AssetResponse::File(_, (_, asset)) => return Some(self.asset(call, asset).await),
             AssetResponse::Redirect(status, location) => redirect(call, status, &location)?,
             AssetResponse::Empty(status) => HttpResponse::new(StatusCode::from_u16(status).ok()?),
@@ -170,15 +175,19 @@ impl Site {
     }
 
     async fn asset(&self, call: &Call, asset: &Asset) -> HttpResponse {
+        let file = match self.cache.content(asset).await {
+            Ok(file) => file,
+            Err(error) => return respond::error(error, &call.request_id),
+        };
         let headers = call.request.headers();
         let gzip = if accepts(headers, ACCEPT_ENCODING, "gzip") && !headers.contains_key(RANGE) {
-            asset.gzip().await
+            file.gzip().await
         } else {
             None
         };
         let (content, suffix) = match &gzip {
             Some(compressed) => (compressed, "-gzip"),
-            None => (&asset.content, ""),
+            None => (&file.bytes, ""),
         };
         let download = Download {
             tag: &format!("\"{:032x}{suffix}\"", asset.hash),
@@ -211,7 +220,7 @@ impl Site {
         }
         let mut response = match (self.file("/"), self.assets.file(NOT_FOUND)) {
             (Some(app), _) if self.function.spec.options.spa => self.asset(call, app).await,
-            (_, Some((_, asset))) => self.not_found(call, asset),
+            (_, Some((_, asset))) => self.not_found(call, asset).await,
             _ => return response,
         };
         let headers = response.headers_mut();
@@ -219,8 +228,12 @@ impl Site {
         response
     }
 
-    fn not_found(&self, call: &Call, asset: &Asset) -> HttpResponse {
-        let body = SizedStream::new(asset.content.len() as u64, chunks(asset.content.clone()));
+    async fn not_found(&self, call: &Call, asset: &Asset) -> HttpResponse {
+        let file = match self.cache.content(asset).await {
+            Ok(file) => file,
+            Err(error) => return respond::error(error, &call.request_id),
+        };
+        let body = SizedStream::new(file.bytes.len() as u64, chunks(file.bytes.clone()));
         let mut response =
             HttpResponse::with_body(StatusCode::NOT_FOUND, body).map_into_boxed_body();
         let content_type = media_type::header(asset.media_type);
