@@ -226,6 +226,10 @@ pub struct VersionList {
     pub versions: Vec<FunctionInfo>,
     /// The number of versions.
     pub count: usize,
+    /// With `?sizes=1`, by version number: the bytes of static assets that no earlier version in this list has. Their sum
+    /// is what each member stores. A node that lacks one of the archives omits it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub added_asset_bytes: BTreeMap<String, u64>,
 }
 
 /// The response to `GET /v1/functions/{name}/logs`. It has the fields that both older and newer clients read.

@@ -50,6 +50,7 @@ impl Deployer {
         self.meta.namespace_confirmed(namespace).await?;
         let namespace_semaphore = self.namespace_permits.for_key(namespace);
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
+        let archive = self.whole_archive(namespace, archive).await?;
         let cid = self.store_assets(archive, false).await?.cid;
         let proof = self.proof(namespace, cid);
         Ok(StoredModule { cid, proof })

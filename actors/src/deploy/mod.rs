@@ -2,6 +2,7 @@
 //!
 //! `publish.rs` has the steps of one deploy, and `atomic.rs` those of several functions at once.
 
+mod asset_patches;
 mod atomic;
 mod classes;
 mod cleanup;

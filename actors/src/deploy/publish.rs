@@ -69,6 +69,7 @@ impl Deployer {
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         if let Some(assets) = assets {
             let has_rules = function.spec.options.asset_rules;
+            let assets = self.whole_archive(&namespace, assets).await?;
             let assets = self.store_assets(assets, has_rules).await?;
             function.spec.options = function.spec.options.with_assets(assets);
         }

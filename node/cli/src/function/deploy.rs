@@ -187,10 +187,17 @@ async fn upload_with_retries(
     replaces: Option<u64>,
     interrupt: &mut Interrupt,
 ) -> Result<(Response, bool)> {
+    // Read after the build, which may have generated them.
+    let assets = match static_assets::archive(project, &mut app.out)? {
+        Some(archive) => tokio::select! {
+            () = interrupt.next() => return Err(interrupted_before_publish()),
+            upload = static_assets::smallest_upload(client, project.manifest.name.as_str(), archive) => Some(upload),
+        },
+        None => None,
+    };
     let files = Files {
         wasm: wasm.into(),
-        // Read after the build, which may have generated them.
-        assets: static_assets::archive(project, &mut app.out)?,
+        assets,
     };
     let mut attempts = 0;
     loop {

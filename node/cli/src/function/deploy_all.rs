@@ -284,7 +284,8 @@ async fn build_and_upload(
                 PagesStored { cid, proof: None }
             } else {
                 let label = format!("the static assets of {name}");
-                store(app, client, &label, ASSETS, archive).await?
+                let upload = static_assets::smallest_upload(client, name, archive).await;
+                store(app, client, &label, ASSETS, upload).await?
             });
         }
         let version = newest.map_or(0, |newest| newest.version);

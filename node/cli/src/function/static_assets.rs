@@ -7,6 +7,7 @@ use std::path::Path;
 use bytes::Bytes;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 use orama_proto::asset_archive::{self, AssetArchiveError};
+use orama_proto::asset_pieces::Patch;
 use orama_proto::asset_routing::WORKER;
 use orama_proto::asset_rules::{self, AssetRules};
 use orama_proto::limits::ASSETS_MAX_BYTES;
@@ -14,11 +15,14 @@ use orama_proto::manifest::FILE_NAME;
 
 use super::project::Project;
 use super::wrangler::assets;
+use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::new_file::write_with_parents;
 use crate::output::Output;
 use crate::prompt::file_bytes;
 
+/// A smaller archive is not worth another request.
+const PATCH_FROM_BYTES: usize = 32 * 1024;
 /// The folder's name.
 pub const PUBLIC: &str = "public";
 /// The only dotfile that is published (RFC 8615). Others, such as `.env`, are skipped.
@@ -115,6 +119,20 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
         }
     }
     Ok(Some(archive.into()))
+}
+
+/// What to upload for an archive: a patch against the function's deployed assets, or else all of it.
+pub async fn smallest_upload(client: &Client, function: &str, archive: Bytes) -> Bytes {
+    if archive.len() < PATCH_FROM_BYTES {
+        return archive;
+    }
+    // A new function, an older node and a damaged archive all fail here. Any other error repeats in the upload.
+    let deployed = client
+        .get(&["functions", function, "pages", "pieces"], &[])
+        .await;
+    let base = deployed.ok().and_then(|response| response.parse().ok());
+    base.and_then(|base| Patch::encode(&archive, &base))
+        .map_or(archive, Bytes::from)
 }
 
 /// The files that are not published.

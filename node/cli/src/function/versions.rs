@@ -10,6 +10,7 @@ use super::canary::is_released;
 use super::manage::status;
 use super::parse_name;
 use crate::App;
+use crate::backup::format_size;
 use crate::error::Result;
 use crate::output::{printable, short_time};
 use crate::table::Table;
@@ -18,9 +19,9 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<()> {
     let name = parse_name(name)?;
     let path = ["functions", name.as_str(), "versions"];
     let query: &[_] = if app.out.json() && !values {
-        &[]
+        &[("sizes", "1")]
     } else {
-        &[("settings", "1")]
+        &[("sizes", "1"), ("settings", "1")]
     };
     let response = app.client()?.get(&path, query).await?;
     app.out.response(&response, |out, list: VersionList| {
@@ -42,6 +43,12 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<()> {
             if let Some(before) = released().find(|before| before.version < info.version) {
                 note.extend(changes(before, info, values));
             }
+            let added = list.added_asset_bytes.get(&info.version.to_string());
+            note.extend(
+                added
+                    .filter(|bytes| **bytes > 0)
+                    .map(|bytes| format!("adds {} of assets", format_size(*bytes))),
+            );
             table.row([
                 info.version.to_string(),
                 info.wasm_cid.clone(),
@@ -54,6 +61,10 @@ pub async fn run(app: &mut App, name: &str, values: bool) -> Result<()> {
         out.table(&table, &format!("No versions of function \"{name}\"."))?;
         if !table.is_empty() {
             out.line(format!("\nTotal: {} version(s)", list.versions.len()))?;
+        }
+        if !list.added_asset_bytes.is_empty() {
+            let total = format_size(list.added_asset_bytes.values().sum());
+            out.line(format!("Their static assets take {total} on each member."))?;
         }
         Ok(())
     })

@@ -1,5 +1,6 @@
 //! Functions: deploy, list, show, versions, enable, roll back, delete.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use orama_actors::deploy::{Deploy, FunctionSettings, Published};
@@ -7,6 +8,7 @@ use orama_proto::api::{
     DeployResponse, EnabledResponse, FunctionList, RollbackRequest, RollbackResponse,
     TriggerChanges, VersionList,
 };
+use orama_proto::asset_archive::AssetArchive;
 use orama_proto::function::{FunctionInfo, FunctionVersion, VersionSettings};
 use orama_proto::journal::UsedResource;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
@@ -134,10 +136,24 @@ impl Api {
         Ok(respond::bytes("application/wasm", module))
     }
 
-    pub(super) async fn download_assets(&self, call: &Call) -> HttpResult {
+    async fn named_assets(&self, call: &Call) -> Result<AssetArchive, ApiError> {
         let pages = self.named_version(call).await?.spec.options.pages;
-        let pages =
-            pages.ok_or_else(|| ApiError::not_found("this version has no static assets"))?;
+        pages.ok_or_else(|| ApiError::not_found("this version has no static assets"))
+    }
+
+    pub(super) async fn asset_pieces(&self, call: &Call) -> HttpResult {
+        let pages = self.named_assets(call).await?;
+        respond::ok(
+            &self
+                .platform
+                .deployer()
+                .asset_pieces(&call.namespace()?, pages)
+                .await?,
+        )
+    }
+
+    pub(super) async fn download_assets(&self, call: &Call) -> HttpResult {
+        let pages = self.named_assets(call).await?;
         let archive = self.platform.admin().backup_module(pages.cid).await?;
         Ok(respond::bytes("application/x-tar", archive))
     }
@@ -157,7 +173,22 @@ impl Api {
         let versions = self.platform.meta().versions(&call.namespace()?, &name);
         let versions = versions.ok_or_else(|| not_found(&name, None))?;
         let settings = path::flag(call.request.query_string(), "settings")?;
+        let mut added_asset_bytes = BTreeMap::new();
+        if path::flag(call.request.query_string(), "sizes")? {
+            let oldest_first = versions.iter().rev();
+            let (numbers, archives): (Vec<_>, Vec<_>) = oldest_first
+                .filter_map(|it| Some((it.version, it.spec.options.pages?.cid)))
+                .unzip();
+            let added = self.platform.deployer().added_asset_bytes(archives).await;
+            added_asset_bytes.extend(
+                numbers
+                    .iter()
+                    .map(u64::to_string)
+                    .zip(added.unwrap_or_default()),
+            );
+        }
         respond::ok(&VersionList {
+            added_asset_bytes,
             count: versions.len(),
             versions: versions.iter().map(|v| info(v, settings)).collect(),
         })

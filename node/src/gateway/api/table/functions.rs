@@ -1,7 +1,7 @@
 //! Routes for deploying and managing functions and their secrets.
 
 use orama_proto::api::host_call::{HostAnswer, HostCall};
-use orama_proto::api::sites::PagesStored;
+use orama_proto::api::sites::{PagesPieces, PagesStored};
 use orama_proto::api::{
     DeployForm, DeployResponse, EnabledResponse, FunctionList, Message, ModuleStored,
     PublishTogetherRequest, PublishTogetherResponse, RollbackRequest, RollbackResponse, SecretList,
@@ -47,9 +47,12 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/functions/{function}/pages", READ, Audit::Read, LimitClass::Standard)
         .calls("GetPages", handler!(|api, call| api.download_assets(&call).await))
         .returns("Downloads the static asset archive of a function, or of one version of it.", &[(200, archive)]),
+    on(GET, "/v1/functions/{function}/pages/pieces", DEPLOY, Audit::Read, LimitClass::Management)
+        .calls("GetPagesPieces", handler!(|api, call| api.asset_pieces(&call).await))
+        .returns("Lists the hashes of a function's static assets, with which the CLI uploads only changed files.", &[(200, json::<PagesPieces>)]),
     on(GET, "/v1/functions/{function}/versions", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("Versions", handler!(|api, call| api.versions(&call).await))
-        .with(&[SETTINGS])
+        .with(&[SETTINGS, query("sizes", "`1` includes the disk space of each version's static assets.")])
         .returns("Lists all versions of a function.", &[(200, json::<VersionList>)]),
     on(POST, "/v1/modules", DEPLOY, UNPUBLISHED, LimitClass::Management)
         .calls("StoreModule", handler!(|api, call| api.store_module(call).await))
