@@ -95,7 +95,7 @@ gates! {
     RECORD_ORIGINS = (0, 3, 7);
     /// Exports and imports whole Durable Objects, and keeps their exhausted alarms.
     OBJECT_REPAIR = (0, 3, 8);
-    /// Stores each static asset once, however many versions have it.
+    /// Stores each static asset once, however many versions have it, and has the operations of `HTMLRewriter`.
     SHARED_ASSETS = (0, 3, 9);
 }
 

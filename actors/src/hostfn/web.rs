@@ -9,6 +9,7 @@ use wasmtime::Caller;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{GuestMemory, Slice, split};
+use crate::runtime::operations::{self, BufferReservation};
 
 /// The size limit of an argument, which bounds how long a call blocks the guest's thread.
 const ARGUMENT_MAX_BYTES: usize = 16 * MIB;
@@ -24,6 +25,8 @@ pub(crate) const FAMILY: &[Import] = &[
 #[derive(Default)]
 struct State {
     session: Session,
+    /// The memory of the open HTML documents, which counts in the function's limit.
+    html_memory: Option<BufferReservation>,
     /// The result or the error message of the last call, until the guest copies it.
     result: Vec<u8>,
 }
@@ -45,7 +48,11 @@ fn call(
             second: argument(&memory, second)?,
         };
         let state: &mut State = guest.host_state.get_or_default();
-        let result = state.session.call(&operation, &request)?;
+        let result = state.session.call(&operation, &request);
+        if operation.starts_with("html.") {
+            charge_html(guest)?;
+        }
+        let result = result?;
         let reservation = guest.account.keep(result.len());
         reservation.map_err(|stop| Error::range_error(stop.to_string()))?;
         Ok::<_, Error>(result)
@@ -57,6 +64,30 @@ fn call(
     let length = i64::try_from(result.len()).unwrap_or(i64::MAX);
     guest.host_state.get_or_default::<State>().result = result;
     sign * length
+}
+
+/// Closes the document that has just grown, if the function has no memory for it.
+fn charge_html(guest: &mut Guest) -> Result<(), Error> {
+    let charge = |guest: &mut Guest| {
+        let state: &mut State = guest.host_state.get_or_default();
+        state.html_memory = None;
+        let bytes = state.session.html_bytes();
+        let memory = (bytes > 0)
+            .then(|| operations::hold(guest, bytes))
+            .transpose()?;
+        guest.host_state.get_or_default::<State>().html_memory = memory;
+        Ok::<_, operations::Failed>(())
+    };
+    charge(guest).map_err(|error| {
+        guest
+            .host_state
+            .get_or_default::<State>()
+            .session
+            .close_last_html();
+        // If the others do not fit either, their next operation fails.
+        let _ = charge(guest);
+        Error::range_error(format!("HTMLRewriter: {error}"))
+    })
 }
 
 fn argument<'a>(memory: &'a GuestMemory<'_>, slice: Slice) -> Result<&'a [u8], Error> {

@@ -222,6 +222,13 @@ impl Runtime {
     pub(crate) fn release_needed(&self, module: &PreparedModule) -> Release {
         let imports = &self.inner.modules.imports;
         let for_imports = imports.release_needed(module.pre.module());
+        if module
+            .script
+            .as_ref()
+            .is_some_and(|script| script.description.rewrites_html)
+        {
+            return for_imports.max(Release::SHARED_ASSETS);
+        }
         // Earlier releases stop a script's top level at this size.
         if module.script.is_some() && module.initial_memory_bytes() > 128 * MIB {
             return for_imports.max(Release::STREAMING_REQUESTS);

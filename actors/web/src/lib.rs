@@ -4,6 +4,7 @@ mod call;
 mod compression;
 pub mod crypto;
 mod encoding;
+mod html;
 mod intl;
 mod url;
 
@@ -13,9 +14,20 @@ pub use call::{Error, Request};
 #[derive(Default)]
 pub struct Session {
     compression: compression::Streams,
+    html: html::Documents,
 }
 
 impl Session {
+    /// The memory of the open HTML documents, which the caller charges to the invocation.
+    pub fn html_bytes(&self) -> usize {
+        self.html.memory()
+    }
+
+    /// Closes the HTML document of the last operation, after its memory was denied.
+    pub fn close_last_html(&mut self) {
+        self.html.close_last();
+    }
+
     /// Runs an operation such as `url.parse`.
     ///
     /// # Errors
@@ -27,6 +39,7 @@ impl Session {
             Some(("encoding", name)) => encoding::call(name, request),
             Some(("compression", name)) => self.compression.call(name, request),
             Some(("crypto", name)) => crypto::call(name, request),
+            Some(("html", name)) => self.html.call(name, request),
             Some(("intl", name)) => intl::call(name, request),
             _ => Err(Error::unknown(operation)),
         }
