@@ -96,7 +96,6 @@ JSValue stack_with_message(JSContext *js, JSValueConst error, const char *frames
 JSValue throw_not_defined(JSContext *js, const char *name) {
     static const char *const hints[][2] = {
         {"Buffer", ": import it from node:buffer"},
-        {"HTMLRewriter", ": on Orama, use an HTML parser from npm, such as htmlparser2"},
         {"WebAssembly", ": on Orama, deploy the code as a Rust or Go function, and call it with invoke"},
         {"WebSocketPair", ": write `new WebSocketPair()`, or set `build.engine` to `extended` in function.yaml"},
     };

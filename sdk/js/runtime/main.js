@@ -33,7 +33,7 @@ const [STDOUT, STDERR] = [1, 2];
 /** Return values of `get_trigger`. */
 const [HTTP, WEBSOCKET, TOPIC, SCHEDULE, FUNCTION, WORKFLOW, QUEUE, OBJECT] = [0, 1, 2, 3, 4, 5, 6, 7];
 /** Flags in the return value of `load`. */
-const [READS_REQUEST, SERVES_SOCKETS, SERVES_ENTRYPOINTS] = [1, 2, 4];
+const [READS_REQUEST, SERVES_SOCKETS, SERVES_ENTRYPOINTS, REWRITES_HTML] = [1, 2, 4, 8];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER, LACKS_QUEUE_HANDLER] = [256, 512, 1024];
 const UNCALLED_HANDLERS_SHIFT = 16;
 /** Return values of `open` and `frame`: keep or close the WebSocket. */
@@ -89,7 +89,7 @@ function checkObjectClasses(script) {
 }
 
 export function load() {
-  const engineFlags = entrypoints ? SERVES_ENTRYPOINTS : 0;
+  const engineFlags = (entrypoints ? SERVES_ENTRYPOINTS : 0) | (Object.hasOwn(globalThis, "HTMLRewriter") ? REWRITES_HTML : 0);
   let script;
   try {
     // An instance runs this again if the top level reads one of its variables or secrets.

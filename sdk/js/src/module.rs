@@ -113,7 +113,14 @@ impl Script {
     /// The source that replaces `runtime/declared.js`, if the script needs any.
     fn generate_declared(&self) -> Option<String> {
         let configured = self.declared.as_deref();
-        let configured = configured.or(self.is_extended.then_some(WITHOUT_WRANGLER))?;
+        let rewrites_html = self.features.uses_html_rewriter();
+        let configured =
+            configured.or((self.is_extended || rewrites_html).then_some(WITHOUT_WRANGLER))?;
+        let html = if rewrites_html {
+            "import \"./bindings/html-rewriter.js\";\n"
+        } else {
+            ""
+        };
         let extensions = if self.is_extended {
             WITH_EXTENSIONS
         } else {
@@ -122,7 +129,7 @@ impl Script {
         let classes = Vec::from_iter(self.object_classes.iter().map(|it| string_literal(it)));
         let classes = classes.join(",");
         Some(format!(
-            "{configured}{extensions}export const objectClasses = [{classes}];\n"
+            "{configured}{extensions}{html}export const objectClasses = [{classes}];\n"
         ))
     }
 }

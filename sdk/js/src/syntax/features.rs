@@ -15,7 +15,8 @@ const HANDLERS: [&str; 4] = ["fetch", "message", "queue", "scheduled"];
 const REGEXP_STATICS: [&str; 4] = ["$", "lastMatch", "leftContext", "rightContext"];
 /// These count in strings, which may be evaluated or name a property. They also count in comments, with which scripts for
 /// releases before 0.3.6 asked for a feature.
-const IN_TEXT: [(&str, Use); 13] = [
+const IN_TEXT: [(&str, Use); 14] = [
+    ("HTMLRewriter", Use::HtmlRewriter),
     ("WorkerEntrypoint", Use::Extension),
     ("new WebSocketPair", Use::Extension),
     ("ctx.exports", Use::Extension),
@@ -42,6 +43,7 @@ enum Use {
     ProcessEnv,
     NodeModule,
     Caches,
+    HtmlRewriter,
     RegExpStatics,
     Listener,
     /// A reference to a global that may be missing.
@@ -107,6 +109,10 @@ impl Features {
 
     pub(crate) fn adds_listeners(&self) -> bool {
         self.has(&[Use::Listener])
+    }
+
+    pub(crate) fn uses_html_rewriter(&self) -> bool {
+        self.has(&[Use::HtmlRewriter])
     }
 
     pub fn uses_caches(&self) -> bool {
