@@ -17,6 +17,8 @@ const QUOTED_LINES: usize = 5;
 pub struct NodeAccess {
     pub url: String,
     pub site_url: String,
+    /// The same site on its own port.
+    pub localhost_url: Option<String>,
     pub console_link: Option<String>,
     pub api_key: String,
 }

@@ -32,6 +32,10 @@ pub struct DevArgs {
     /// Start a local cluster of this many nodes, each in its own process
     #[arg(long, value_name = "N", default_value_t = 1, value_parser = clap::value_parser!(u16).range(1..=9))]
     pub nodes: u16,
+    /// Also serve the site on this port of localhost; 0 picks a free port [default: 8787, or a free port if that is
+    /// taken]
+    #[arg(long, value_name = "PORT")]
+    pub site_port: Option<u16>,
     /// Report to the parent process, and end with it
     #[arg(long, hide = true)]
     pub child: bool,

@@ -148,6 +148,9 @@ pub(super) async fn grant_access(
             "{scheme}://ns-{NAMESPACE}.{domain}:{}/",
             gateway.addr.port()
         ),
+        localhost_url: gateway
+            .site_port
+            .map(|port| format!("{scheme}://localhost:{port}/")),
         console_link: console_link.transpose()?,
         api_key: key.expose().to_string(),
     })
@@ -188,6 +191,9 @@ pub(super) async fn introduce(
     }
     writeln!(text, "  Namespace  {NAMESPACE}")?;
     writeln!(text, "  Site       {}", node.site_url)?;
+    if let Some(url) = &node.localhost_url {
+        writeln!(text, "             {url}")?;
+    }
     writeln!(
         text,
         "             (once you deploy a Worker, or a function with `site: true`)"

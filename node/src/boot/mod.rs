@@ -59,6 +59,9 @@ pub fn run_dev(args: DevArgs) -> anyhow::Result<()> {
     let flags = &args.settings.0;
     let mut config = Config::for_dev(flags, &environment)?;
     dev::adjust_settings(&mut config.settings);
+    config.site_port = args
+        .site_port
+        .or((config.http_addr.port() == 0).then_some(0));
     if args.child {
         set_parent_process_death_signal(Some(Signal::KILL))?;
         config.is_child = true;

@@ -135,6 +135,7 @@ pub(super) async fn start(
                 Mode::Node => None,
                 Mode::Dev => Some(Namespace::parse(dev::NAMESPACE)?),
             },
+            site_port: config.site_port,
             facts: NodeFacts {
                 node_id: node_id.to_string(),
                 node_name: config.node_name.clone(),

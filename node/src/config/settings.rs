@@ -24,6 +24,8 @@ pub struct Config {
     pub mode: Mode,
     /// Whether another `orama` process has started this development node.
     pub is_child: bool,
+    /// `--site-port` of `orama dev`.
+    pub site_port: Option<u16>,
     /// The values that the settings table parses. A new setting usually needs no other field.
     pub settings: Settings,
     /// The name that is shown to users.
@@ -97,6 +99,7 @@ impl Config {
         let config = Self {
             mode,
             is_child: false,
+            site_port: None,
             node_name: settings.node_name.clone().unwrap_or_else(host_name),
             http_addr: address(&layers, "http_addr")?,
             metrics_addr: address(&layers, "metrics_addr")?,

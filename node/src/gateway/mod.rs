@@ -95,6 +95,8 @@ pub struct GatewayOptions {
     pub reload: Option<Arc<Reload>>,
     /// The default namespace under `orama dev`. It turns on Wrangler's test URLs.
     pub dev_namespace: Option<Namespace>,
+    /// The port for the site of that namespace, if the user has chosen one.
+    pub site_port: Option<u16>,
     /// Facts for `/v1/status`.
     pub facts: NodeFacts,
 }
@@ -107,7 +109,9 @@ pub struct Gateway {
     pub addr: SocketAddr,
     /// The bound address of the web console.
     pub console: Option<SocketAddr>,
-    /// Stops the server on both ports. Close the sockets first.
+    /// The port of localhost that serves the site under `orama dev`.
+    pub site_port: Option<u16>,
+    /// Stops the server on all ports. Close the sockets first.
     pub handle: ServerHandle,
     pub sockets: Arc<Sockets>,
     /// Resolves when the server has stopped.
@@ -130,6 +134,8 @@ pub enum GatewayError {
         addr: SocketAddr,
         source: std::io::Error,
     },
+    #[error("cannot listen for the site: {0}; choose another port with --site-port")]
+    ListenSite(std::io::Error),
     /// The name of a metric is used twice.
     #[error(transparent)]
     Metrics(#[from] prometheus::Error),

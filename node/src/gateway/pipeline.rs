@@ -39,6 +39,9 @@ const CLIENT_ID_MAX_CHARS: usize = 64;
 /// Marks a request whose host name selects neither a namespace nor a site.
 pub(crate) struct NoSites;
 
+/// Marks a request on the site's own port under `orama dev`, which selects a namespace under any host name.
+pub(crate) struct SitePort(pub(crate) Namespace);
+
 /// An authorized request with its route and caller.
 pub(crate) struct Call {
     pub(crate) route: &'static Route,
@@ -366,6 +369,9 @@ impl<B: Backend> Pipeline<B> {
     fn host_namespace(&self, request: &HttpRequest) -> Result<Option<Namespace>, ApiError> {
         if request.extensions().contains::<NoSites>() {
             return Ok(None);
+        }
+        if let Some(SitePort(namespace)) = request.extensions().get() {
+            return Ok(Some(namespace.clone()));
         }
         let host = host(request);
         let from_subdomain = credential::host_namespace(host, self.options.base_domain.as_deref())?;

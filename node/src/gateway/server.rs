@@ -3,7 +3,7 @@
 //! This does the same as actix-web's own server, except that each socket is wrapped in a [`Connection`], which
 //! that server does not support.
 
-use std::net::{SocketAddr, TcpListener};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,15 +13,16 @@ use actix_service::{
     IntoServiceFactory, Service, ServiceFactoryExt, apply_fn_factory, fn_service, map_config,
 };
 use actix_web::dev::{AppConfig, Server};
-use actix_web::http::header::ACCEPT_ENCODING;
-use actix_web::{App, HttpRequest, web};
+use actix_web::http::header::{ACCEPT_ENCODING, X_FORWARDED_PROTO};
+use actix_web::{App, HttpMessage, HttpRequest, web};
+use orama_proto::Namespace;
 use socket2::{SockRef, TcpKeepalive};
 use tokio::net::TcpStream;
 
 use super::background;
 use super::connection::{ActiveRequest, Connection, Socket};
 use super::console::Console;
-use super::pipeline::{Backend, Pipeline};
+use super::pipeline::{Backend, Pipeline, SitePort, host};
 use super::sockets::Sockets;
 use super::{Gateway, GatewayError, GatewayOptions, Reload};
 
@@ -35,6 +36,17 @@ const BACKLOG: i32 = 2048;
 const KEEPALIVE_IDLE_TIME: Duration = Duration::from_secs(15);
 /// The interval of these probes. The kernel gives up after nine.
 const KEEPALIVE_PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// The port of `wrangler dev`, which projects have in their OAuth settings.
+const SITE_PORT: u16 = 8787;
+
+fn bind_site(chosen: Option<u16>) -> std::io::Result<TcpListener> {
+    let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+    match chosen {
+        Some(port) => bind(port),
+        None => bind(SITE_PORT).or_else(|_| bind(0)),
+    }
+}
 
 /// Serves the pipeline on an address, and the console on another. They share the threads, the limits and the drain.
 pub(super) fn listen<B: Backend + Send + Sync>(
@@ -62,7 +74,9 @@ pub(super) fn listen<B: Backend + Send + Sync>(
     let keep_alive = options.keep_alive;
     let tls = options.tls.clone();
     let is_tls = options.tls.is_some();
-    let service = move |reload: Option<Arc<Reload>>, console: Option<Arc<Console>>| {
+    let service = move |reload: Option<Arc<Reload>>,
+                        console: Option<Arc<Console>>,
+                        site: Option<Namespace>| {
         let pipeline = pipeline.clone();
         let stopping = stopping.clone();
         let tls = tls.clone();
@@ -71,6 +85,13 @@ pub(super) fn listen<B: Backend + Send + Sync>(
         let app = App::new().wrap_fn(move |mut request, service| {
             if has_live_reload {
                 Reload::prepare(request.headers_mut());
+            }
+            if let Some(namespace) = &site {
+                request.extensions_mut().insert(SitePort(namespace.clone()));
+                // Next.js claims HTTPS when it calls itself. A tunnel, which may be right, has another host name.
+                if host(request.request()).starts_with("localhost:") {
+                    request.headers_mut().remove(X_FORWARDED_PROTO);
+                }
             }
             if is_console {
                 // Disables compression, because the console's port strips `Content-Encoding` from responses.
@@ -143,13 +164,29 @@ pub(super) fn listen<B: Backend + Send + Sync>(
     };
     let public = service.clone();
     let reload = options.reload.clone();
-    let mut server = server.listen("gateway", listener, move || public(reload.clone(), None));
+    let mut server = server.listen("gateway", listener, move || {
+        public(reload.clone(), None, None)
+    });
+    let mut site_port = None;
+    if let Some(namespace) = options.dev_namespace.clone() {
+        let listener = bind_site(options.site_port).map_err(GatewayError::ListenSite)?;
+        site_port = Some(
+            listener
+                .local_addr()
+                .map_err(GatewayError::ListenSite)?
+                .port(),
+        );
+        let service = service.clone();
+        let reload = options.reload.clone();
+        let site = move || service(reload.clone(), None, Some(namespace.clone()));
+        server = server.and_then(|server| server.listen("site", listener, site));
+    }
     let mut console_addr = None;
     if let Some(console_options) = &options.console {
         let (console, listener) = Console::bind(console_options, &options.sign_in, addr.port())?;
         console_addr = Some(console.addr);
         let console = Arc::new(console);
-        let service = move || service(None, Some(console.clone()));
+        let service = move || service(None, Some(console.clone()), None);
         server = server.and_then(|server| server.listen("console", listener, service));
     }
     let server = server.map_err(listen_error)?.run();
@@ -157,6 +194,7 @@ pub(super) fn listen<B: Backend + Send + Sync>(
         scheme: if is_tls { "https" } else { "http" },
         addr,
         console: console_addr,
+        site_port,
         handle: server.handle(),
         sockets,
         server,

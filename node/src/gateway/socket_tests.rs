@@ -63,6 +63,7 @@ fn node_at(addr: SocketAddr) -> Node {
         drain_timeout: Duration::from_secs(30),
         reload: None,
         dev_namespace: None,
+        site_port: None,
         facts: NodeFacts {
             node_id: String::new(),
             node_name: String::new(),
@@ -305,6 +306,7 @@ async fn bind_error_names_the_address() {
         drain_timeout: Duration::ZERO,
         reload: None,
         dev_namespace: None,
+        site_port: None,
         facts: NodeFacts {
             node_id: Namespace::parse("aa").unwrap().into(),
             node_name: String::new(),
