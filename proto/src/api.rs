@@ -328,6 +328,9 @@ pub struct SecretList {
     /// With `?used=1`: the nodes that did not respond, by name. They may have seen later reads.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub silent: Vec<String>,
+    /// With `?revisions=1`, and only from `orama dev`: a text for each secret that changes whenever it is set.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub revisions: Option<BTreeMap<String, String>>,
 }
 
 /// The response to `GET /v1/pubsub/topics`.

@@ -1,5 +1,6 @@
 //! `orama function secrets …`. Values are read, sent and zeroized, and never printed.
 
+pub mod dev_vars;
 pub mod import;
 
 use std::path::PathBuf;

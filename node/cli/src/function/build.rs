@@ -1,7 +1,7 @@
 //! `orama function build`: compiles the sources to `function.wasm`. After an error there is no `function.wasm`.
 
 mod build_lock;
-mod cache_dirs;
+pub(super) mod cache_dirs;
 mod cargo;
 mod esbuild;
 mod go_overlay;

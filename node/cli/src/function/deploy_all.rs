@@ -18,6 +18,7 @@ use serde::de::DeserializeOwned;
 use serde_json::json;
 
 use super::advice;
+use super::build::cache_dirs::or_temporary;
 use super::build::on_save;
 use super::canary;
 use super::class_changes;
@@ -37,7 +38,7 @@ use crate::client::{Client, Response};
 use crate::db::migrate::{MigrateOptions, migrate};
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
-use crate::secrets::import::suggest_import;
+use crate::secrets::dev_vars;
 
 pub(super) const MIGRATIONS: &str = "migrations";
 /// The upload paths and media types of modules and of static assets.
@@ -113,11 +114,11 @@ pub(super) async fn publish(
     let target = app.target()?;
     let token = target.require_credential()?;
     let client = target.client(Some(token))?;
-    for project in projects
-        .iter()
-        .filter(|it| args.dev && it.wrangler.is_some())
-    {
-        suggest_import(app, &client, &project.dir).await?;
+    let workers = projects.iter().filter(|it| it.wrangler.is_some());
+    let dirs = Vec::from_iter(workers.map(|it| it.dir.as_path()));
+    if args.dev && !dirs.is_empty() {
+        let home = or_temporary(app.home.path());
+        dev_vars::load(app, &client, &dirs, &home).await?;
     }
     let (mut request, involves_canary) = tokio::select! {
         biased;

@@ -10,7 +10,6 @@ use serde_json::json;
 use zeroize::Zeroizing;
 
 use crate::App;
-use crate::client::Client;
 use crate::environments::is_local;
 use crate::error::{CliError, Result};
 use crate::function::project::read_text;
@@ -97,7 +96,11 @@ pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Resul
 
 /// The files that `wrangler dev` would load. Only a Worker falls back to `.env` files, since in other projects those
 /// usually hold the settings of tools.
-fn wranglers_files(dir: &Path, environment: Option<&str>, is_worker: bool) -> Vec<PathBuf> {
+pub(super) fn wranglers_files(
+    dir: &Path,
+    environment: Option<&str>,
+    is_worker: bool,
+) -> Vec<PathBuf> {
     let named = std::env::var("CLOUDFLARE_ENV").ok();
     let environment = named.as_deref().filter(|it| !it.is_empty()).or(environment);
     let existing = |name: &str| Some(dir.join(name)).filter(|file| file.is_file());
@@ -124,7 +127,7 @@ fn is_dot_env(file: &Path) -> bool {
 }
 
 /// The secrets of the files, of which later ones take precedence.
-fn read(files: &[PathBuf]) -> Result<BTreeMap<String, Zeroizing<String>>> {
+pub(super) fn read(files: &[PathBuf]) -> Result<BTreeMap<String, Zeroizing<String>>> {
     let mut secrets = BTreeMap::new();
     for file in files {
         let text = Zeroizing::new(read_text(file)?);
@@ -142,33 +145,6 @@ fn read(files: &[PathBuf]) -> Result<BTreeMap<String, Zeroizing<String>>> {
         );
     }
     Ok(secrets)
-}
-
-/// Warns if the project in `dir` has a `.dev.vars` file with secrets that are not set.
-pub async fn suggest_import(app: &mut App, client: &Client, dir: &Path) -> Result<()> {
-    let environment = app.target()?.environment;
-    let Some(file) = wranglers_files(dir, environment.as_deref(), false).pop() else {
-        return Ok(());
-    };
-    let Ok(text) = read_text(&file).map(Zeroizing::new) else {
-        return Ok(());
-    };
-    let existing: SecretList = client.get(&["functions", "secrets"], &[]).await?.parse()?;
-    let missing = parse(&text).map(|mut secrets| {
-        secrets.retain(|name, value| {
-            !value.is_empty() && !existing.secrets.iter().any(|it| it == *name)
-        });
-        Vec::from_iter(secrets.into_keys()).join(", ")
-    });
-    let missing = missing.unwrap_or_else(|_| "its secrets".to_owned());
-    if !missing.is_empty() {
-        let orama = app.orama();
-        let file = file.display();
-        app.out.warn(format_args!(
-            "{file} is not loaded automatically: `{orama} secrets import {file}` sets {missing}"
-        ));
-    }
-    Ok(())
 }
 
 /// Parses the dialect of npm's dotenv, which Wrangler uses. Rust's dotenv crates would expand a `$` in a secret. The

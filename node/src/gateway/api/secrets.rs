@@ -23,7 +23,14 @@ impl Api {
             let at = uses.get(&UsedResource::Secret(name.clone()))?;
             Some((name.to_string(), *at))
         });
+        let revisions = names.iter().filter_map(|name| {
+            let sealed = self.platform.meta().secret(&namespace, name)?;
+            Some((name.to_string(), format!("{:016x}", sealed.version)))
+        });
+        let has_revisions =
+            self.dev_namespace.is_some() && path::flag(call.request.query_string(), "revisions")?;
         respond::ok(&SecretList {
+            revisions: has_revisions.then(|| revisions.collect()),
             count: names.len(),
             last_used: last_used.collect(),
             secrets: names.into_iter().map(String::from).collect(),

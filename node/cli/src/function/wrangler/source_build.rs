@@ -257,10 +257,22 @@ fn local_builds(dir: &Path) -> Vec<SourceBuild> {
 
 pub fn watched_paths(dir: &Path) -> WatchedPaths {
     let builds = local_builds(dir);
-    let roots = match &builds[..] {
+    let mut roots = match &builds[..] {
         [build] if build.dir == dir => build.watched(),
         _ => vec![dir.to_owned()],
     };
+    for build in &builds {
+        let section = build
+            .config
+            .as_ref()
+            .and_then(|it| it.environment.as_deref());
+        roots.push(build.dir.join(".dev.vars"));
+        roots.push(
+            build
+                .dir
+                .join(format!(".dev.vars.{}", section.unwrap_or(LOCAL))),
+        );
+    }
     let running = builds.iter().filter(|build| build.runs());
     let skipped = running.flat_map(SourceBuild::output_dirs).collect();
     WatchedPaths { roots, skipped }

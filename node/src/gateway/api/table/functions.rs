@@ -25,7 +25,7 @@ pub(super) const ROUTES: &[Route] = &[
     // These must precede `/v1/functions/{function}`, which also matches their paths.
     on(GET, "/v1/functions/secrets", Owner, Audit::Read, LimitClass::Management)
         .calls("ListSecrets", handler!(|api, call| api.list_secrets(&call).await))
-        .with(&[USED])
+        .with(&[USED, query("revisions", "`1` includes the revision of each secret, under `orama dev`.")])
         .returns("Lists the names of the namespace's secrets.", &[(200, json::<SecretList>)]),
     on(PUT, "/v1/functions/secrets", Owner, Audit::Change("secret.set"), LimitClass::Management)
         .calls("SetSecret", handler!(|api, call| api.set_secret(call).await))
