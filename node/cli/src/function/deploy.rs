@@ -330,6 +330,7 @@ pub(super) async fn prepare_module(
         wrangler::bindings::warn_of_missing_main(config, &mut app.out);
         findings::report(config, args.skip_unsupported, &mut app.out)?;
         wrangler::secrets::check(app, client, project, args.dev).await?;
+        wrangler::secrets::warn_of_missing_ai_url(app, client, project).await;
     } else if static_assets::is_static_only(project) {
         return Ok(static_assets::NOT_FOUND_MODULE.to_vec());
     }

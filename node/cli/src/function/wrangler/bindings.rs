@@ -16,7 +16,7 @@ use crate::error::Result;
 use crate::output::Output;
 
 /// The files of `runtime/bindings/` that a binding may need.
-const FACTORIES: [&str; 5] = ["kv", "r2", "queue", "hyperdrive", "assets"];
+const FACTORIES: [&str; 6] = ["ai", "kv", "r2", "queue", "hyperdrive", "assets"];
 
 /// The name of the store behind a binding. If none is configured, the binding gets a store of its own.
 pub fn store(config: &Config, binding: &str, id: Option<&String>) -> String {
@@ -119,6 +119,9 @@ fn expressions(config: &Config) -> Vec<Expression> {
     for binding in &settings.services {
         let source = services::expression(config, binding);
         add(services::KEY, &binding.binding, source);
+    }
+    if let Some(ai) = &settings.ai {
+        add("ai", &ai.binding, "ai()".to_owned());
     }
     if let Some(metadata) = &settings.version_metadata {
         let id = uuid::Uuid::new_v4();

@@ -8,6 +8,33 @@ use crate::client::Client;
 use crate::error::{CliError, Result};
 
 const KEY: &str = "secrets.required";
+const AI_URL: &str = "WORKERS_AI_URL";
+
+/// Warns of an AI binding without a server.
+pub async fn warn_of_missing_ai_url(app: &mut App, client: &Client, project: &Project) {
+    let Some(config) = project
+        .wrangler
+        .as_ref()
+        .filter(|it| it.settings.ai.is_some())
+    else {
+        return;
+    };
+    if config.settings.vars.contains_key(AI_URL)
+        || project.manifest.spec.env_vars.contains_key(AI_URL)
+    {
+        return;
+    }
+    // The API key may not list secrets.
+    if let Ok(response) = client.get(&["functions", "secrets"], &[]).await
+        && let Ok(existing) = response.parse::<SecretList>()
+        && !existing.secrets.iter().any(|name| name == AI_URL)
+    {
+        let problem = format!(
+            "its calls fail until the variable or secret {AI_URL} is set: see docs/guides/workers-ai.md"
+        );
+        app.out.warn(config.invalid("ai", problem));
+    }
+}
 
 /// Fails if a required secret is not set. `orama dev` only warns, because setting a secret starts no new deploy.
 pub async fn check(app: &mut App, client: &Client, project: &Project, is_dev: bool) -> Result<()> {

@@ -31,6 +31,7 @@ pub struct Settings {
     pub kv_namespaces: Vec<KvNamespace>,
     pub r2_buckets: Vec<R2Bucket>,
     pub queues: Queues,
+    pub ai: Option<Binding>,
     pub hyperdrive: Vec<Binding>,
     pub version_metadata: Option<Binding>,
     pub services: Vec<ServiceBinding>,

@@ -1,0 +1,89 @@
+// Converts between the text formats of Workers AI and those of OpenAI's chat completions.
+
+/** The inputs that both name alike. A strict server rejects others. */
+// biome-ignore format: a list of names
+const SHARED_INPUTS = [
+  "chat_template_kwargs", "frequency_penalty", "logit_bias", "logprobs", "max_completion_tokens", "max_tokens", "n",
+  "parallel_tool_calls", "presence_penalty", "reasoning_effort", "repetition_penalty", "seed", "stop", "temperature",
+  "top_k", "top_logprobs", "top_p", "user",
+];
+
+/** Parses JSON from a model, which may not be valid. @param {string} text */
+function jsonOrText(text) {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return text;
+  }
+}
+
+/** Workers AI takes a tool's result without the id of a call, after the call as plain JSON. @param {any[]} messages */
+function withCallIds(messages) {
+  const converted = [];
+  for (const [index, message] of messages.entries()) {
+    if (message.role !== "tool" || message.tool_call_id) {
+      converted.push(message);
+      continue;
+    }
+    const previous = converted.at(-1);
+    const call =
+      previous?.role === "assistant" ? (previous.tool_calls?.[0] ?? jsonOrText(previous.content)) : undefined;
+    if (call?.name || call?.function) converted.pop();
+    const id = `call_${index}`;
+    const name = call?.name ?? message.name ?? "tool";
+    const called = call?.function ?? { name, arguments: JSON.stringify(call?.arguments ?? {}) };
+    converted.push(
+      { role: "assistant", content: "", tool_calls: [{ id, type: "function", function: called }] },
+      { role: "tool", tool_call_id: id, content: message.content },
+    );
+  }
+  return converted;
+}
+
+/** @param {Record<string, any>} inputs */
+export function chatRequest(inputs) {
+  const { messages, prompt, tools, tool_choice: choice, response_format: format, stream } = inputs;
+  const body = Object.fromEntries(SHARED_INPUTS.map((name) => [name, inputs[name] ?? undefined]));
+  body.messages = messages ? withCallIds(messages) : [{ role: "user", content: prompt }];
+  if (tools?.length > 0) {
+    body.tools = tools.map(({ name, description, parameters, function: nested }) => ({
+      type: "function",
+      function: name ? { name, description, parameters } : nested,
+    }));
+    body.tool_choice = choice === "any" ? "required" : choice;
+  }
+  const schema = format?.json_schema ?? format?.schema ?? inputs.guided_json;
+  if (schema)
+    body.response_format = {
+      type: "json_schema",
+      json_schema: { name: "response", ...(schema.schema ? schema : { schema }) },
+    };
+  else if (format) body.response_format = { type: format.type === "json_schema" ? "json_object" : format.type };
+  return stream ? { ...body, stream: true, stream_options: { include_usage: true } } : body;
+}
+
+/** It keeps `choices`, which Cloudflare's newer models return. @param {any} completion @param {any} request */
+export function chatResult(completion, request) {
+  const { content = null, tool_calls: calls } = completion.choices[0].message;
+  return {
+    ...completion,
+    response: request.response_format?.type === "json_schema" ? jsonOrText(content) : content,
+    tool_calls: (calls ?? []).map((call) => ({
+      ...call,
+      name: call.function.name,
+      arguments: jsonOrText(call.function.arguments || "{}"),
+    })),
+  };
+}
+
+/** The text and the calls move out of `choices`, because clients add up both places. @param {any} chunk */
+export function chatChunk(chunk) {
+  const [choice] = chunk.choices ?? [];
+  const { content, tool_calls: calls, ...delta } = choice?.delta ?? {};
+  return {
+    response: content ?? "",
+    tool_calls: calls ?? undefined,
+    usage: chunk.usage ?? undefined,
+    choices: choice && [{ ...choice, delta }],
+  };
+}
