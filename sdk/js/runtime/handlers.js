@@ -39,6 +39,19 @@ export class WorkerEntrypoint {
   }
 }
 
+/**
+ * @typedef {(input: any, step: import("orama").Step) => unknown} WorkflowHandler
+ * @typedef {(script: Record<string, unknown>, own?: WorkflowHandler) => WorkflowHandler} WorkflowClasses
+ */
+
+/** @type {WorkflowClasses | undefined} Makes the handler of a script that declares `WorkflowEntrypoint` classes. */
+// It is a `var`, because imports form a cycle, so declared.js may set it before this file has run.
+export var workflowClasses;
+/** @param {WorkflowClasses} adapter */
+export function setWorkflowClasses(adapter) {
+  workflowClasses = adapter;
+}
+
 export const isEntrypointClass = (/** @type {unknown} */ value) =>
   typeof value === "function" && value.prototype instanceof WorkerEntrypoint;
 

@@ -6,7 +6,14 @@ import { decode, encode } from "./bytes.js";
 import { openLog } from "./console.js";
 import { consumeQueue, crons, entrypoints, objectClasses, runObject } from "./declared.js";
 import { deferFailure } from "./environment.js";
-import { forgetEntrypoint, handlersOf, setProps, uncalledHandlers, withholdExports } from "./handlers.js";
+import {
+  forgetEntrypoint,
+  handlersOf,
+  setProps,
+  uncalledHandlers,
+  withholdExports,
+  workflowClasses,
+} from "./handlers.js";
 import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
 import { inObject } from "./operations.js";
 import { Failure, jsonOrBytes } from "./platform.js";
@@ -89,7 +96,8 @@ function checkObjectClasses(script) {
 }
 
 export function load() {
-  const engineFlags = (entrypoints ? SERVES_ENTRYPOINTS : 0) | (Object.hasOwn(globalThis, "HTMLRewriter") ? REWRITES_HTML : 0);
+  const engineFlags =
+    (entrypoints ? SERVES_ENTRYPOINTS : 0) | (Object.hasOwn(globalThis, "HTMLRewriter") ? REWRITES_HTML : 0);
   let script;
   try {
     // An instance runs this again if the top level reads one of its variables or secrets.
@@ -98,7 +106,8 @@ export function load() {
     script = settle(import("script"));
     if (!entrypoints) withholdExports(script);
     const hasEntrypoints = entrypoints?.load(script);
-    handlers = handlersOf(script.default, hasEntrypoints || objectClasses.length > 0);
+    handlers = handlersOf(script.default, hasEntrypoints || objectClasses.length > 0 || Boolean(workflowClasses));
+    if (workflowClasses) handlers.workflow = workflowClasses(script, handlers.workflow);
     checkObjectClasses((scriptExports = script));
   } catch (error) {
     if (!script && deferFailure(report(error))) return READS_REQUEST | SERVES_SOCKETS | engineFlags;

@@ -13,6 +13,16 @@ export class OramaError extends Error {
 }
 
 export class NonRetryableError extends Error {
+  /** @param {string} [message] @param {string | ErrorOptions} [options] On Cloudflare, this is the error's name. */
+  constructor(message, options) {
+    super(message, typeof options === "string" ? undefined : options);
+    if (typeof options === "string") this.name = options;
+  }
+
+  set name(value) {
+    Object.defineProperty(this, "name", { value, writable: true, configurable: true });
+  }
+
   get name() {
     return "NonRetryableError";
   }

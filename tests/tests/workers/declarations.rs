@@ -16,7 +16,7 @@ async fn a_deploy_reports_keys_secrets_and_handlers() {
     let orama = Orama::for_tenant(&tenant);
     let dir = &orama.home().join("app");
     let config = "name = 'app'\nmain = 'a.js'\nsecrets.required = ['TOKEN', 'OTHER']\n\
-                  exports.Room = { type = 'workflow', name = 'room' }\n\
+                  exports.Room = { type = 'future' }\n\
                   [observability]\nworkers_dev = false";
     write(
         dir,

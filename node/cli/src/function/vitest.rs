@@ -82,7 +82,11 @@ pub fn write_plugin(app: &mut App, dir: &Path) -> Result<()> {
         let project = Project::open_for_tests(&dir)?;
         vars = json!(project.manifest.spec.env_vars);
         if let Some(config) = &project.wrangler {
-            declared = Some(bindings::declared(config, &orama_js::Features::default())?);
+            declared = Some(bindings::declared(
+                config,
+                project.manifest.name.as_str(),
+                &orama_js::Features::default(),
+            )?);
             migrations = d1::migrations(&project)?.map_or(migrations, |source| source.dir);
         }
     }

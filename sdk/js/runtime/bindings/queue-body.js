@@ -34,7 +34,7 @@ export function deserialize(text) {
  * @param {Map<object, number>} seen
  * @returns {unknown}
  */
-function pack(value, seen) {
+export function pack(value, seen) {
   if (value === undefined) return ["undefined"];
   if (typeof value === "bigint") return ["bigint", String(value)];
   if (Object.is(value, -0)) return ["number", "-0"];
@@ -52,11 +52,11 @@ function pack(value, seen) {
   if (kind === "ArrayBuffer") return tagged([bytesOf(value).toBase64()]);
   if (value.buffer) return tagged([value.buffer, value.byteOffset, value.length ?? value.byteLength]);
   if (value.valueOf() !== value) return tagged([value.valueOf()]);
-  throw new DOMException(`#<${kind}> cannot be sent to a queue.`, "DataCloneError");
+  throw new DOMException(`#<${kind}> cannot be stored.`, "DataCloneError");
 }
 
 /** @param {any} packed @param {any[]} seen @returns {any} */
-function unpack(packed, seen) {
+export function unpack(packed, seen) {
   if (!Array.isArray(packed)) return packed;
   const [kind, first] = packed;
   if (kind === "undefined") return undefined;

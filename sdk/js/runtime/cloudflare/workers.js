@@ -15,10 +15,15 @@ export class DurableObject {
   }
 }
 
-export const WorkflowEntrypoint = absent(
-  "WorkflowEntrypoint of cloudflare:workers",
-  "export a `workflow` handler, and start runs with workflows.start",
-);
+/** The base class of a workflow. ../bindings/workflow-binding.js calls its `run`. */
+export class WorkflowEntrypoint {
+  /** @param {unknown} ctx @param {unknown} env */
+  constructor(ctx, env) {
+    this.ctx = ctx;
+    this.env = env;
+  }
+}
+
 export const RpcStub = absent("RpcStub of cloudflare:workers", "call a WorkerEntrypoint through a service binding");
 
 /** An empty class rather than a throwing stub, because libraries extend it for objects that also work locally. */

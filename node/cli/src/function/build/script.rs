@@ -194,7 +194,7 @@ fn write(
     script.is_extended |= project.manifest.build.has_extended_engine;
     script.declare_classes(&project.manifest.spec.options.durable_objects);
     if let Some(config) = &project.wrangler {
-        bindings::declare(config, &mut script)?;
+        bindings::declare(config, project.manifest.name.as_str(), &mut script)?;
     }
     let bytes = script.module(source_map).map_err(|missing| CliError::Toolchain {
         message: missing.to_string(),

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use super::config::Config;
 use super::settings::{Producer, Settings};
-use super::{cron, durable_objects, services};
+use super::{cron, durable_objects, services, workflows};
 use crate::error::Result;
 use crate::output::Output;
 
@@ -120,6 +120,13 @@ fn expressions(config: &Config) -> Vec<Expression> {
         let source = services::expression(config, binding);
         add(services::KEY, &binding.binding, source);
     }
+    for binding in &settings.workflows {
+        add(
+            "workflows",
+            &binding.binding,
+            workflows::expression(config, binding),
+        );
+    }
     if let Some(ai) = &settings.ai {
         add("ai", &ai.binding, "ai()".to_owned());
     }
@@ -187,10 +194,10 @@ fn bindings(config: &Config) -> Result<BTreeMap<String, String>> {
 }
 
 /// Gives a script its bindings, and the engine that they need.
-pub fn declare(config: &Config, script: &mut Script) -> Result<()> {
+pub fn declare(config: &Config, function: &str, script: &mut Script) -> Result<()> {
     script.is_extended |= !config.settings.durable_objects.bindings.is_empty();
     script.is_extended |= !config.settings.services.is_empty();
-    script.declared = Some(declared(config, &script.features)?);
+    script.declared = Some(declared(config, function, &script.features)?);
     script.described_bindings = Some(json!(descriptions(config)).to_string());
     Ok(())
 }
@@ -213,7 +220,7 @@ fn descriptions(config: &Config) -> BTreeMap<String, String> {
 
 /// The configuration's part of `declared.js`. [`Script::module`] adds the part that depends on the engine, which
 /// imports `durableObjects` and `service`.
-pub fn declared(config: &Config, features: &Features) -> Result<String> {
+pub fn declared(config: &Config, function: &str, features: &Features) -> Result<String> {
     let bindings = bindings(config)?;
     let mut source = format!(
         "import {{ d1 }} from \"./d1.js\";\n\
@@ -225,6 +232,7 @@ pub fn declared(config: &Config, features: &Features) -> Result<String> {
         "export const socketFlags = {};\n",
         socket_flags(&config.settings)
     );
+    source += &workflows::declarations(config, function);
     for kind in FACTORIES {
         if bindings.values().any(|value| value.starts_with(kind)) {
             source += &format!("import {kind} from \"./bindings/{kind}.js\";\n");

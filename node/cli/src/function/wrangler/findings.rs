@@ -102,8 +102,12 @@ impl Findings {
             !matches!(group.class, Class::Honoured | Class::NoEffect)
                 && options.any(|option| is_in_use(&export[option]))
         };
-        let is_known = matches!(export["type"].as_str(), Some("worker" | "durable-object"));
-        match KEYS.groups.iter().find(applies) {
+        let is_known = matches!(
+            export["type"].as_str(),
+            Some("worker" | "durable-object" | "workflow")
+        );
+        let groups = KEYS.groups.iter().filter(applies);
+        match groups.min_by_key(|group| group.class != Class::Unsupported) {
             Some(group) if group.class == Class::Unsupported => {
                 self.reject("exports", &[name], &group.note);
             }
@@ -225,6 +229,7 @@ fn asks_for_something(key: &str, value: &Value) -> bool {
 /// The bindings, classes or paths that the application would miss without an unsupported key.
 fn declared_names<'a>(key: &str, value: &'a Value) -> Vec<&'a str> {
     match (key, value) {
+        ("workflows.schedules", _) => items(value).iter().filter_map(Value::as_str).collect(),
         ("site", _) => vec!["__STATIC_CONTENT"],
         ("assets.base_path", Value::String(path)) => vec![path.as_str()],
         ("wasm_modules" | "text_blobs" | "data_blobs", Value::Object(files)) => {

@@ -23,10 +23,12 @@ pub mod source_build;
 mod source_build_tests;
 #[cfg(test)]
 mod tests;
+mod workflows;
 
 use std::path::{Path, PathBuf};
 
 use orama_proto::function::FunctionInfo;
+use orama_proto::limits::TIMEOUT_MAX_SECS;
 use orama_proto::manifest::{FILE_NAME, Manifest};
 use orama_proto::trigger::TriggerSource;
 use orama_proto::yaml::{self, Yaml};
@@ -118,7 +120,11 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
         "durable_objects": classes.names,
         "build": {"command": settings.build.command},
     });
-    let defaults = queues::with_consumers(config, defaults)?;
+    let mut defaults = queues::with_consumers(config, defaults)?;
+    if !workflows::classes(config).is_empty() {
+        // Steps are written for Cloudflare's default of 10 minutes.
+        defaults["timeout"] = json!(TIMEOUT_MAX_SECS);
+    }
     let parsed = Manifest::parse_over(&defaults.to_string(), overrides, environment);
     let mut manifest = parsed.map_err(|error| {
         CliError::Failed(match overrides {

@@ -35,6 +35,7 @@ pub struct Settings {
     pub hyperdrive: Vec<Binding>,
     pub version_metadata: Option<Binding>,
     pub services: Vec<ServiceBinding>,
+    pub workflows: Vec<WorkflowBinding>,
     pub durable_objects: DurableObjects,
     pub migrations: Vec<Migration>,
     pub exports: BTreeMap<String, Export>,
@@ -203,12 +204,15 @@ pub struct Export {
     #[serde(default)]
     pub state: ExportState,
     pub renamed_to: Option<String>,
+    /// The name of a workflow.
+    pub name: Option<String>,
 }
 
 #[derive(Debug, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum ExportKind {
     DurableObject,
+    Workflow,
     #[serde(other)]
     Other,
 }
@@ -259,4 +263,13 @@ pub enum ModuleKind {
     /// The bundler has no use for the other types.
     #[serde(other)]
     Other,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct WorkflowBinding {
+    pub binding: String,
+    pub name: String,
+    pub class_name: String,
+    /// The Worker that has the class, if it is another one.
+    pub script_name: Option<String>,
 }
