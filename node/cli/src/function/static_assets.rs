@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use bytes::Bytes;
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
@@ -15,6 +15,7 @@ use orama_proto::manifest::FILE_NAME;
 
 use super::project::Project;
 use super::wrangler::assets;
+use super::wrangler::settings::Site;
 use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::new_file::write_with_parents;
@@ -56,22 +57,38 @@ pub fn is_static_only(project: &Project) -> bool {
         && fs::read_dir(&project.dir).is_ok_and(has_no_code)
 }
 
+/// The directory of the project's static assets, and those that it publishes.
+pub fn read_files(project: &Project) -> Result<(PathBuf, BTreeMap<String, Vec<u8>>)> {
+    let (dir, hidden) = match &project.wrangler {
+        Some(config) => (assets::directory(config)?, assets::hidden(config)),
+        None => (project.dir.join(PUBLIC), Vec::new()),
+    };
+    let site = project
+        .wrangler
+        .as_ref()
+        .and_then(|it| it.settings.site.as_ref());
+    let mut files = BTreeMap::new();
+    let mut remaining = ASSETS_MAX_BYTES as u64;
+    if dir.is_dir() {
+        let ignored = Ignored::read(&dir, &hidden, site)?;
+        collect(&dir, "", &ignored, &mut files, &mut remaining)?;
+    }
+    Ok((dir, files))
+}
+
 /// The archive of the project's static assets, if it has any.
 ///
 /// # Errors
 /// When they cannot be read, are over a limit, or have an unsupported rule.
 pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
-    let (dir, hidden) = match &project.wrangler {
-        Some(config) if !assets::are_declared(config) => return Ok(None),
-        Some(config) => (assets::directory(config)?, assets::hidden(config)),
-        None => (project.dir.join(PUBLIC), Vec::new()),
-    };
-    let mut files = BTreeMap::new();
-    let mut remaining = ASSETS_MAX_BYTES as u64;
-    if dir.is_dir() {
-        let ignored = Ignored::read(&dir, &hidden)?;
-        collect(&dir, "", &ignored, &mut files, &mut remaining)?;
+    if project
+        .wrangler
+        .as_ref()
+        .is_some_and(|it| !assets::are_declared(it))
+    {
+        return Ok(None);
     }
+    let (dir, mut files) = read_files(project)?;
     if files
         .keys()
         .any(|name| name.split('/').next() == Some(WORKER))
@@ -141,10 +158,12 @@ struct Ignored {
     listed: Gitignore,
     /// The CLI's own patterns, which `.assetsignore` cannot undo.
     hidden: Gitignore,
+    /// `site.include`. If it has patterns, a file must match one.
+    included: Gitignore,
 }
 
 impl Ignored {
-    fn read(dir: &Path, hidden_patterns: &[&str]) -> Result<Self> {
+    fn read(dir: &Path, hidden_patterns: &[&str], site: Option<&Site>) -> Result<Self> {
         let path = dir.join(IGNORE_FILE);
         let invalid = |error: ignore::Error| CliError::in_file(&path, error);
         let mut listed = GitignoreBuilder::new(".");
@@ -162,11 +181,17 @@ impl Ignored {
             }
         }
         let mut hidden = GitignoreBuilder::new(".");
+        hidden.case_insensitive(site.is_some()).map_err(invalid)?;
+        let mut included = hidden.clone();
+        for pattern in site.iter().flat_map(|site| &site.include) {
+            included.add_line(None, pattern).map_err(invalid)?;
+        }
         for pattern in hidden_patterns {
             hidden.add_line(None, pattern).map_err(invalid)?;
         }
         Ok(Self {
             listed: listed.build().map_err(invalid)?,
+            included: included.build().map_err(invalid)?,
             hidden: hidden.build().map_err(invalid)?,
         })
     }
@@ -175,7 +200,13 @@ impl Ignored {
     fn contains(&self, name: &str, is_dir: bool) -> bool {
         let hidden = self.hidden.matched(name, is_dir);
         let listed = self.listed.matched(lower_case(name), is_dir);
-        hidden.or(listed).is_ignore()
+        let is_included = is_dir
+            || self.included.is_empty()
+            || self
+                .included
+                .matched_path_or_any_parents(name, false)
+                .is_ignore();
+        hidden.or(listed).is_ignore() || !is_included
     }
 }
 
@@ -259,7 +290,7 @@ mod tests {
             fs::create_dir_all(path.parent().unwrap()).unwrap();
             fs::write(path, "").unwrap();
         }
-        let ignored = Ignored::read(dir.path(), &[]).unwrap();
+        let ignored = Ignored::read(dir.path(), &[], None).unwrap();
         let mut files = BTreeMap::new();
         collect(dir.path(), "", &ignored, &mut files, &mut 1).unwrap();
         assert_eq!(Vec::from_iter(files.keys()), ["a/keep.map", "a/top.txt"]);

@@ -14,7 +14,7 @@ function unavailable() {
 }
 
 /** A large file is a stream, so that it need not fit into memory. @param {string} file @param {number} size */
-function contentOf(file, size) {
+export function contentOf(file, size) {
   const first = size === 0 ? "" : (host.assets_read(file, 0) ?? unavailable());
   let at = first.length;
   if (at === size) return first;

@@ -13,8 +13,9 @@ use super::super::super::error::{CliError, Result};
 use super::super::super::output::Output;
 use super::super::super::prompt::file_bytes;
 use super::super::project::Project;
+use super::super::static_assets;
 use super::super::wrangler::config::wrangler_file;
-use super::super::wrangler::{OUTPUT_DIR, bindings, bundler, entry};
+use super::super::wrangler::{OUTPUT_DIR, bindings, bundler, entry, site};
 use super::{esbuild, run_compiler};
 
 /// The output file of a `build.command` that runs a bundler.
@@ -195,6 +196,13 @@ fn write(
     script.declare_classes(&project.manifest.spec.options.durable_objects);
     if let Some(config) = &project.wrangler {
         bindings::declare(config, project.manifest.name.as_str(), &mut script)?;
+        if config.settings.site.is_some() {
+            let (_, files) = static_assets::read_files(project)?;
+            script
+                .declared
+                .get_or_insert_default()
+                .push_str(&site::declarations(&files));
+        }
     }
     let bytes = script.module(source_map).map_err(|missing| CliError::Toolchain {
         message: missing.to_string(),

@@ -29,6 +29,8 @@ pub fn are_declared(config: &Config) -> bool {
 pub fn directory(config: &Config) -> Result<PathBuf> {
     let key = if config.is_pages() {
         PAGES_DIRECTORY
+    } else if config.settings.site.is_some() {
+        "site.bucket"
     } else {
         "assets.directory"
     };
@@ -38,7 +40,7 @@ pub fn directory(config: &Config) -> Result<PathBuf> {
 }
 
 /// Patterns of files that are never published. The directory may be the project itself.
-pub fn hidden(config: &Config) -> Vec<&'static str> {
+pub fn hidden(config: &Config) -> Vec<&str> {
     let mut patterns = vec![
         "/_worker.js",
         "/_worker.js.map",
@@ -49,6 +51,10 @@ pub fn hidden(config: &Config) -> Vec<&'static str> {
         "!/_headers",
         "!/_redirects",
     ];
+    if let Some(site) = &config.settings.site {
+        patterns.extend(site.exclude.iter().map(String::as_str));
+        patterns.push("node_modules");
+    }
     if config.is_pages() {
         patterns.extend(["/_routes.json", "/functions", "node_modules"]);
     }

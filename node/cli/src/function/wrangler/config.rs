@@ -110,12 +110,14 @@ impl Config {
                 "'compatibility_date' is ignored, because {date:?} is not a date of the form YYYY-MM-DD"
             ));
         }
-        Ok(Self {
+        let mut config = Self {
             file,
             environment,
             settings,
             findings,
-        })
+        };
+        super::site::apply(&mut config)?;
+        Ok(config)
     }
 
     /// Rejects a build for `env.local` if the gateway is only known by its URL. `orama dev` leaves such a build behind

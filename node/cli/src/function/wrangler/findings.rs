@@ -230,7 +230,6 @@ fn asks_for_something(key: &str, value: &Value) -> bool {
 fn declared_names<'a>(key: &str, value: &'a Value) -> Vec<&'a str> {
     match (key, value) {
         ("workflows.schedules", _) => items(value).iter().filter_map(Value::as_str).collect(),
-        ("site", _) => vec!["__STATIC_CONTENT"],
         ("assets.base_path", Value::String(path)) => vec![path.as_str()],
         ("wasm_modules" | "text_blobs" | "data_blobs", Value::Object(files)) => {
             files.keys().map(String::as_str).collect()

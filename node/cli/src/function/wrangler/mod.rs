@@ -18,6 +18,7 @@ pub mod queues;
 pub mod secrets;
 mod services;
 pub mod settings;
+pub mod site;
 pub mod source_build;
 #[cfg(test)]
 mod source_build_tests;

@@ -25,6 +25,7 @@ pub struct Settings {
     pub vars: Map<String, Value>,
     pub secrets: Secrets,
     pub assets: Option<Assets>,
+    pub site: Option<Site>,
     pub pages_build_output_dir: Option<String>,
 
     pub d1_databases: Vec<D1Database>,
@@ -272,4 +273,15 @@ pub struct WorkflowBinding {
     pub class_name: String,
     /// The Worker that has the class, if it is another one.
     pub script_name: Option<String>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Site {
+    pub bucket: String,
+    #[serde(rename = "entry-point")]
+    pub entry_point: Option<String>,
+    #[serde(default)]
+    pub include: Vec<String>,
+    #[serde(default)]
+    pub exclude: Vec<String>,
 }

@@ -39,6 +39,7 @@ const SHORT_SHIMS = {
   "node:util/types": 'module.exports = require("node:util").types;',
   "node:zlib": completed("zlib"),
   ...(wrangler && {
+    __STATIC_CONTENT_MANIFEST: 'import { env } from "cloudflare:workers"; export default env.__STATIC_CONTENT_MANIFEST;',
     // As CommonJS, so that an export that the runtime lacks is undefined and does not fail the import.
     "cloudflare:workers": 'import * as all from "cloudflare:workers"; module.exports = { ...all };',
     // Bundlers leave `createRequire` in their output for CommonJS code that needs Node's modules.
