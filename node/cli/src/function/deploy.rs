@@ -112,7 +112,7 @@ pub fn report_rollout(app: &mut App, deployed: &DeployResponse) -> Result<()> {
 }
 
 pub(super) fn warn_of_stale_output(app: &mut App, sources: &SourceBuild) {
-    if sources.builder == Builder::Script
+    if (sources.builder == Builder::Script || wrangler::config::uses_build_output(&sources.dir))
         && let Some(source) = sources.newer_source(COPY_TIME)
     {
         let source = printable(&source.to_string_lossy());

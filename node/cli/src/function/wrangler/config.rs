@@ -8,6 +8,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Map, Value, json};
 
 use super::super::project::read_text;
+use super::build_output;
 use super::findings::{self, Findings, binding_names, is_in_use};
 use super::keys::KEYS;
 use super::settings::Settings;
@@ -67,6 +68,12 @@ impl Config {
     pub fn find(dir: &Path, environment: Option<&str>) -> Result<Option<Self>> {
         match generated_file(dir)? {
             Some(file) => Self::open(file, environment).map(Some),
+            None if uses_build_output(dir) => Err(CliError::NotFound(format!(
+                "{} is deployed from its build output, but there is no {}: run the project's build, or `npx {}`",
+                build_output::SOURCE,
+                build_output::WORKER_FILE,
+                build_output::BUILD_COMMAND
+            ))),
             None => Self::find_original(dir, environment),
         }
     }
@@ -76,7 +83,7 @@ impl Config {
         let Some(file) = generated_file(dir)? else {
             return Ok(None);
         };
-        let keys = read(&file)?;
+        let keys = read_keys(&file, &mut Findings::default())?;
         Self::from_keys(file, keys, None, Findings::default()).map(Some)
     }
 
@@ -87,8 +94,8 @@ impl Config {
     }
 
     fn open(file: PathBuf, environment: Option<&str>) -> Result<Self> {
-        let mut keys = read(&file)?;
         let mut findings = Findings::default();
+        let mut keys = read_keys(&file, &mut findings)?;
         findings.add_unknown_keys(&keys, is_toml(&file));
         let environment = select(&file, &mut keys, environment, &mut findings)?;
         Self::from_keys(file, keys, environment, findings)
@@ -164,8 +171,26 @@ impl Config {
     }
 }
 
-/// The file that [`REDIRECT`] points to, if the project has a redirect.
+/// Whether the project is configured by `cloudflare.config.ts`. Wrangler's own file takes precedence.
+pub fn uses_build_output(dir: &Path) -> bool {
+    wrangler_file(dir).is_none() && build_output::is_used_in(dir)
+}
+
+fn read_keys(file: &Path, findings: &mut Findings) -> Result<Table> {
+    if file.ends_with("default/worker.config.json") {
+        build_output::keys(file, findings)
+    } else {
+        read(file)
+    }
+}
+
+/// The build output's configuration, or else the file that [`REDIRECT`] points to.
 fn generated_file(dir: &Path) -> Result<Option<PathBuf>> {
+    if uses_build_output(dir)
+        && let Some(file) = build_output::worker_file(dir)
+    {
+        return Ok(Some(file));
+    }
     let pointer = dir.join(REDIRECT);
     if !pointer.is_file() {
         return Ok(None);
@@ -194,7 +219,7 @@ fn is_toml(file: &Path) -> bool {
     file.extension().unwrap_or_default() == "toml"
 }
 
-fn read(file: &Path) -> Result<Table> {
+pub(super) fn read(file: &Path) -> Result<Table> {
     let text = read_text(file)?;
     if is_toml(file) {
         let table = toml::from_str(&text).map_err(|e| CliError::in_file(file, e))?;
@@ -224,7 +249,7 @@ fn from_toml(value: toml::Value) -> Value {
     }
 }
 
-fn parse<T: DeserializeOwned>(file: &Path, keys: Table) -> Result<T> {
+pub(super) fn parse<T: DeserializeOwned>(file: &Path, keys: Table) -> Result<T> {
     serde_path_to_error::deserialize(Value::Object(keys))
         .map_err(|error| invalid(file, &error.path().to_string(), error.inner()))
 }

@@ -2,6 +2,7 @@
 
 pub mod assets;
 pub mod bindings;
+mod build_output;
 pub mod bundler;
 pub mod class_bindings;
 pub mod config;
@@ -51,7 +52,7 @@ pub fn is_project(dir: &Path) -> bool {
         let value = keys.get("wrangler").and_then(Yaml::text)?.to_lowercase();
         Some(matches!(&*value, "true" | "yes" | "on" | "y"))
     };
-    (wrangler_file(dir).is_some() || dir.join(REDIRECT).is_file())
+    (wrangler_file(dir).is_some() || dir.join(REDIRECT).is_file() || build_output::is_used_in(dir))
         && (!manifest.exists() || opts_in() == Some(true))
 }
 
@@ -59,12 +60,7 @@ pub fn is_project(dir: &Path) -> bool {
 pub fn advice(dir: &Path) -> &'static str {
     let entries = dir.read_dir().into_iter().flatten().flatten();
     let names = Vec::from_iter(entries.filter_map(|entry| entry.file_name().into_string().ok()));
-    if names
-        .iter()
-        .any(|name| name.starts_with("cloudflare.config."))
-    {
-        "cloudflare.config.ts is code, which Orama does not run: write its settings into a wrangler.jsonc"
-    } else if names.iter().any(|name| name.starts_with("wrangler")) {
+    if names.iter().any(|name| name.starts_with("wrangler")) {
         "for a Worker, copy its example configuration to wrangler.toml or wrangler.jsonc"
     } else if dir.join("functions").is_dir() || dir.join("_worker.js").exists() {
         "a Pages project needs a wrangler.toml with its bindings and these lines:\n  name = \"my-site\"\n  \

@@ -8,7 +8,8 @@ use ignore::WalkBuilder;
 use ignore::gitignore::Gitignore;
 use orama_proto::manifest::FILE_NAME;
 
-use super::config::{FILES, REDIRECT};
+use super::build_output::BUILD_COMMAND;
+use super::config::{FILES, REDIRECT, uses_build_output};
 use super::package_json::PackageJson;
 use super::settings::Directories;
 use super::{Config, is_project, manifest};
@@ -66,7 +67,9 @@ impl SourceBuild {
         let original = Config::find_original(dir, environment).ok().flatten();
         let config = original.or_else(|| Config::find(dir, environment).ok().flatten());
         let package = PackageJson::read(dir);
-        let is_redirected = dir.join(REDIRECT).is_file() || package.depends_on(VITE_PLUGIN);
+        let is_redirected = dir.join(REDIRECT).is_file()
+            || package.depends_on(VITE_PLUGIN)
+            || uses_build_output(dir);
         let named = Vec::from_iter(config.iter().flat_map(deployed_paths));
         let (ignored, _) = Gitignore::new(dir.join(".gitignore"));
         let outputs = named.iter().filter_map(|it| output_root(dir, it, &ignored));
@@ -81,6 +84,9 @@ impl SourceBuild {
         });
         let builder = match command {
             Some(line) => Builder::Command(line),
+            None if uses_build_output(dir) && !package.has_build_script() => {
+                Builder::Command(BUILD_COMMAND.to_owned())
+            }
             None if !is_built => Builder::NotNeeded,
             None if !package.has_build_script() => Builder::Unknown,
             None if package.build_may_deploy() => Builder::DeployingScript,

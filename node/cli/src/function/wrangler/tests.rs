@@ -181,7 +181,6 @@ fn requests_stream_and_are_long_unless_function_yaml_says_otherwise() {
 fn a_worker_without_a_wrangler_file_is_told_what_to_write() {
     let worker = "export default { fetch() {} }";
     for (file, expected) in [
-        ("cloudflare.config.ts", "into a wrangler.jsonc"),
         ("src/index.ts", "main = "),
         ("worker.js", "main = "),
         ("notes.txt", "function init"),
