@@ -1,18 +1,43 @@
 //! Bundles a script with the project's own esbuild. The build options and the shims for Node's modules are in
 //! `esbuild/`. The bundle stays in memory.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 use std::process::Stdio;
 
 use orama_js::Files;
 use serde::Deserialize;
 use serde_json::json;
+use tokio::io::AsyncWriteExt;
 use tokio::process::Command;
 
 use super::super::super::error::{CliError, Result};
 use super::super::project::Project;
 use super::process_group::ProcessGroup;
 use super::script::BUNDLE;
+
+macro_rules! embedded {
+    ($($file:literal,)*) => {
+        &[$(($file, include_str!(concat!("esbuild/", $file)))),*]
+    };
+}
+
+/// The files that `bundle.mjs` reads from its stdin.
+const FILES: &[(&str, &str)] = embedded![
+    "shims/bcryptjs.js",
+    "shims/globals.js",
+    "shims/missing-streams.cjs",
+    "shims/noble-scrypt.js",
+    "shims/node/assert.cjs",
+    "shims/node/buffer.js",
+    "shims/node/events.cjs",
+    "shims/node/stream.cjs",
+    "shims/node/stream/consumers.js",
+    "shims/node/timers/promises.js",
+    "shims/node/util.js",
+    "shims/unavailable.cjs",
+    "source-map.mjs",
+];
 
 /// The result of bundling.
 #[derive(Deserialize)]
@@ -56,25 +81,11 @@ pub fn has_own_node_env(project: &Project) -> bool {
 /// missing.
 pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bundle> {
     let options = json!({
-        "entry": entry,
-        "outfile": BUNDLE,
-        "wrangler": project.wrangler.as_ref().map(crate::function::wrangler::bundler::options),
-        "ownNodeEnv": has_own_node_env(project),
-        "builtins": orama_js::builtin_modules().collect::<Vec<_>>(),
-        "shims": {
-            "@noble/hashes/scrypt.js": include_str!("esbuild/shims/noble-scrypt.js"),
-            "bcryptjs": include_str!("esbuild/shims/bcryptjs.js"),
-            "globals:": include_str!("esbuild/shims/globals.js"),
-            "missing-streams:": include_str!("esbuild/shims/missing-streams.cjs"),
-            "node:assert": include_str!("esbuild/shims/assert.cjs"),
-            "node:buffer": include_str!("esbuild/shims/buffer.js"),
-            "node:events": include_str!("esbuild/shims/events.cjs"),
-            "node:stream": include_str!("esbuild/shims/stream.cjs"),
-            "node:stream/consumers": include_str!("esbuild/shims/stream-consumers.js"),
-            "node:timers/promises": include_str!("esbuild/shims/timers-promises.js"),
-            "node:util": include_str!("esbuild/shims/util.js"),
-            "unavailable:": include_str!("esbuild/shims/unavailable.cjs"),
-        },
+    "entry": entry,
+    "outfile": BUNDLE,
+    "wrangler": project.wrangler.as_ref().map(crate::function::wrangler::bundler::options),
+    "ownNodeEnv": has_own_node_env(project),
+    "builtins": orama_js::builtin_modules().collect::<Vec<_>>(),
     });
     let mut command = Command::new("node");
     command
@@ -82,20 +93,25 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
         .arg(include_str!("esbuild/bundle.mjs"))
         .arg(options.to_string())
         .current_dir(&project.dir)
-        .stdin(Stdio::null())
+        .stdin(Stdio::piped())
         .stdout(Stdio::piped())
         .stderr(Stdio::inherit());
     let missing_tool = |tool: &str, hint: String| CliError::Toolchain {
         message: format!("bundling needs {tool}\nthe script is bundled because of this: {reason}"),
         hint,
     };
-    let (child, group) = ProcessGroup::spawn(&mut command).map_err(|e| match e.kind() {
+    let (mut child, group) = ProcessGroup::spawn(&mut command).map_err(|e| match e.kind() {
         ErrorKind::NotFound => missing_tool(
             "Node.js, which is not on PATH",
             "install Node.js 20 or newer from https://nodejs.org".into(),
         ),
         _ => CliError::file("cannot run", "node")(e),
     })?;
+    if let Some(mut stdin) = child.stdin.take() {
+        let files = json!(BTreeMap::from_iter(FILES.iter().copied())).to_string();
+        // If Node.js has failed, its exit status says so.
+        let _ = stdin.write_all(files.as_bytes()).await;
+    }
     let output = child.wait_with_output().await;
     let output = output.map_err(CliError::file("cannot run", "node"))?;
     group.ended();

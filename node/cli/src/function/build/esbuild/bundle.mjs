@@ -5,12 +5,24 @@
 import { existsSync, readdirSync, readFileSync, realpathSync } from "node:fs";
 import { builtinModules, createRequire } from "node:module";
 import { delimiter, dirname, extname, join, relative } from "node:path";
+import { json } from "node:stream/consumers";
 import { pathToFileURL } from "node:url";
 
-/** @type {{ entry: string, outfile: string, ownNodeEnv: boolean, builtins: string[], shims: Record<string, string> }} */
-const { entry, outfile, ownNodeEnv, builtins, shims } = JSON.parse(process.argv[1]);
-/** @type {Record<string, any> | undefined} The bundler's keys of Wrangler's configuration, in such a project. */
-const wrangler = JSON.parse(process.argv[1]).wrangler;
+/** @type {{ entry: string, outfile: string, ownNodeEnv: boolean, builtins: string[], wrangler?: Record<string, any> }} */
+const { entry, outfile, ownNodeEnv, builtins, wrangler } = JSON.parse(process.argv[1]);
+/** @type {Record<string, string>} The other files of this folder, which are too large for an argument. */
+const ownFiles = await json(process.stdin);
+const importOwn = (/** @type {string} */ file) => import(`data:text/javascript,${encodeURIComponent(ownFiles[file])}`);
+const { thinned } = await importOwn("source-map.mjs");
+
+/** The shims by specifier: shims/node/util.js is `node:util`, and shims/globals.js is `globals:`. */
+const shims = {};
+for (const [file, text] of Object.entries(ownFiles)) {
+  const [, scheme, name] = /^shims\/([\w-]+)\/?(.*)\.c?js$/.exec(file) ?? [];
+  if (scheme) shims[`${scheme}:${name}`] = text;
+}
+shims.bcryptjs = shims["bcryptjs:"];
+shims["@noble/hashes/scrypt.js"] = shims["noble-scrypt:"];
 const project = process.cwd();
 
 /** The packages that bundling uses: the versions that work, and how to install it. */
@@ -301,53 +313,6 @@ function nodeModules(unenv, aliases) {
       build.onLoad({ filter: /\.bin$/ }, ({ path }) => dataModule(path));
     },
   };
-}
-
-const BASE64 = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-
-/** Encodes a number as base64 VLQ, the format of source maps. */
-function vlq(number) {
-  let [rest, text] = [number < 0 ? 1 - 2 * number : 2 * number, ""];
-  for (; rest >= 32; rest >>= 5) text += BASE64[32 | (rest & 31)];
-  return text + BASE64[rest];
-}
-
-/** Decodes the numbers of one segment of a source map. */
-function numbers(segment) {
-  return segment.match(/[g-z0-9+/]*[A-Za-f]/g).map((digits) => {
-    const value = [...digits].reduceRight((sum, digit) => sum * 32 + (BASE64.indexOf(digit) & 31), 0);
-    return value & 1 ? -(value >> 1) : value >> 1;
-  });
-}
-
-/** Rewrites a source path to lie inside its package. Some source maps, such as drizzle-orm's, point outside. */
-const within = (dir, source) => join(dir, relative(dir, source).replace(/^(\.\.\/)+/, ""));
-
-/** Keeps one position per line for the code of packages, because a function holds its source map in memory. */
-function thinned({ version, sources, mappings }, code) {
-  const codeLines = code.split("\n");
-  const names = [];
-  let packageDir;
-  // The column in the bundle, and the original file, line and column. Segments store the differences.
-  const position = [0, 0, 0, 0];
-  let written = [0, 0, 0, 0];
-  const lines = mappings.split(";").map((line, index) => {
-    // esbuild writes the path of each file above its code. Its other comments there are annotations.
-    const file = /^\/\/ (?!@__)(.+)/.exec(codeLines[index])?.[1];
-    if (file) packageDir = /^(?!shim:).*node_modules\/(@[^/]+\/)?[^/]+/.exec(file)?.[0];
-    const kept = [];
-    position[0] = written[0] = 0;
-    for (const segment of line.match(/[^,]+/g) ?? []) {
-      for (const [field, difference] of numbers(segment).slice(0, 4).entries()) position[field] += difference;
-      const source = sources[position[1]];
-      names[position[1]] ??= packageDir ? within(packageDir, source) : source;
-      if (kept.length > 0 && /^shim:|node_modules\//.test(names[position[1]])) continue;
-      kept.push(position.map((value, field) => vlq(value - written[field])).join(""));
-      written = [...position];
-    }
-    return kept.join(",");
-  });
-  return { version, sources: sources.map((source, index) => names[index] ?? source), mappings: lines.join(";") };
 }
 
 async function bundle() {

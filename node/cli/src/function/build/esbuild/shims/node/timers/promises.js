@@ -1,4 +1,6 @@
 // `node:timers/promises`. In unenv, these promises resolve without waiting.
+
+/** @param {number} delay @param {unknown} value @param {{ signal?: AbortSignal }} options */
 export function setTimeout(delay, value, { signal } = {}) {
   return new Promise((resolve, reject) => {
     const abort = () => {
