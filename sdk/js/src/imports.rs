@@ -170,7 +170,7 @@ fn as_javascript(name: &str, text: &str) -> Result<(String, Vec<Import>), Script
                 Vec::new(),
             ));
         }
-        "jsx" | "tsx" | "cjs" | "cts" | "bin" => {
+        "jsx" | "tsx" | "cjs" | "cts" | "bin" | "wasm" => {
             return Err(ScriptError {
                 message: format!("{name} must be compiled by a bundler"),
                 needs_bundler: true,

@@ -303,8 +303,10 @@ function nodeModules(unenv, aliases) {
     setup(build) {
       build.onResolve({ filter: /\.wasm(\?module)?$/ }, ({ path, kind, importer }) => {
         const text = `${ownerOf(importer)} imports WebAssembly, which a JavaScript function cannot run: deploy that code as a Rust or Go function, and call it with invoke`;
-        if (!wrangler || kind !== "dynamic-import") return { errors: [{ text }] };
-        return { ...generated(path, `throw new Error(${JSON.stringify(text)});`), warnings: [{ text }] };
+        const fail = `throw new Error(${JSON.stringify(text)});`;
+        // Interop code reads `then` and `__esModule` of any module.
+        const unusable = `export default new Proxy({}, { get(_, key) { if (key !== "then" && key !== "__esModule") ${fail} } });`;
+        return { ...generated(`${path} (${kind})`, kind === "dynamic-import" ? fail : unusable), warnings: [{ text }] };
       });
       build.onResolve({ filter: /^[^./]/ }, resolve);
       build.onLoad({ filter: /^/, namespace: "shim" }, ({ path }) =>
