@@ -64,7 +64,19 @@ if (isWrangler) {
     return this.getSetCookie();
   }
   Object.defineProperty(Headers.prototype, "getAll", { value: getAll, writable: true, configurable: true });
+  /** @this {any} @param {number} min @param {ArrayBufferView} view */
+  function readAtLeast(min, view) {
+    return this.read(view, { min }).then(({ value, done }) => ({ value, done: done && !value?.byteLength }));
+  }
+  Object.assign(streams.ReadableStreamBYOBReader.prototype, { readAtLeast });
   Object.assign(crypto, { DigestStream });
+  for (const name of ["WorkerGlobalScope", "ServiceWorkerGlobalScope"]) {
+    const value = Object.defineProperties(class {}, {
+      name: { value: name },
+      [Symbol.hasInstance]: { value: (it) => it === globalThis },
+    });
+    Object.defineProperty(globalThis, name, { value, writable: true, configurable: true });
+  }
   ignoreTopLevelRejections();
   provideCf();
 }

@@ -7,6 +7,8 @@ const ITEMS_MAX = 100;
 /** Objects whose values are not shown, because they may be secrets. */
 export const confidential = new WeakSet();
 
+export const CUSTOM = Symbol.for("nodejs.util.inspect.custom");
+
 const quoted = (text) => `'${JSON.stringify(text).slice(1, -1).replaceAll('\\"', '"').replaceAll("'", "\\'")}'`;
 
 function nameOf(callable) {
@@ -34,6 +36,17 @@ function inspectObject(value, ancestors) {
   const name = nameOf(propertyOf(Object.getPrototypeOf(value), "constructor")?.value) ?? "Object";
   if (ancestors.length > DEPTH_MAX) return `[${name}]`;
   const inner = (item) => inspect(item, [...ancestors, value]);
+  // Classes use it to keep their secrets out of logs.
+  const custom = propertyOf(value, CUSTOM)?.value;
+  if (typeof custom === "function") {
+    try {
+      const depth = DEPTH_MAX - ancestors.length;
+      const result = custom.call(value, depth, { depth, stylize: String }, inner);
+      if (result !== value) return typeof result === "string" ? result : inner(result);
+    } catch {
+      return `[${name}]`;
+    }
+  }
   function ownValue(key) {
     if (confidential.has(value)) return "[hidden]";
     const { get, set, value: item } = Object.getOwnPropertyDescriptor(value, key) ?? {};

@@ -40,14 +40,22 @@ const logStream = (fd, log) => ({
 export const stdout = logStream(1, console.log);
 export const stderr = logStream(2, console.error);
 
+export const features = {};
+export const umask = () => 0o22;
+/** As on Cloudflare, every figure is 0. */
+export const memoryUsage = () => ({ rss: 0, heapTotal: 0, heapUsed: 0, external: 0, arrayBuffers: 0 });
+memoryUsage.rss = () => 0;
+
 const process = {
-  ...{ env, nextTick, versions, version, platform, arch, title, pid, argv, execArgv },
-  ...{ cwd, uptime, emitWarning, hrtime, exit, stdout, stderr },
-  emit: () => false,
-  listeners: () => [],
+  ...{ env, nextTick, versions, version, platform, arch, title, pid, argv, execArgv, features },
+  ...{ cwd, uptime, emitWarning, hrtime, exit, stdout, stderr, umask, memoryUsage },
 };
-for (const name of ["on", "once", "off", "addListener", "removeListener", "removeAllListeners"])
-  process[name] = () => process;
+for (const emitter of [process, stdout, stderr]) {
+  Object.assign(emitter, { emit: () => false, listenerCount: () => 0, getMaxListeners: () => 10 });
+  for (const name of ["listeners", "rawListeners", "eventNames"]) emitter[name] = () => [];
+  for (const name of ["on", "once", "off", "removeAllListeners", "setMaxListeners"]) emitter[name] = () => emitter;
+  for (const verb of ["add", "prepend", "prependOnce", "remove"]) emitter[`${verb}Listener`] = () => emitter;
+}
 Object.defineProperty(globalThis, "process", { value: process, writable: true, configurable: true });
 
 export default process;

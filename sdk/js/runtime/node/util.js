@@ -1,11 +1,11 @@
 // `node:util`: the functions that unenv lacks or implements differently from Node. A bundle gets the rest from unenv.
-import * as log from "../inspect.js";
+import { formatWithOptions, inspect } from "./internal/inspect.js";
+import { types } from "./internal/types.js";
+
+export { formatWithOptions, inspect, types };
 
 export const { TextDecoder, TextEncoder } = /** @type {any} */ (globalThis);
-export const format = (...values) => log.format(values);
-export const inspect = Object.assign((value) => log.inspect(value), {
-  custom: Symbol.for("nodejs.util.inspect.custom"),
-});
+export const format = (...values) => formatWithOptions({}, ...values);
 export const debuglog = () => Object.assign(() => {}, { enabled: false });
 export const deprecate = (original) => original;
 
@@ -21,6 +21,7 @@ export function promisify(original) {
       original.call(this, ...args, (error, value) => (error ? reject(error) : resolve(value)));
     });
   }
+  if (original === globalThis.setTimeout) return (delay, value) => new Promise((done) => original(done, delay, value));
   return original[promisify.custom] ?? promisified;
 }
 promisify.custom = Symbol.for("nodejs.util.promisify.custom");
@@ -29,34 +30,17 @@ export function callbackify(original) {
   /** @this {unknown} */
   return function (...args) {
     const callback = args.pop();
-    original.apply(this, args).then((value) => callback(null, value), callback);
+    original.apply(this, args).then(
+      (value) => callback(null, value),
+      (reason) => {
+        const code = "ERR_FALSY_VALUE_REJECTION";
+        callback(reason || Object.assign(new Error("Promise was rejected with falsy value"), { code, reason }));
+      },
+    );
   };
 }
 
-/** @returns {(value: unknown) => boolean} */
-function hasTag(...tags) {
-  return (value) => Object(value) === value && tags.includes(Object.prototype.toString.call(value).slice(8, -1));
-}
-
-export const types = {
-  ...Object.fromEntries(
-    ["ArrayBuffer", "DataView", "Date", "Map", "Promise", "RegExp", "Set", "Uint8Array", "CryptoKey", "KeyObject"].map(
-      (tag) => [`is${tag}`, hasTag(tag)],
-    ),
-  ),
-  ...Object.fromEntries(
-    ["BigInt", "Boolean", "Number", "String", "Symbol"].map((tag) => [`is${tag}Object`, hasTag(tag)]),
-  ),
-  isAnyArrayBuffer: hasTag("ArrayBuffer", "SharedArrayBuffer"),
-  isArrayBufferView: ArrayBuffer.isView,
-  isAsyncFunction: hasTag("AsyncFunction", "AsyncGeneratorFunction"),
-  isBoxedPrimitive: hasTag("BigInt", "Boolean", "Number", "String", "Symbol"),
-  isGeneratorFunction: hasTag("GeneratorFunction", "AsyncGeneratorFunction"),
-  isNativeError: hasTag("Error"),
-  isTypedArray: (value) => ArrayBuffer.isView(value) && !(value instanceof DataView),
-};
-
 export default {
   ...{ TextDecoder, TextEncoder, callbackify, debuglog, deprecate },
-  ...{ format, inherits, inspect, promisify, types },
+  ...{ format, formatWithOptions, inherits, inspect, promisify, types },
 };

@@ -67,7 +67,18 @@ export const inflate = withCallback(inflateSync);
 export const inflateRaw = withCallback(inflateRawSync);
 export const unzip = withCallback(unzipSync);
 
+/** @param {string | BufferSource} data */
+export function crc32(data, initial = 0) {
+  let crc = ~initial;
+  for (const byte of typeof data === "string" ? encode(data) : bytesOf(data)) {
+    crc ^= byte;
+    for (let bit = 0; bit < 8; bit++) crc = (crc >>> 1) ^ (0xedb88320 & -(crc & 1));
+  }
+  return ~crc >>> 0;
+}
+
 export default {
+  crc32,
   ...{ gzipSync, deflateSync, deflateRawSync, gunzipSync, inflateSync, inflateRawSync, unzipSync },
   ...{ gzip, deflate, deflateRaw, gunzip, inflate, inflateRaw, unzip, constants },
 };

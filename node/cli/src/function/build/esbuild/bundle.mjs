@@ -47,17 +47,16 @@ const SHORT_SHIMS = {
   "node:process": 'import process from "node:process"; module.exports = process;',
   "node:stream/promises": 'module.exports = require("node:stream").promises;',
   "node:stream/web": "module.exports = globalThis;",
-  "node:string_decoder": 'module.exports = require("string_decoder/");',
+  "node:assert/strict": 'module.exports = require("node:assert").strict;',
+  "node:path/posix": 'module.exports = require("node:path");',
+  "node:sys": 'module.exports = require("node:util");',
   "node:util/types": 'module.exports = require("node:util").types;',
   "node:zlib": completed("zlib"),
   ...(wrangler && {
     __STATIC_CONTENT_MANIFEST: 'import { env } from "cloudflare:workers"; export default env.__STATIC_CONTENT_MANIFEST;',
     // As CommonJS, so that an export that the runtime lacks is undefined and does not fail the import.
     "cloudflare:workers": 'import * as all from "cloudflare:workers"; module.exports = { ...all };',
-    // Bundlers leave `createRequire` in their output for CommonJS code that needs Node's modules.
-    "node:module": `module.exports = { ...require("unenv/node/module").default, createRequire: () => (name) =>
-      process.getBuiltinModule(name) ?? (() => { throw new Error("Cannot find module " + name); })() };`,
-  }),
+    }),
 };
 
 /** Defines `process.getBuiltinModule` for these modules. Each is evaluated on first use. @param {string[]} names */
@@ -235,6 +234,11 @@ function missingPackages(build) {
   }));
 }
 
+/** An expression with the exports that a shim adds to a module. @param {string} name */
+function additionsTo(name) {
+  return name === "node:net" ? 'require("addresses:")' : "{}";
+}
+
 /** The plugin that provides Node's modules: from a shim, else from the runtime, else from unenv. */
 function nodeModules(unenv, aliases) {
   const unenvFile = (specifier) => createRequire(join(unenv, "package.json")).resolve(specifier);
@@ -271,14 +275,18 @@ function nodeModules(unenv, aliases) {
       const names = JSON.stringify([name, ownerOf(importer)]);
       return generated(
         `${name} in ${ownerOf(importer)}`,
-        `module.exports = require("unavailable:")(${original}, ...${names});`,
+        `module.exports = { ...require("unavailable:")(${original}, ...${names}), ...${additionsTo(name)} };`,
       );
     }
 
     // A shim that imports its own name gets the module that it wraps.
     const shim = isInShim && importer === name ? undefined : (shims[name] ?? SHORT_SHIMS[name]);
+    // Like Node's, the exports that `require` returns can be patched.
+    const isBuiltinRequired = kind === "require-call" && name.startsWith("node:");
+    if (shim && isBuiltinRequired && shim.includes("export default"))
+      return generated(`require(${name})`, `import all from "${name}"; module.exports = all;`);
     if (shim) {
-      const needsStreams = name === "node:stream" || name === "node:string_decoder";
+      const needsStreams = name === "node:stream";
       const dir = needsStreams ? tool("readable-stream", !wrangler) : resolveDir;
       return generated(name, needsStreams && !dir ? shims["missing-streams:"] : shim, dir);
     }

@@ -10,17 +10,8 @@ function Stream() {
 }
 Object.setPrototypeOf(Stream.prototype, EventEmitter.prototype);
 for (const name of ["pipe", "push", "read", "write", "end", Symbol.asyncIterator]) Stream.prototype[name] = fail;
-for (const name of ["from", "fromWeb", "toWeb", "pipeline", "finished"]) Stream[name] = fail;
-for (const name of [
-  "Stream",
-  "Readable",
-  "Writable",
-  "Duplex",
-  "Transform",
-  "PassThrough",
-  "StringDecoder",
-  "promises",
-])
-  Stream[name] = Stream;
+for (const name of ["from", "fromWeb", "toWeb", "pipeline", "finished"]) Reflect.set(Stream, name, fail);
+for (const name of ["Stream", "Readable", "Writable", "Duplex", "Transform", "PassThrough", "promises"])
+  Reflect.set(Stream, name, Stream);
 
 module.exports = Stream;

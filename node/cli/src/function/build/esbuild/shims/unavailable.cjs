@@ -1,7 +1,7 @@
 // Replaces the functions of a module that cannot work here. Many packages import such a module without calling it.
 
 /** Exports that need neither files nor sockets. */
-const HARMLESS = /^(existsSync|isIP.*|Agent)$/;
+const HARMLESS = /^(existsSync|Agent|WebSocket|CloseEvent|MessageEvent)$/;
 
 /** Copies `original`, with functions that fail and name `owner`, the importer. */
 module.exports = function unavailable(original, name, owner) {
@@ -9,11 +9,16 @@ module.exports = function unavailable(original, name, owner) {
     if (key === "promises") return [key, unavailable(value, `${name}/promises`, owner)];
     if (typeof value !== "function" || HARMLESS.test(key)) return [key, value];
     // Not an arrow function, so that a class can extend it.
-    function fail() {
+    function fail(...args) {
       const reason =
         "functions have no file system or child processes; for the network, use fetch or cloudflare:sockets";
       const error = new Error(`${owner} called ${key} of ${name}, which is not available: ${reason}`);
+      // Packages go on without an optional file if they see this code.
+      const isFile = name.startsWith("node:fs");
+      if (isFile) Object.assign(error, { code: "ENOENT" });
       if (name.endsWith("/promises")) return Promise.reject(error);
+      if ((isFile || name === "node:dns") && typeof args.at(-1) === "function")
+        return queueMicrotask(() => args.at(-1)(error));
       throw error;
     }
     if (key !== "Socket") return [key, fail];

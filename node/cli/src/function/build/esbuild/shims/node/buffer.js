@@ -2,7 +2,6 @@
 import original, { Buffer } from "unenv/node/buffer";
 
 export * from "unenv/node/buffer";
-export default original;
 
 const { from, byteLength, isEncoding } = Buffer;
 const { toString: slowToString, write } = Buffer.prototype;
@@ -65,5 +64,63 @@ Buffer.prototype.write = function (text, ...rest) {
   }
   return write.call(this, text, ...rest.map((argument) => (isBase64url(argument) ? "base64" : argument)));
 };
+
+for (const encoding of ["ascii", "base64", "base64url", "hex", "latin1", "ucs2", "utf8"]) {
+  Object.assign(Buffer.prototype, {
+    /** @this {any} @param {number} [start] @param {number} [end] */
+    [`${encoding}Slice`](start, end) {
+      return this.toString(encoding, start, end);
+    },
+    /** @this {any} @param {string} text */
+    [`${encoding}Write`](text, offset = 0, length = this.length - offset) {
+      return this.write(text, offset, length, encoding);
+    },
+  });
+}
+
+/** A `Buffer` over the same memory. @param {any} value */
+const viewOf = (value) => from(value.buffer ?? value, value.byteOffset, value.byteLength);
+
+// unenv's methods take no plain Uint8Array.
+for (const name of ["copy", "equals", "indexOf", "lastIndexOf"]) {
+  const method = Buffer.prototype[name];
+  Buffer.prototype[name] = function (other, ...rest) {
+    if (other?.length === 0 && name.endsWith("Of")) {
+      const at = typeof rest[0] === "number" ? rest[0] : name === "indexOf" ? 0 : this.length;
+      return at < 0 ? Math.max(this.length + at, 0) : Math.min(at, this.length);
+    }
+    return method.call(this, other instanceof Uint8Array && !Buffer.isBuffer(other) ? viewOf(other) : other, ...rest);
+  };
+}
+for (const name of ["readBigUInt64BE", "readBigUInt64LE", "writeBigUInt64BE", "writeBigUInt64LE"])
+  Buffer.prototype[name.replace("UInt", "Uint")] = Buffer.prototype[name];
+Buffer.prototype.toLocaleString = Buffer.prototype.toString;
+/** @type {(view: Uint8Array, offset?: number, length?: number) => Uint8Array} */
+Buffer.copyBytesFrom = (view, offset = 0, length = view.length) => from(viewOf(view.subarray(offset, offset + length)));
+
+/** @param {BufferSource} bytes */
+export function isUtf8(bytes) {
+  const view = viewOf(bytes);
+  try {
+    new TextDecoder("utf-8", { fatal: true }).decode(view);
+    return true;
+  } catch {
+    return false;
+  }
+}
+
+export const isAscii = (/** @type {BufferSource} */ bytes) => viewOf(bytes).every((byte) => byte < 0x80);
+
+/** @param {Uint8Array} source @param {string} sourceEncoding @param {string} encoding */
+export function transcode(source, sourceEncoding, encoding) {
+  const end = { ascii: "\x80", latin1: "\u0100", binary: "\u0100" }[encoding];
+  const text = viewOf(source).toString(sourceEncoding);
+  return Buffer.from(end ? text.replace(/./gsu, (character) => (character < end ? character : "?")) : text, encoding);
+}
+
+export const { File } = globalThis;
+export const kStringMaxLength = 536_870_888;
+original.constants.MAX_STRING_LENGTH = kStringMaxLength;
+export default Object.assign(original, { File, isAscii, isUtf8, kStringMaxLength, transcode });
 
 globalThis.Buffer = Buffer;
