@@ -26,9 +26,12 @@ macro_rules! embedded {
 const FILES: &[(&str, &str)] = embedded![
     "shims/addresses.cjs",
     "shims/bcryptjs.js",
+    "shims/cloudflare/node.js",
     "shims/deep-equal.js",
     "shims/errors.js",
     "shims/globals.js",
+    "shims/http/messages.cjs",
+    "shims/http/server.cjs",
     "shims/mime.js",
     "shims/missing-streams.cjs",
     "shims/noble-scrypt.js",
@@ -45,6 +48,7 @@ const FILES: &[(&str, &str)] = embedded![
     "shims/node/timers/promises.js",
     "shims/node/util.js",
     "shims/unavailable.cjs",
+    "shims/zlib-streams.js",
     "source-map.mjs",
 ];
 

@@ -51,7 +51,11 @@ const SHORT_SHIMS = {
   "node:path/posix": 'module.exports = require("node:path");',
   "node:sys": 'module.exports = require("node:util");',
   "node:util/types": 'module.exports = require("node:util").types;',
-  "node:zlib": completed("zlib"),
+  get "node:zlib"() {
+    // Middleware offers Brotli if it finds these functions.
+    return `${completed("zlib")} Object.assign(module.exports, ${additionsTo("node:zlib")}, { constants: rest.constants });
+      delete module.exports.createBrotliCompress; delete module.exports.createBrotliDecompress;`;
+  },
   ...(wrangler && {
     __STATIC_CONTENT_MANIFEST: 'import { env } from "cloudflare:workers"; export default env.__STATIC_CONTENT_MANIFEST;',
     // As CommonJS, so that an export that the runtime lacks is undefined and does not fail the import.
@@ -72,6 +76,8 @@ function requestedBuiltins(code) {
 }
 
 const missing = new Set();
+/** Whether the bundle has Node's streams anyway. Otherwise an unused import of `node:http` would add them. */
+let hasStreams = false;
 
 /** The directory of a package in the nearest `node_modules` that has it. */
 function installed(name, from) {
@@ -236,7 +242,10 @@ function missingPackages(build) {
 
 /** An expression with the exports that a shim adds to a module. @param {string} name */
 function additionsTo(name) {
-  return name === "node:net" ? 'require("addresses:")' : "{}";
+  if (name === "node:net") return 'require("addresses:")';
+  if (name === "node:http" && hasStreams) return 'require("http:server").http';
+  if (name === "node:zlib" && hasStreams) return 'require("zlib-streams:").streams';
+  return "{}";
 }
 
 /** The plugin that provides Node's modules: from a shim, else from the runtime, else from unenv. */
@@ -380,8 +389,10 @@ async function bundle() {
     ({ outputFiles } = await build(options));
   }
   const requested = wrangler ? requestedBuiltins(text(outfile)) : [];
-  if (requested.length > 0) {
-    shims["globals:"] = globals + builtinLoader(requested);
+  const has = (/** @type {string} */ name) => text(outfile).includes(`// shim:node:${name}`) || requested.includes(name);
+  hasStreams = (/^\/\/ shim:node:stream$/m.test(text(outfile)) || requested.includes("stream")) && (has("http") || has("zlib"));
+  if (requested.length > 0 || hasStreams) {
+    if (wrangler) shims["globals:"] = globals + builtinLoader(requested);
     ({ outputFiles } = await build({ ...options, logLevel: "error" }));
   }
   let code = additional?.restore(text(outfile)) ?? text(outfile);
