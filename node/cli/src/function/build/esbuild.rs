@@ -24,6 +24,7 @@ macro_rules! embedded {
 
 /// The files that `bundle.mjs` reads from its stdin.
 const FILES: &[(&str, &str)] = embedded![
+    "open-next.mjs",
     "shims/addresses.cjs",
     "shims/bcryptjs.js",
     "shims/cloudflare/node.js",
@@ -46,6 +47,7 @@ const FILES: &[(&str, &str)] = embedded![
     "shims/node/string_decoder.js",
     "shims/node/timers.cjs",
     "shims/node/timers/promises.js",
+    "shims/node/url.js",
     "shims/node/util.js",
     "shims/unavailable.cjs",
     "shims/zlib-streams.js",

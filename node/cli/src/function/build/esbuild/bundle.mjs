@@ -13,6 +13,7 @@ const { entry, outfile, ownNodeEnv, builtins, wrangler } = JSON.parse(process.ar
 /** @type {Record<string, string>} The other files of this folder, which are too large for an argument. */
 const ownFiles = await json(process.stdin);
 const importOwn = (/** @type {string} */ file) => import(`data:text/javascript,${encodeURIComponent(ownFiles[file])}`);
+const { openNext } = await importOwn("open-next.mjs");
 const { thinned } = await importOwn("source-map.mjs");
 
 /** The shims by specifier: shims/node/util.js is `node:util`, and shims/globals.js is `globals:`. */
@@ -57,10 +58,11 @@ const SHORT_SHIMS = {
       delete module.exports.createBrotliCompress; delete module.exports.createBrotliDecompress;`;
   },
   ...(wrangler && {
-    __STATIC_CONTENT_MANIFEST: 'import { env } from "cloudflare:workers"; export default env.__STATIC_CONTENT_MANIFEST;',
+    __STATIC_CONTENT_MANIFEST:
+      'import { env } from "cloudflare:workers"; export default env.__STATIC_CONTENT_MANIFEST;',
     // As CommonJS, so that an export that the runtime lacks is undefined and does not fail the import.
     "cloudflare:workers": 'import * as all from "cloudflare:workers"; module.exports = { ...all };',
-    }),
+  }),
 };
 
 /** Defines `process.getBuiltinModule` for these modules. Each is evaluated on first use. @param {string[]} names */
@@ -371,6 +373,7 @@ async function bundle() {
     sourcesContent: false,
     logLevel: "warning",
     plugins: [
+      openNext(wrangler?.define.ORAMA_BUILD_PRELOAD !== "false", () => tool("readable-stream")),
       ...(additional ? [additional.plugin] : []),
       { name: "wrangler", setup: wranglerImports },
       nodeModules(unenv, presets?.defineEnv({ npmShims: true }).env.alias ?? {}),
@@ -389,13 +392,20 @@ async function bundle() {
     ({ outputFiles } = await build(options));
   }
   const requested = wrangler ? requestedBuiltins(text(outfile)) : [];
-  const has = (/** @type {string} */ name) => text(outfile).includes(`// shim:node:${name}`) || requested.includes(name);
-  hasStreams = (/^\/\/ shim:node:stream$/m.test(text(outfile)) || requested.includes("stream")) && (has("http") || has("zlib"));
+  const has = (/** @type {string} */ name) =>
+    text(outfile).includes(`// shim:node:${name}`) || requested.includes(name);
+  hasStreams =
+    (/^\/\/ shim:node:stream$/m.test(text(outfile)) || requested.includes("stream")) && (has("http") || has("zlib"));
   if (requested.length > 0 || hasStreams) {
     if (wrangler) shims["globals:"] = globals + builtinLoader(requested);
     ({ outputFiles } = await build({ ...options, logLevel: "error" }));
   }
   let code = additional?.restore(text(outfile)) ?? text(outfile);
+  // Packages go on without an optional module if they see Node's code.
+  code = code.replace(
+    /(?<=^ +throw )Error\('Dynamic require of .*\)(?=;$)/gm,
+    'Object.assign($&, { code: "MODULE_NOT_FOUND" })',
+  );
   if (code.includes("Node's streams need a package"))
     console.error(
       "warning: Node's streams are imported, and throw if used: `npm install --save-dev readable-stream@4` provides them",
