@@ -7,6 +7,7 @@ export * from "bcryptjs";
 
 const SALT = /^(\$2[aby]\$(\d\d)\$)([./A-Za-z0-9]{22})/;
 
+/** @param {string} password @param {any} saltOrRounds */
 export function hashSync(password, saltOrRounds = 10) {
   const salt = typeof saltOrRounds === "number" ? original.genSaltSync(saltOrRounds) : saltOrRounds;
   const [, head, cost, digits] = SALT.exec(salt) ?? [];
