@@ -72,7 +72,11 @@ async fn tenant_with(cluster: &Cluster, name: &str, marker: &str) -> (Tenant, St
     tenant.set_secret(&secret_name(name), marker).await;
     let source = FUNCTION.replace("SECRET_NAME", &secret_name(name));
     let module = guests::script(&source.replace("MARKER", marker));
-    let asset = (format!("{marker}.txt"), format!("asset_{marker}").into());
+    // Large enough to be stored in pieces.
+    let asset = (
+        format!("{marker}.txt"),
+        format!("asset_{marker}{}", " ".repeat(40_000)).into(),
+    );
     let assets = asset_archive::pack(&BTreeMap::from([asset])).unwrap();
     let function = Deploy::new("spread", &module)
         .env("PLACE", &format!("env_{marker}"))

@@ -1,6 +1,7 @@
 //! Static assets of Wrangler projects, `env.ASSETS`, `client_ip_header` and `own_paths`.
 
 mod responses;
+mod sharing;
 
 use std::path::Path;
 
@@ -22,6 +23,7 @@ const PASS_ON: &str = "export default { fetch: (request, env) => env.ASSETS.fetc
 async fn node() -> Node {
     Node::builder()
         .arg("--base-domain=example.com")
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1")
         .start()
         .await
 }
