@@ -38,7 +38,7 @@ vars = { KEY = "default", EMPTY = "", OFF = false, PLAN = { sizes = [1, 2] } }
 triggers.crons = ["0 3 * * 1"]
 version_metadata.binding = "VERSION"
 d1_databases = [{ binding = "DATA", database_name = "shop", migrations_dir = "schema" }]
-ai.binding = "AI"
+browser.binding = "BROWSER"
 future_things = [{ binding = "THING" }]
 durable_objects.bindings = [{ name = "ROOM", class_name = "Room", script_name = "absent" }]
 "#;
@@ -84,7 +84,7 @@ async fn a_worker_gets_its_variables_secrets_and_database() {
     let untracked = git(&["status", "--porcelain"]);
 
     let words = [
-        "AI (ai): use a model",
+        "BROWSER (browser): use an external",
         "THING",
         "ROOM",
         "--skip-unsupported",
@@ -324,7 +324,7 @@ async fn dev_deploys_the_working_directory_when_its_sources_change() {
     let orama = Orama::new().env("ORAMA_METRICS_ADDR", "127.0.0.1:0");
     let dir = &orama.home().join("app");
     // Each build changes `builds`, which must not start another build.
-    let config = "name = 'app'\nmain = 'out.js'\nenv.local.ai.binding = 'AI'\n\
+    let config = "name = 'app'\nmain = 'out.js'\nenv.local.images.binding = 'IMAGES'\n\
                   build = { command = 'cp in.js ../out.js; echo >> ../builds', cwd = 'src' }";
     write(dir, &[("wrangler.toml", config), ("src/in.js", HELLO)]);
     let mut command = orama.command(
@@ -345,6 +345,7 @@ async fn dev_deploys_the_working_directory_when_its_sources_change() {
         }
     };
     let url = line_with("URL").await.replace("URL", "");
+    let own_port = line_with("http://localhost:").await;
     for text in ["hello", "changed"] {
         if text == "changed" {
             // Rename, so that the watcher cannot see a half-written file.
@@ -358,12 +359,14 @@ async fn dev_deploys_the_working_directory_when_its_sources_change() {
             .get(url.trim())
             .header("host", "ns-default.localhost");
         assert_eq!(request.send().await.unwrap().text().await.unwrap(), text);
+        let request = http_client().get(own_port.trim());
+        assert_eq!(request.send().await.unwrap().text().await.unwrap(), text);
     }
     dev.kill().await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dev_names_missing_secrets_and_leaves_an_empty_migration_pending() {
+async fn dev_follows_dev_vars_and_leaves_an_empty_migration_pending() {
     let orama = Orama::new().env("ORAMA_METRICS_ADDR", "127.0.0.1:0");
     let dir = &orama.home().join("app");
     let config = "name = 'app'\nmain = 'a.js'\nd1_databases = [{ binding = 'DB' }]";
@@ -371,8 +374,11 @@ async fn dev_names_missing_secrets_and_leaves_an_empty_migration_pending() {
         dir,
         &[
             ("wrangler.toml", config),
-            ("a.js", HELLO),
-            (".dev.vars", "KEY=hunter2\nBLANK="),
+            (
+                "a.js",
+                "export default { fetch: (_, env) => Response.json([env.KEY, env.OWN, env.GONE]) }",
+            ),
+            (".dev.vars", "KEY=hunter2\nBLANK=\nOWN=file\nGONE=file"),
             ("migrations/1.sql", "-- Nothing"),
             ("migrations/2.sql", "CREATE TABLE a(id);"),
             ("migrations/3.sql", "-- Migration number: 0003\n"),
@@ -391,15 +397,24 @@ async fn dev_names_missing_secrets_and_leaves_an_empty_migration_pending() {
         assert!(!absent.iter().any(|it| text.contains(it)), "{text}");
     };
     expect_deploy(
-        &["Applied 1", "Applied 2", "KEY", "secrets import", "Online"],
+        &["Applied 1", "Applied 2", "GONE, KEY, OWN", "Online"],
         &["Applied 3", "hunter2", "BLANK", "function init"],
     )
     .await;
-    let output = orama.ok_in(dir, &["secrets", "import"]).await;
-    assert!(output.contains("Imported 1"), "{output}");
+    orama.ok(&["secrets", "set", "OWN", "explicit"]).await;
+    write(orama.home(), &[("vars", "KEY=new\nOWN=new")]);
+    fs::rename(orama.home().join("vars"), dir.join(".dev.vars")).unwrap();
+    expect_deploy(&["OWN was set explicitly", "Online"], &[]).await;
+    let output = orama.ok(&["function", "invoke", "app"]).await;
+    assert!(
+        output
+            .replace([' ', '\n'], "")
+            .contains(r#"["new","explicit",null]"#),
+        "{output}"
+    );
     write(orama.home(), &[("3.sql", "CREATE TABLE b(id);")]);
     fs::rename(orama.home().join("3.sql"), dir.join("migrations/3.sql")).unwrap();
-    expect_deploy(&["Applied 3", "Online"], &["secrets import"]).await;
+    expect_deploy(&["Applied 3", "Online"], &["Loaded from"]).await;
 
     write(orama.home(), &[("migrations/4.sql", "-- Nothing")]);
     assert!(orama.ok(&["db", "migrate"]).await.contains("Applied 4"));

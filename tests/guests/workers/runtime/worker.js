@@ -9,6 +9,7 @@ import aliased from "node-fetch";
 import { basename } from "paths";
 import font from "./client/font.dat";
 import page from "./client/page.js";
+import unused from "./unused.wasm";
 
 // Frameworks do all of this at the top level.
 WebAssembly.compile(new Uint8Array()).then(WebAssembly.instantiate);
@@ -34,9 +35,10 @@ const cases = (request, context) => [
   [() => sink.write("a"), "npm install --save-dev readable-stream@4"],
   [
     () => [typeof WebAssembly, typeof HTMLRewriter, typeof PipelineTransformationEntrypoint],
-    "undefined,undefined,undefined",
+    "undefined,function,undefined",
   ],
-  [() => new HTMLRewriter(), "HTMLRewriter is not defined: on Orama, use an HTML parser"],
+  [() => new WebAssembly.Instance(unused), "Rust or Go function"],
+  [() => unused.exports, "imports WebAssembly"],
   // The CLI cannot see these uses, so the script has the plain engine.
   [() => new Function("return WebSocketPair")(), "set `build.engine`"],
   [() => Reflect.get(context, "exports").default, "needs the extended engine"],

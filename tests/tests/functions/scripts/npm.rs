@@ -108,12 +108,12 @@ pub async fn a_worker_in_a_monorepo_is_bundled(tenant: &Tenant) {
         ],
     )
     .await;
-    write_entry("import 'absent';\nimport './a.wasm';\nimport 'cloudflare:node'");
+    write_entry("import 'absent';\nimport './a.wasm';\nimport 'cloudflare:absent'");
     let words = [
         "\"absent\"",
         "src/index.ts:1:",
         "imports WebAssembly",
-        "cloudflare:node, which Orama",
+        "cloudflare:absent, which Orama",
     ];
     assert_build_fails(&orama, &words).await;
 
