@@ -113,6 +113,15 @@ if [ "$mode" = --full ] && [ "$(cat .build/object-libraries/installed 2>/dev/nul
     npm install --prefix .build/object-libraries --silent --no-audit --no-fund --ignore-scripts $libraries
     echo "$libraries" >.build/object-libraries/installed
 fi
+# Server frameworks and the AI SDK.
+stacks="ai@7.1.5 compression@1.8.2 express@5.3.0 fastify@5.12.10 koa@3.3.1 readable-stream@4.8.0 workers-ai-provider@4.0.0"
+stacks+=" $wrangler zod@4.6.7"
+if [ "$mode" = --full ] && [ "$(cat .build/stacks/installed 2>/dev/null)" != "$stacks" ]; then
+    mkdir -p .build/stacks
+    # shellcheck disable=SC2086
+    npm install --prefix .build/stacks --silent --no-audit --no-fund --ignore-scripts $stacks
+    echo "$stacks" >.build/stacks/installed
+fi
 # The proxies of the guides. Unpacked, because installing a package would start a web server on this machine.
 unpack() {
     part="$(mktemp -d)"

@@ -1,5 +1,4 @@
 // express: serve a route through `cloudflare:node`
-// Fails with "cloudflare:node": there is no `node:http` server
 import { httpServerHandler } from "cloudflare:node";
 import express from "express";
 

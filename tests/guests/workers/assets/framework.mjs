@@ -1,11 +1,9 @@
 // Visits a built starter of ../frameworks/ on Miniflare and on Orama. Usage: node framework.mjs ORAMA PROJECT
 import { deepStrictEqual, equal, match } from "node:assert/strict";
-import { execFileSync, spawn } from "node:child_process";
-import { once } from "node:events";
-import { dirname, resolve } from "node:path";
+import { ORAMA, onWorkerd, orama } from "../stacks/harness.mjs";
 import { HOST, send } from "./client.mjs";
 
-const [orama, project] = process.argv.slice(2);
+const project = process.argv[3];
 
 /** Returns the responses that a visitor gets. @param {string} server */
 async function visit(server) {
@@ -31,29 +29,7 @@ async function visit(server) {
   return seen;
 }
 
-const env = {
-  ...process.env,
-  PATH: `${dirname(process.execPath)}:${process.env.PATH}`,
-  XDG_CONFIG_HOME: resolve("config"),
-  CLOUDFLARE_CF_FETCH_ENABLED: "false",
-  WRANGLER_SEND_METRICS: "false",
-  // The banner checks for a newer version.
-  WRANGLER_HIDE_BANNER: "true",
-};
 // The adapter of Astro always declares an Images binding.
 const skip = project.endsWith("astro") ? ["--skip-unsupported"] : [];
-execFileSync(orama, ["function", "deploy", ...skip], { cwd: project, env, encoding: "utf8" });
-const actual = await visit(process.env.ORAMA_API_URL);
-
-// `wrangler dev` bundles the project and runs it on Miniflare.
-const flags = ["--local", "--ip=127.0.0.1", "--port=0", "--inspector-port=0", `--persist-to=${resolve("state")}`];
-// Its esbuild shares its stderr and ends after it. With a pipe, this script waits for both.
-const stdio = ["ignore", "ignore", "pipe", "ipc"];
-const wrangler = spawn("../node_modules/.bin/wrangler", ["dev", ...flags], { cwd: project, env, stdio });
-wrangler.stderr.pipe(process.stderr);
-try {
-  const [ready] = await once(wrangler, "message");
-  deepStrictEqual(actual, await visit(`http://127.0.0.1:${JSON.parse(ready).port}`));
-} finally {
-  wrangler.kill();
-}
+orama(project, "function", "deploy", ...skip);
+deepStrictEqual(await visit(ORAMA), await onWorkerd(project, visit));

@@ -1,0 +1,94 @@
+import { WorkflowEntrypoint } from "cloudflare:workers";
+import { NonRetryableError } from "cloudflare:workflows";
+
+const retries = (limit, backoff = "constant", delay = 10) => ({ retries: { limit, delay, backoff } });
+const fail = (error) => () => Promise.reject(error);
+const said = (text) => (error) => error.message.includes(text) || error.message;
+
+const RUNS = {
+  event: async (_, event) => [event.instanceId, event.workflowName, event.timestamp instanceof Date, event.payload],
+  async values(step) {
+    const values = [undefined, null, { $clone: 1 }, [new Date(5), new Map([[1, 2]]), Uint8Array.of(3)]];
+    const results = [];
+    for (const value of values) results.push(await step.do("same name", async () => value));
+    await step.sleep("same name", "1 second");
+    await step.sleepUntil("until", await step.do("time", async () => Date.now() + 2000)).catch(() => {});
+    const [date, map, bytes] = results.pop();
+    return [typeof results.shift(), results, date.getTime(), [...map], [...bytes]];
+  },
+  parallel: (step) =>
+    Promise.all(Array.from({ length: 20 }, (_, n) => step.do("é".repeat(200), async (ctx) => n + ctx.attempt))),
+  async retries(step) {
+    const third = async ({ attempt }) => (attempt < 3 ? Promise.reject(new Error("early")) : attempt);
+    return [
+      await step.do("linear", retries(2, "linear"), third),
+      await step.do(
+        "dynamic",
+        retries(1000, "constant", ({ ctx }) => ctx.attempt),
+        third,
+      ),
+      await step.do("exhausted", retries(1), third).catch(said("early")),
+      await step.do("final", retries(5, "constant", "1 day"), fail(new NonRetryableError("no"))).catch(said("no")),
+      await step
+        .do("slow", { ...retries(0), timeout: 50 }, () => scheduler.wait(20_000))
+        .catch(said("timed out after 50ms")),
+    ];
+  },
+  async events(step) {
+    const { payload, type } = await step.waitForEvent("approval", { type: "approved" });
+    return [
+      payload,
+      type,
+      await step.waitForEvent("late", { type: "never", timeout: "1 second" }).catch(said("timed out")),
+    ];
+  },
+  throws: fail(new TypeError("in run")),
+  sleeps: (step) => step.sleep("long", "1 week"),
+  rollback: (step) => step.do("a", async () => 1, { rollback: async () => {} }),
+};
+
+export class Flow extends WorkflowEntrypoint {
+  run(event, step) {
+    return RUNS[event.payload.run](step, event);
+  }
+}
+
+export class Other extends WorkflowEntrypoint {
+  async run(event) {
+    return [event.payload, typeof this.env.FLOW.create, "😀"[0]];
+  }
+}
+
+async function ended(instance) {
+  for (;;) {
+    const { status, output, error } = await instance.status();
+    if (["complete", "errored", "terminated"].includes(status)) return { id: instance.id, status, output, error };
+    await scheduler.wait(100);
+  }
+}
+
+export default {
+  async fetch(request, { FLOW, OTHER }) {
+    const start = (run) => FLOW.create({ id: run, params: { run } });
+    if (request.url.endsWith("/lacking")) {
+      const instance = await start("rollback");
+      return Response.json([(await ended(instance)).error.message, await instance.pause().catch(String)]);
+    }
+    const instances = await Promise.all(
+      ["event", "values", "parallel", "retries", "events", "throws", "sleeps"].map(start),
+    );
+    await (await FLOW.get("events")).sendEvent({ type: "approved", payload: { by: 7 } });
+    instances.push(...(await OTHER.createBatch([{ id: "event" }, { id: "_second", params: [1] }])));
+    const sleeper = await FLOW.get("sleeps");
+    const results = await Promise.all(instances.filter(({ id }) => id !== "sleeps").map(ended));
+    await sleeper.terminate();
+    return Response.json([
+      ...results,
+      await ended(sleeper),
+      await FLOW.get("absent").catch(said("instance.not_found")),
+      await start("event").catch(said("instance.already_exists")),
+      await instances[0].terminate().catch(said("instance.cannot_terminate")),
+      (await OTHER.createBatch([{ id: "event" }])).length,
+    ]);
+  },
+};
