@@ -112,12 +112,16 @@ pub fn report_rollout(app: &mut App, deployed: &DeployResponse) -> Result<()> {
 }
 
 pub(super) fn warn_of_stale_output(app: &mut App, sources: &SourceBuild) {
-    if (sources.builder == Builder::Script || wrangler::config::uses_build_output(&sources.dir))
+    if matches!(sources.builder, Builder::Script | Builder::Tool(_))
         && let Some(source) = sources.newer_source(COPY_TIME)
     {
         let source = printable(&source.to_string_lossy());
+        let build = match sources.builder {
+            Builder::Tool(line) => format!("`npx {line}`"),
+            _ => "the `build` script".to_owned(),
+        };
         app.out.warn(format_args!(
-            "{source} is newer than the build output, which is deployed as it is; run the `build` script first"
+            "{source} is newer than the build output, which is deployed as it is; run {build} first"
         ));
     }
 }

@@ -24,13 +24,16 @@ pub async fn run(build: &SourceBuild, out: &mut Output) -> Result<()> {
             dir.extend(build.config.iter().map(|it| &it.settings.build.cwd));
             line.clone()
         }
-        Builder::Script => {
+        Builder::Script | Builder::Tool(_) => {
             // The script may deploy from a file that was not inspected. A token takes precedence over Wrangler's login.
             command.env("CLOUDFLARE_API_TOKEN", "withheld-by-orama-dev");
             command
                 .env("CLOUDFLARE_API_KEY", "")
                 .env_remove("CF_API_KEY");
-            format!("{} run build", package_manager(&dir))
+            match build.builder {
+                Builder::Tool(line) => line.to_owned(),
+                _ => format!("{} run build", package_manager(&dir)),
+            }
         }
         Builder::NotNeeded => {
             if build.has_build_script {

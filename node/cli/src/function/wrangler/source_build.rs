@@ -22,6 +22,9 @@ use crate::output::printable;
 const OUTPUT_NAMES: [&str; 3] = ["dist", "build", "out"];
 /// Its projects name sources in their configuration, so nothing else reveals them before the first build.
 const VITE_PLUGIN: &str = "@cloudflare/vite-plugin";
+/// Its build runs the `build` script, which alone only builds for Node.js.
+const OPEN_NEXT: &str = "@opennextjs/cloudflare";
+const OPEN_NEXT_BUILD: &str = "opennextjs-cloudflare build";
 const SOURCE_EXTENSIONS: [&str; 12] = [
     "js", "mjs", "jsx", "ts", "mts", "tsx", "vue", "svelte", "astro", "html", "css", "scss",
 ];
@@ -39,6 +42,8 @@ pub enum Builder {
     Command(String),
     /// The `build` script of package.json.
     Script,
+    /// The command of a tool that the project uses.
+    Tool(&'static str),
     /// They are build output, but the `build` script must not run on each save.
     DeployingScript,
     /// They are build output, and nothing says how to make it.
@@ -85,11 +90,12 @@ impl SourceBuild {
         let builder = match command {
             Some(line) => Builder::Command(line),
             None if uses_build_output(dir) && !package.has_build_script() => {
-                Builder::Command(BUILD_COMMAND.to_owned())
+                Builder::Tool(BUILD_COMMAND)
             }
             None if !is_built => Builder::NotNeeded,
             None if !package.has_build_script() => Builder::Unknown,
             None if package.build_may_deploy() => Builder::DeployingScript,
+            None if package.depends_on(OPEN_NEXT) => Builder::Tool(OPEN_NEXT_BUILD),
             None => Builder::Script,
         };
         Some(Self {
@@ -107,7 +113,9 @@ impl SourceBuild {
         let reason = match self.builder {
             Builder::DeployingScript => "the `build` script of package.json seems to deploy",
             Builder::Unknown => "there is no package.json with a `build` script",
-            Builder::NotNeeded | Builder::Command(_) | Builder::Script => return None,
+            Builder::NotNeeded | Builder::Command(_) | Builder::Script | Builder::Tool(_) => {
+                return None;
+            }
         };
         Some(format!(
             "`orama dev` does not build this project, because {reason}. Set `build.command` in Wrangler's \
@@ -178,7 +186,10 @@ impl SourceBuild {
     }
 
     fn runs(&self) -> bool {
-        matches!(self.builder, Builder::Command(_) | Builder::Script)
+        matches!(
+            self.builder,
+            Builder::Command(_) | Builder::Script | Builder::Tool(_)
+        )
     }
 
     fn watched(&self) -> Vec<PathBuf> {
@@ -193,7 +204,9 @@ impl SourceBuild {
         let sources = match build.and_then(|build| build.watch_dir.as_ref()) {
             Some(Directories::One(name)) => vec![name.as_str()],
             Some(Directories::Many(names)) => names.iter().map(String::as_str).collect(),
-            None if self.builder == Builder::Script || self.is_redirected => {
+            None if matches!(self.builder, Builder::Script | Builder::Tool(_))
+                || self.is_redirected =>
+            {
                 return vec![self.dir.clone()];
             }
             None => vec!["src", "functions"],

@@ -28,6 +28,13 @@ fn the_build_script_runs_only_if_the_configuration_names_build_output() {
     check("main = 'a.js'", &[PACKAGE], &Builder::NotNeeded);
     check(site, &[PACKAGE, page], &Builder::NotNeeded);
     check(site, &[PACKAGE], &Builder::Script);
+    let next =
+        r#"{"scripts": {"build": "next build"}, "dependencies": {"@opennextjs/cloudflare": "1"}}"#;
+    check(
+        site,
+        &[("package.json", next)],
+        &Builder::Tool("opennextjs-cloudflare build"),
+    );
     check(
         site,
         &[PACKAGE, page, (".gitignore", "/site/")],
@@ -105,7 +112,8 @@ fn sources_are_watched_and_output_is_not() {
     let config = "name = 'a'\nassets.directory = 'web/dist/client'";
     let dir = directory(&[("wrangler.toml", config), PACKAGE]);
     let paths = watched_paths(dir.path());
-    assert_eq!(paths.roots, [dir.path()]);
+    let expected = ["", ".dev.vars", ".dev.vars.local"].map(|name| dir.path().join(name));
+    assert_eq!(paths.roots, expected);
     assert!(paths.skipped.contains(&dir.path().join("web/dist")));
 
     let config = format!("{config}\nbuild.watch_dir = ['app', 'lib']");
