@@ -23,6 +23,8 @@ use crate::errors;
 pub(super) const CONCURRENT_DEPLOYS_MAX: usize = 8;
 /// The timeout for replicating a module to a quorum of the voters.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// More time for each MiB of static assets, which can be 250 files on a peer's disk.
+const TIME_PER_ASSET_MIB: Duration = Duration::from_secs(1);
 /// How long a deploy waits for its namespace's permit and the node's permit.
 const DEPLOY_PERMIT_TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -115,7 +117,7 @@ impl Deployer {
             .map_err(errors::module_at_deploy)?;
         self.meta
             .require_everywhere(self.runtime.release_needed(&module))?;
-        if self.store_blob(wasm).await? == cid {
+        if self.store_blob(wasm, REPLICATION_TIMEOUT).await? == cid {
             Ok(cid)
         } else {
             Err(errors::unexpected("a blob was stored under another name"))
@@ -140,11 +142,11 @@ impl Deployer {
         tokio::task::spawn_blocking(check)
             .await
             .map_err(|_| errors::unexpected("validating static assets was interrupted"))??;
-        let cid = self.store_blob(archive).await?;
+        let cid = self.store_blob(archive, timeout_for_assets(bytes)).await?;
         Ok(AssetArchive { cid, bytes })
     }
 
-    async fn store_blob(&self, blob: Bytes) -> Result<ContentId, ApiError> {
+    async fn store_blob(&self, blob: Bytes, timeout: Duration) -> Result<ContentId, ApiError> {
         let stored = self.blobs.store().put(blob).await;
         let cid = stored.map_err(|e| errors::blob_at_deploy(&e))?;
         // Catch up first: the quorum depends on the list of voters, which may be stale after a partition.
@@ -153,7 +155,7 @@ impl Deployer {
         }
         // Replicate before publishing, so that the blob survives the loss of a node.
         self.blobs
-            .replicate(cid, Instant::now() + REPLICATION_TIMEOUT)
+            .replicate(cid, Instant::now() + timeout)
             .await
             .map_err(|error| errors::too_few(&error))?;
         Ok(cid)
@@ -169,8 +171,8 @@ impl Deployer {
         if self.cluster.voters() == earlier_voters {
             return;
         }
-        for (cid, _) in versions.iter().flat_map(FunctionVersion::blobs) {
-            let deadline = Instant::now() + REPLICATION_TIMEOUT;
+        for (cid, bytes) in versions.iter().flat_map(FunctionVersion::blobs) {
+            let deadline = Instant::now() + timeout_for_assets(bytes);
             if self.blobs.ensure(cid).await.is_err()
                 || self.blobs.replicate(cid, deadline).await.is_err()
             {
@@ -294,6 +296,10 @@ impl Deployer {
         }
         Ok(versions)
     }
+}
+
+fn timeout_for_assets(bytes: u64) -> Duration {
+    REPLICATION_TIMEOUT + TIME_PER_ASSET_MIB * (bytes >> 20) as u32
 }
 
 pub(super) fn check_size(bytes: usize) -> Result<(), ApiError> {

@@ -15,7 +15,7 @@ use bytes::Bytes;
 use orama_proto::ContentId;
 use orama_proto::asset_pieces;
 use orama_proto::limits::KIB;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use rustix::fs::{FallocateFlags, fallocate};
 use rustix::io::Errno;
 
@@ -37,9 +37,11 @@ pub(super) struct Files {
     dir: PathBuf,
     /// A blob's lock is held while its file is written, set aside or removed, which serializes these operations.
     stripes: Vec<Mutex<()>>,
-    /// Counts the puts of split blobs. This lock is held while a shared part is written, set aside or removed. It is
-    /// taken after a blob's lock.
-    split_puts: Mutex<u64>,
+    /// Counts the puts of split blobs, which share this lock. A sweep holds it alone to remove shared parts. It is taken
+    /// after a blob's lock.
+    split_puts: RwLock<AtomicU64>,
+    /// Held from the check of a shared part until it is set aside, so that a repaired part stays.
+    damaged_parts: Mutex<()>,
     /// Bytes that must stay free on the disk.
     reserve: u64,
     /// Held while disk space is checked and reserved, so that concurrent writers do not count on the same space.
@@ -62,7 +64,8 @@ impl Files {
             dir: dir.to_owned(),
             reserve,
             allocation: Mutex::new(()),
-            split_puts: Mutex::new(0),
+            split_puts: RwLock::default(),
+            damaged_parts: Mutex::new(()),
             stripes: (0..STRIPES).map(|_| Mutex::new(())).collect(),
             next_temp: AtomicU64::new(0),
             metrics,

@@ -39,6 +39,9 @@ pub const BLOB_CONCURRENCY: usize = 8;
 /// The number of damaged files kept for inspection. The oldest are deleted first.
 pub const CORRUPT_KEPT: usize = 16;
 
+/// The usual unit in which a file takes disk space.
+const DISK_BLOCK_BYTES: u64 = 4096;
+
 /// A blob cannot be written or read.
 #[derive(Debug, thiserror::Error)]
 pub enum BlobError {
@@ -167,7 +170,10 @@ impl BlobStore {
                     parts.extend(table.pieces()?);
                 }
                 parts.retain(|(id, _)| seen.insert(*id));
-                Ok(parts.iter().map(|(_, bytes)| bytes).sum())
+                Ok(parts
+                    .iter()
+                    .map(|(_, bytes)| bytes.next_multiple_of(DISK_BLOCK_BYTES))
+                    .sum())
             });
             added.collect::<io::Result<Vec<u64>>>()
         };

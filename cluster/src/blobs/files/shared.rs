@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 
 use orama_proto::ContentId;
 use orama_sql::disk::{remove_file, sync_dir};
@@ -24,10 +25,11 @@ impl Files {
         own: &[u8],
         parts: BTreeMap<ContentId, &[u8]>,
     ) -> io::Result<()> {
-        let mut puts = self.split_puts.lock();
-        *puts += 1;
+        let puts = self.split_puts.read();
+        puts.fetch_add(1, Ordering::Relaxed);
         let mut new_parts = Vec::new();
         for (id, bytes) in parts {
+            let _guard = self.damaged_parts.lock();
             let set_aside = |problem: &str| self.set_aside(id, &self.shared_path(id), problem);
             if !is_equal(self.read_part(id), bytes, set_aside)? {
                 new_parts.push((id, bytes, self.temp_path()));
@@ -84,9 +86,9 @@ impl Files {
         if parts.is_empty() {
             return self.set_aside(cid, path, problem);
         }
-        let _guard = self.split_puts.lock();
         let mut are_parts_whole = true;
         for id in parts {
+            let _guard = self.damaged_parts.lock();
             let shared = self.shared_path(id);
             match self.read_part(id).map(|bytes| ContentId::of(&bytes)) {
                 Ok(found) if found == id => continue,
@@ -110,13 +112,13 @@ impl Files {
 
     /// Removes the parts that no blob refers to.
     pub(super) fn sweep_shared(&self) -> io::Result<()> {
-        let puts_before = *self.split_puts.lock();
+        let puts_before = self.split_puts.write().load(Ordering::Relaxed);
         let mut unused =
             HashSet::from_iter(list(&self.shared_dir())?.into_iter().map(|(id, _)| id));
         self.keep_only_unused(&mut unused)?;
-        let puts = self.split_puts.lock();
+        let puts = self.split_puts.write();
         // A blob that was stored during the scan may need one of them. An erasure cannot wait for the next sweep.
-        if *puts != puts_before {
+        if puts.load(Ordering::Relaxed) != puts_before {
             self.keep_only_unused(&mut unused)?;
         }
         unused

@@ -77,7 +77,7 @@ async fn an_unchanged_file_is_uploaded_stored_and_read_once() {
     assert_eq!(copies(&node).len(), 1);
     let sizes = shop.get("/v1/functions/site/versions?sizes=1").await.json();
     let added = |version: &str| sizes["added_asset_bytes"][version].as_u64().unwrap();
-    assert!(added("1") > 300_000 && added("3") < 3_000, "{sizes}");
+    assert!(added("1") > 300_000 && added("3") < 10_000, "{sizes}");
 
     visit(&node, &shop, "site/page.txt").await.expect(200);
     assert!(node.metric("orama_pages_bytes").await < 10_000.0);
