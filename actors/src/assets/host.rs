@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use hashlink::LruCache;
+use orama_proto::ContentId;
 use orama_proto::limits::KIB;
 use orama_proto::topology::Release;
 use serde_json::json;
@@ -9,7 +11,7 @@ use wasmtime::Caller;
 
 use super::response::headers;
 use super::routing::{AssetRequest, AssetResponse, decode};
-use super::{AssetCache, Assets};
+use super::{AssetCache, Assets, Content};
 use crate::hostfn::bytes::{name, or_warn, return_bytes};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -17,6 +19,17 @@ use crate::runtime::memory::Slice;
 use crate::runtime::slices;
 
 const CHUNK_BYTES: usize = 256 * KIB;
+
+const OPEN_FILES_MAX: usize = 4;
+
+/// The files that an invocation has partly read. If the cache evicted one, each chunk would load all of it again.
+struct OpenFiles(LruCache<(ContentId, usize), Arc<Content>>);
+
+impl Default for OpenFiles {
+    fn default() -> Self {
+        Self(LruCache::new(OPEN_FILES_MAX))
+    }
+}
 
 type Cache = Arc<AssetCache>;
 
@@ -80,15 +93,34 @@ async fn read(mut caller: Caller<'_, Guest>, cache: Cache, file: Slice, from: i6
     let Some((_, asset)) = assets.file(&file) else {
         return Ok(0);
     };
-    let content = slices::wait_in_session(&mut caller, Box::pin(cache.content(asset))).await;
-    let content = or_warn(
-        &mut caller,
-        "assets",
-        content.map_err(|error| error.to_string()),
-    );
+    let key = (asset.archive.cid, asset.offset);
+    let content = match caller
+        .data_mut()
+        .host_state
+        .get_or_default::<OpenFiles>()
+        .0
+        .remove(&key)
+    {
+        Some(content) => Some(content),
+        None => {
+            let content =
+                slices::wait_in_session(&mut caller, Box::pin(cache.content(asset))).await;
+            or_warn(
+                &mut caller,
+                "assets",
+                content.map_err(|error| error.to_string()),
+            )
+        }
+    };
     let rest = content
         .as_ref()
         .and_then(|it| it.bytes.get(usize::try_from(from).ok()?..));
+    if let Some(content) = &content
+        && rest.is_some_and(|rest| rest.len() > CHUNK_BYTES)
+    {
+        let OpenFiles(open) = caller.data_mut().host_state.get_or_default();
+        open.insert(key, Arc::clone(content));
+    }
     let chunk = rest.and_then(|rest| rest.chunks(CHUNK_BYTES).next());
     return_bytes(&mut caller, chunk.unwrap_or_default()).await
 }
