@@ -4,6 +4,7 @@
 //! selectors get the same writes. The scanner lists the calls of handlers, the script makes those calls and collects
 //! their edits, and the editor applies them. That is correct because no edit changes which handlers lol_html calls.
 
+mod attributes;
 mod editor;
 mod handlers;
 mod scanner;

@@ -9,6 +9,7 @@ use lol_html::send::Element;
 use parking_lot::Mutex;
 use serde::Serialize;
 
+use super::attributes::AttributeCount;
 use super::handlers::{Cost, Handlers, Rewriter, Visitor};
 use crate::Error;
 
@@ -145,7 +146,8 @@ pub(super) struct Scanner {
     state: Arc<Mutex<State>>,
     cost: Cost,
     tags: usize,
-    /// The memory for the input since the last output, which may be one unfinished tag, and its peak.
+    attributes: AttributeCount,
+    /// The input since the last output, which may be one unfinished tag, and its peak.
     pending_bytes: usize,
     pending_peak: usize,
 }
@@ -165,6 +167,7 @@ impl Scanner {
             state,
             cost: handlers.cost,
             tags: 0,
+            attributes: AttributeCount::default(),
             pending_bytes: 0,
             pending_peak: 0,
         }
@@ -176,14 +179,8 @@ impl Scanner {
             self.pending_bytes = 0;
         }
         self.pending_bytes += input.len();
-        for byte in input {
-            match byte {
-                b'<' => self.tags += 1,
-                // Each of these may end an attribute.
-                ..=b' ' | b'/' | b'"' | b'\'' => self.pending_bytes += ATTRIBUTE_BYTES,
-                _ => {}
-            }
-        }
+        self.tags += input.split(|byte| *byte == b'<').count() - 1;
+        self.attributes.read(input);
         self.pending_peak = self.pending_peak.max(self.pending_bytes);
         Ok(())
     }
@@ -208,6 +205,7 @@ impl Scanner {
         BASE_BYTES
             + self.cost.complexity * SELECTOR_PART_BYTES
             + self.pending_peak
+            + self.attributes.most * ATTRIBUTE_BYTES
             + depth * (OPEN_ELEMENT_BYTES + self.cost.combinators * COMBINATOR_BYTES)
             + self.state.lock().open_matches * OPEN_MATCH_BYTES
     }

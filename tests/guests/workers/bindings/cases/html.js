@@ -88,7 +88,7 @@ export default {
     return [...(await reader.read()).value];
   },
   "a large page": async () => {
-    const html = `<img src="${"x".repeat(500_000)}">${'<a href="/a">é</a>'.repeat(3000)}`;
+    const html = `<img src="${"x ".repeat(600_000)}">${'<a href="/a">é</a>'.repeat(3000)}`;
     return fingerprint(
       encode(await rewrite(html, "a,img", { element: (element) => void element.setAttribute("rel", "x") })),
     );
