@@ -26,6 +26,16 @@ const cases = (request, context) => [
   [() => process.getBuiltinModule("crypto").createHash("md5").digest("hex"), "d41d8cd9"],
   [() => createRequire("/")("node:util").format("%d%%", 5), "5%"],
   [() => [request.cf.country, new Request(request).cf.country, typeof new Request(request.url).cf], "XX,XX,undefined"],
+  [
+    async () => {
+      let state = "delayed";
+      const registry = new FinalizationRegistry(() => (state = "at once"));
+      registry.register({}, 1);
+      await scheduler.wait(1);
+      return [state, registry];
+    },
+    "delayed",
+  ],
   [() => typeof tracing, "undefined"],
   [() => new Headers({ "set-cookie": "a=1" }).getAll("Set-Cookie"), "a=1"],
   [() => typeof new (load("node:net").Socket)(), "object"],

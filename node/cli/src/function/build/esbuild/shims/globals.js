@@ -15,3 +15,27 @@ globalThis.clearImmediate ??= clearTimeout;
 // Replaces `WebAssembly.compile` and `instantiate`. Workers reject these calls too, so code that makes them at the top
 // level, as Astro 5 does, still loads there.
 export const oramaRejectWebAssembly = async () => WebAssembly;
+
+const FINALIZER_DELAY_MS = 10_000;
+
+/**
+ * The engine frees an object at once, but packages rely on V8's delay: Next.js cancels a body when its `Response` is
+ * freed. This replaces the name only in a bundle that uses it.
+ */
+const DelayedRegistry = /* @__PURE__ */ (() =>
+  class extends /** @type {any} */ (globalThis.FinalizationRegistry) {
+    /** @param {(held: unknown) => void} cleanUp */
+    constructor(cleanUp) {
+      /** @type {Set<{ held: unknown, due: number }>} */
+      const pending = new Set();
+      super((/** @type {unknown} */ held) => {
+        pending.add({ held, due: Date.now() + FINALIZER_DELAY_MS });
+        for (const entry of pending) {
+          if (entry.due > Date.now()) break;
+          pending.delete(entry);
+          cleanUp(entry.held);
+        }
+      });
+    }
+  })();
+export { DelayedRegistry as FinalizationRegistry };
