@@ -211,10 +211,6 @@ fn a_key_that_the_application_would_miss_is_unsupported() {
             "B (migrations.transferred_classes)",
         ),
         (
-            "exports.Flow = { type = 'workflow', name = 'flow' }",
-            "Flow (exports)",
-        ),
-        (
             "unsafe.bindings = [{ name = 'LIMIT', type = 'ratelimit' }]",
             "LIMIT (unsafe)",
         ),
