@@ -19,6 +19,8 @@ use super::failover::Gateways;
 use super::target::Token;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Below any usual keep-alive timeout, so that an upload after a long build does not race with the gateway's close.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(4);
 /// The timeout of calls that only read or change metadata.
 pub const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 /// The size limit of a response. A function's output has at most 8 MiB, and JSON may need six characters for a byte.
@@ -85,6 +87,7 @@ impl Client {
             // A TLS proxy may offer HTTP/2, which cannot upgrade a request to a WebSocket.
             .http1_only()
             .connect_timeout(CONNECT_TIMEOUT)
+            .pool_idle_timeout(IDLE_TIMEOUT)
             .redirect(reqwest::redirect::Policy::none())
             .user_agent(concat!("orama-cli/", env!("CARGO_PKG_VERSION")));
         if urls.iter().all(|url| url.scheme() == "http") {
