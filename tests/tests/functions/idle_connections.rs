@@ -197,8 +197,12 @@ async fn instances_that_fill_with_noise_end_only_their_own_namespaces_sockets() 
     let replies = join_all(sockets.iter_mut().map(async |socket| {
         socket.send("noise").await;
         socket.next().await
-    }))
-    .await;
+    }));
+    let replies = tokio::select! {
+        replies = replies => replies,
+        // Reading responds to the node's pings.
+        frame = neighbour.next() => panic!("the neighbour got {frame:?}"),
+    };
     assert!(
         replies
             .iter()
