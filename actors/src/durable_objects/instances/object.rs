@@ -96,11 +96,20 @@ pub(super) struct ObjectTask {
 }
 
 impl WorkerMessage for ObjectTask {
-    async fn run(self, _assignment: Assignment) {
+    async fn run(self, assignment: Assignment) {
+        let mut assignment = Some(assignment);
         loop {
+            // A hibernating object is no load for its thread.
+            assignment.take_if(|_| !self.object.mailbox.lock().has_work());
             // Only this task takes work and adds sockets, so an object never leaves with a socket.
             self.hibernate().await;
             if self.leave(|mailbox| !mailbox.has_work()) {
+                return;
+            }
+            if assignment.is_none() {
+                // It wakes on the thread that has the least load now.
+                let router = self.invoker.router.clone();
+                router.send_to_worker(self);
                 return;
             }
             let replacements = self.object.mailbox.lock().take_replacements();

@@ -98,6 +98,12 @@ export class Room extends DurableObject {
     return Object.fromEntries(this.sql.exec("SELECT user, code FROM closes").raw());
   }
 
+  compute() {
+    let sum = 0;
+    for (let step = 0; step < 3e6; step++) sum = (sum + step) % 1009;
+    return sum;
+  }
+
   abort() {
     this.ctx.abort("aborted on purpose");
   }

@@ -3,6 +3,7 @@
 mod limits;
 mod plain;
 mod rooms;
+mod threads;
 
 use orama_proto::api::CreateKeyResponse;
 use orama_tests::Node;
