@@ -98,7 +98,7 @@ impl ObjectAdmin<'_> {
         let store = &self.objects.store;
         let found = tokio::try_join!(
             store.inspect(&self.database, key),
-            store.shards(&self.database, ReadOptions::default())
+            store.shards(&self.database, ReadOptions::default(), None)
         );
         let (row, table) = found.map_err(|error| api_error(&error))?;
         Ok(store.room(&self.database, table.usage) + row.map_or(0, |it| it.bytes))

@@ -66,8 +66,9 @@ pub(super) async fn read_table(
     store: &Store,
     database: &DatabaseId,
     options: ReadOptions,
+    earlier: Option<&ShardTable>,
 ) -> Option<ShardTable> {
-    let read = tokio::time::timeout(READ_TIMEOUT, store.shards(database, options));
+    let read = tokio::time::timeout(READ_TIMEOUT, store.shards(database, options, earlier));
     let log_failure = |error: SqlError| tracing::debug!(%database, %error, "cannot read the owners of Durable Objects");
     read.await.ok()?.map_err(log_failure).ok()
 }
@@ -146,7 +147,14 @@ impl NamespaceShards {
             level: ReadLevel::Linearizable,
             ..ReadOptions::default()
         };
-        let Some(table) = read_table(&self.services.store, &self.database, options).await else {
+        let earlier = self.table.lock().clone();
+        let read = read_table(
+            &self.services.store,
+            &self.database,
+            options,
+            earlier.as_deref(),
+        );
+        let Some(table) = read.await else {
             return false;
         };
         for (shard, token) in tokens {
@@ -155,8 +163,8 @@ impl NamespaceShards {
                 self.holdings.lock().lose(shard, token);
             }
         }
-        *self.rows.lock() = table.claims.to_vec();
         *self.usage.lock() = table.usage;
+        *self.table.lock() = Some(Arc::new(table));
         let mut reads = self.reads.lock();
         reads.read_at = Some(began);
         reads.unconfirmed_for = Duration::ZERO;

@@ -170,7 +170,7 @@ impl Ownership {
             at_least: high_water.map_or(0, |index| index.load(Ordering::Acquire)),
             ..ReadOptions::default()
         };
-        let table = confirm::read_table(&self.0.services.store, database, local).await?;
+        let table = confirm::read_table(&self.0.services.store, database, local, None).await?;
         let view = self.view(database);
         let mut wanted = WantedShards::default();
         for (shard, row) in Shard::all().zip(&table.claims) {

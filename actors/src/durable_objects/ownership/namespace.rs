@@ -14,7 +14,7 @@ use tokio::sync::oneshot;
 use super::confirm::Reads;
 use super::holdings::Holdings;
 use super::{NotOwner, Services, ShardLease};
-use crate::durable_objects::store::{Claim, Usage};
+use crate::durable_objects::store::{Claim, ShardTable, Usage};
 
 const RELEASE_RETRY_DELAY: Duration = Duration::from_millis(500);
 
@@ -35,7 +35,7 @@ pub(super) struct NamespaceShards {
     pub(super) usage: Mutex<Usage>,
     pub(super) uncommitted: Arc<Mutex<Uncommitted>>,
     /// The shard table as it was last read. It may be out of date, so it only guides calls and claims.
-    pub(super) rows: Mutex<Vec<Option<Claim>>>,
+    pub(super) table: Mutex<Option<Arc<ShardTable>>>,
     pub(super) reads: Mutex<Reads>,
     pub(super) holdings: Mutex<Holdings>,
     /// The callers that wait for each claim in flight.
@@ -56,7 +56,7 @@ impl NamespaceShards {
             high_water: AtomicU64::new(0),
             usage: Mutex::default(),
             uncommitted: Arc::default(),
-            rows: Mutex::default(),
+            table: Mutex::default(),
             reads: Mutex::default(),
             holdings: Mutex::default(),
             claiming: Mutex::default(),
@@ -68,7 +68,8 @@ impl NamespaceShards {
     }
 
     pub(super) fn row(&self, shard: Shard) -> Option<Claim> {
-        self.rows.lock().get(usize::from(shard.0)).copied()?
+        let table = self.table.lock();
+        *table.as_ref()?.claims.get(usize::from(shard.0))?
     }
 
     pub(super) fn report_storage(&self, owns_shards: bool) {

@@ -6,12 +6,14 @@ use orama_proto::sql::{DatabaseId, ReadOptions, SqlError};
 use serde::Deserialize;
 
 use super::usage::{OBJECT_BYTES, Usage};
-use super::{Store, number};
+use super::{APPLIED, Store, number};
 use crate::database::tables::{
     committed, params, platform_op, platform_query, read_rows, violating_statement,
 };
 
-const ALL: &str = "SELECT shard, node, boot, token FROM _orama_actor_shards";
+/// SQLite evaluates a limit once, but a subquery in `WHERE` for each row.
+const ALL_IF_CHANGED: &str = "SELECT shard, node, boot, token FROM _orama_actor_shards \
+    LIMIT CASE (SELECT applied FROM _orama_state WHERE id = 1) WHEN ?1 THEN 0 ELSE -1 END";
 const CHECK_SEEN: &str = "UPDATE _orama_actor_usage SET bytes = NULL \
     WHERE (SELECT token FROM _orama_actor_shards WHERE shard = ?1) IS NOT ?2";
 const CLAIM: &str = "INSERT INTO _orama_actor_shards VALUES (?1, ?2, ?3, ?4) \
@@ -35,6 +37,8 @@ pub(crate) struct Claim {
 pub(crate) struct ShardTable {
     pub(crate) claims: [Option<Claim>; SHARDS as usize],
     pub(crate) usage: Usage,
+    /// The index of the last entry that the database had applied.
+    applied: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -56,14 +60,22 @@ struct Row {
 }
 
 impl Store {
+    /// Takes the claims from an `earlier` table if the database has applied no entry since.
     pub(crate) async fn shards(
         &self,
         database: &DatabaseId,
         read: ReadOptions,
+        earlier: Option<&ShardTable>,
     ) -> Result<ShardTable, SqlError> {
-        let queries = [ALL, OBJECT_BYTES].map(|sql| platform_query(sql, Vec::new()));
-        let [shards, bytes] = self.snapshot(database, queries, read).await?;
-        let mut claims = [None; SHARDS as usize];
+        let queries = [
+            platform_query(ALL_IF_CHANGED, params![earlier.map(|it| it.applied)]),
+            platform_query(OBJECT_BYTES, Vec::new()),
+            platform_query(APPLIED, Vec::new()),
+        ];
+        let [shards, bytes, applied] = self.snapshot(database, queries, read).await?;
+        let applied = number(&applied)?;
+        let unchanged = earlier.filter(|it| it.applied == applied);
+        let mut claims = unchanged.map_or([None; SHARDS as usize], |it| it.claims);
         for row in read_rows::<Row>(&shards)? {
             if let Some(claim) = claims.get_mut(row.shard) {
                 *claim = Some(Claim {
@@ -76,6 +88,7 @@ impl Store {
         Ok(ShardTable {
             claims,
             usage: self.usage(database, number(&bytes)?).await,
+            applied,
         })
     }
 

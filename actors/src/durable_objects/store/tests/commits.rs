@@ -82,7 +82,11 @@ async fn commit_needs_the_token_and_the_previous_commit() {
     let outdated_claim = db.claim(Some(TOKEN), 8).await;
     assert!(matches!(outdated_claim, Err(ClaimError::Taken)));
     let index = db.claim(None, 8).await.unwrap();
-    let table = db.store.shards(&db.database, local(index)).await.unwrap();
+    let table = db
+        .store
+        .shards(&db.database, local(index), None)
+        .await
+        .unwrap();
     assert_eq!(table.claims[63].unwrap().node, NodeId(u64::MAX));
     let large = fill_pages(1000, 1);
     assert_eq!(db.commit(&large).await, Err(CommitError::Fenced));
@@ -105,4 +109,28 @@ async fn commit_beyond_the_reserve_leaves_nothing() {
     assert_eq!(result, Err(CommitError::Full));
     db.sweep().await;
     assert_eq!((db.load().await, db.value_rows().await), (None, 0));
+}
+
+#[tokio::test]
+async fn an_earlier_shard_table_is_reused_only_until_the_next_entry() {
+    let db = Fixture::new().await;
+    let read = async |earlier: Option<&ShardTable>| {
+        db.store
+            .shards(&db.database, linearizable(), earlier)
+            .await
+            .unwrap()
+    };
+    let token = |table: &ShardTable| table.claims[63].map(|claim| claim.token);
+    let mut earlier = read(None).await;
+    assert_eq!(token(&earlier), Some(TOKEN));
+    // No row has this token, so it shows that the rows were not read.
+    earlier.claims[63].as_mut().unwrap().token = -1;
+    assert_eq!(token(&read(Some(&earlier)).await), Some(-1));
+    db.claim(Some(TOKEN), 8).await.unwrap();
+    assert_eq!(token(&read(Some(&earlier)).await), Some(8));
+    db.store
+        .release(&db.database, &[(db.key.id.shard(), 8)])
+        .await
+        .unwrap();
+    assert_eq!(token(&read(Some(&earlier)).await), None);
 }
