@@ -97,6 +97,8 @@ gates! {
     OBJECT_REPAIR = (0, 3, 8);
     /// Stores each static asset once, however many versions have it, and has the operations of `HTMLRewriter`.
     SHARED_ASSETS = (0, 3, 9);
+    /// Sends a data group's commit position in its responses to forwarded writes and to requests for a read index.
+    COMMIT_IN_RESPONSES = (0, 3, 10);
 }
 
 impl Release {

@@ -24,7 +24,7 @@ const MESSAGE_AGE_MAX: Duration = Duration::from_secs(5);
 
 /// This replica's committed history, for comparison with the leader's log.
 pub(super) struct History {
-    log: GroupLog,
+    pub(super) log: GroupLog,
     started: Instant,
     /// The position known to be committed when the group started on this node.
     committed: Option<Position>,

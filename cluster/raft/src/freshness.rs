@@ -27,8 +27,13 @@ impl LeaderContact {
         *last = (*last).max(Some(at));
         drop(last);
         if let Some(index) = committed {
-            self.committed.fetch_max(index, Ordering::AcqRel);
+            self.advance(index);
         }
+    }
+
+    /// Raises the commit index, and returns whether it was lower.
+    pub(super) fn advance(&self, committed: u64) -> bool {
+        self.committed.fetch_max(committed, Ordering::AcqRel) < committed
     }
 
     /// The highest index that a leader reported as committed since the start.

@@ -206,4 +206,14 @@ fn golden_messages_to_the_leader() {
     for (sample, response) in responses {
         check_response(golden, sample, &response);
     }
+    let request = wire::request_with_commit(GroupId(300), &GroupRequest::ReadIndex).unwrap();
+    golden.holds("request-with-commit", &request, |bytes| {
+        let (group, message) = wire::read_request(bytes).unwrap();
+        wire::request_with_commit(group, &message).unwrap().to_vec()
+    });
+    let response = wire::WithCommit {
+        response: GroupResponse::ReadIndex(300),
+        commit: Some(AT),
+    };
+    check_response(golden, "response-with-commit", &response);
 }

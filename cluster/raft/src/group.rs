@@ -16,6 +16,7 @@ use tokio::sync::{Semaphore, watch};
 
 use super::acknowledgements::AckTracker;
 use super::apply_pool::ApplyPool;
+use super::commit_notices::CommitInResponses;
 use super::disk_machine_driver::DiskMachineDriver;
 use super::divergence::History;
 use super::fault::{Halt, HaltReason, ProposeFault};
@@ -96,6 +97,7 @@ pub(super) struct Shared {
     pub(super) votes: Arc<watch::Sender<bool>>,
     /// See [`super::Groups::set_suspended`].
     pub(super) is_suspended: Arc<AtomicBool>,
+    pub(super) commit_in_responses: CommitInResponses,
 }
 
 pub(super) struct Inner {

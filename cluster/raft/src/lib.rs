@@ -12,6 +12,7 @@ mod build;
 mod campaign;
 mod cell;
 mod commands;
+mod commit_notices;
 mod container;
 mod disk_machine;
 mod disk_machine_driver;

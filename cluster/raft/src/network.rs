@@ -9,10 +9,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
+use futures::Stream;
+use futures::stream::BoxStream;
 use openraft::errors::{
     NetworkError, RPCError, ReplicationClosed, StreamingError, Timeout, Unreachable,
 };
-use openraft::network::{Backoff, RPCOption, RPCTypes};
+use openraft::network::{Backoff, RPCOption, RPCTypes, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
@@ -21,6 +23,7 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use orama_proto::{GroupId, NodeId};
 
 use super::acknowledgements::AckTracker;
+use super::commit_notices::{self, CommitInResponses};
 use super::disk_machine_driver::DiskMachineDriver;
 use super::link::Links;
 use super::machine::Published;
@@ -29,7 +32,7 @@ use super::send::SnapshotTransfer;
 use super::snapshot::SnapshotFile;
 use super::types::{EntryRecord, Position, RaftSnapshot, RaftVote, Types, VoteRecord};
 use super::wire::{self, APPEND_MAX_BYTES, Append, Appended, Ballot, RaftRequest, RaftResponse};
-use orama_mesh::{CallError, Lane, Service};
+use orama_mesh::{BoxFuture, CallError, Lane, Service};
 
 /// How long a replica may take to receive and sync entries. openraft's default is the heartbeat interval, which is too
 /// short for a busy disk to sync a megabyte.
@@ -38,6 +41,8 @@ const APPEND_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(50);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 
+type AppendResults<'s> = BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
+
 /// Creates the connections of one group.
 #[derive(Clone)]
 pub(super) struct Network {
@@ -45,6 +50,7 @@ pub(super) struct Network {
     pub(super) node: NodeId,
     pub(super) links: Links,
     pub(super) is_suspended: Arc<AtomicBool>,
+    pub(super) commit_in_responses: CommitInResponses,
     pub(super) metrics: Metrics,
     /// Packs a disk machine's snapshots for sending.
     pub(super) driver: Option<Arc<DiskMachineDriver>>,
@@ -259,6 +265,21 @@ impl RaftNetworkV2<Types> for Peer {
             }),
             Appended::Higher(vote) => Err(AppendError::HigherVote(vote.into())),
         })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        requests: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<AppendResults<'s>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let group = self.network.group;
+        let commit_in_responses = self.network.commit_in_responses.clone();
+        let requests =
+            commit_notices::merge(requests, move || commit_in_responses.applies_to(group));
+        stream_append_sequential(self, Box::pin(requests), option)
     }
 
     async fn vote(

@@ -14,7 +14,7 @@ use super::admission::{InFlight, NotAdmitted};
 use super::fault::ProposeFault;
 use super::group::{Committed, ENTRY_MAX_BYTES, Group};
 use super::types::Command;
-use super::wire::{self, GroupRequest, GroupResponse};
+use super::wire::{self, GroupRequest, GroupResponse, WithCommit};
 use orama_mesh::{CallError, Lane, Service};
 use orama_sql::disk;
 
@@ -274,12 +274,29 @@ impl Group {
         let Some(links) = &self.inner.shared.links else {
             return Err(CallError::NotSent(leader));
         };
-        let body = wire::request(self.inner.id, message).map_err(|_| CallError::NotSent(leader))?;
-        let response = links.call(leader, Lane::Calls, Service::Group, body, deadline);
-        wire::read_response(&response.await?).map_err(|what| {
-            tracing::debug!(group = %self.inner.id, %leader, what, "cannot decode a response");
+        let group = self.inner.id;
+        let wants_commit = self.inner.shared.commit_in_responses.applies_to(group);
+        let body = if wants_commit {
+            wire::request_with_commit(group, message)
+        } else {
+            wire::request(group, message)
+        };
+        let body = body.map_err(|_| CallError::NotSent(leader))?;
+        let body = links
+            .call(leader, Lane::Calls, Service::Group, body, deadline)
+            .await?;
+        let undecodable = |what: String| {
+            tracing::debug!(%group, %leader, what, "cannot decode a response");
             CallError::Lost(leader)
-        })
+        };
+        if !wants_commit {
+            return wire::read_response(&body).map_err(undecodable);
+        }
+        let WithCommit { response, commit } = wire::read_response(&body).map_err(undecodable)?;
+        if let Some(commit) = commit {
+            self.learn_commit(leader, commit).await;
+        }
+        Ok(response)
     }
 
     /// Handles a forwarded proposal. The future must not be cancelled.

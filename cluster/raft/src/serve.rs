@@ -23,7 +23,7 @@ use super::snapshot::SnapshotFile;
 use super::types::{Position, RaftVote, Types, VoteRecord};
 use super::wire::{
     self, Append, Appended, Ballot, Chunk, GroupRequest, GroupResponse, RaftRequest, RaftResponse,
-    SnapshotId, Transfer,
+    SnapshotId, Transfer, WithCommit,
 };
 use orama_mesh::{BoxFuture, Declined, Handler, Incoming};
 use orama_sql::disk;
@@ -72,6 +72,7 @@ impl Handler for GroupService {
                 GroupRequest::Propose(command) => {
                     let deadline = incoming.deadline;
                     let command = command.into_vec();
+                    let group = group.clone();
                     tokio::spawn(async move { group.serve_proposal(command, deadline).await })
                         .await
                         .unwrap_or_else(|e| GroupResponse::Unknown(e.to_string()))
@@ -82,6 +83,10 @@ impl Handler for GroupService {
                     group.serve_vouched_index(incoming.from, vote).await
                 }
             };
+            if wire::wants_commit(&incoming.body) {
+                let commit = group.inner.history.log.committed();
+                return wire::response(&WithCommit { response, commit });
+            }
             wire::response(&response)
         })
     }
@@ -166,7 +171,7 @@ impl Group {
         }
     }
 
-    async fn serve_append(&self, append: Append) -> Result<RaftResponse, Declined> {
+    pub(super) async fn serve_append(&self, append: Append) -> Result<RaftResponse, Declined> {
         if !is_continuous(&append) {
             return Err(declined("the entries have a gap"));
         }

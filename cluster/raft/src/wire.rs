@@ -15,6 +15,8 @@ use orama_mesh::Declined;
 
 /// Version of everything in this file.
 const VERSION: u8 = 1;
+/// A [`GroupRequest`] with this version byte instead gets a [`WithCommit`] as its response.
+const VERSION_WITH_COMMIT: u8 = 2;
 /// A chunk of a snapshot has at most this many bytes.
 pub(super) const CHUNK_MAX_BYTES: usize = 1 << 20;
 /// The approximate size limit of an append request, which has at least one entry.
@@ -158,30 +160,53 @@ pub(super) enum GroupResponse {
     Busy(u64),
 }
 
-fn bytes(value: &impl Serialize) -> Result<Bytes, Declined> {
-    record::encode(VERSION, value)
+/// A response, and the last entry that the responding node knew to be committed afterwards.
+#[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct WithCommit {
+    pub(super) response: GroupResponse,
+    pub(super) commit: Option<Position>,
+}
+
+fn bytes(version: u8, value: &impl Serialize) -> Result<Bytes, Declined> {
+    record::encode(version, value)
         .map(Bytes::from)
         .map_err(|e| Declined(e.to_string()))
 }
 
 /// Encodes a request.
 pub(super) fn request(group: GroupId, message: &impl Serialize) -> Result<Bytes, Declined> {
-    bytes(&Envelope {
-        group: group.0,
-        message,
-    })
+    let group = group.0;
+    bytes(VERSION, &Envelope { group, message })
+}
+
+/// Encodes a request whose response is a [`WithCommit`]. Older releases decline it.
+pub(super) fn request_with_commit(
+    group: GroupId,
+    message: &GroupRequest,
+) -> Result<Bytes, Declined> {
+    let group = group.0;
+    bytes(VERSION_WITH_COMMIT, &Envelope { group, message })
+}
+
+pub(super) fn wants_commit(request: &[u8]) -> bool {
+    request.first() == Some(&VERSION_WITH_COMMIT)
 }
 
 /// Decodes a request.
 pub(super) fn read_request<T: DeserializeOwned>(body: &[u8]) -> Result<(GroupId, T), Declined> {
+    let version = if wants_commit(body) {
+        VERSION_WITH_COMMIT
+    } else {
+        VERSION
+    };
     let envelope: Envelope<T> =
-        record::decode(VERSION, body).map_err(|e| Declined(e.to_string()))?;
+        record::decode(version, body).map_err(|e| Declined(e.to_string()))?;
     Ok((GroupId(envelope.group), envelope.message))
 }
 
 /// Encodes a response.
 pub(super) fn response(message: &impl Serialize) -> Result<Bytes, Declined> {
-    bytes(message)
+    bytes(VERSION, message)
 }
 
 /// Decodes a response.
@@ -237,6 +262,7 @@ mod tests {
             let _ = read_request::<GroupRequest>(&body);
             let _ = read_response::<RaftResponse>(&body);
             let _ = read_response::<GroupResponse>(&body);
+            let _ = read_response::<WithCommit>(&body);
         }
     }
 }

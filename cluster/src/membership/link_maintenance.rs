@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::command::{MetaCommand, MetaRejection};
+use orama_proto::topology::Release;
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
 use tokio::sync::watch;
@@ -47,6 +48,9 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         let topology = core.meta.topology();
         core.watch_membership(&topology);
         core.record_contact(&topology);
+        let is_upgraded =
+            topology.knows(core.node) && topology.members_support(Release::COMMIT_IN_RESPONSES);
+        core.groups.set_commit_in_responses(is_upgraded);
         if core.meta_group.divergence().is_some() {
             core.expel(DIVERGED);
         }

@@ -1,6 +1,7 @@
 //! The test harness: several nodes in one process, each with its own directory, on a network that injects faults.
 
 // `fake_network` uses the mesh types that are imported below.
+mod commit_notices;
 mod disk_machines;
 mod divergence;
 #[path = "../../../mesh/src/fake_network.rs"]
@@ -162,6 +163,7 @@ impl Node {
         let groups = Groups::with_links(&paths, id, links, metrics)
             .await
             .unwrap();
+        groups.set_commit_in_responses(true);
         serve(net, id, &groups);
         let registers = Arc::<Registers>::default();
         let group = groups
