@@ -99,6 +99,8 @@ gates! {
     SHARED_ASSETS = (0, 3, 9);
     /// Sends a data group's commit position in its responses to forwarded writes and to requests for a read index.
     COMMIT_IN_RESPONSES = (0, 3, 10);
+    /// Reads stored files whose trailer has a checksum for each block.
+    BLOCK_CHECKSUMS = (0, 3, 11);
 }
 
 impl Release {

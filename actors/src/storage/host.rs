@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use orama_cluster::files::Verification;
 use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::FILE_CALL_MAX_BYTES;
 use orama_proto::topology::Release;
@@ -183,8 +184,8 @@ impl Storage {
         }
         let mut content = BytesMut::new();
         for (chunk, begin, end) in file.range(from, from + length) {
-            let chunk = file.chunk(chunk).await.map_err(|error| error.to_string())?;
-            content.extend_from_slice(chunk.get(begin..end).unwrap_or_default());
+            let part = file.part(chunk, begin..end, Verification::Fast).await;
+            content.extend_from_slice(&part.map_err(|error| error.to_string())?);
         }
         Ok(Some(content.freeze()))
     }

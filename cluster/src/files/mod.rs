@@ -27,7 +27,7 @@ use crate::membership::Cluster;
 use orama_sql::disk::make_dir;
 use stored::StoredFile;
 
-pub use read::OpenFile;
+pub use read::{OpenFile, Verification};
 pub use write::Writer;
 
 /// How many files are kept open between reads of their chunks.

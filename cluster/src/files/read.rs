@@ -1,5 +1,6 @@
 //! Reads a file from the local disk or from another node.
 
+use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
@@ -13,6 +14,14 @@ use super::{FileError, Files};
 /// An open file, whose chunks can be read in any order. Cheap to clone.
 #[derive(Clone)]
 pub struct OpenFile(Arc<OpenFileState>);
+
+/// How a read verifies a local copy. The bytes of another node are always verified with SHA-256.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Verification {
+    /// By the checksums of the blocks that are read, if the copy has them.
+    Fast,
+    Sha256,
+}
 
 struct OpenFileState {
     files: Files,
@@ -81,7 +90,7 @@ impl OpenFile {
     ///
     /// # Errors
     /// [`FileError::Missing`] if no reachable copy has the chunk intact.
-    pub async fn chunk(&self, chunk: u64) -> Result<Bytes, FileError> {
+    pub(super) async fn chunk(&self, chunk: u64) -> Result<Bytes, FileError> {
         let OpenFileState {
             files,
             database,
@@ -114,6 +123,40 @@ impl OpenFile {
         }
         tracing::warn!(file = %id, piece = chunk, pieces = index.digests.len(), "no copy of the file has this chunk");
         Err(FileError::Missing)
+    }
+
+    /// Reads and verifies a part of a chunk, as [`Self::range`] yields it.
+    ///
+    /// # Errors
+    /// [`FileError::Missing`] if no reachable copy has it intact.
+    pub async fn part(
+        &self,
+        chunk: u64,
+        part: Range<usize>,
+        verification: Verification,
+    ) -> Result<Bytes, FileError> {
+        if verification == Verification::Fast
+            && let Some(bytes) = self.local_part(chunk, part.clone()).await
+        {
+            return Ok(bytes);
+        }
+        // This also reports and repairs a local copy whose checksum did not match.
+        let bytes = self.chunk(chunk).await?;
+        Ok(bytes.slice_ref(bytes.get(part).ok_or(FileError::Missing)?))
+    }
+
+    async fn local_part(&self, chunk: u64, part: Range<usize>) -> Option<Bytes> {
+        let files = &self.0.files;
+        if self.0.holders.first() != Some(&files.0.cluster.node_id()) {
+            return None;
+        }
+        let file = files.stored(&self.0.database, self.0.id).await.ok()?;
+        if file.checksums.is_empty() {
+            return None;
+        }
+        tokio::task::spawn_blocking(move || file.checked_part(chunk, part))
+            .await
+            .ok()?
     }
 
     /// Splits a byte range into chunks. Yields each chunk's number, and the start and end within that chunk.

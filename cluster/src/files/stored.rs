@@ -1,21 +1,38 @@
 //! The format of a stored file: its bytes, followed by a trailer with the hash of each chunk.
 //!
 //! ```text
-//! bytes ‖ a sha2-256 digest for each MiB ‖ length of the bytes ‖ xxh3 of digests and length ‖ "ORAMAF1\n"
+//! bytes ‖ digests ‖ length of the bytes ‖ xxh3 of the trailer so far ‖ "ORAMAF1\n"
+//! bytes ‖ digests ‖ checksums ‖ length of the bytes ‖ xxh3 of the trailer so far ‖ "ORAMAF2\n"
 //! ```
+//!
+//! Each chunk of 1 MiB has a SHA-256 digest, from which the file's id derives. Each block of 64 KiB has an xxh3
+//! checksum, which only detects damage on this disk.
 
 use std::fs::File;
 use std::io::{self, ErrorKind, Write};
+use std::ops::Range;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use bytes::Bytes;
 use orama_proto::file::{CHUNK_BYTES, FileId, sha256};
 use orama_proto::limits::FILE_MAX_BYTES;
+use rustix::buffer::spare_capacity;
 use xxhash_rust::xxh3::xxh3_64;
 
 const MAGIC: &[u8; 8] = b"ORAMAF1\n";
+const MAGIC_WITH_CHECKSUMS: &[u8; 8] = b"ORAMAF2\n";
 const FOOTER_BYTES: u64 = 24;
+pub(super) const BLOCK_BYTES: usize = 64 << 10;
+
+pub(super) type Checksum = [u8; 8];
+
+/// The checksums of bytes that begin at the start of a block.
+pub(super) fn checksums(bytes: &[u8]) -> impl Iterator<Item = Checksum> {
+    bytes
+        .chunks(BLOCK_BYTES)
+        .map(|block| xxh3_64(block).to_le_bytes())
+}
 
 /// The length of a file and the digests of its chunks.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,13 +71,19 @@ impl Index {
         bytes.len() == self.chunk_bytes(chunk) && digest == Some(&sha256(bytes))
     }
 
-    /// Writes the file's trailer.
-    pub(super) fn write(&self, mut to: impl Write) -> io::Result<()> {
+    /// Writes the file's trailer. Without checksums, it has the older format.
+    pub(super) fn write(&self, checksums: &[Checksum], mut to: impl Write) -> io::Result<()> {
         let mut trailer = self.digests.as_flattened().to_vec();
+        trailer.extend_from_slice(checksums.as_flattened());
         trailer.extend_from_slice(&self.bytes.to_le_bytes());
         let sum = xxh3_64(&trailer);
         trailer.extend_from_slice(&sum.to_le_bytes());
-        trailer.extend_from_slice(MAGIC);
+        let magic = if checksums.is_empty() {
+            MAGIC
+        } else {
+            MAGIC_WITH_CHECKSUMS
+        };
+        trailer.extend_from_slice(magic);
         to.write_all(&trailer)
     }
 }
@@ -70,6 +93,8 @@ impl Index {
 pub(super) struct StoredFile {
     file: File,
     pub(super) index: Index,
+    /// Empty in the older format.
+    pub(super) checksums: Vec<Checksum>,
 }
 
 fn damaged(reason: &str) -> io::Error {
@@ -92,29 +117,73 @@ impl StoredFile {
         };
         let bytes = number(0);
         let sum = number(8);
-        if &footer[16..] != MAGIC || bytes > FILE_MAX_BYTES.max(at) {
+        let magic = &footer[16..];
+        let has_checksums = magic == MAGIC_WITH_CHECKSUMS;
+        if !(has_checksums || magic == MAGIC) || bytes > FILE_MAX_BYTES.max(at) {
             return Err(damaged("its trailer is invalid"));
         }
-        let chunks = bytes.div_ceil(CHUNK_BYTES as u64);
-        if bytes + 32 * chunks != at {
+        let content_bytes = usize::try_from(bytes).map_err(io::Error::other)?;
+        let digest_bytes = 32 * content_bytes.div_ceil(CHUNK_BYTES);
+        let blocks = if has_checksums {
+            content_bytes.div_ceil(BLOCK_BYTES)
+        } else {
+            0
+        };
+        let hash_bytes = digest_bytes + size_of::<Checksum>() * blocks;
+        if bytes + hash_bytes as u64 != at {
             return Err(damaged("its length does not match its trailer"));
         }
-        let mut index = vec![0; usize::try_from(32 * chunks).unwrap_or(0) + 8];
-        file.read_exact_at(&mut index, bytes)?;
-        if xxh3_64(&index) != sum {
+        let mut trailer = vec![0; hash_bytes + 8];
+        file.read_exact_at(&mut trailer, bytes)?;
+        if xxh3_64(&trailer) != sum {
             return Err(damaged("its chunk index is damaged"));
         }
-        let digests = &index[..index.len() - 8];
+        let (digests, checksums) = trailer[..hash_bytes].split_at(digest_bytes);
         let index = Index::verified(id, bytes, digests);
         let index = index.ok_or_else(|| damaged("it is a different file"))?;
-        Ok(Self { file, index })
+        let checksums = checksums.as_chunks().0.to_vec();
+        Ok(Self {
+            file,
+            index,
+            checksums,
+        })
     }
 
     /// Reads a chunk. The caller must verify it.
     pub(super) fn chunk(&self, chunk: u64) -> io::Result<Bytes> {
-        let mut bytes = vec![0; self.index.chunk_bytes(chunk)];
-        self.file
-            .read_exact_at(&mut bytes, chunk.saturating_mul(CHUNK_BYTES as u64))?;
+        self.read(
+            chunk.saturating_mul(CHUNK_BYTES as u64),
+            self.index.chunk_bytes(chunk),
+        )
+    }
+
+    /// Reads a part of a chunk, if the blocks that it touches can be read and match their checksums.
+    pub(super) fn checked_part(&self, chunk: u64, part: Range<usize>) -> Option<Bytes> {
+        let chunk_bytes = self.index.chunk_bytes(chunk);
+        if part.is_empty() || part.end > chunk_bytes {
+            return None;
+        }
+        let start = part.start - part.start % BLOCK_BYTES;
+        let end = part.end.next_multiple_of(BLOCK_BYTES).min(chunk_bytes);
+        let offset = usize::try_from(chunk).ok()? * CHUNK_BYTES + start;
+        let blocks = offset / BLOCK_BYTES..(offset + end - start).div_ceil(BLOCK_BYTES);
+        let expected = self.checksums.get(blocks)?;
+        let bytes = self.read(offset as u64, end - start).ok()?;
+        let is_intact = checksums(&bytes).eq(expected.iter().copied());
+        is_intact.then(|| bytes.slice(part.start - start..part.end - start))
+    }
+
+    /// Unlike `read_exact_at`, this does not fill its buffer with zeros first.
+    fn read(&self, offset: u64, length: usize) -> io::Result<Bytes> {
+        let mut bytes = Vec::with_capacity(length);
+        while bytes.len() < length {
+            let at = offset + bytes.len() as u64;
+            let read = || rustix::io::pread(&self.file, spare_capacity(&mut bytes), at);
+            if rustix::io::retry_on_intr(read)? == 0 {
+                return Err(ErrorKind::UnexpectedEof.into());
+            }
+        }
+        bytes.truncate(length);
         Ok(bytes.into())
     }
 }

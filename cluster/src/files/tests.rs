@@ -117,6 +117,66 @@ async fn interrupted_writes_and_deletions_leave_no_files() {
     cluster.shutdown().await;
 }
 
+async fn read_range(
+    file: &OpenFile,
+    from: usize,
+    until: usize,
+    verification: Verification,
+) -> Option<Vec<u8>> {
+    let mut read = Vec::new();
+    for (chunk, begin, end) in file.range(from as u64, until as u64) {
+        read.extend_from_slice(&file.part(chunk, begin..end, verification).await.ok()?);
+    }
+    Some(read)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_range_fails_exactly_if_it_touches_damage() {
+    const BLOCK: usize = stored::BLOCK_BYTES;
+    let dir = tempfile::tempdir().unwrap();
+    let (cluster, files) = single_node(dir.path()).await;
+    let content = Vec::from_iter((0..CHUNK_BYTES + 2 * BLOCK + 9).map(|at| (at % 251) as u8));
+    let id = store(&files, &content).await;
+    let stored = files.stored(&database(), id).await.unwrap();
+    let damaged_at = CHUNK_BYTES + BLOCK + 7;
+    let edges = [
+        1,
+        CHUNK_BYTES,
+        CHUNK_BYTES + BLOCK,
+        CHUNK_BYTES + 2 * BLOCK,
+        content.len() - 1,
+    ];
+    let edges = edges.map(|edge| [edge - 1, edge, edge + 1]).concat();
+    for (checksums, verification, unit) in [
+        (&stored.checksums[..], Verification::Fast, BLOCK),
+        (&stored.checksums[..], Verification::Sha256, CHUNK_BYTES),
+        (&[][..], Verification::Fast, CHUNK_BYTES),
+    ] {
+        let mut on_disk = content.clone();
+        on_disk[damaged_at] ^= 1;
+        stored.index.write(checksums, &mut on_disk).unwrap();
+        fs::write(files.path(&database(), id), on_disk).unwrap();
+        files.close(&database(), id);
+        let file = files
+            .read(&database(), id, vec![cluster.node_id()])
+            .await
+            .unwrap();
+        for &from in &edges {
+            for &until in edges.iter().filter(|until| from < **until) {
+                let is_damaged = (from / unit..until.div_ceil(unit)).contains(&(damaged_at / unit));
+                let expected = (!is_damaged).then(|| &content[from..until]);
+                let read = read_range(&file, from, until, verification).await;
+                assert!(
+                    read.as_deref() == expected,
+                    "{from}..{until}, {verification:?}"
+                );
+            }
+        }
+        assert_eq!(files.has_intact_copy(&database(), id).await, Ok(false));
+    }
+    cluster.shutdown().await;
+}
+
 fn reencode<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> Vec<u8> {
     encode(&decode::<T>(bytes).unwrap()).unwrap().to_vec()
 }
@@ -165,15 +225,18 @@ fn golden_files_on_disk() {
         bytes: 5,
         digests: vec![orama_proto::file::sha256(b"hello")],
     };
-    let mut written = b"hello".to_vec();
-    index.write(&mut written).unwrap();
-    golden.holds("file", &written, |bytes| {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("f");
-        fs::write(&path, bytes).unwrap();
-        let file = StoredFile::open(&path, index.id()).unwrap();
-        let mut reencode = file.chunk(0).unwrap().to_vec();
-        file.index.write(&mut reencode).unwrap();
-        reencode
-    });
+    let checksums = Vec::from_iter(stored::checksums(b"hello"));
+    for (sample, checksums) in [("file", Vec::new()), ("file-with-checksums", checksums)] {
+        let mut written = b"hello".to_vec();
+        index.write(&checksums, &mut written).unwrap();
+        golden.holds(sample, &written, |bytes| {
+            let dir = tempfile::tempdir().unwrap();
+            let path = dir.path().join("f");
+            fs::write(&path, bytes).unwrap();
+            let file = StoredFile::open(&path, index.id()).unwrap();
+            let mut reencode = file.chunk(0).unwrap().to_vec();
+            file.index.write(&file.checksums, &mut reencode).unwrap();
+            reencode
+        });
+    }
 }

@@ -8,9 +8,10 @@ use std::path::{Path, PathBuf};
 use bytes::{Bytes, BytesMut};
 use orama_proto::file::{CHUNK_BYTES, FileId, sha256};
 use orama_proto::sql::DatabaseId;
+use orama_proto::topology::Release;
 use tokio::task::JoinHandle;
 
-use super::stored::Index;
+use super::stored::{Checksum, Index, checksums};
 use super::{FileError, Files};
 use orama_sql::disk::{has_space_for_files, make_subdir, sync_dir};
 
@@ -20,14 +21,19 @@ pub struct Writer {
     /// The temporary path, until the file is complete.
     temporary: TempFileGuard,
     index: Index,
+    checksums: Vec<Checksum>,
     chunk: BytesMut,
     /// The background write of the previous chunk.
     writing: Option<JoinHandle<io::Result<WrittenChunk>>>,
     file: Option<File>,
 }
 
-/// The file after a chunk was appended, and that chunk's digest.
-type WrittenChunk = (File, [u8; 32]);
+/// The file after a chunk was appended, and that chunk's hashes.
+struct WrittenChunk {
+    file: File,
+    digest: [u8; 32],
+    checksums: Vec<Checksum>,
+}
 
 /// Deletes an incomplete file.
 struct TempFileGuard(PathBuf);
@@ -71,6 +77,7 @@ impl Writer {
                 bytes: 0,
                 digests: Vec::new(),
             },
+            checksums: Vec::new(),
             chunk: BytesMut::with_capacity(CHUNK_BYTES),
             writing: None,
             file: Some(file.map_err(FileError::from_io)?),
@@ -121,7 +128,11 @@ impl Writer {
         let dir = self.files.dir().to_owned();
         let write = move || {
             let file = write_chunk(file, &dir, &chunk)?;
-            Ok((file, known.unwrap_or_else(|| sha256(&chunk))))
+            Ok(WrittenChunk {
+                file,
+                digest: known.unwrap_or_else(|| sha256(&chunk)),
+                checksums: checksums(&chunk).collect(),
+            })
         };
         self.writing = Some(tokio::task::spawn_blocking(write));
         Ok(())
@@ -131,9 +142,10 @@ impl Writer {
     async fn wait_for_write(&mut self) -> Result<File, FileError> {
         if let Some(writing) = self.writing.take() {
             let written = writing.await.map_err(|e| FileError::Disk(e.to_string()))?;
-            let (file, digest) = written.map_err(FileError::from_io)?;
-            self.index.digests.push(digest);
-            self.file = Some(file);
+            let written = written.map_err(FileError::from_io)?;
+            self.index.digests.push(written.digest);
+            self.checksums.extend(written.checksums);
+            self.file = Some(written.file);
         }
         let aborted = || FileError::Disk("the upload was already aborted".into());
         self.file.take().ok_or_else(aborted)
@@ -148,8 +160,17 @@ impl Writer {
         let id = self.index.id();
         let path = self.files.path(database, id);
         let files = self.files.clone();
+        // This node may still be rolled back while another member runs an older release.
+        if !files
+            .0
+            .cluster
+            .topology()
+            .members_support(Release::BLOCK_CHECKSUMS)
+        {
+            self.checksums.clear();
+        }
         let work = move || {
-            self.index.write(&file)?;
+            self.index.write(&self.checksums, &file)?;
             file.sync_all()?;
             let dir = path.parent().unwrap_or(self.files.dir());
             if !dir.is_dir() {

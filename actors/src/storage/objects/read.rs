@@ -6,8 +6,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use orama_cluster::FileError;
+use orama_cluster::files::Verification;
 use orama_proto::api::objects::{ObjectInfo, Store};
-use orama_proto::file::FileId;
+use orama_proto::file::{CHUNK_BYTES, FileId};
 use serde::Deserialize;
 
 use super::{key_args, now_millis};
@@ -104,10 +105,12 @@ impl Storage {
                 let chunks = chunks.then(move |(index, begin, end)| {
                     let file = file.clone();
                     async move {
-                        let chunk = file.chunk(index).await?;
-                        // Copy, because a slice would keep the whole chunk in memory.
-                        let bytes = chunk.get(begin..end).ok_or(FileError::Missing)?;
-                        Ok::<_, StorageError>(Bytes::copy_from_slice(bytes))
+                        let part = file.part(index, begin..end, Verification::Fast).await?;
+                        if part.len() == CHUNK_BYTES {
+                            return Ok::<_, StorageError>(part);
+                        }
+                        // Copy, because a slice may keep the whole chunk in memory.
+                        Ok(Bytes::copy_from_slice(&part))
                     }
                 });
                 Ok(Some((chunks, end)))

@@ -3,6 +3,7 @@
 use actix_web::http::header::{CONTENT_SECURITY_POLICY, X_FRAME_OPTIONS};
 use orama_actors::media_type;
 use orama_actors::storage::{self, PublicUrl, StorageError};
+use orama_cluster::files::Verification;
 use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{Namespace, Timestamp};
@@ -64,6 +65,7 @@ impl Api {
             call,
             &record,
             file,
+            Verification::Fast,
             &media_type::header(&content_type),
             &cache_control,
             disposition,

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream};
 use orama_actors::database::SqlCaller;
 use orama_actors::storage::{self, FileRecord, Upload};
-use orama_cluster::files::OpenFile;
+use orama_cluster::files::{OpenFile, Verification};
 use orama_proto::ApiError;
 use orama_proto::api::storage::{
     FileList, FileStatus, PinRequest, Pinned, Unpinned, UploadRequest, Uploaded,
@@ -116,16 +116,19 @@ impl Api {
         store.await.map_err(storage::api_error)
     }
 
-    /// Returns a file. `updates_last_used` is false for backups.
-    pub(super) async fn download(&self, call: &Call, updates_last_used: bool) -> HttpResult {
+    /// Returns a file. A backup does not count as a use of the file, and verifies it with SHA-256.
+    pub(super) async fn download(&self, call: &Call, is_backup: bool) -> HttpResult {
         let namespace = call.namespace()?;
         let caller = caller(call, &namespace);
         let storage = self.platform.storage();
         let opened = storage.open(caller, call.capture(0)).await;
         let (record, file) = opened.map_err(storage::api_error)?;
-        if updates_last_used {
+        let verification = if is_backup {
+            Verification::Sha256
+        } else {
             storage.record_read(&namespace, &record);
-        }
+            Verification::Fast
+        };
         // A content id always has the same contents. Only authorized callers may read them, so shared caches must not
         // store them.
         let content_type = "application/octet-stream";
@@ -134,6 +137,7 @@ impl Api {
             call,
             &record,
             file,
+            verification,
             content_type,
             cache_control,
             "attachment",
@@ -302,6 +306,7 @@ pub(super) fn file_response(
     call: &Call,
     record: &FileRecord,
     file: OpenFile,
+    verification: Verification,
     content_type: &str,
     cache_control: &str,
     disposition_type: &str,
@@ -312,7 +317,9 @@ pub(super) fn file_response(
         content_type,
         cache_control,
     };
-    let mut response = download.to_response(call, move |from, until| chunks(file, from, until));
+    let mut response = download.to_response(call, move |from, until| {
+        chunks(file, verification, from, until)
+    });
     if response.status().is_success() {
         let disposition = disposition(disposition_type, &record.name);
         download::set(&mut response, CONTENT_DISPOSITION, &disposition);
@@ -323,15 +330,15 @@ pub(super) fn file_response(
 /// Reads the bytes between two positions of a file.
 fn chunks(
     file: OpenFile,
+    verification: Verification,
     from: u64,
     until: u64,
 ) -> impl stream::Stream<Item = Result<Bytes, ApiError>> {
     let read = file.range(from, until).map(move |(index, begin, end)| {
         let file = file.clone();
         async move {
-            let bytes = file.chunk(index).await;
-            let bytes = bytes.map_err(|error| storage::api_error(error.into()))?;
-            Ok(bytes.slice(begin.min(bytes.len())..end.min(bytes.len())))
+            let part = file.part(index, begin..end, verification).await;
+            part.map_err(|error| storage::api_error(error.into()))
         }
     });
     stream::iter(read).buffered(READ_AHEAD_CHUNKS)

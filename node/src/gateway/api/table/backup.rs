@@ -31,7 +31,7 @@ pub(super) const ROUTES: &[Route] = &[
         .with(&[AFTER, query("snapshot_age", "Seconds since the database was exported. Leaves out content of KV and R2 that was freed well before that.")])
         .returns("Lists the files of a namespace.", &[(200, json::<FileList>)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files/{cid}", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
-        .calls("BackupFile", handler!(|api, call| api.download(&api.as_owner(call).await?, false).await))
+        .calls("BackupFile", handler!(|api, call| api.download(&api.as_owner(call).await?, true).await))
         .returns("Exports a file of a namespace.", &[(200, content)]),
     on(POST, "/v1/admin/restore/keys", Admin, Audit::Change("restore.keys"), LimitClass::Standard)
         .calls("RestoreKeys", handler!(|api, call| api.restore_keys(call).await))

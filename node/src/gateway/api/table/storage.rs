@@ -19,7 +19,7 @@ pub(super) const ROUTES: &[Route] = &[
         .takes(form::<UploadForm>)
         .returns("Uploads a file. After the response, the file is readable through any node.", &[(200, json::<Uploaded>)]),
     on(GET, "/v1/storage/get/{cid}", READ, Audit::Read, LimitClass::Standard)
-        .calls("Download", handler!(|api, call| api.download(&call, true).await))
+        .calls("Download", handler!(|api, call| api.download(&call, false).await))
         .returns("Downloads a file, or the part given by a `Range` header. Returns 304 if `If-None-Match` matches its `ETag`.", &[(200, content), (206, content)]),
     on(GET, "/v1/storage/status/{cid}", READ, Audit::Read, LimitClass::Standard)
         .calls("FileStatus", handler!(|api, call| api.file_status(&call).await))
