@@ -242,8 +242,10 @@ pub const RUN_STEPS_MAX: usize = 20_000;
 pub const RUN_PARALLEL_STEPS_MAX: usize = 16;
 /// Signals of a run that no step has received yet.
 pub const RUN_SIGNALS_MAX: u64 = 100;
-/// Days for which a finished run is kept.
+/// Days for which a finished run is kept, if it has failed or its function has no `run_retention`.
 pub const RUN_KEPT_DAYS: u64 = 7;
+/// Largest `run_retention`.
+pub const RUN_RETENTION_MAX_SECS: u32 = 30 * 86_400;
 /// Versions of a namespace's functions that workflow runs may keep from being pruned.
 pub const PINS_PER_NAMESPACE: usize = 1_000;
 /// Asynchronous invocations by anonymous callers may use a 32nd of the database's size limit. The results of all other

@@ -261,7 +261,8 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""asset_routing":{"html_handling":"none","not_found_handling":"404-page","run_worker_first":["/a/*"],"#,
         r#""navigation_prefers_assets":true,"pages_project":false},"client_ip_header":true,"own_paths":true,"#,
         r#""log_paths":false,"keep_hashed_assets_sec":0,"read_consistency":"session","private_versions":true,"#,
-        r#""stream_request":true,"long_requests":true,"durable_objects":["Counter"],"kv_local_reads":true}"#
+        r#""stream_request":true,"long_requests":true,"durable_objects":["Counter"],"kv_local_reads":true,"#,
+        r#""run_retention":0}"#
     );
     let yaml = stored.replacen('{', r#"{"name":"f","public":true,"#, 1);
     let manifest = Manifest::parse(&yaml).unwrap();

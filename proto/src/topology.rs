@@ -101,6 +101,8 @@ gates! {
     COMMIT_IN_RESPONSES = (0, 3, 10);
     /// Reads stored files whose trailer has a checksum for each block.
     BLOCK_CHECKSUMS = (0, 3, 11);
+    /// Enforces `run_retention` in `function.yaml`.
+    RUN_RETENTION = (0, 3, 12);
 }
 
 impl Release {

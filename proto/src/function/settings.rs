@@ -265,6 +265,9 @@ settings! {
     durable_objects: Vec<String>, since DURABLE_OBJECTS;
     /// Whether a KV read with `cacheTtl` skips the quorum, and may miss the writes of that many seconds.
     kv_local_reads: bool, since DURABLE_OBJECTS;
+    /// How many seconds the function's completed and cancelled workflow runs are kept, whichever version ran them. If
+    /// absent: seven days, as for failed runs.
+    run_retention: Option<u32>, range Range(0, limits::RUN_RETENTION_MAX_SECS, " seconds"), since RUN_RETENTION;
 }
 
 /// The default consistency of a function's SQL reads.

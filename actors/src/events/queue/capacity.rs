@@ -14,7 +14,7 @@ const FULL: &str = "too many events wait for a function that this message trigge
 /// Seconds after which a publisher should try again when the queue is full.
 const FULL_RETRY_SECS: f64 = 5.0;
 const OVER_QUOTA: &str = "delayed invocations, invocation ids and workflow runs have used up their quota, a quarter \
-    of the database's size limit; cancel or delete some";
+    of the database's size limit; cancel or delete some, or lower `run_retention` in function.yaml";
 const OVER_QUOTA_RETRY_SECS: f64 = 60.0;
 
 /// The statement that fails if delayed invocations, ids and runs use more than `quota` bytes.

@@ -57,7 +57,7 @@ fn value(json: String) -> Value {
 fn no_run(id: &str) -> ApiError {
     let id: String = id.chars().take(200).collect();
     ApiError::not_found(format!(
-        "Run not found: {id:?} (finished runs are kept for {RUN_KEPT_DAYS} days)"
+        "Run not found: {id:?} (finished runs are kept for {RUN_KEPT_DAYS} days, or for their `run_retention`)"
     ))
 }
 

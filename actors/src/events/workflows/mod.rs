@@ -6,6 +6,7 @@ mod history;
 mod inspect;
 mod outcome;
 mod protocol;
+mod retention;
 mod runs;
 mod steps;
 mod sweep;

@@ -1,10 +1,7 @@
 //! Deletes expired runs and invocation ids, pins the function versions that runs use, and unpins the others.
 
-use std::time::Duration;
-
 use orama_cluster::meta::pin_setting;
 use orama_proto::command::MetaCommand;
-use orama_proto::limits::RUN_KEPT_DAYS;
 use orama_proto::sealed::SealedValue;
 use orama_proto::sql::{DatabaseId, SqlValue};
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
@@ -15,8 +12,6 @@ use super::Workflows;
 use crate::database;
 use crate::database::tables::{params, platform_op};
 use crate::errors;
-
-const RUN_RETENTION: Duration = Duration::from_secs(RUN_KEPT_DAYS * 86_400);
 
 /// A query of a batch of rows, and the statement that changes them.
 macro_rules! in_batches {
@@ -69,13 +64,7 @@ impl Workflows {
         );
         self.run_in_batches(database, delete_ids, params![now])
             .await?;
-        let delete_runs = in_batches!(
-            "DELETE FROM _orama_runs",
-            "SELECT id FROM _orama_runs WHERE ended_at < ?1 LIMIT 100"
-        );
-        let cutoff = now.saturating_sub(RUN_RETENTION.as_secs() * 1_000_000);
-        self.run_in_batches(database, delete_runs, params![cutoff])
-            .await?;
+        self.delete_expired_runs(database).await?;
 
         // Read the pins before the runs, so that a version that is pinned in between stays pinned.
         let mut unused_pins = self.meta.pinned_versions(namespace);

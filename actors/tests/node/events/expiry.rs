@@ -6,6 +6,7 @@ use orama_actors::database::SqlCaller;
 use orama_proto::RequestId;
 use orama_proto::function::FunctionSpec;
 use orama_proto::invocation::Principal;
+use orama_proto::manifest::Manifest;
 use orama_proto::sql::{OpKind, SqlOp, SqlOutcome};
 
 use super::start_node;
@@ -144,6 +145,62 @@ fn finished_runs_and_ids_expire_and_only_used_versions_stay_pinned() {
             .await
             .unwrap();
         assert_eq!(recent.input.to_string(), "{}");
+        node.stop().await;
+    });
+}
+
+#[test]
+fn run_retention_applies_to_the_completed_and_cancelled_runs_of_its_function() {
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
+        for (function, setting) in [
+            ("short", ""),
+            ("short", "run_retention: 3600"),
+            ("long", "run_retention: 864000"),
+            ("default", ""),
+        ] {
+            let manifest = Manifest::parse(&format!("name: {function}\n{setting}")).unwrap();
+            node.deploy("tenant", function, ECHO, manifest.spec).await;
+        }
+        let events = node.platform.events();
+        let invoke = node.invoke("tenant", "default", Principal::Admin, b"");
+        events
+            .workflows()
+            .start_run(node.platform.invoker(), &invoke, None)
+            .await
+            .unwrap();
+        for (function, status, hours_ago, fate) in [
+            ("short", "completed", "0", "kept"),
+            ("short", "completed", "2", "deleted"),
+            ("short", "cancelled", "2", "deleted"),
+            ("short", "sleeping", "NULL", "kept"),
+            ("short", "failed", "167", "kept"),
+            ("short", "failed", "169", "deleted"),
+            ("long", "completed", "239", "kept"),
+            ("long", "completed", "241", "deleted"),
+            ("default", "completed", "167", "kept"),
+            ("default", "completed", "169", "deleted"),
+        ] {
+            // More runs than one batch, which all ended at the same moment.
+            let insert = format!(
+                "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 150) \
+                 INSERT INTO _orama_runs SELECT NULL, '{function}{status}{hours_ago}-' || i, '', '{function}', 1, 0, \
+                 '', '{status}', 0, 7, (unixepoch() - {hours_ago} * 3600) * 1000000, NULL, NULL, '{fate}' FROM n"
+            );
+            assert_eq!(execute_as_platform(&node, &insert).await, 150);
+        }
+        let count = async |fate: &str| {
+            let touch = format!("UPDATE _orama_runs SET calls = 0 WHERE input = '{fate}'");
+            execute_as_platform(&node, &touch).await
+        };
+        let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
+        let deadline = Instant::now() + Duration::from_secs(120);
+        while count("deleted").await > 0 {
+            assert!(Instant::now() < deadline, "expired runs stay");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        sweep.abort();
+        assert_eq!(count("kept").await, 5 * 150);
         node.stop().await;
     });
 }

@@ -1,0 +1,73 @@
+//! Deletes finished runs when their retention has passed.
+
+use std::collections::BTreeMap;
+
+use orama_proto::limits::RUN_KEPT_DAYS;
+use orama_proto::sql::DatabaseId;
+use orama_proto::{ApiError, Timestamp};
+use serde::Deserialize;
+use serde_json::json;
+
+use super::Workflows;
+use crate::database;
+use crate::database::tables::{params, platform_op};
+
+/// `?1` is the default cutoff, and `?2` has the cutoffs of functions with a `run_retention`. A failed run keeps its
+/// steps for a retry.
+macro_rules! is_expired {
+    () => {
+        "ended_at < ifnull((SELECT value FROM json_each(?2) WHERE key = function AND status <> 'failed'), ?1)"
+    };
+}
+
+const NEXT_BATCH: &str = concat!(
+    "SELECT id, ended_at FROM _orama_runs WHERE ended_at BETWEEN ?3 AND ?4 AND ",
+    is_expired!(),
+    " ORDER BY ended_at LIMIT 100"
+);
+/// Checks each run again, because it may have been retried or replaced since it was read.
+const DELETE: &str = concat!(
+    "DELETE FROM _orama_runs NOT INDEXED WHERE id IN (SELECT value FROM json_each(?3)) AND ",
+    is_expired!()
+);
+
+#[derive(Deserialize)]
+struct ExpiredRun {
+    id: i64,
+    ended_at: u64,
+}
+
+impl Workflows {
+    /// The stable version's setting applies to all runs of a function, so that a deploy can free a full quota.
+    pub(super) async fn delete_expired_runs(&self, database: &DatabaseId) -> Result<(), ApiError> {
+        let namespace = &database.namespace;
+        let now = Timestamp::now().0;
+        let cutoff = |seconds: u64| now.saturating_sub(seconds * 1_000_000);
+        let default = cutoff(RUN_KEPT_DAYS * 86_400);
+        let mut by_function = BTreeMap::new();
+        for function in self.meta.functions(namespace) {
+            if let Some(seconds) = function.spec.options.run_retention {
+                by_function.insert(function.name.clone(), cutoff(seconds.into()));
+            }
+        }
+        let latest = by_function.values().copied().fold(default, u64::max);
+        let by_function = json!(by_function).to_string();
+        // Each batch continues where the last one ended, so the runs that are kept are read only once.
+        let mut from: u64 = 0;
+        loop {
+            let args = params![default, by_function.as_str(), from, latest];
+            let runs: Vec<ExpiredRun> = self.queue.api_rows(namespace, NEXT_BATCH, args).await?;
+            let Some(last) = runs.last().filter(|_| self.queue.exists(database)) else {
+                return Ok(());
+            };
+            from = last.ended_at;
+            let ids = json!(Vec::from_iter(runs.iter().map(|run| run.id))).to_string();
+            let ops = vec![platform_op(
+                DELETE,
+                params![default, by_function.as_str(), ids],
+            )];
+            let committed = self.queue.commit_in(database, ops).await;
+            committed.map_err(|error| database::api_error(&error))?;
+        }
+    }
+}
