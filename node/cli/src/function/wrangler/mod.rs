@@ -122,6 +122,9 @@ pub fn manifest(config: &Config, overrides: &str, environment: Option<&str>) -> 
         // Steps are written for Cloudflare's default of 10 minutes.
         defaults["timeout"] = json!(TIMEOUT_MAX_SECS);
     }
+    if let Some(seconds) = workflows::run_retention(config)? {
+        defaults["run_retention"] = json!(seconds);
+    }
     let parsed = Manifest::parse_over(&defaults.to_string(), overrides, environment);
     let mut manifest = parsed.map_err(|error| {
         CliError::Failed(match overrides {

@@ -207,6 +207,8 @@ pub struct Export {
     pub renamed_to: Option<String>,
     /// The name of a workflow.
     pub name: Option<String>,
+    #[serde(default)]
+    pub default_retention: Retention,
 }
 
 #[derive(Debug, PartialEq, Eq, Deserialize)]
@@ -273,6 +275,23 @@ pub struct WorkflowBinding {
     pub class_name: String,
     /// The Worker that has the class, if it is another one.
     pub script_name: Option<String>,
+    #[serde(default)]
+    pub default_retention: Retention,
+}
+
+#[derive(Debug, Default, Deserialize)]
+pub struct Retention {
+    pub success_retention: Option<WorkflowDuration>,
+}
+
+#[derive(Debug, Deserialize)]
+#[serde(
+    untagged,
+    expecting = "expected milliseconds, or a duration such as \"3 days\""
+)]
+pub enum WorkflowDuration {
+    Millis(f64),
+    Text(String),
 }
 
 #[derive(Debug, Deserialize)]
