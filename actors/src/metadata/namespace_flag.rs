@@ -19,7 +19,7 @@ impl NamespaceFlag {
     /// The database may hold records of files, or objects.
     pub(crate) const FILES: Self = Self("files");
     /// Objects may refer to files, which a backup must copy within their grace period.
-    pub(crate) const OBJECT_PARTS: Self = Self(orama_proto::api::objects::PARTS_FLAG);
+    pub(crate) const OBJECT_PARTS: Self = Self(orama_proto::api::kv_and_r2::PARTS_FLAG);
     /// The database may hold classes of Durable Objects, with their alarms and rows to sweep.
     pub(crate) const DURABLE_OBJECTS: Self = Self(orama_proto::durable_objects::CLASSES_FLAG);
     /// Events do not start the namespace's functions; only direct invocations do.

@@ -9,7 +9,7 @@ use orama_proto::limits::FILE_CALL_MAX_BYTES;
 use orama_proto::topology::Release;
 use wasmtime::Caller;
 
-use super::objects::host::start as object_start;
+use super::kv_and_r2::host::start as object_start;
 use super::{Storage, StorageError};
 use crate::database::SqlCaller;
 use crate::hostfn::CallerContext;

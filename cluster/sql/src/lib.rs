@@ -3,14 +3,13 @@
 //! This crate knows nothing of Raft or the network. [`Databases`] manages the files of one data group and applies
 //! the entries that the cluster crate passes in. This crate's `OVERVIEW.md` explains determinism and durability.
 
-mod actor_tables;
 mod authorizer;
 mod compaction;
 mod connection;
 mod databases;
 pub mod disk;
 mod dump;
-mod durable_tables;
+mod durable_object_tables;
 mod effects;
 mod error_kind;
 mod exports;
@@ -19,8 +18,8 @@ mod functions;
 #[cfg(test)]
 #[path = "../../../proto/src/golden.rs"]
 mod golden;
+mod kv_and_r2_tables;
 mod meter;
-mod object_tables;
 mod own_tables;
 mod platform_rows;
 mod points;
@@ -32,10 +31,10 @@ mod scrub;
 mod session_use;
 mod statements;
 mod tokens;
+mod workflow_tables;
 mod write_limit;
 mod writer;
 
-pub use actor_tables::ACTOR_PART_BYTES;
 pub use authorizer::pragma_rejection;
 pub use compaction::COMPACT;
 pub use databases::{
@@ -47,7 +46,7 @@ pub use dump::{
     builds_index, first_word, is_search_table, split_sql, sql_statements, turns_foreign_keys_off,
     with_arguments,
 };
-pub use durable_tables::concerns_queue;
+pub use durable_object_tables::ACTOR_PART_BYTES;
 pub use error_kind::SqlErrorKind;
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
@@ -58,6 +57,7 @@ pub use restore::{
 };
 pub use scrub::{SCRUB, scrubs};
 pub use session_use::SessionUse;
+pub use workflow_tables::concerns_queue;
 pub use write_limit::{explain_limit_failure, rewrite_limit};
 pub use writer::{Applied, Item, Mark, rewrites};
 

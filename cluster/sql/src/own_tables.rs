@@ -8,7 +8,7 @@
 use orama_proto::platform_sql;
 use orama_proto::sql::SqlRules;
 
-use super::{COMPACT, actor_tables, durable_tables, object_tables};
+use super::{COMPACT, durable_object_tables, kv_and_r2_tables, workflow_tables};
 
 /// The name and definition of each object. SQLite stores definitions verbatim, which distinguishes them from a tenant's
 /// table that was renamed to such a name.
@@ -306,25 +306,25 @@ const SETS: [(SqlRules, Set); 8] = [
     (
         SqlRules::Search,
         Set {
-            first: durable_tables::NAMES[0],
-            tables: durable_tables::TABLES,
-            rows: &[durable_tables::FIRST_ROW],
+            first: workflow_tables::NAMES[0],
+            tables: workflow_tables::TABLES,
+            rows: &[workflow_tables::FIRST_ROW],
         },
     ),
     (
         SqlRules::Objects,
         Set {
-            first: object_tables::TABLES[0].0,
-            tables: object_tables::TABLES,
-            rows: &[object_tables::FIRST_ROW],
+            first: kv_and_r2_tables::TABLES[0].0,
+            tables: kv_and_r2_tables::TABLES,
+            rows: &[kv_and_r2_tables::FIRST_ROW],
         },
     ),
     (
         SqlRules::DurableObjects,
         Set {
-            first: actor_tables::TABLES[0].0,
-            tables: actor_tables::TABLES,
-            rows: &[actor_tables::FIRST_ROW],
+            first: durable_object_tables::TABLES[0].0,
+            tables: durable_object_tables::TABLES,
+            rows: &[durable_object_tables::FIRST_ROW],
         },
     ),
 ];
@@ -352,11 +352,11 @@ pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
         (SqlRules::Search, SqlRules::CheckedRestores)
     } else if sql == crate::restore::ADOPT {
         (SqlRules::Adoption, SqlRules::Adoption)
-    } else if sql.contains(actor_tables::PREFIX) {
+    } else if sql.contains(durable_object_tables::PREFIX) {
         (SqlRules::DurableObjects, SqlRules::DurableObjects)
-    } else if sql.contains(object_tables::PREFIX) {
+    } else if sql.contains(kv_and_r2_tables::PREFIX) {
         (SqlRules::Objects, SqlRules::Objects)
-    } else if sql == crate::SCRUB || durable_tables::NAMES.iter().any(|name| sql.contains(name)) {
+    } else if sql == crate::SCRUB || workflow_tables::NAMES.iter().any(|name| sql.contains(name)) {
         (SqlRules::Search, SqlRules::Search)
     } else if sql.contains("_orama_call_usage") || sql.contains("_orama_anonymous_calls") {
         (SqlRules::CallUsage, SqlRules::CallUsage)

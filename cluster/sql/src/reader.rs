@@ -10,7 +10,7 @@ use orama_proto::sql::{RowFormat, Rows, SessionState, SqlCode, SqlError, SqlHint
 use super::connection::{Connection, Failure};
 use super::rows::{self, Caps};
 use super::statements::StatementTiming;
-use super::{EngineFault, actor_tables, raw};
+use super::{EngineFault, durable_object_tables, raw};
 
 /// The error for a statement that would change something.
 pub(super) const CHANGES: &str = "this statement changes data";
@@ -211,7 +211,7 @@ impl Reader {
         self.conn.verify_statement()?;
         if !query.own {
             self.conn.learn(sql, &statement, elapsed);
-        } else if actor_tables::may_read_inline(sql) {
+        } else if durable_object_tables::may_read_inline(sql) {
             let text = Connection::platform_text(sql);
             self.conn.learn(&text, &statement, elapsed);
         }

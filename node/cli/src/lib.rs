@@ -33,11 +33,11 @@ mod help;
 mod input;
 mod interrupt;
 mod key;
+mod kv_and_r2;
 mod logs;
 mod missing_route;
 mod new_file;
 pub mod node_settings;
-mod objects;
 mod operators;
 mod output;
 mod prompt;
@@ -59,7 +59,7 @@ mod workflow;
 use std::process::ExitCode;
 
 use clap::{CommandFactory, FromArgMatches};
-use orama_proto::api::objects::StoreKind;
+use orama_proto::api::kv_and_r2::StoreKind;
 
 use args::{Cli, Command, GlobalArgs, NodeCommand};
 use client::Client;
@@ -232,8 +232,8 @@ async fn dispatch(app: &mut App, command: Command) -> Result<()> {
         Command::Restore(args) => backup::restore(app, args).await,
         Command::Cache(command) => cache::run(app, command).await,
         Command::Storage(command) => storage::run(app, command).await,
-        Command::Kv(command) => objects::run(app, StoreKind::Kv, command).await,
-        Command::R2(command) => objects::run(app, StoreKind::R2, command).await,
+        Command::Kv(command) => kv_and_r2::run(app, StoreKind::Kv, command).await,
+        Command::R2(command) => kv_and_r2::run(app, StoreKind::R2, command).await,
         Command::DurableObject(command) => durable_objects::run(app, command).await,
         Command::Db(command) => db::run(app, command).await,
         Command::Pubsub(command) => pubsub::run(app, command).await,

@@ -12,7 +12,7 @@ use orama_tests::cluster::{Cluster, Options};
 use orama_tests::{Node, Orama, Reply, orama_binary, raw, seed, setting, size};
 use serde_json::{Value, json};
 
-use crate::object_durability::until;
+use crate::kv_and_r2_durability::until;
 
 const DEPLOY: &[&str] = &["function", "deploy"];
 const ECHO: &str = "export default {

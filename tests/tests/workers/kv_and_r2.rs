@@ -7,7 +7,7 @@ use orama_tests::{Node, Orama, PATIENCE, Reply, Tenant};
 use reqwest::Method;
 use serde_json::{Value, json};
 
-use crate::object_durability::until;
+use crate::kv_and_r2_durability::until;
 
 const WORKER: &str = "/v1/invoke/shop/stores";
 

@@ -1,4 +1,4 @@
-//! All SQL on the `_orama_actor*` tables, which `cluster/sql/src/actor_tables.rs` defines.
+//! All SQL on the `_orama_actor*` tables, which `cluster/sql/src/durable_object_tables.rs` defines.
 //!
 //! | File | Methods of [`Store`] |
 //! |---|---|

@@ -6,7 +6,7 @@ use std::time::Instant;
 
 use orama_proto::sql::{DatabaseId, Rows, SqlCode, SqlError, SqlValue, StatementStats};
 
-use super::super::{EngineFault, Query, actor_tables};
+use super::super::{EngineFault, Query, durable_object_tables};
 use super::apply::WriterError;
 use super::readers::ReaderError;
 use super::slot::Slot;
@@ -100,7 +100,7 @@ impl Databases {
         deadline: Instant,
     ) -> Option<Vec<Rows>> {
         let mut texts = queries.clone().map(|(sql, _)| sql);
-        if own && !texts.all(actor_tables::may_read_inline) {
+        if own && !texts.all(durable_object_tables::may_read_inline) {
             return None;
         }
         self.check_open().ok()?;

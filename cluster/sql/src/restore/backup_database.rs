@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use orama_proto::api::objects::PART_FILE_NAME;
+use orama_proto::api::kv_and_r2::PART_FILE_NAME;
 use orama_proto::sql::SqlError;
 use rusqlite::{OpenFlags, OptionalExtension};
 

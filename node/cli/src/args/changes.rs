@@ -7,7 +7,7 @@ use super::{
 use crate::auth_providers::{IssuersCommand, WalletsCommand};
 use crate::cache::CacheCommand;
 use crate::durable_objects::DurableObjectCommand;
-use crate::objects::ObjectCommand;
+use crate::kv_and_r2::ObjectCommand;
 use crate::push::{ConfigCommand, PushCommand};
 use crate::storage::StorageCommand;
 use crate::workflow::WorkflowCommand;

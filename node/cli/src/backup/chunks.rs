@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io::{self, Write};
 
 use orama_proto::ContentId;
-use orama_proto::api::objects::PART_FILE_NAME;
+use orama_proto::api::kv_and_r2::PART_FILE_NAME;
 use orama_proto::backup::{ChunkId, NamespaceBackup, StoredFile};
 
 use super::key::BackupKey;

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use orama_proto::api::objects::PART_FILE_NAME;
+use orama_proto::api::kv_and_r2::PART_FILE_NAME;
 use orama_proto::backup::{NamespaceBackup, StoredFile};
 use orama_sql::{BackupDatabase, RecordedFile};
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use futures::{StreamExt, stream};
 use orama_proto::Namespace;
-use orama_proto::api::objects::PART_FILE_NAME;
+use orama_proto::api::kv_and_r2::PART_FILE_NAME;
 use orama_proto::api::storage::Uploaded;
 use orama_proto::api::{NamespaceState, RestoredNamespace};
 use orama_proto::backup::{NamespaceBackup, StoredFile};

@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use orama_proto::api::objects::PARTS_FLAG;
+use orama_proto::api::kv_and_r2::PARTS_FLAG;
 use orama_proto::api::storage::FileList;
 use orama_proto::backup::{BACKUP_VERSION, ChunkId, NamespaceBackup, NamespaceRecord, StoredFile};
 use orama_proto::limits::{FILES_LISTED, OBJECT_BACKUP_MAX_SECS};

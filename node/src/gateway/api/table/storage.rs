@@ -1,6 +1,6 @@
 //! Routes for file storage, KV and R2.
 
-use orama_proto::api::objects::{ObjectDeleted, ObjectInfo, ObjectPage, StoreList};
+use orama_proto::api::kv_and_r2::{ObjectDeleted, ObjectInfo, ObjectPage, StoreList};
 use orama_proto::api::storage::{
     FileList, FileStatus, FileUrl, FileUrlRequest, PinRequest, Pinned, Unpinned, UploadForm,
     Uploaded,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::TryStreamExt;
-use orama_proto::api::objects::{ObjectInfo, Store, StoreKind};
+use orama_proto::api::kv_and_r2::{ObjectInfo, Store, StoreKind};
 use orama_proto::limits::{FILE_CALL_MAX_BYTES, MIB};
 use serde::Deserialize;
 use serde_json::json;

@@ -8,7 +8,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_proto::api::objects::{Store, StoreKind};
+use orama_proto::api::kv_and_r2::{Store, StoreKind};
 use orama_proto::sql::{DatabaseId, ReadLevel, ReadOptions, SqlValue};
 use orama_proto::{Namespace, Timestamp};
 use parking_lot::Mutex;

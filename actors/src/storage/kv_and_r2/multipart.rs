@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use orama_proto::api::objects::{ObjectInfo, Store, StoreKind};
+use orama_proto::api::kv_and_r2::{ObjectInfo, Store, StoreKind};
 use orama_proto::sql::{SqlOp, SqlValue};
 use serde::Deserialize;
 use serde_json::json;

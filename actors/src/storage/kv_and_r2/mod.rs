@@ -12,7 +12,7 @@ mod write;
 
 use std::time::{Duration, Instant};
 
-use orama_proto::api::objects::Store;
+use orama_proto::api::kv_and_r2::Store;
 use orama_proto::limits::{OBJECT_KEY_MAX_BYTES, OBJECT_STORE_MAX_BYTES, OBJECTS_LISTED};
 use orama_proto::sql::{DatabaseId, SqlOp, SqlValue};
 use orama_proto::topology::Release;

@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use orama_proto::api::objects::{ObjectInfo, ObjectPage, Store, StoreKind};
+use orama_proto::api::kv_and_r2::{ObjectInfo, ObjectPage, Store, StoreKind};
 use orama_proto::limits::{MIB, OBJECT_KEY_MAX_BYTES, OBJECTS_LISTED};
 use serde::Deserialize;
 

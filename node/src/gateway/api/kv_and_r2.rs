@@ -6,7 +6,7 @@ use actix_web::dev::Payload;
 use futures::{StreamExt, TryStreamExt, stream};
 use orama_actors::storage::{ListObjects, PutObject, api_error};
 use orama_proto::ApiError;
-use orama_proto::api::objects::{ObjectDeleted, Store, StoreList};
+use orama_proto::api::kv_and_r2::{ObjectDeleted, Store, StoreList};
 use tokio::time::timeout;
 
 use super::storage::caller;

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use futures::future::join_all;
-use orama_proto::api::objects::ObjectPage;
+use orama_proto::api::kv_and_r2::ObjectPage;
 use orama_proto::{ErrorCode, Timestamp};
 use orama_tests::clock::Clock;
 use orama_tests::sql::Database;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use orama_proto::Timestamp;
-use orama_proto::api::objects::StoreKind;
+use orama_proto::api::kv_and_r2::StoreKind;
 use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use data_encoding::HEXLOWER;
 use md5::{Digest, Md5};
 use orama_cluster::files::Writer;
-use orama_proto::api::objects::{ObjectInfo, Store, StoreKind};
+use orama_proto::api::kv_and_r2::{ObjectInfo, Store, StoreKind};
 use orama_proto::file::CHUNK_BYTES;
 use orama_proto::limits::{
     FILE_MAX_BYTES, OBJECT_INLINE_MAX_BYTES, OBJECT_METADATA_MAX_BYTES, OBJECT_UPLOAD_DAYS,

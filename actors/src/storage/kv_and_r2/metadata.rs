@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use data_encoding::HEXLOWER_PERMISSIVE;
-use orama_proto::api::objects::StoreKind;
+use orama_proto::api::kv_and_r2::StoreKind;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! Counts the keys and bytes of stores. No totals are stored, so this reads a limited number of rows.
 
-use orama_proto::api::objects::StoreUsage;
+use orama_proto::api::kv_and_r2::StoreUsage;
 use serde::Deserialize;
 use serde_json::json;
 

@@ -143,8 +143,8 @@ pub fn concerns_queue(sql: &str) -> bool {
     !sql.starts_with(platform_sql!(INSERT_STEP))
         && !sql.starts_with(platform_sql!(EPOCH_GUARD))
         && !sql.starts_with(platform_sql!(QUOTA_GUARD))
-        && !sql.contains(super::object_tables::PREFIX)
-        && !sql.contains(super::actor_tables::PREFIX)
+        && !sql.contains(super::kv_and_r2_tables::PREFIX)
+        && !sql.contains(super::durable_object_tables::PREFIX)
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use orama_cluster::FileError;
 use orama_cluster::files::Verification;
-use orama_proto::api::objects::{ObjectInfo, Store};
+use orama_proto::api::kv_and_r2::{ObjectInfo, Store};
 use orama_proto::file::{CHUNK_BYTES, FileId};
 use serde::Deserialize;
 

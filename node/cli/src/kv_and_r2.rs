@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use futures::{TryStreamExt, stream};
 use orama_proto::Timestamp;
-use orama_proto::api::objects::{ObjectPage, Store, StoreKind, StoreList};
+use orama_proto::api::kv_and_r2::{ObjectPage, Store, StoreKind, StoreList};
 use serde_json::json;
 
 use self::entry::Entry;
