@@ -11,7 +11,7 @@ use orama_proto::sealed::WrappedKey;
 use parking_lot::Mutex;
 use zeroize::Zeroizing;
 
-use super::identity::{Identity, PlatformKeys};
+use super::identity::{Identity, IdentityError, PlatformKeys};
 use crate::secrets::MasterKeys;
 use crate::storage::UrlKey;
 
@@ -42,7 +42,7 @@ impl Deref for DerivedKeys {
 }
 
 impl DerivedKeys {
-    fn new(keys: &PlatformKeys, admin_token: &str) -> Result<Self, String> {
+    fn new(keys: &PlatformKeys, admin_token: &str) -> Result<Self, IdentityError> {
         let url_keys = keys.signing_keys(Signed::Urls).iter();
         let url_keys =
             url_keys.map(|key| UrlKey::new(key.secret.as_slice(), key.created_at, key.retires_at));
@@ -60,13 +60,13 @@ impl DerivedKeys {
 
     /// The keys that replace these once `record` is stored.
     fn successor(&self, masters: &MasterKeys, admin_token: &str, record: Arc<WrappedKey>) -> Self {
-        let keys = PlatformKeys::unwrap(masters, &record).map_err(|error| error.to_string());
+        let keys = PlatformKeys::unwrap(masters, &record).map_err(IdentityError::from);
         let derived = keys.and_then(|keys| Self::new(&keys, admin_token));
         let derived = derived.unwrap_or_else(|error| {
             if PlatformKeys::is_rotated_record(&record) {
                 // The record may have retired the keys that this node has. The pepper never rotates.
                 tracing::error!(
-                    error,
+                    %error,
                     "the cluster's new keys cannot be used: this node rejects tokens and URLs"
                 );
                 Self {
@@ -76,7 +76,7 @@ impl DerivedKeys {
                 }
             } else {
                 tracing::error!(
-                    error,
+                    %error,
                     "the cluster's new keys cannot be used: this node keeps the previous keys"
                 );
                 Self {
@@ -99,7 +99,7 @@ impl Credentials {
         meta: MetaStore,
         masters: MasterKeys,
         admin_token: Zeroizing<String>,
-    ) -> Result<Self, String> {
+    ) -> Result<Self, IdentityError> {
         Ok(Self {
             derived: ArcSwap::from_pointee(DerivedKeys::new(keys, &admin_token)?),
             deriving: Mutex::new(()),

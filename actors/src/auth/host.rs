@@ -2,14 +2,15 @@
 
 use std::sync::Arc;
 
-use orama_proto::Namespace;
 use orama_proto::api::TokenResponse;
 use orama_proto::limits::{JSON_BODY_MAX_BYTES, PASSWORD_MAX_BYTES};
+use orama_proto::{ApiError, Namespace};
 use orama_web::Request;
 use orama_web::crypto::PasswordHash;
 use wasmtime::Caller;
 use zeroize::Zeroizing;
 
+use super::identity::PasswordError;
 use super::{EndUsers, tokens};
 use crate::hostfn::bytes::{or_warn, return_bytes, text, warn};
 use crate::hostfn::native::{self, NativeCall, NativeResult};
@@ -18,8 +19,28 @@ use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 
+/// Why a call has failed. The guest gets the text, or its log does.
+#[derive(Debug, thiserror::Error)]
+enum CallError {
+    /// An argument cannot be read, or has an invalid value.
+    #[error("{0}")]
+    Argument(String),
+    #[error("an argument is not within the function's memory")]
+    OutOfBounds,
+    #[error("the options are too long")]
+    OptionsTooLong,
+    #[error("the request must be JSON such as {{\"subject\":\"ada\"}}: {0}")]
+    InvalidRequest(serde_json::Error),
+    #[error("{}", .0.message)]
+    TokenRejected(ApiError),
+    #[error("the node has no memory for this hash now")]
+    NoMemory,
+    #[error(transparent)]
+    Password(#[from] PasswordError),
+}
+
 /// A password hash computation, which is too slow to run on a function's thread.
-type SlowHash = Box<dyn FnOnce() -> Result<Vec<u8>, String> + Send>;
+type SlowHash = Box<dyn FnOnce() -> Result<Vec<u8>, CallError> + Send>;
 
 pub(crate) const FAMILY: &[Import<Arc<EndUsers>>] = &[
     // Issues a JWT. Takes `{"subject","custom","expires_in"}` and returns `{"access_token",…}`, as in the [HTTP
@@ -41,7 +62,8 @@ async fn issue(
     end_users: Arc<EndUsers>,
     request: Slice,
 ) -> HostResult {
-    let request = text(&mut caller, "the request", request, JSON_BODY_MAX_BYTES);
+    let request =
+        text(&mut caller, "the request", request, JSON_BODY_MAX_BYTES).map_err(CallError::Argument);
     let namespace = &caller.data().function.namespace;
     let issued = request.and_then(|request| issued(&end_users, namespace, None, &request));
     // Serialization cannot fail in either case.
@@ -49,7 +71,7 @@ async fn issue(
         Ok(token) => serde_json::to_vec(&token),
         Err(problem) => {
             warn(&mut caller, &format!("issue_token: {problem}"));
-            serde_json::to_vec(&serde_json::json!({"error": problem}))
+            serde_json::to_vec(&serde_json::json!({"error": problem.to_string()}))
         }
     };
     let response = Zeroizing::new(response.unwrap_or_default());
@@ -62,10 +84,8 @@ fn issued(
     namespace: &Namespace,
     issuer: Option<&str>,
     request: &str,
-) -> Result<TokenResponse, String> {
-    let request = serde_json::from_str(request).map_err(|error| {
-        format!("the request must be JSON such as {{\"subject\":\"ada\"}}: {error}")
-    })?;
+) -> Result<TokenResponse, CallError> {
+    let request = serde_json::from_str(request).map_err(CallError::InvalidRequest)?;
     let issued = tokens::issue(
         &end_users.credentials,
         &end_users.meta,
@@ -73,7 +93,7 @@ fn issued(
         issuer,
         request,
     );
-    issued.map_err(|error| error.message)
+    issued.map_err(CallError::TokenRejected)
 }
 
 /// Returns the hash to store. On failure, logs a warning and returns 0.
@@ -86,7 +106,9 @@ async fn hash(
     let hashed = match read(&mut caller, password) {
         Ok(password) => {
             let hashed = end_users.passwords.hash(&function.namespace, password);
-            slices::wait(&mut caller, hashed).await
+            slices::wait(&mut caller, hashed)
+                .await
+                .map_err(CallError::from)
         }
         Err(problem) => Err(problem),
     };
@@ -103,13 +125,15 @@ async fn check(
 ) -> HostResult<u32> {
     let function = Arc::clone(&caller.data().function);
     let password = read(&mut caller, password);
-    let hash = text(&mut caller, "the hash", hash, PASSWORD_MAX_BYTES);
+    let hash = text(&mut caller, "the hash", hash, PASSWORD_MAX_BYTES).map_err(CallError::Argument);
     let checked = match password.and_then(|password| Ok((password, hash?))) {
         Ok((password, hash)) => {
             let checked = end_users
                 .passwords
                 .check(&function.namespace, password, hash);
-            slices::wait(&mut caller, checked).await
+            slices::wait(&mut caller, checked)
+                .await
+                .map_err(CallError::from)
         }
         Err(problem) => Err(problem),
     };
@@ -129,46 +153,49 @@ async fn derive(
     let derived = match slow_hash(&mut caller, ranges) {
         Ok(work) => {
             let computed = end_users.passwords.compute(&function.namespace, work);
-            slices::wait(&mut caller, computed).await.flatten()
+            slices::wait(&mut caller, computed)
+                .await
+                .map_err(CallError::from)
+                .flatten()
         }
         Err(problem) => Err(problem),
     };
     let result = Zeroizing::new(match derived.map(Zeroizing::new) {
         Ok(hash) => [[0].as_slice(), hash.as_slice()].concat(),
-        Err(problem) => [[1].as_slice(), problem.as_bytes()].concat(),
+        Err(problem) => [[1].as_slice(), problem.to_string().as_bytes()].concat(),
     });
     return_bytes(&mut caller, &result).await
 }
 
 /// Checks the options, the password and the salt against their limits.
-fn slow_hash(caller: &mut Caller<'_, Guest>, ranges: [Slice; 3]) -> Result<SlowHash, String> {
+fn slow_hash(caller: &mut Caller<'_, Guest>, ranges: [Slice; 3]) -> Result<SlowHash, CallError> {
     let (memory, guest) = split(caller);
     let [Ok(options), Ok(first), Ok(second)] = ranges.map(|slice| memory.get(slice)) else {
-        return Err("an argument is not within the function's memory".into());
+        return Err(CallError::OutOfBounds);
     };
     if options.len() > JSON_BODY_MAX_BYTES {
-        return Err("the options are too long".into());
+        return Err(CallError::OptionsTooLong);
     }
     let hash = PasswordHash::new(&Request {
         options,
         first,
         second,
     })
-    .map_err(|error| error.message)?;
+    .map_err(|error| CallError::Argument(error.message))?;
     let reservation = guest.account.separate_reservation();
     Ok(Box::new(move || {
         // Reserved only now, so that a hash holds no memory while it waits for its turn.
         match &reservation {
-            Some(memory) if !memory.grow_to(hash.memory()) => {
-                Err("the node has no memory for this hash now".into())
-            }
+            Some(memory) if !memory.grow_to(hash.memory()) => Err(CallError::NoMemory),
             _ => Ok(hash.compute()),
         }
     }))
 }
 
-fn read(caller: &mut Caller<'_, Guest>, password: Slice) -> Result<Zeroizing<String>, String> {
-    text(caller, "the password", password, PASSWORD_MAX_BYTES).map(Zeroizing::new)
+fn read(caller: &mut Caller<'_, Guest>, password: Slice) -> Result<Zeroizing<String>, CallError> {
+    text(caller, "the password", password, PASSWORD_MAX_BYTES)
+        .map(Zeroizing::new)
+        .map_err(CallError::Argument)
 }
 
 /// Serves the calls that the SDKs forward from native tests.
@@ -178,31 +205,27 @@ pub(crate) async fn call_natively(end_users: &EndUsers, call: NativeCall<'_>) ->
         ("issue_token", [request], []) => {
             let issuer = call.context.principal.key_id();
             let token = issued(end_users, namespace, issuer, native::text(request)?);
-            let token = token
-                .and_then(|token| serde_json::to_string(&token).map_err(|error| error.to_string()));
-            Ok(native::bytes(token.unwrap_or_else(|problem| {
-                serde_json::json!({"error": problem}).to_string()
-            })))
+            let response = match token {
+                Ok(token) => serde_json::to_vec(&token),
+                Err(problem) => {
+                    serde_json::to_vec(&serde_json::json!({"error": problem.to_string()}))
+                }
+            };
+            Ok(native::bytes(response.unwrap_or_default()))
         }
-        ("hash_password", [password], []) => end_users
-            .passwords
-            .hash(namespace, native_password(password)?)
-            .await
-            .map(native::bytes),
+        ("hash_password", [password], []) => {
+            let password = Zeroizing::new(native::text(password)?.to_owned());
+            let hashed = end_users.passwords.hash(namespace, password).await;
+            Ok(native::bytes(hashed.map_err(|error| error.to_string())?))
+        }
         ("check_password", [password, hash], []) => {
-            let password = native_password(password)?;
+            let password = Zeroizing::new(native::text(password)?.to_owned());
             let hash = native::text(hash)?.to_owned();
-            let checked = end_users.passwords.check(namespace, password, hash);
-            Ok(native::number(checked.await?.into()))
+            let checked = end_users.passwords.check(namespace, password, hash).await;
+            Ok(native::number(
+                checked.map_err(|error| error.to_string())?.into(),
+            ))
         }
         _ => Err(native::not_offered()),
-    }
-}
-
-fn native_password(bytes: &[u8]) -> Result<Zeroizing<String>, String> {
-    if bytes.len() > PASSWORD_MAX_BYTES {
-        Err(format!("a password may have {PASSWORD_MAX_BYTES} bytes"))
-    } else {
-        Ok(Zeroizing::new(native::text(bytes)?.to_owned()))
     }
 }

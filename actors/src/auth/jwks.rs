@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio::sync::watch;
 
 use super::identity::IssuerKey;
-use crate::outbound::{Outbound, Request};
+use crate::outbound::{Failure, Outbound, Request};
 
 /// Keys are fetched again after this time, so that a withdrawn key stops being accepted.
 const FRESH_FOR: Duration = Duration::from_secs(10 * 60);
@@ -31,6 +31,23 @@ const FETCH_INTERVAL: Duration = FETCH_TIMEOUT;
 pub(super) type Keys = Arc<[IssuerKey]>;
 /// A namespace and a JWKS URL.
 type Source = (Namespace, String);
+
+/// Why a provider's keys were not fetched. Each case has the URL.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum FetchError {
+    #[error("{0} did not respond in time")]
+    Timeout(String),
+    #[error("{0}: {1}")]
+    Request(String, Failure),
+    #[error("{0} returned {1}")]
+    Status(String, u16),
+    #[error("{0} did not return JSON of at most {JSON_BODY_MAX_BYTES} bytes")]
+    NotJson(String),
+    #[error("{0} names another issuer, or no jwks_uri")]
+    InvalidDiscovery(String),
+    #[error("{0} has no key for RS256, ES256 or EdDSA")]
+    NoKey(String),
+}
 
 /// The keys by namespace and URL. Namespaces share no entries, so that each pays for its own requests.
 #[derive(Clone)]
@@ -126,17 +143,21 @@ impl IssuerKeys {
                 }
             }
             Err(error) if FAILURES.due() => {
-                tracing::warn!(%namespace, error, "failed to fetch the JWKS of an OIDC provider");
+                tracing::warn!(%namespace, %error, "failed to fetch the JWKS of an OIDC provider");
             }
             Err(_) => {}
         }
     }
 
     /// Fetches the keys at a URL, bypassing the cache.
-    pub(super) async fn fetch(&self, namespace: &Namespace, address: &str) -> Result<Keys, String> {
+    pub(super) async fn fetch(
+        &self,
+        namespace: &Namespace,
+        address: &str,
+    ) -> Result<Keys, FetchError> {
         let keys = IssuerKey::read_set(&self.get(namespace, address).await?);
         if keys.is_empty() {
-            Err(format!("{address} has no key for RS256, ES256 or EdDSA"))
+            Err(FetchError::NoKey(address.to_owned()))
         } else {
             Ok(keys.into())
         }
@@ -147,7 +168,7 @@ impl IssuerKeys {
         &self,
         namespace: &Namespace,
         issuer: &str,
-    ) -> Result<String, String> {
+    ) -> Result<String, FetchError> {
         let issuer = issuer.trim_end_matches('/');
         let address = format!("{issuer}/.well-known/openid-configuration");
         let document = self.get(namespace, &address).await?;
@@ -157,26 +178,25 @@ impl IssuerKeys {
             {
                 Ok(keys.to_owned())
             }
-            _ => Err(format!("{address} names another issuer, or no jwks_uri")),
+            _ => Err(FetchError::InvalidDiscovery(address)),
         }
     }
 
-    async fn get(&self, namespace: &Namespace, address: &str) -> Result<Value, String> {
+    async fn get(&self, namespace: &Namespace, address: &str) -> Result<Value, FetchError> {
         let request = Request {
             url: address.to_owned(),
             ..Request::default()
         };
         let response = tokio::time::timeout(FETCH_TIMEOUT, self.outbound.send(namespace, request))
             .await
-            .map_err(|_| format!("{address} did not respond in time"))?;
-        let response = response.map_err(|failure| format!("{address}: {failure}"))?;
+            .map_err(|_| FetchError::Timeout(address.to_owned()))?;
+        let response =
+            response.map_err(|failure| FetchError::Request(address.to_owned(), failure))?;
         if response.status != 200 {
-            return Err(format!("{address} returned {}", response.status));
+            return Err(FetchError::Status(address.to_owned(), response.status));
         }
         let body = Some(response.body).filter(|body| body.len() <= JSON_BODY_MAX_BYTES);
         let json = body.and_then(|body| serde_json::from_slice(&body).ok());
-        json.ok_or_else(|| {
-            format!("{address} did not return JSON of at most {JSON_BODY_MAX_BYTES} bytes")
-        })
+        json.ok_or_else(|| FetchError::NotJson(address.to_owned()))
     }
 }

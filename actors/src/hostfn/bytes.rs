@@ -136,7 +136,7 @@ pub(crate) fn warn(caller: &mut Caller<'_, Guest>, text: &str) {
 pub(crate) fn or_warn<T>(
     caller: &mut Caller<'_, Guest>,
     function: &str,
-    result: Result<T, String>,
+    result: Result<T, impl std::fmt::Display>,
 ) -> Option<T> {
     result
         .inspect_err(|error| warn(caller, &format!("{function}: {error}")))

@@ -108,7 +108,7 @@ impl Platform {
             masters.clone(),
             options.admin_token,
         )
-        .map_err(StartError::Other)?;
+        .map_err(|error| StartError::Other(error.to_string()))?;
         let credentials = Arc::new(credentials);
         drop(keys);
 

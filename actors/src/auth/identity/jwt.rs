@@ -19,6 +19,7 @@ use ring::signature::{
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
+use super::IdentityError;
 use super::Rejection;
 use crate::metadata::Provenance;
 use crate::secrets::vault::hex;
@@ -91,11 +92,11 @@ impl Tokens {
     /// Takes the 32-byte seed of the signing key.
     ///
     /// # Errors
-    /// A message for the operator if the seed is not a valid key.
-    pub(super) fn new(seed: &[u8]) -> Result<Self, String> {
+    /// If the seed is not a valid key.
+    pub(super) fn new(seed: &[u8]) -> Result<Self, IdentityError> {
         install_provider();
-        let pair = Ed25519KeyPair::from_seed_unchecked(seed)
-            .map_err(|_| "the cluster's signing key is not usable".to_owned())?;
+        let pair =
+            Ed25519KeyPair::from_seed_unchecked(seed).map_err(|_| IdentityError::SigningKey)?;
         let public = pair.public_key().as_ref().to_vec();
         let digest = ring::digest::digest(&ring::digest::SHA256, &public);
         // The provider also verifies RS256 and ES256. This restricts the cluster's own tokens to EdDSA.

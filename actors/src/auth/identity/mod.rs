@@ -24,7 +24,7 @@ pub use token_grant::{TokenGrant, TokenRevoked};
 pub(crate) use api_key::{new_key, new_key_id};
 pub(crate) use keys::PlatformKeys;
 pub(crate) use oidc_token::{IssuerKey, OidcRejection, OidcToken};
-pub(crate) use passwords::Passwords;
+pub(crate) use passwords::{PasswordError, Passwords};
 pub(crate) use sign_in_message::SignInMessage;
 pub(crate) use wallet::Wallet;
 pub(crate) use wallet_tokens::RefreshToken;
@@ -49,6 +49,7 @@ pub(crate) use jwt::TokenBinding;
 use token_keys::TokenKeys;
 
 use crate::metadata::{Provenance, Standing};
+use crate::secrets::vault::VaultError;
 
 /// The purpose of the hashes of limited API keys.
 const LIMITED_KEY: &str = "limited key";
@@ -111,15 +112,22 @@ pub(crate) struct Identity {
     tokens: TokenKeys,
 }
 
+/// Why a node cannot check credentials.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum IdentityError {
+    #[error("ORAMA_ADMIN_TOKEN must have 1 to {CREDENTIAL_MAX_BYTES} bytes")]
+    AdminToken,
+    #[error("the cluster's signing key is not usable")]
+    SigningKey,
+    #[error(transparent)]
+    Vault(#[from] VaultError),
+}
+
 impl Identity {
-    /// # Errors
-    /// A text for the operator.
-    pub(crate) fn new(keys: &PlatformKeys, admin_tokens: &str) -> Result<Self, String> {
+    pub(crate) fn new(keys: &PlatformKeys, admin_tokens: &str) -> Result<Self, IdentityError> {
         let tokens = || admin_tokens.split_whitespace();
         if tokens().next().is_none() || tokens().any(|token| token.len() > CREDENTIAL_MAX_BYTES) {
-            return Err(format!(
-                "ORAMA_ADMIN_TOKEN must have 1 to {CREDENTIAL_MAX_BYTES} bytes"
-            ));
+            return Err(IdentityError::AdminToken);
         }
         let pepper = hmac::Key::new(hmac::HMAC_SHA256, keys.pepper());
         let admin = tokens().map(|token| keyed_hash(&pepper, token)).collect();

@@ -24,6 +24,24 @@ const PASSES_MAX: u32 = 4;
 /// A dummy hash for unknown users, with the default parameters and a digest that no password produces.
 const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PasswordError {
+    #[error("the password is empty")]
+    Empty,
+    #[error("a password has at most {PASSWORD_MAX_BYTES} bytes")]
+    TooLong,
+    #[error(
+        "the hash must come from `hash_password`, or be an Argon2 hash with up to 64 MiB and 4 passes"
+    )]
+    InvalidHash,
+    #[error("{0}")]
+    Argon2(argon2::password_hash::Error),
+    #[error("this node is shutting down")]
+    ShuttingDown,
+    #[error("the computation was interrupted")]
+    Interrupted,
+}
+
 pub(crate) struct Passwords {
     /// Limits all namespaces together to half of the CPUs.
     node_permits: Arc<Semaphore>,
@@ -47,7 +65,7 @@ impl Passwords {
         &self,
         namespace: &Namespace,
         password: Zeroizing<String>,
-    ) -> Result<String, String> {
+    ) -> Result<String, PasswordError> {
         check_length(&password)?;
         // Normalize to NFC, which `check` always tries. NFD input is hashed unchanged, so that older releases, which do
         // not normalize, can still verify it.
@@ -56,7 +74,7 @@ impl Passwords {
         let hash = move || Argon2::default().hash_password(password.as_bytes());
         let hash = self.compute(namespace, hash).await?;
         hash.map(|hash| hash.to_string())
-            .map_err(|error| error.to_string())
+            .map_err(PasswordError::Argon2)
     }
 
     /// Whether a password matches a hash, in any Unicode form. An empty hash stands for an unknown user: it matches
@@ -66,7 +84,7 @@ impl Passwords {
         namespace: &Namespace,
         password: Zeroizing<String>,
         hash: String,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, PasswordError> {
         check_length(&password)?;
         let hash = if hash.is_empty() { DUMMY_HASH } else { &hash };
         let parsed = PasswordHash::new(hash).ok().and_then(|hash| {
@@ -75,9 +93,7 @@ impl Passwords {
                 params.m_cost() <= MEMORY_MAX_KIB && params.t_cost() <= PASSES_MAX;
             is_within_limits.then_some(hash)
         });
-        let hash = parsed.ok_or(
-            "the hash must come from `hash_password`, or be an Argon2 hash with up to 64 MiB and 4 passes",
-        )?;
+        let hash = parsed.ok_or(PasswordError::InvalidHash)?;
         let check = move || {
             let forms = unicode_forms(&password);
             let mut distinct = (0..forms.len()).filter(|&at| !forms[..at].contains(&forms[at]));
@@ -94,8 +110,8 @@ impl Passwords {
         &self,
         namespace: &Namespace,
         work: impl FnOnce() -> T + Send + 'static,
-    ) -> Result<T, String> {
-        let shutdown_error = |_| "this node is shutting down".to_owned();
+    ) -> Result<T, PasswordError> {
+        let shutdown_error = |_| PasswordError::ShuttingDown;
         let namespace_permit = self.namespace_permits.for_key(namespace).acquire_owned();
         let namespace_permit = namespace_permit.await.map_err(shutdown_error)?;
         let permit = Arc::clone(&self.node_permits).acquire_owned();
@@ -113,7 +129,7 @@ impl Passwords {
             result
         });
         let result = task.await;
-        result.map_err(|_| "the computation was interrupted".to_owned())
+        result.map_err(|_| PasswordError::Interrupted)
     }
 }
 
@@ -124,11 +140,11 @@ fn unicode_forms(password: &str) -> [Zeroizing<String>; 3] {
     [password.into(), composed, decomposed].map(|form| Zeroizing::new(form.into_owned()))
 }
 
-fn check_length(password: &str) -> Result<(), String> {
+fn check_length(password: &str) -> Result<(), PasswordError> {
     match password.len() {
-        0 => Err("the password is empty".into()),
+        0 => Err(PasswordError::Empty),
         1..=PASSWORD_MAX_BYTES => Ok(()),
-        _ => Err(format!("a password has at most {PASSWORD_MAX_BYTES} bytes")),
+        _ => Err(PasswordError::TooLong),
     }
 }
 

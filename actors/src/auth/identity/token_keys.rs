@@ -5,6 +5,7 @@ use orama_proto::api::signing::SigningKeyInfo;
 use orama_proto::credentials::Signed;
 use ring::hmac;
 
+use super::IdentityError;
 use super::jwt::{Claims, KEY_ID_BYTES, Tokens};
 use super::wallet::from_hex;
 use super::{PlatformKeys, Rejection};
@@ -22,7 +23,7 @@ pub(super) struct TokenKey {
 pub(super) struct TokenKeys(Vec<TokenKey>);
 
 impl TokenKeys {
-    pub(super) fn new(keys: &PlatformKeys) -> Result<Self, String> {
+    pub(super) fn new(keys: &PlatformKeys) -> Result<Self, IdentityError> {
         let mut derived = Vec::new();
         for key in keys.signing_keys(Signed::Tokens) {
             let jwt = Tokens::new(key.secret.as_slice())?;
