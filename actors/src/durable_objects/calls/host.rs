@@ -13,6 +13,7 @@ use serde::de::DeserializeOwned;
 use wasmtime::Caller;
 
 use super::Calls;
+use super::error::RequestError;
 use super::order::CallOrder;
 use super::outgoing::OutgoingCall;
 use crate::durable_objects::classes::{Binding, BoundClass};
@@ -70,33 +71,23 @@ struct RequestJson {
     event: Option<u32>,
 }
 
-fn failed(error: impl std::fmt::Display) -> Failed {
-    Failed(error.to_string())
-}
-
 fn read_json<T: DeserializeOwned>(
     caller: &mut Caller<'_, Guest>,
     json: Slice,
-) -> Result<T, Failed> {
-    let json = text(caller, "the JSON argument", json, JSON_MAX_BYTES)?;
-    // Report only the column, because the parser's message may quote the tenant's data.
-    serde_json::from_str(&json).map_err(|error| {
-        let column = error.column();
-        Failed(format!("the JSON argument is invalid at column {column}"))
-    })
+) -> Result<T, RequestError> {
+    let json = text(caller, "the JSON argument", json, JSON_MAX_BYTES).map_err(Failed)?;
+    serde_json::from_str(&json).map_err(|error| RequestError::InvalidJson(error.column()))
 }
 
-fn binding(guest: &Guest, function: Option<&str>, class: String) -> Result<Binding, Failed> {
+fn binding(guest: &Guest, function: Option<&str>, class: String) -> Result<Binding, RequestError> {
     if !guest.in_call {
-        return Err(failed(
-            "Durable Objects cannot be used while the module initialises",
-        ));
+        return Err(RequestError::NoCaller);
     }
     if class.len() > DURABLE_CLASS_NAME_MAX_BYTES {
-        return Err(failed("the name of the Durable Object class is too long"));
+        return Err(RequestError::ClassNameTooLong);
     }
     let function = match function {
-        Some(name) => FunctionName::parse(name).map_err(failed)?,
+        Some(name) => FunctionName::parse(name)?,
         None => guest.function.name.clone(),
     };
     Ok(Binding {
@@ -128,21 +119,21 @@ async fn find_id(
     json: Slice,
     kind: u32,
     input: Slice,
-) -> Result<(ObjectId, Arc<BoundClass>), Failed> {
+) -> Result<(ObjectId, Arc<BoundClass>), RequestError> {
     let BindingJson { function, class } = read_json(caller, json)?;
     let binding = binding(caller.data(), function.as_deref(), class)?;
-    let input = bytes(caller, input, NAME_MAX_BYTES)?;
-    let class = slices::wait_in_session(caller, calls.classes.resolve(&binding)).await;
-    let class = class.map_err(failed)?;
+    let input = bytes(caller, input, NAME_MAX_BYTES).map_err(Failed)?;
+    let class = slices::wait_in_session(caller, calls.classes.resolve(&binding)).await?;
+
     let id = match kind {
         UNIQUE => class.ids.unique(),
         FROM_NAME => class.ids.named(&input),
         FROM_TEXT => {
-            let id: ObjectId = String::from_utf8_lossy(&input).parse().map_err(failed)?;
-            class.ids.check(id, None).map_err(failed)?;
+            let id: ObjectId = String::from_utf8_lossy(&input).parse()?;
+            class.ids.check(id, None)?;
             id
         }
-        _ => return Err(failed("the kind of a Durable Object ID must be 0, 1 or 2")),
+        _ => return Err(RequestError::UnknownIdKind),
     };
     Ok((id, class))
 }
@@ -167,8 +158,8 @@ async fn durable_call_start(
             guest.operations.let_outlive_guest(descriptor);
             descriptor
         }
-        Err(Failed(message)) => {
-            let failure = CallFailure::permanent(message);
+        Err(error) => {
+            let failure = CallFailure::permanent(error.to_string());
             calls.metrics.count_failure(&failure);
             reply::reject(guest, failure)
         }
@@ -185,19 +176,16 @@ fn read_call(
     calls: &Arc<Calls>,
     json: Slice,
     message: Slice,
-) -> Result<(OutgoingCall, bool), Failed> {
+) -> Result<(OutgoingCall, bool), RequestError> {
     let size = message.len as usize;
     if size > DURABLE_MESSAGE_MAX_BYTES {
-        return Err(Failed(format!(
-            "the serialized arguments have {size} bytes, the limit is {} MiB",
-            DURABLE_MESSAGE_MAX_BYTES / MIB
-        )));
+        return Err(RequestError::MessageTooLarge(size));
     }
     let request: RequestJson = read_json(caller, json)?;
     let binding = binding(caller.data(), request.function.as_deref(), request.class)?;
-    let id: ObjectId = request.id.parse().map_err(failed)?;
+    let id: ObjectId = request.id.parse()?;
     if request.upgrade && request.body {
-        return Err(failed("a WebSocket upgrade cannot have a streamed body"));
+        return Err(RequestError::UpgradeWithBody);
     }
     let chain = read_chain(caller.data_mut(), calls, request.event, id)?;
     let instance = request
@@ -206,7 +194,7 @@ fn read_call(
         .map(parse_instance)
         .transpose()?;
     let memory = operations::hold(caller.data_mut(), size + json.len as usize)?;
-    let message = memory.attach(bytes(caller, message, size)?);
+    let message = memory.attach(bytes(caller, message, size).map_err(Failed)?);
     let label = &request.label[..request.label.floor_char_boundary(LABEL_MAX_BYTES)];
     let guest = caller.data_mut();
     // Only an object that takes one event at a time has a chain of its own. Nothing else would end its wait.
@@ -238,23 +226,21 @@ fn read_chain(
     calls: &Calls,
     event: Option<u32>,
     target: ObjectId,
-) -> Result<Chain, Failed> {
+) -> Result<Chain, RequestError> {
     let Some(id) = chain_of(guest, event) else {
         return Ok(Chain::default());
     };
     let chain = calls.instances.chain(id);
     if chain.contains(target) {
         calls.metrics.cycles.inc();
-        return Err(failed(
-            "deadlock: the Durable Object takes one event at a time, and is itself waiting for this call. The call has not run",
-        ));
+        return Err(RequestError::Deadlock);
     }
     Ok(chain)
 }
 
-fn parse_instance(hex: &str) -> Result<u64, Failed> {
+fn parse_instance(hex: &str) -> Result<u64, RequestError> {
     let number = u64::from_str_radix(hex, 16);
-    let number = number.map_err(|_| failed("the instance must be 16 hexadecimal digits"))?;
+    let number = number.map_err(|_| RequestError::InvalidInstance)?;
     // The text has the bytes in the order of the reply, which is little-endian.
     Ok(number.swap_bytes())
 }

@@ -4,6 +4,7 @@
 //! gets an error that says so.
 
 mod bridge;
+mod error;
 pub(crate) mod host;
 mod incoming;
 mod metrics;
