@@ -13,11 +13,12 @@ use orama_proto::function::{Compatibility, FunctionVersion};
 use orama_proto::http::HttpSummary;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
-use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
+use orama_proto::{ApiError, Namespace, Timestamp};
 
 use super::function_response::completed;
+use super::invoke_input::Versions;
 use super::outcome::Tracker;
-use super::{Api, HttpResult, canary, static_assets};
+use super::{Api, HttpResult, static_assets};
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::credential::{forbidden, strip_from_query};
 use crate::gateway::headers::{
@@ -26,7 +27,7 @@ use crate::gateway::headers::{
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
 use crate::gateway::routes::RouteKind;
-use crate::gateway::upload::{self, Held};
+use crate::gateway::upload::Held;
 use crate::gateway::{body, request_head, respond};
 
 /// Whether the client gave an idempotency key. The platform does not cache responses by it, but it may run the
@@ -159,72 +160,26 @@ impl Api {
             let run = self.run_upgrade(call, *upgrade, namespace, function, resolved, tracker);
             return Box::pin(run).await;
         }
-        let mut admitted = None;
-        // A canary is admitted by the rules of the stable version.
-        let canary = resolved.filter(|resolved| resolved.is_canary());
-        let may_be_limited = function.version.is_some()
-            || canary.is_some()
-            || resolved.is_none_or(|resolved| resolved.spec.options.rate_limit.is_set());
-        if may_be_limited
-            || body::expected(call.request.headers(), self.body_max_bytes) > UNCOUNTED_BYTES
-        {
-            // Checks access before reading the body, so that unauthorized callers use up neither the rate limit nor
-            // body memory.
-            let admission = self.admit(call, &namespace, &function);
-            match Box::pin(admission).await {
-                Ok(function) => admitted = Some(function),
-                Err(error) => {
-                    body::drain(&mut call.body).await;
-                    return Err(error);
-                }
+        let mut versions = Versions::new(resolved);
+        if self.must_admit_early(call, &function, &versions) {
+            let admission = Box::pin(self.admit(call, &namespace, &function)).await;
+            if admission.is_err() {
+                body::drain(&mut call.body).await;
             }
+            versions.admitted = Some(admission?);
         }
-        // A node that has only now learned of the function must apply its settings too.
-        let resolved = admitted.as_deref().or(resolved);
-        let repeatable = is_repeatable(call.request.headers());
-        let bodies = self.platform.bodies().for_namespace(&namespace);
-        let queue_options = match async_options(call) {
+        let queue_options = match self.check_request(call, &namespace) {
             Ok(options) => options,
             Err(error) => {
                 super::quotas::drain_small_body(call).await;
                 return Err(error);
             }
         };
-        // Asynchronous invocations skip this quota check. They wait in their queue instead of being rejected.
-        if queue_options.is_none()
-            && *call.principal != Principal::Admin
-            && let Err(error) = self.platform.quotas().check_invocation(namespace.as_str())
-        {
-            super::quotas::drain_small_body(call).await;
-            return Err(error);
-        }
-        // Yields so that actix can buffer the body. A small body can then be read without starting a timer.
-        yield_to_ready_tasks().await;
-        let streaming_version = admitted
-            .as_ref()
-            .filter(|_| queue_options.is_none())
-            .and_then(|admitted| self.streaming_version(call, canary, admitted));
-        let (input, held) = if streaming_version.is_some() {
-            let may_queue = self.platform.invoker().is_busy();
-            Box::pin(upload::begin(
-                call,
-                self.streamed_body_max_bytes,
-                &bodies,
-                may_queue,
-            ))
-            .await?
-        } else {
-            let read = call.read_counted(self.body_max_bytes, bodies).await;
-            let (input, share) = read.map_err(|error| self.name_body_settings(error))?;
-            (input, Held::Memory(share))
-        };
-        let pinned = match held {
-            // A version that is deployed meanwhile might not be able to read a stream.
-            Held::Upload(_) => streaming_version,
-            // The canary may have been aborted during the upload.
-            Held::Memory(_) => canary.and_then(|it| canary::still_running(&self.platform, it)),
-        };
-        let resolved = pinned.as_deref().or(resolved);
+        let may_stream = queue_options.is_none();
+        let (input, held) = self
+            .read_input(call, &namespace, &mut versions, may_stream)
+            .await?;
+        let resolved = versions.running();
         let is_streaming = resolved.is_some_and(|resolved| resolved.spec.options.stream);
         let request = if is_streaming
             || resolved.is_none_or(|resolved| self.platform.invoker().reads_request(resolved))
@@ -246,7 +201,7 @@ impl Api {
             namespace,
             name: function.name,
             version: function.version,
-            canary: pinned.clone(),
+            canary: versions.pinned.clone(),
             principal: Arc::clone(&call.principal),
             kind,
             trigger: Trigger::Http,
@@ -254,7 +209,7 @@ impl Api {
             http_request: None,
             http_summary: None,
             input,
-            repeatable,
+            repeatable: is_repeatable(call.request.headers()),
         };
         if let Some(options) = queue_options {
             let events = self.platform.events();
@@ -293,34 +248,36 @@ impl Api {
         completed(output, &call.request_id, is_head)
     }
 
-    /// The version that runs, if it has `stream_request: true` and the body may be large.
-    fn streaming_version(
+    /// Whether access is checked before the body is read, so that unauthorized callers use up neither the rate limit nor
+    /// body memory.
+    fn must_admit_early(
         &self,
         call: &Call,
-        canary: Option<&FunctionVersion>,
-        admitted: &Arc<FunctionVersion>,
-    ) -> Option<Arc<FunctionVersion>> {
-        if body::expected(call.request.headers(), usize::MAX) <= upload::BUFFERED_MAX_BYTES {
-            return None;
-        }
-        let running = canary.and_then(|it| canary::still_running(&self.platform, it));
-        let version = running.unwrap_or_else(|| Arc::clone(admitted));
-        version.spec.options.stream_request.then_some(version)
+        function: &FunctionRef,
+        versions: &Versions<'_>,
+    ) -> bool {
+        let may_be_limited = function.version.is_some()
+            || versions
+                .running()
+                .is_none_or(|it| it.is_canary() || it.spec.options.rate_limit.is_set());
+        may_be_limited
+            || body::expected(call.request.headers(), self.body_max_bytes) > UNCOUNTED_BYTES
     }
 
-    /// Adds to the 413 of a buffered body how the limit is raised.
-    fn name_body_settings(&self, mut error: ApiError) -> ApiError {
-        if error.code != ErrorCode::PayloadTooLarge {
-            return error;
+    /// Returns the options of an asynchronous invocation, or checks the quotas of a synchronous one. An asynchronous
+    /// invocation waits in its queue instead of being rejected.
+    fn check_request(
+        &self,
+        call: &Call,
+        namespace: &Namespace,
+    ) -> Result<Option<Box<InvokeOptions>>, ApiError> {
+        let options = async_options(call)?;
+        if options.is_none() && *call.principal != Principal::Admin {
+            self.platform
+                .quotas()
+                .check_invocation(namespace.as_str())?;
         }
-        error.message += "; the node's --body-max-bytes sets it";
-        if self.streamed_body_max_bytes > self.body_max_bytes {
-            error.message += &format!(
-                ", and a synchronous invocation of a function with `stream_request: true` may have {}",
-                body::size(self.streamed_body_max_bytes)
-            );
-        }
-        error
+        Ok(options)
     }
 
     /// Checks that the caller may invoke a function, and counts the request against its rate limit.

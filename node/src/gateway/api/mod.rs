@@ -20,6 +20,7 @@ mod functions;
 mod host_calls;
 mod identity;
 mod invoke;
+mod invoke_input;
 mod keys;
 mod kv_and_r2;
 mod logs;
