@@ -1,7 +1,10 @@
 //! Wires the features together. `Platform` starts and stops them, and hands them to the gateway.
 
+mod base;
 mod erasure;
+mod features;
 mod host;
+mod invoker;
 mod lifecycle;
 mod options;
 mod pool_size;

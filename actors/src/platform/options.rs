@@ -49,6 +49,25 @@ pub struct PlatformOptions {
     pub telemetry: crate::instrumentation::telemetry::TelemetryOptions,
 }
 
+impl PlatformOptions {
+    /// The concurrency slots that one namespace can get.
+    pub(super) fn namespace_slots(&self) -> usize {
+        self.max_running_per_namespace.min(self.max_running)
+    }
+
+    pub(super) fn check(&self) -> Result<(), StartError> {
+        for (name, value) in [
+            ("max_running", self.max_running),
+            ("max_running_per_namespace", self.max_running_per_namespace),
+        ] {
+            if value == 0 {
+                return Err(StartError::Other(format!("{name} must be at least 1")));
+            }
+        }
+        Ok(())
+    }
+}
+
 /// The platform cannot start. The text is for the operator.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
