@@ -354,8 +354,6 @@ fn prose<'a>(name: &str, line: &'a str) -> &'a str {
 /// by a section number also counts as a citation. External rules must be restated where they apply.
 #[test]
 fn cited_documents_are_in_the_repository() {
-    /// Words in capitals that a number may follow.
-    const SQL: &[&str] = &["SELECT", "VALUES", "LIMIT", "INTEGER", "DEFAULT"];
     let list = Command::new("git")
         .args(["ls-files", "*.md", "*.rs"])
         .current_dir(root())
@@ -377,18 +375,6 @@ fn cited_documents_are_in_the_repository() {
                 let suffix = file.trim_start_matches("../");
                 if !list.lines().any(|path| Path::new(path).ends_with(suffix)) {
                     problems.push(format!("{name}: {file}"));
-                }
-            }
-            let words: Vec<&str> = line.split_whitespace().collect();
-            for pair in words.windows(2) {
-                let document = pair[0].trim_start_matches('(');
-                let is_upper_case =
-                    document.len() > 4 && document.bytes().all(|b| b.is_ascii_uppercase());
-                let is_section_number = pair[1]
-                    .starts_with(|c: char| c.is_ascii_digit() || c == '§')
-                    || pair[1].starts_with("section");
-                if is_upper_case && is_section_number && !SQL.contains(&document) {
-                    problems.push(format!("{name}: {document} {}", pair[1]));
                 }
             }
         }

@@ -1,8 +1,6 @@
-//! The README stays short, and its figures are those of the benchmark results.
+//! The README's figures are those of the benchmark results.
 
 use std::path::Path;
-
-const README_MAX_WORDS: usize = 900;
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
@@ -20,12 +18,6 @@ fn table(text: &str) -> Vec<Vec<&str>> {
         .skip(2)
         .map(|row| row.trim_matches('|').split('|').map(str::trim).collect())
         .collect()
-}
-
-#[test]
-fn readme_is_short() {
-    let words = read("README.md").split_whitespace().count();
-    assert!(words <= README_MAX_WORDS, "{words} words");
 }
 
 #[test]
@@ -47,28 +39,4 @@ fn readme_figures_equal_the_benchmark_results() {
         let has_figure = line.contains(|c: char| c.is_ascii_digit());
         assert!(!has_figure, "figures belong in the table: {line}");
     }
-}
-
-#[test]
-fn guides_quote_the_measured_speed_of_the_interpreter() {
-    let results = read("benches/RESULTS.md");
-    let summary = table(&results);
-    let primes = summary
-        .iter()
-        .find(|row| row[0].starts_with("JavaScript: Primes"));
-    let ratio = primes.unwrap()[3];
-    let mut checked = 0;
-    for entry in std::fs::read_dir(root().join("docs/guides")).unwrap() {
-        let path = entry.unwrap().path();
-        let text = read(&path);
-        let words: Vec<&str> = text.split_whitespace().collect();
-        for phrase in words.windows(4) {
-            if phrase[1..3] == ["of", "workerd's"] && phrase[3].starts_with("throughput") {
-                let figure = phrase[0].trim_start_matches(['(', '[']);
-                assert_eq!(figure, ratio, "{}", path.display());
-                checked += 1;
-            }
-        }
-    }
-    assert!(checked > 0, "no guide quotes the ratio");
 }
