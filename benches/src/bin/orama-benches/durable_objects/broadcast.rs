@@ -88,8 +88,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          The percentiles are over the times from sending a message to its arrival at each client. Every client must \
          receive every message, in order. Medians of {} interleaved rounds, after one round to warm up. Ratios are \
          computed per round.\n\n\
-         | Broadcast | p50 | p99 | Ratio of p99 | Goal |\n|---|---|---|---|---|\n\
-         | Pub/sub | {} | | |\n",
+         | Broadcast | p50 | p99 | Ratio of p99 |\n|---|---|---|---|\n\
+         | Pub/sub | {} | |\n",
         rounds(),
         topic.cells()
     );
@@ -99,7 +99,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let ratio = series.p99_ratio(&topic);
         writeln!(
             text,
-            "| Object, {name} | {} | **{ratio:.2}** | At most 3 |",
+            "| Object, {name} | {} | **{ratio:.2}** |",
             series.cells()
         )?;
         let work = format!("Durable Objects: broadcast to {clients}, {name}");

@@ -98,7 +98,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     );
     let ratio = object.difference() / plain.difference();
     Ok(format!(
-        "{text}\nA commit costs **{ratio:.2}** plain INSERTs. The goal is at most 3.\n\n{}",
+        "{text}\nA commit costs **{ratio:.2}** plain INSERTs.\n\n{}",
         COMPARISON.headline("Durable Objects: one commit", ratio)
     ))
 }

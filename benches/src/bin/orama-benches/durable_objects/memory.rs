@@ -104,12 +104,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          one row in an indexed table. It then creates {} objects with one key, {created_per_second:.0} per \
          second, and evicts all of them. The times are medians of whole HTTP requests that read the stored \
          value. Memory is the proportional set size, which counts shared pages once.\n\n\
-         | Measurement | Result | Baseline | Ratio | Goal |\n|---|---|---|---|---|\n\
-         | Resident memory, {live} live objects | {live_mib:.0} MiB (**{:+.0} MiB**) | {:.0} MiB before | {:.2} | \
-         1,000 add at most 1 GiB |\n\
-         | Resident memory, {stored} evicted objects | {:.0} MiB | {:.0} MiB before | **{memory_ratio:.2}** | \
-         No growth |\n\
-         | Idle CPU, {stored} evicted objects | {:.1} millicores | {:.1} before | {:.2} | No growth |\n",
+         | Measurement | Result | Baseline | Ratio |\n|---|---|---|---|\n\
+         | Resident memory, {live} live objects | {live_mib:.0} MiB (**{:+.0} MiB**) | {:.0} MiB before | {:.2} |\n\
+         | Resident memory, {stored} evicted objects | {:.0} MiB | {:.0} MiB before | **{memory_ratio:.2}** |\n\
+         | Idle CPU, {stored} evicted objects | {:.1} millicores | {:.1} before | {:.2} |\n",
         with_key.count,
         live_mib - before.mib,
         before.mib,
@@ -124,7 +122,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let [cold, warm] = wake(node, kind).await?;
         writeln!(
             text,
-            "| Waking an object with {} | **{}** | {} when live | {:.2} | At most 5 ms |",
+            "| Waking an object with {} | **{}** | {} when live | {:.2} |",
             kind.name,
             format_duration(cold),
             format_duration(warm),

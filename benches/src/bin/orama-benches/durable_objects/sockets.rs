@@ -84,7 +84,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let ratio = growth[0] / growth[1];
     let work = format!("Durable Objects: {sockets} hibernating sockets");
     Ok(format!(
-        "{text}\nA hibernating socket takes the memory of **{ratio:.2}** subscribers. The goal is at most 2.\n\n{}",
+        "{text}\nA hibernating socket takes the memory of **{ratio:.2}** subscribers.\n\n{}",
         COMPARISON.headline(&work, ratio)
     ))
 }
