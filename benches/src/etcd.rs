@@ -1,6 +1,7 @@
 //! The baseline for writes: an etcd cluster of three local processes.
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
+use std::ops::Range;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -101,18 +102,18 @@ impl Etcd {
         Ok(Some(etcd))
     }
 
-    /// Measures puts of `bytes` bytes, with the clients spread evenly over the members.
+    /// Measures puts of `bytes` bytes, by clients whose numbers select their members.
     ///
     /// # Errors
     /// Fails if any put fails.
     pub async fn puts(
         &self,
-        clients: usize,
+        clients: Range<usize>,
         bytes: usize,
         duration: Duration,
     ) -> anyhow::Result<Measurement> {
         let mut tasks = JoinSet::new();
-        for client in 0..clients {
+        for client in clients {
             let body = Self::put_body(&format!("c{client}"), &"v".repeat(bytes));
             let request = Request::send("POST", "/v3/kv/put", None, body.as_bytes());
             let to = self.clients[client % self.clients.len()];

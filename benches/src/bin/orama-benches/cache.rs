@@ -14,8 +14,8 @@ use reqwest::Method;
 use serde_json::json;
 
 const CONNECTIONS: usize = 32;
-const ROUND_DURATION: Duration = Duration::from_millis(500);
-const ROUNDS: usize = 3;
+const ROUND_DURATION: Duration = Duration::from_secs(1);
+const ROUNDS: usize = 5;
 /// The size of each cached value.
 const VALUE_BYTES: usize = 64;
 const COMPARISON: Comparison = Comparison {

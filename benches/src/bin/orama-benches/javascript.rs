@@ -1,6 +1,6 @@
 //! JavaScript functions compared with `workerd`, and the cost of many functions on one node.
 //!
-//! `JAVASCRIPT_ROUNDS` (3), `JAVASCRIPT_SECONDS` (1) and `JAVASCRIPT_SCRIPTS` (200) set the length.
+//! `JAVASCRIPT_ROUNDS` (5), `JAVASCRIPT_SECONDS` (2) and `JAVASCRIPT_SCRIPTS` (200) set the length.
 
 use std::fmt::Write as _;
 use std::os::unix::fs::MetadataExt;
@@ -45,8 +45,8 @@ async fn start_node() -> Node {
 pub(crate) async fn section() -> anyhow::Result<String> {
     let node = start_node().await;
     let tenant = node.tenant("bench").await;
-    let rounds = setting("JAVASCRIPT_ROUNDS", 3);
-    let duration = Duration::from_secs(setting("JAVASCRIPT_SECONDS", 1));
+    let rounds = setting("JAVASCRIPT_ROUNDS", 5);
+    let duration = Duration::from_secs(setting("JAVASCRIPT_SECONDS", 2));
     let mut table = format!(
         "## JavaScript\n\n\
          A node with two threads and a workerd process with one run the same code on {CONNECTIONS} keep-alive \

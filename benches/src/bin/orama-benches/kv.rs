@@ -6,7 +6,6 @@ use std::fmt::Write as _;
 use std::time::Duration;
 
 use orama_benches::load::{self, Request};
-use orama_benches::report::Comparison;
 use orama_benches::statistics::median;
 use orama_benches::{compiled, nodes};
 use orama_tests::cluster::Cluster;
@@ -16,11 +15,6 @@ use serde_json::json;
 const WORKER: &str = include_str!("../../../kv/worker.js");
 const PATH: &str = "/v1/invoke/bench/kv/";
 const NODES: usize = 3;
-const COMPARISON: Comparison = Comparison {
-    measure: "latency, lower is better",
-    baseline: "linearizable reads",
-    method: "[Three nodes, one client](#kv-reads)",
-};
 
 /// One way to read, and its latency in ms by round.
 struct Variant {
@@ -97,7 +91,6 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     }
     let ratio = local.median() / linearizable.median();
     Ok(format!(
-        "{text}\nWith `cacheTtl`, the request takes **{ratio:.2}** of the time.\n\n{}",
-        COMPARISON.headline("KV: ten reads in a row with `cacheTtl`", ratio)
+        "{text}\nWith `cacheTtl`, the request takes **{ratio:.2}** of the time.\n"
     ))
 }

@@ -59,21 +59,14 @@ const PAGE: &[Benchmark] = &[
     ("sql/writes", || Box::pin(sql::writes::section())),
     ("sql/databases", || Box::pin(sql::databases::section())),
     ("cache", || Box::pin(cache::section())),
-    ("kv", || Box::pin(kv::section())),
     ("storage", || Box::pin(storage::section())),
     ("events", || Box::pin(events::section())),
     ("workflows", || Box::pin(workflows::section())),
     ("durable_objects/calls", || {
         Box::pin(durable_objects::calls::section())
     }),
-    ("durable_objects/commit", || {
-        Box::pin(durable_objects::commit::section())
-    }),
     ("durable_objects/memory", || {
         Box::pin(durable_objects::memory::section())
-    }),
-    ("durable_objects/broadcast", || {
-        Box::pin(durable_objects::broadcast::section())
     }),
     ("durable_objects/sockets", || {
         Box::pin(durable_objects::sockets::section())
@@ -100,6 +93,13 @@ const BY_NAME: &[Benchmark] = &[
     }),
     ("invocation/restart", || {
         Box::pin(invocation::waiting::restart())
+    }),
+    ("kv", || Box::pin(kv::section())),
+    ("durable_objects/commit", || {
+        Box::pin(durable_objects::commit::section())
+    }),
+    ("durable_objects/broadcast", || {
+        Box::pin(durable_objects::broadcast::section())
     }),
     ("languages", || Box::pin(languages::section())),
     ("javascript/many", || Box::pin(javascript::many_scripts())),

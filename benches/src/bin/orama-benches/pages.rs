@@ -1,6 +1,6 @@
 //! The CPU time of a server-rendered page on Orama and on workerd, for the starters of `scripts/build-frameworks`.
 //!
-//! `PAGES_ROUNDS` (3) and `PAGES_MILLIS` (600) set the length. `PAGES_DIR` (`target/frameworks`) holds the starters.
+//! `PAGES_ROUNDS` (5) and `PAGES_MILLIS` (2000) set the length. `PAGES_DIR` (`target/frameworks`) holds the starters.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -43,8 +43,8 @@ const EMPTY_CACHE: &str = r#"(name = "cache", worker = (compatibilityDate = "202
 )])),"#;
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let rounds = setting("PAGES_ROUNDS", 3).max(1);
-    let duration = Duration::from_millis(setting("PAGES_MILLIS", 600));
+    let rounds = setting("PAGES_ROUNDS", 5).max(1);
+    let duration = Duration::from_millis(setting("PAGES_MILLIS", 2_000));
     let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/frameworks");
     let built = std::env::var_os("PAGES_DIR").map_or(default, PathBuf::from);
     let built = built

@@ -1,6 +1,6 @@
 //! A small shop with SQLite on Orama, workerd and Node.js. The application is in `benches/shop`.
 //!
-//! `SHOP_ROUNDS` (5) and `SHOP_MILLIS` (400) set the length, and `SHOP_NODES` (1) the sizes of the clusters, such as
+//! `SHOP_ROUNDS` (5) and `SHOP_MILLIS` (1500) set the length, and `SHOP_NODES` (1) the sizes of the clusters, such as
 //! `1,3`. `ORAMA_BIN` selects the binary.
 
 mod routes;
@@ -34,7 +34,7 @@ struct Rounds {
 pub(crate) async fn section() -> anyhow::Result<String> {
     let rounds = Rounds {
         count: setting("SHOP_ROUNDS", 5).max(1),
-        duration: Duration::from_millis(setting("SHOP_MILLIS", 400)),
+        duration: Duration::from_millis(setting("SHOP_MILLIS", 1_500)),
     };
     let functions = servers::functions()?;
     let workerd = servers::workerd().await?;

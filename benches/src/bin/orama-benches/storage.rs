@@ -16,7 +16,7 @@ use orama_tests::Tenant;
 use reqwest::Method;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
-const ROUNDS: usize = 3;
+const ROUNDS: usize = 7;
 const FILE_BYTES: usize = 100 << 20;
 /// Bytes that the plain server reads at a time, as file servers do.
 const READ_BYTES: usize = 64 << 10;

@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use orama_benches::nodes::start_cluster;
-use orama_benches::report::Comparison;
 use orama_benches::statistics::{Latencies, format_duration, median};
 use orama_proto::Timestamp;
 use orama_tests::cluster::Cluster;
@@ -32,11 +31,6 @@ const WAKE_INTERVAL: Duration = Duration::from_millis(20);
 const STEPS: u64 = 200;
 const ROUNDS: usize = 7;
 const MIB: f64 = 1_048_576.0;
-const COMPARISON: Comparison = Comparison {
-    measure: "memory, lower is better",
-    baseline: "node without runs",
-    method: "[After the starts](#workflows)",
-};
 
 struct WorkflowNode {
     cluster: Cluster,
@@ -172,17 +166,16 @@ fn idle_time() -> Duration {
     Duration::from_secs(setting("WORKFLOWS_IDLE_SECONDS", 10).max(1))
 }
 
-/// Adds a row for each node. Returns the ratio of the second node's memory to the first's.
+/// Adds a row for each node.
 async fn idle(
     text: &mut String,
     when: &str,
     nodes: [(&WorkflowNode, u64); 2],
-) -> anyhow::Result<f64> {
+) -> anyhow::Result<()> {
     let duration = idle_time();
     sleep(duration / 2).await;
     let before = [nodes[0].0.cpu_seconds()?, nodes[1].0.cpu_seconds()?];
     sleep(duration).await;
-    let mut memories = Vec::new();
     for ((node, runs), before) in nodes.into_iter().zip(before) {
         let cpu = 100.0 * (node.cpu_seconds()? - before) / duration.as_secs_f64();
         let memory = node.anonymous_memory()?;
@@ -191,9 +184,8 @@ async fn idle(
             text,
             "| {when} | {runs} | {memory:.1} MiB | {cpu:.1} % | {size:.1} MiB |"
         )?;
-        memories.push(memory);
     }
-    Ok(memories[1] / memories[0])
+    Ok(())
 }
 
 /// Adds a table of billing runs.
@@ -275,7 +267,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          |---|---|---|---|---|\n"
     );
     let nodes = [(&empty, 0), (&full, sleeping)];
-    let memory_ratio = idle(&mut text, "After the starts", nodes).await?;
+    idle(&mut text, "After the starts", nodes).await?;
     for node in [&mut empty, &mut full] {
         node.cluster.stop(0).await;
         node.cluster.start_node(0).await;
@@ -298,9 +290,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         writeln!(text, "| {name} | {p50} | {p99} | {max} |")?;
     }
 
-    let work = format!("Idle node with {sleeping} sleeping runs");
-    let headline = COMPARISON.headline(&work, memory_ratio);
-    Ok(format!("{text}\n{headline}"))
+    Ok(text)
 }
 
 /// The cost of steps and of large runs.

@@ -71,8 +71,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         )?;
         match &etcd {
             Some(etcd) => {
-                etcd.puts(clients, VALUE_BYTES, duration / 4).await?;
-                let etcd_puts = etcd.puts(clients, VALUE_BYTES, duration).await?;
+                etcd.puts(0..clients, VALUE_BYTES, duration / 4).await?;
+                let etcd_puts = etcd.puts(0..clients, VALUE_BYTES, duration).await?;
                 writeln!(
                     text,
                     " {} | **{:.2}** |",

@@ -8,19 +8,12 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use orama_benches::load::Request;
-use orama_benches::report::Comparison;
 use orama_benches::statistics::{Latencies, format_duration, median};
 use orama_tests::setting;
 use tokio::time::interval;
 
 use super::rooms::{Backend, Chat, MESSAGE_BYTES, NODES, Room, message};
 use super::{PATH, rounds, send};
-
-const COMPARISON: Comparison = Comparison {
-    measure: "p99 latency, lower is better",
-    baseline: "Orama's pub/sub",
-    method: "[Three nodes](#broadcasts-of-a-durable-object)",
-};
 
 /// A room, and its percentiles in seconds, by round.
 struct Series {
@@ -93,7 +86,6 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         rounds(),
         topic.cells()
     );
-    let mut headlines = String::new();
     for series in [&plain, &storing] {
         let name = series.name;
         let ratio = series.p99_ratio(&topic);
@@ -102,10 +94,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             "| Object, {name} | {} | **{ratio:.2}** |",
             series.cells()
         )?;
-        let work = format!("Durable Objects: broadcast to {clients}, {name}");
-        headlines += &COMPARISON.headline(&work, ratio);
     }
-    Ok(format!("{text}\n{headlines}"))
+    Ok(text)
 }
 
 /// Sends messages at a fixed rate, so that a slow delivery does not lower the load.

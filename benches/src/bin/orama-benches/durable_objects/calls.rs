@@ -1,6 +1,6 @@
 //! Calls to Durable Objects on one node, on three nodes and on workerd.
 //!
-//! `DURABLE_OBJECTS_CALLS_MILLIS` (400) is the length of a round.
+//! `DURABLE_OBJECTS_CALLS_MILLIS` (2000) is the length of a round.
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
@@ -18,8 +18,10 @@ use super::{CONNECTIONS, Objects, WORKER, rounds, send, start};
 const COMPARISON: Comparison = Comparison {
     measure: "requests/s",
     baseline: "workerd",
-    method: "[One node](#calls-to-durable-objects)",
+    method: "[100 objects against one process](#calls-to-durable-objects)",
 };
+
+const OBJECTS: u64 = 100;
 
 struct Call {
     name: &'static str,
@@ -53,7 +55,7 @@ struct Server {
 }
 
 pub(crate) async fn section() -> anyhow::Result<String> {
-    let duration = Duration::from_millis(setting("DURABLE_OBJECTS_CALLS_MILLIS", 400));
+    let duration = Duration::from_millis(setting("DURABLE_OBJECTS_CALLS_MILLIS", 2_000));
     let workerd = Runtime::workerd_with_database(WORKER).await?;
     let single = start(1).await?;
     let cluster = start(3).await?;
@@ -73,7 +75,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     ];
     let mut text = format!(
         "## Calls to Durable Objects\n\n\
-         Each request to the [same Worker](durable-objects/worker.js) makes one RPC call to an object. The baseline \
+         Each request to the [same Worker](durable-objects/worker.js) makes one RPC call to one of {OBJECTS} objects. The baseline \
          is one process of {}, with its objects on disk and without replication. On three nodes, the \
          {CONNECTIONS} keep-alive connections are spread over all of them. Every response body is checked, and the \
          objects must afterwards hold exactly the acknowledged writes. Medians of {} interleaved rounds of \
@@ -84,21 +86,20 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     );
     let mut headlines = String::new();
     for call in &CALLS {
-        for (count, target) in [(1, "one object"), (100, "100 objects")] {
-            let work = format!("{target}, {}", call.name);
-            let measured = measure(call, count, &servers, duration).await;
-            let [one, three, baseline] = measured.with_context(|| work.clone())?;
-            let one_ratio = ratio(&one, &baseline);
-            let three_ratio = ratio(&three, &baseline);
-            writeln!(
-                text,
-                "| To {work} | {:.0} (**{one_ratio:.2}**) | {:.0} ({three_ratio:.2}) | {:.0} |",
-                median(one),
-                median(three),
-                median(baseline)
-            )?;
-            headlines += &COMPARISON.headline(&format!("Durable Objects: {work}"), one_ratio);
-        }
+        let name = call.name;
+        let [one, three, baseline] = measure(call, &servers, duration).await.context(name)?;
+        let one_ratio = ratio(&one, &baseline);
+        let three_ratio = ratio(&three, &baseline);
+        writeln!(
+            text,
+            "| With {name} | {:.0} (**{one_ratio:.2}**) | {:.0} ({three_ratio:.2}) | {:.0} |",
+            median(one),
+            median(three),
+            median(baseline)
+        )?;
+        headlines += &COMPARISON.headline(&format!("Durable Objects: {name}"), one_ratio);
+        headlines +=
+            &COMPARISON.headline(&format!("Replicated Durable Objects: {name}"), three_ratio);
     }
     Ok(format!("{text}\n{headlines}"))
 }
@@ -106,15 +107,13 @@ pub(crate) async fn section() -> anyhow::Result<String> {
 /// Returns each server's requests per second in each round.
 async fn measure(
     call: &Call,
-    count: u64,
     servers: &[Server; 3],
     duration: Duration,
 ) -> anyhow::Result<[Vec<f64>; 3]> {
-    let group = format!("{}-{count}", call.method);
     let objects = Objects {
-        group: &group,
+        group: call.method,
         first: 0,
-        count,
+        count: OBJECTS,
     };
     // Start every object first, since the round that warms up may not reach all of them.
     let is_empty = objects.sum(call.stored.unwrap_or("counter"), 0);

@@ -7,18 +7,11 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use orama_benches::load::{self, Request};
-use orama_benches::report::Comparison;
 use orama_benches::statistics::median;
 use orama_tests::{Node, setting};
 
 use super::{Objects, rounds, send, start, without_object};
 use crate::cluster::idle::cpu_seconds;
-
-const COMPARISON: Comparison = Comparison {
-    measure: "CPU time, lower is better",
-    baseline: "plain INSERT",
-    method: "[One node, one client](#the-commit-of-a-durable-object)",
-};
 
 /// The same request with and without an INSERT, and the node's CPU time for each in µs, by round.
 struct Pair {
@@ -98,8 +91,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     );
     let ratio = object.difference() / plain.difference();
     Ok(format!(
-        "{text}\nA commit costs **{ratio:.2}** plain INSERTs.\n\n{}",
-        COMPARISON.headline("Durable Objects: one commit", ratio)
+        "{text}\nA commit costs **{ratio:.2}** plain INSERTs.\n"
     ))
 }
 

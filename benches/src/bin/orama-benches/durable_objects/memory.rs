@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, ensure};
 use futures::future::try_join_all;
 use orama_benches::load::{self, Connection, Request};
-use orama_benches::report::Comparison;
 use orama_benches::statistics::{format_duration, median};
 use orama_proto::limits::DURABLE_IDLE_SECONDS;
 use orama_tests::{Node, setting};
@@ -22,11 +21,6 @@ const LIVE_METRIC: &str = "orama_durable_objects_live";
 pub(super) const STARTS_METRIC: &str = "orama_durable_object_starts_total";
 /// The number of objects of each kind that are woken.
 const WAKES: u64 = 200;
-const COMPARISON: Comparison = Comparison {
-    measure: "memory, lower is better",
-    baseline: "node before them",
-    method: "[After eviction](#memory-of-durable-objects)",
-};
 
 /// Objects that each store one value in the same way.
 struct Kind {
@@ -129,9 +123,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             cold.div_duration_f64(warm)
         )?;
     }
-    let work = format!("Durable Objects: {stored} idle");
-    let headline = COMPARISON.headline(&work, memory_ratio);
-    Ok(format!("{text}\n{headline}"))
+    Ok(text)
 }
 
 /// Sends one request for each number below `count`.

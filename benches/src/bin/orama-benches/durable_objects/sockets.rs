@@ -7,7 +7,6 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use orama_benches::report::Comparison;
 use orama_tests::setting;
 use tokio::time::sleep;
 
@@ -20,11 +19,6 @@ const OPEN_METRIC: &str = "orama_websockets_open";
 const HIBERNATING_METRIC: &str = "orama_durable_object_hibernating_sockets";
 /// A node returns its free heap pages to the kernel every 5 s.
 const SETTLE_TIME: Duration = Duration::from_secs(7);
-const COMPARISON: Comparison = Comparison {
-    measure: "memory, lower is better",
-    baseline: "Orama's pub/sub",
-    method: "[Three nodes](#memory-of-hibernating-websockets)",
-};
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     let count = setting("DURABLE_OBJECTS_ROOMS", 500).max(1) as usize;
@@ -82,10 +76,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         "the nodes' noise exceeds the memory of the sockets:\n{text}"
     );
     let ratio = growth[0] / growth[1];
-    let work = format!("Durable Objects: {sockets} hibernating sockets");
     Ok(format!(
-        "{text}\nA hibernating socket takes the memory of **{ratio:.2}** subscribers.\n\n{}",
-        COMPARISON.headline(&work, ratio)
+        "{text}\nA hibernating socket takes the memory of **{ratio:.2}** subscribers.\n"
     ))
 }
 

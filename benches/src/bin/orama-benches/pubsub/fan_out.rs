@@ -11,8 +11,8 @@ use orama_tests::Node;
 
 use super::client::{MESSAGE_BYTES, Server};
 
-const FAN_OUTS: [usize; 4] = [1, 10, 100, 1_000];
-const ROUNDS: usize = 3;
+const FAN_OUTS: [usize; 2] = [1, 1_000];
+const ROUNDS: usize = 7;
 const COMPARISON: Comparison = Comparison {
     measure: "deliveries/s",
     baseline: "NATS",

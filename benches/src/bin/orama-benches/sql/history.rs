@@ -25,13 +25,13 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     for (_, args) in CLUSTERS {
         let cluster = start_cluster(3, args).await;
         let tenants = [tenant_with_table(&cluster, "history").await?];
-        inserts(&cluster, &tenants, CLIENTS, duration).await?;
+        inserts(&cluster, &tenants, 0..CLIENTS, duration).await?;
         sides.push((cluster, tenants, Vec::new(), Vec::new()));
     }
     for round in 0..rounds {
         for turn in [round, round + 1] {
             let (cluster, tenants, rates, nanos) = &mut sides[turn % 2];
-            let measured = inserts(cluster, tenants.as_slice(), CLIENTS, duration).await?;
+            let measured = inserts(cluster, tenants.as_slice(), 0..CLIENTS, duration).await?;
             rates.push(measured.per_second);
             nanos.extend(measured.latencies.into_nanos());
         }
