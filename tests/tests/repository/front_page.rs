@@ -30,10 +30,16 @@ fn readme_figures_equal_the_benchmark_results() {
     let rows = table(section);
     assert!(!rows.is_empty(), "{section}");
     for row in rows {
-        // The summary has one more column, for the method.
-        let result = summary.iter().find(|result| result[0] == row[0]);
-        let result = result.map(|result| &result[..result.len() - 1]);
-        assert_eq!(Some(&row[..]), result);
+        let work = row[0].split(" (").next().unwrap();
+        let results = summary
+            .iter()
+            .filter(|result| result[0].starts_with(work) && result[1..3] == row[1..3]);
+        let ratios = results
+            .flat_map(|result| &result[3..5])
+            .map(|ratio| ratio.parse::<f64>().unwrap());
+        let lowest = ratios.clone().fold(f64::INFINITY, f64::min);
+        let highest = ratios.fold(0.0, f64::max);
+        assert_eq!(row[3], format!("{lowest:.2} to {highest:.2}"), "{work}");
     }
     for line in section.lines().filter(|line| !line.starts_with('|')) {
         let has_figure = line.contains(|c: char| c.is_ascii_digit());
