@@ -9,6 +9,7 @@ mod example;
 mod front_page;
 mod host_functions;
 mod installation;
+mod limits_page;
 mod messenger;
 mod metrics_page;
 mod nginx;
