@@ -7,6 +7,7 @@ mod documented_commands;
 mod documents;
 mod example;
 mod front_page;
+mod guarantees_page;
 mod host_functions;
 mod installation;
 mod limits_page;
