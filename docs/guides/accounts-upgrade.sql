@@ -1,4 +1,4 @@
--- Upgrades the tables of an `accounts` function from before release 0.2.11. older-projects.md has the steps.
+-- Upgrades the tables of an `accounts` function from before release 0.2.11. CHANGELOG.md has the steps.
 -- Users and their passwords are kept. Sessions and one-time codes are revoked.
 
 -- Rebuilding `people` must not cascade to your own tables.
