@@ -214,7 +214,7 @@ restore:
 
 persistence:
   # Volume size per member. Each database has up to three replicas. A replica needs the size of the database, a
-  # write-ahead log of 4 MiB or more, and up to three snapshot copies; see "Disk space" in docs/operations/disk.md. A
+  # write-ahead log, its history, and up to three snapshot copies; see "Disk space" in docs/operations/sizing.md. A
   # database is limited to 1 GiB by default (settings: database_max_bytes).
   #
   # Changing this value is not enough once the chart is installed; see "Resizing volumes" in
@@ -272,7 +272,7 @@ resources:
     memory: 512Mi
   limits:
     # Of 2Gi, about 1.1 GiB is the budget for running functions (up to 256 MiB each), compilers and request bodies.
-    # Invocations beyond the budget are forwarded, queued or rejected. See "Memory" in docs/operations/single-node.md.
+    # Invocations beyond the budget are forwarded, queued or rejected. See "Memory" in docs/operations/sizing.md.
     memory: 2Gi
 
 podAnnotations: {}

@@ -1,4 +1,4 @@
-//! All user-visible limits and their defaults.
+//! User-visible limits and their defaults. `docs/reference/limits.md` lists them, with those of single modules.
 //!
 //! Sizes are bytes unless the name says otherwise.
 

@@ -1,14 +1,7 @@
 // The messages between a stub and its object, which the host does not read: a line of JSON, and then a payload.
 //
-// Functions that were built by different releases exchange them, so only add types and fields.
-//
-// | `type`     | Other fields                                | Payload                         |
-// | "call"     | path, json?                                 | The array of arguments          |
-// | "get"      | path, json?                                 |                                 |
-// | "request"  | method, url, headers, body?, length?        | The body, if `body` is "inline" |
-// | "value"    |                                             | The result                      |
-// | "error"    | name, message                               | The thrown value, or nothing    |
-// | "response" | status, statusText, headers, body?, length? | The body, if `body` is "inline" |
+// docs/reference/host-functions.md lists their types and fields. Functions that were built by different releases
+// exchange them, so only add to those.
 //
 // Go and Rust read only values that are JSON (see values.js). So they set `json`, which asks for such a result.
 // `durable_id` tells a stub that it must send them such arguments.
