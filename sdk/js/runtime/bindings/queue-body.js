@@ -4,6 +4,9 @@ import { bytesOf, encode } from "../bytes.js";
 import { structuredClone } from "../clone.js";
 
 const BODY_MAX_BYTES = 128_000;
+/** The globals that a packed value may name. A client can send one to a workflow, so `Function` must not be among them. */
+const CLASS = /^(Boolean|Number|String|Date|RegExp|DataView|(Big)?(Int|Uint|Float)\d+(Clamped)?Array)$/;
+const ERROR_CLASS = /^(Eval|Range|Reference|Syntax|Type|URI)Error$/;
 
 /** @param {any} body @param {string} contentType */
 export function serialize(body, contentType) {
@@ -74,9 +77,12 @@ export function unpack(packed, seen) {
       else Reflect.set(Object.create(null), items[at], items[at + 1], value);
     }
   else if (kind === "Error") {
-    value = new (globalThis[first] ?? Error)(items[1], items[3] === undefined ? {} : { cause: items[3] });
+    const Class = ERROR_CLASS.test(first) ? globalThis[first] : Error;
+    value = new Class(items[1], items[3] === undefined ? {} : { cause: items[3] });
     value.stack = items[2];
   } else if (kind === "ArrayBuffer") value = Uint8Array.fromBase64(first).slice().buffer;
-  else value = kind === "BigInt" ? Object(items[0]) : new globalThis[kind](...items);
+  else if (kind === "BigInt") value = Object(items[0]);
+  else if (CLASS.test(kind)) value = new globalThis[kind](...items);
+  else throw new DOMException("the stored value has an unknown class", "DataCloneError");
   return (seen[index] = value);
 }

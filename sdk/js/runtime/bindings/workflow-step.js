@@ -133,7 +133,8 @@ export function adaptStep(step) {
     const signal = await step.waitFor(unique(name), { signal: type, timeout: millis / 1000 });
     if (signal === null) throw timeoutError(millis);
     // `orama workflow signal` sends the payload alone.
-    const { payload, timestamp } = signal.$event ?? { payload: signal };
+    if (!signal.$event) return { payload: signal, type, timestamp: undefined };
+    const { payload, timestamp } = signal.$event;
     return { payload: restored(payload), type, timestamp: timestamp && new Date(timestamp) };
   }
 
