@@ -31,13 +31,21 @@ export function deserialize(text) {
   return /^(bytes|v8):/.test(text) ? unpack(value, []) : value;
 }
 
+/** Whether an array has neither holes nor other properties. Its indexes come first among its keys. @param {unknown[]} array */
+function isDense(array) {
+  const keys = Object.keys(array);
+  return keys.length === array.length && keys.at(-1) === String(array.length - 1);
+}
+
 /**
  * A structured clone as JSON. A value that JSON lacks, and any object, becomes an array that starts with its class.
  * @param {any} value
  * @param {Map<object, number>} seen
+ * @param {boolean} [isCompact] Omits the indexes of arrays, and the bytes outside views. Older consumers of a queue could
+ *   not read that.
  * @returns {unknown}
  */
-export function pack(value, seen) {
+export function pack(value, seen, isCompact = false) {
   if (value === undefined) return ["undefined"];
   if (typeof value === "bigint") return ["bigint", String(value)];
   if (Object.is(value, -0)) return ["number", "-0"];
@@ -46,13 +54,16 @@ export function pack(value, seen) {
   if (seen.has(value)) return ["seen", seen.get(value)];
   seen.set(value, seen.size);
   const kind = value instanceof Error ? "Error" : Object.prototype.toString.call(value).slice(8, -1);
-  const tagged = (/** @type {unknown[]} */ items) => [kind, ...items.map((item) => pack(item, seen))];
+  const tagged = (/** @type {unknown[]} */ items) => [kind, ...items.map((item) => pack(item, seen, isCompact))];
   if (kind === "Object") return tagged(Object.entries(value).flat());
+  if (kind === "Array" && isCompact && isDense(value)) return tagged(value).with(0, "List");
   if (kind === "Array") return tagged(["length", value.length, ...Object.entries(value).flat()]);
   if (kind === "Map" || kind === "Set") return tagged([...value].flat(kind === "Map" ? 1 : 0));
   if (kind === "Error") return tagged([value.name, value.message, value.stack, value.cause]);
   if (kind === "RegExp") return tagged([value.source, value.flags]);
   if (kind === "ArrayBuffer") return tagged([bytesOf(value).toBase64()]);
+  if (isCompact && value.byteLength < value.buffer?.byteLength)
+    return tagged([bytesOf(value).slice().buffer, 0, value.length ?? value.byteLength]);
   if (value.buffer) return tagged([value.buffer, value.byteOffset, value.length ?? value.byteLength]);
   if (value.valueOf() !== value) return tagged([value.valueOf()]);
   throw new DOMException(`#<${kind}> cannot be stored.`, "DataCloneError");
@@ -67,9 +78,11 @@ export function unpack(packed, seen) {
   if (kind === "seen") return seen[first];
   // A container exists before its items, which may refer to it.
   let value = ["Object", "Array", "Map", "Set"].includes(kind) ? new globalThis[kind]() : undefined;
+  if (kind === "List") value = [];
   const index = seen.push(value) - 1;
   const items = packed.slice(1).map((item) => unpack(item, seen));
   if (kind === "Set") for (const item of items) value.add(item);
+  else if (kind === "List") for (const item of items) value.push(item);
   else if (value)
     for (let at = 0; at < items.length; at += 2) {
       if (kind === "Map") value.set(items[at], items[at + 1]);

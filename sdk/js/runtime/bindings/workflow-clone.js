@@ -21,7 +21,7 @@ function isJson(value, depth) {
 /** @param {any} value */
 export function stored(value) {
   const json =
-    isJson(value, 0) && value?.$clone === undefined ? value : { $clone: pack(structuredClone(value), new Map()) };
+    isJson(value, 0) && value?.$clone === undefined ? value : { $clone: pack(structuredClone(value), new Map(), true) };
   const text = JSON.stringify(json);
   // The node cannot parse a lone surrogate, which a text gets when it is cut within an emoji.
   return /\\ud[89a-f]/.test(text) ? { $clone: text } : json;

@@ -16,6 +16,14 @@ const RUNS = {
     const [date, map, bytes] = results.pop();
     return [typeof results.shift(), results, date.getTime(), [...map], [...bytes]];
   },
+  async large(step) {
+    const { list, view, sparse } = await step.do("large", async () => ({
+      list: new Array(90_000).fill(10),
+      view: new Uint16Array(1e6).fill(3).subarray(4, 6),
+      sparse: Object.assign([], { 1: "b", extra: 1 }),
+    }));
+    return [list.length, list.at(-1), [...view], Object.keys(sparse)];
+  },
   parallel: (step) =>
     Promise.all(Array.from({ length: 20 }, (_, n) => step.do("é".repeat(200), async (ctx) => n + ctx.attempt))),
   async retries(step) {
@@ -75,7 +83,7 @@ export default {
       return Response.json([(await ended(instance)).error.message, await instance.pause().catch(String)]);
     }
     const instances = await Promise.all(
-      ["event", "values", "parallel", "retries", "events", "throws", "sleeps"].map(start),
+      ["event", "values", "large", "parallel", "retries", "events", "throws", "sleeps"].map(start),
     );
     await (await FLOW.get("events")).sendEvent({ type: "approved", payload: { by: 7 } });
     instances.push(...(await OTHER.createBatch([{ id: "event" }, { id: "_second", params: [1] }])));
