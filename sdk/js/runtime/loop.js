@@ -140,6 +140,8 @@ function runJobs() {
 
 /** Whether there is no timer and no operation. */
 export const isIdle = () => !timers.first && !hasPending();
+/** Unlike `isIdle`, this ignores timers that nothing waits for. */
+export const hasActiveWork = () => timers.hasActive || hasPending();
 
 /** Waits for an operation or the next timer, and runs the timer if it is due. Returns false if nothing is pending. */
 function turn() {

@@ -14,6 +14,9 @@ import { json, logged, stepError, storedDetails, storedResult } from "./workflow
 const PARALLEL_MAX = 16;
 /** In the async context: the name of the step whose code is running. */
 export const CURRENT_STEP = {};
+let turns = 0;
+/** Numbers the turn in which I/O or a timer has resumed the workflow's code. It is 0 if the result of a step has. */
+export let resumingTurn = 0;
 
 /**
  * @typedef {object} Task A step that the workflow has called.
@@ -113,6 +116,7 @@ export class Scheduler {
   /** Returns the final report, or undefined if the invocation continues. Call it when `advance` returns false. */
   report() {
     clearTimeout(this.#alarm);
+    resumingTurn = ++turns;
     const [outcome, now] = [this.#outcome, system.now()];
     const polls = this.#polls();
     let wakeAt = polls ? this.#pollAt : Infinity;
@@ -151,6 +155,9 @@ export class Scheduler {
   }
 
   #deliver() {
+    resumingTurn = 0;
+    // `report` sets it again. Until then it would look like work of the workflow.
+    clearTimeout(this.#alarm);
     const [task, response] = /** @type {[Task, any]} */ (this.#results.shift());
     if (response.state === "done") task.resolve(response.output);
     else {

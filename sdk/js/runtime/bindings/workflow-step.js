@@ -1,11 +1,13 @@
 // The `step` of a `WorkflowEntrypoint`, over that of Orama's workflows.
 //
 // Each attempt and each pause is a step of its own there, because Cloudflare has more kinds of backoff.
+import { host } from "orama:native";
 import { encode } from "../bytes.js";
 import { digest } from "../crypto/primitives.js";
 import { clearTimeout, setQuietTimeout } from "../loop.js";
 import { NonRetryableError } from "../platform.js";
 import { restored, stored } from "./workflow-clone.js";
+import { StepOrder } from "./workflow-order.js";
 
 const DAY = 86_400_000;
 const UNITS = {
@@ -77,6 +79,7 @@ async function runAttempt(code, timeout) {
 export function adaptStep(step) {
   /** @type {Map<string, number>} */
   const counts = new Map();
+  const order = new StepOrder();
   const next = (/** @type {string} */ key) => Number(counts.set(key, (counts.get(key) ?? 0) + 1).get(key));
 
   /** Cloudflare's names may repeat. `#` is doubled, so no name looks like another one with a suffix. @param {string} name */
@@ -87,7 +90,11 @@ export function adaptStep(step) {
       .replace(/\p{Cc}|^$/gu, " ");
     if (encode(text).length > NAME_MAX_BYTES) text = `${[...text].slice(0, 30).join("")} ${hashOf(text)}`;
     const count = next(`any ${text}`);
-    return count === 1 ? text : `${text} #${count}`;
+    if (count === 1) return text;
+    if (order.isReproducible) return `${text} #${count}`;
+    // A replay could give this step the result of another branch. The host fails a run that repeats a name.
+    host.log_error(`step "${text}" needs a unique name, because parallel branches await I/O or timers outside steps`);
+    return text;
   }
 
   /** @param {string} name @param {any[]} rest */
@@ -138,21 +145,16 @@ export function adaptStep(step) {
     return { payload: restored(payload), type, timestamp: timestamp && new Date(timestamp) };
   }
 
-  /** A step may fail long before it is awaited. @param {(...args: any[]) => Promise<unknown>} start */
-  const handled =
+  /** @type {(start: (...args: any[]) => Promise<unknown>) => typeof start} */
+  const tracked =
     (start) =>
-    (/** @type {any[]} */ ...args) => {
-      const promise = start(...args);
-      promise.catch(() => {});
-      return promise;
-    };
+    (...args) =>
+      order.track(() => start(...args));
 
   return {
-    do: handled(run),
-    waitForEvent: handled(waitForEvent),
-    /** @param {string} name @param {unknown} duration */
-    sleep: async (name, duration) => void (await step.sleep(unique(name), millisOf(duration) / 1000)),
-    /** @param {string} name @param {Date | number} time */
-    sleepUntil: async (name, time) => void (await step.sleep(unique(name), new Date(time))),
+    do: tracked(run),
+    waitForEvent: tracked(waitForEvent),
+    sleep: tracked(async (name, duration) => void (await step.sleep(unique(name), millisOf(duration) / 1000))),
+    sleepUntil: tracked(async (name, time) => void (await step.sleep(unique(name), new Date(time)))),
   };
 }

@@ -26,6 +26,22 @@ const RUNS = {
   },
   parallel: (step) =>
     Promise.all(Array.from({ length: 20 }, (_, n) => step.do("é".repeat(200), async (ctx) => n + ctx.attempt))),
+  async rounds(step) {
+    const results = [];
+    for (const round of [1, 2, 3]) {
+      await scheduler.wait(5);
+      results.push(await Promise.all(["a", "b"].map((user) => step.do("invoice", async () => AbortSignal.timeout(60_000) && user + round))));
+      await step.sleep("pause", 10);
+    }
+    return results;
+  },
+  branches(step) {
+    const branch = async (timers) => {
+      for (let count = 0; count < timers; count++) await scheduler.wait(20);
+      return step.do("invoice", async () => timers);
+    };
+    return Promise.all([1, 3].map(branch));
+  },
   async retries(step) {
     const third = async ({ attempt }) => (attempt < 3 ? Promise.reject(new Error("early")) : attempt);
     return [
@@ -83,7 +99,7 @@ export default {
       return Response.json([(await ended(instance)).error.message, await instance.pause().catch(String)]);
     }
     const instances = await Promise.all(
-      ["event", "values", "large", "parallel", "retries", "events", "throws", "sleeps"].map(start),
+      ["event", "values", "large", "parallel", "rounds", "retries", "events", "throws", "sleeps"].map(start),
     );
     await (await FLOW.get("events")).sendEvent({ type: "approved", payload: { by: 7 } });
     instances.push(...(await OTHER.createBatch([{ id: "event" }, { id: "_second", params: [1] }])));
