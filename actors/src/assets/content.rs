@@ -21,15 +21,20 @@ const OVERHEAD_BYTES: usize = 512;
 
 /// The bytes of a file, which all its responses share.
 pub struct Content {
-    pub bytes: Bytes,
+    pub(super) bytes: Bytes,
     media_type: &'static str,
     gzip: OnceCell<Option<Bytes>>,
     memory: Arc<Holder>,
 }
 
 impl Content {
+    /// The bytes keep the content in use, so that other requests find it even after the cache has evicted it.
+    pub fn bytes(self: &Arc<Self>) -> Bytes {
+        with_guard(self.bytes.clone(), Arc::clone(self))
+    }
+
     /// The gzipped content, if it is smaller and the node has memory for it. It is compressed only once.
-    pub async fn gzip(&self) -> Option<Bytes> {
+    pub async fn gzip(self: &Arc<Self>) -> Option<Bytes> {
         if self.bytes.len() < COMPRESSED_MIN_BYTES || !media_type::is_compressible(self.media_type)
         {
             return None;
@@ -47,7 +52,8 @@ impl Content {
             let is_smaller = compressed.len() < self.bytes.len();
             Ok::<_, ()>(is_smaller.then(|| with_guard(compressed, memory)))
         };
-        self.gzip.get_or_try_init(compress).await.ok()?.clone()
+        let compressed = self.gzip.get_or_try_init(compress).await.ok()?.clone()?;
+        Some(with_guard(compressed, Arc::clone(self)))
     }
 }
 
@@ -63,7 +69,7 @@ impl AssetCache {
                 gzip: OnceCell::new(),
                 memory: Arc::clone(&self.memory),
             };
-            Ok((Arc::new(content), memory))
+            Ok((content, memory))
         };
         self.contents
             .get_or_load((asset.archive.cid, asset.offset), load)

@@ -81,9 +81,9 @@ pub struct AssetCache {
     blobs: BlobNet,
     meta: MetaStore,
     memory: Arc<Holder>,
-    indexes: Lru<ContentId, (Assets, Arc<Reservation>)>,
+    indexes: Lru<ContentId, (Assets, Reservation)>,
     /// By archive and offset. The hash of a file is no key, because a tenant could make it collide.
-    contents: Lru<(ContentId, usize), Arc<Content>>,
+    contents: Lru<(ContentId, usize), Content>,
 }
 
 impl AssetCache {
@@ -116,9 +116,9 @@ impl AssetCache {
                 .keys()
                 .map(|path| path.len() + INDEX_ENTRY_BYTES);
             let memory = entries.sum::<usize>() + assets.rules.memory();
-            Ok(((assets, Arc::new(self.reserve(memory)?)), memory))
+            Ok(((assets, self.reserve(memory)?), memory))
         };
-        Ok(self.indexes.get_or_load(archive.cid, load).await?.0)
+        Ok(self.indexes.get_or_load(archive.cid, load).await?.0.clone())
     }
 
     /// Cached files give way if the node is short of memory.

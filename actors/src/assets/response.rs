@@ -88,9 +88,7 @@ impl AssetCache {
             .is_some_and(|(etag, known)| known.contains(etag.as_str()));
         let (status, body) = match response {
             AssetResponse::File(200, _) if is_unchanged => (304, Bytes::new()),
-            AssetResponse::File(status, (_, asset)) => {
-                (status, self.content(asset).await?.bytes.clone())
-            }
+            AssetResponse::File(status, (_, asset)) => (status, self.content(asset).await?.bytes()),
             AssetResponse::Redirect(status, _) | AssetResponse::Empty(status) => {
                 (status, Bytes::new())
             }

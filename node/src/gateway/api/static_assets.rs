@@ -187,7 +187,7 @@ impl Site<'_> {
         };
         let (content, suffix) = match &gzip {
             Some(compressed) => (compressed, "-gzip"),
-            None => (&file.bytes, ""),
+            None => (&file.bytes(), ""),
         };
         let download = Download {
             tag: &format!("\"{:032x}{suffix}\"", asset.hash),
@@ -233,7 +233,7 @@ impl Site<'_> {
             Ok(file) => file,
             Err(error) => return respond::error(error, &call.request_id),
         };
-        let body = SizedStream::new(file.bytes.len() as u64, chunks(file.bytes.clone()));
+        let body = SizedStream::new(asset.size as u64, chunks(file.bytes()));
         let mut response =
             HttpResponse::with_body(StatusCode::NOT_FOUND, body).map_into_boxed_body();
         let content_type = media_type::header(asset.media_type);
