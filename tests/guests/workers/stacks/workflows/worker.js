@@ -22,7 +22,7 @@ const RUNS = {
       view: new Uint16Array(1e6).fill(3).subarray(4, 6),
       sparse: Object.assign([], { 1: "b", extra: 1 }),
     }));
-    return [list.length, list.at(-1), [...view], Object.keys(sparse)];
+    return [list.length, list.at(-1), [...view], Object.keys(sparse), 0.9999999999999999];
   },
   parallel: (step) =>
     Promise.all(Array.from({ length: 20 }, (_, n) => step.do("é".repeat(200), async (ctx) => n + ctx.attempt))),
@@ -30,7 +30,11 @@ const RUNS = {
     const results = [];
     for (const round of [1, 2, 3]) {
       await scheduler.wait(5);
-      results.push(await Promise.all(["a", "b"].map((user) => step.do("invoice", async () => AbortSignal.timeout(60_000) && user + round))));
+      results.push(
+        await Promise.all(
+          ["a", "b"].map((user) => step.do("invoice", async () => AbortSignal.timeout(60_000) && user + round)),
+        ),
+      );
       await step.sleep("pause", 10);
     }
     return results;
