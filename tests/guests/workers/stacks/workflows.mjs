@@ -11,3 +11,4 @@ const start = (workflow, params) =>
   orama(dir, "workflow", "start", "app", "--wait", "--data", JSON.stringify({ workflow, params }));
 match(start("other", "by hand"), /by hand/);
 throws(() => start("flow", { run: "branches" }), /"invoice"/);
+throws(() => start("other", { $clone: ["Promise", ["Function", "globalThis.marker = 1"]] }), /unknown class/);
