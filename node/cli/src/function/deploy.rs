@@ -382,7 +382,9 @@ fn existing_module(app: &mut App, project: &Project) -> Result<Vec<u8>> {
             source.display()
         ));
     }
-    read_wasm(&project.wasm())
+    let module = read_wasm(&project.wasm())?;
+    wrangler::site::check_module(project, &module)?;
+    Ok(module)
 }
 
 /// Whether the author built the module manually, so that a build would overwrite it. Release 0.1 did not mark its

@@ -1,5 +1,5 @@
 // Workers Sites with Cloudflare's handler, as a service worker and then as a module with other contents.
-import { deepStrictEqual, equal } from "node:assert/strict";
+import { deepStrictEqual, equal, throws } from "node:assert/strict";
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { send } from "../assets/client.mjs";
 import { ORAMA, onWorkerd, orama, project } from "./harness.mjs";
@@ -34,3 +34,6 @@ for (const text of ["first", "second"]) {
 }
 equal((await send(ORAMA, { path: "/files/a.bak" })).status, 404);
 deepStrictEqual(await visit(ORAMA), await onWorkerd(dir, visit));
+orama(dir, "deploy", "--no-build");
+writeFileSync(`${dir}/public/index.html`, "not built");
+throws(() => orama(dir, "deploy", "--no-build"), /changed since the build/);

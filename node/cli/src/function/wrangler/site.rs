@@ -9,7 +9,9 @@ use serde_json::json;
 
 use super::Config;
 use super::settings::{Assets, WorkerFirst};
-use crate::error::Result;
+use crate::error::{CliError, Result};
+use crate::function::project::Project;
+use crate::function::static_assets;
 
 /// Sets `assets` and the default of `main`, if there is a site.
 pub(super) fn apply(config: &mut Config) -> Result<()> {
@@ -47,4 +49,22 @@ pub fn declarations(files: &BTreeMap<String, Vec<u8>>) -> String {
     });
     let entries = json!(Vec::from_iter(entries));
     format!("import site from \"./bindings/site.js\";\nObject.assign(bindings, site({entries}));\n")
+}
+
+/// Rejects a module that has the names, hashes and sizes of other files than those that would be deployed with it.
+pub fn check_module(project: &Project, module: &[u8]) -> Result<()> {
+    if project
+        .wrangler
+        .as_ref()
+        .is_none_or(|config| config.settings.site.is_none())
+    {
+        return Ok(());
+    }
+    let (_, files) = static_assets::read_files(project)?;
+    if String::from_utf8_lossy(module).contains(&declarations(&files)) {
+        return Ok(());
+    }
+    Err(CliError::Failed(
+        "the files of 'site' have changed since the build; leave out --no-build".into(),
+    ))
 }
