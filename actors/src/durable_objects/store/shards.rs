@@ -11,7 +11,7 @@ use crate::database::tables::{
     committed, params, platform_op, platform_query, read_rows, violating_statement,
 };
 
-/// SQLite evaluates a limit once, but a subquery in `WHERE` for each row.
+/// Reads no row if the applied index is still `?1`.
 const ALL_IF_CHANGED: &str = "SELECT shard, node, boot, token FROM _orama_actor_shards \
     LIMIT CASE (SELECT applied FROM _orama_state WHERE id = 1) WHEN ?1 THEN 0 ELSE -1 END";
 const CHECK_SEEN: &str = "UPDATE _orama_actor_usage SET bytes = NULL \
