@@ -119,6 +119,9 @@ const BY_NAME: &[Benchmark] = &[
     ("sql/neighbour", || Box::pin(sql::neighbour::section())),
     ("sql/search", || Box::pin(sql::search::section())),
     ("workflows/steps", || Box::pin(workflows::steps())),
+    ("workflows/retention", || {
+        Box::pin(workflows::retention::section())
+    }),
     ("pubsub/election", || Box::pin(pubsub::election::section())),
     ("cluster/forwarding", || {
         Box::pin(cluster::forwarding::section())

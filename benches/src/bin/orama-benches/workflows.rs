@@ -3,6 +3,8 @@
 //! `WORKFLOWS_SLEEPING` (100000) is the number of sleeping runs, and `WORKFLOWS_IDLE_SECONDS` (10) the time for which
 //! the CPU of idle nodes is measured.
 
+pub(crate) mod retention;
+
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
