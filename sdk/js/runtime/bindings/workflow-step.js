@@ -1,7 +1,6 @@
 // The `step` of a `WorkflowEntrypoint`, over that of Orama's workflows.
 //
 // Each attempt and each pause is a step of its own there, because Cloudflare has more kinds of backoff.
-import { host } from "orama:native";
 import { encode } from "../bytes.js";
 import { digest } from "../crypto/primitives.js";
 import { clearTimeout, setQuietTimeout } from "../loop.js";
@@ -89,12 +88,9 @@ export function adaptStep(step) {
       .replaceAll("#", "##")
       .replace(/\p{Cc}|^$/gu, " ");
     if (encode(text).length > NAME_MAX_BYTES) text = `${[...text].slice(0, 30).join("")} ${hashOf(text)}`;
+    order.recordName(text);
     const count = next(`any ${text}`);
-    if (count === 1) return text;
-    if (order.isReproducible) return `${text} #${count}`;
-    // A replay could give this step the result of another branch. The host fails a run that repeats a name.
-    host.log_error(`step "${text}" needs a unique name, because parallel branches await I/O or timers outside steps`);
-    return text;
+    return count === 1 ? text : `${text} #${count}`;
   }
 
   /** @param {string} name @param {any[]} rest */

@@ -1,4 +1,5 @@
-import { deepStrictEqual, match, throws } from "node:assert/strict";
+import { deepStrictEqual, doesNotMatch, match, throws } from "node:assert/strict";
+import { setTimeout } from "node:timers/promises";
 import { getJson, ORAMA, onWorkerd, orama, project } from "./harness.mjs";
 
 const dir = project("workflows", "npm");
@@ -10,5 +11,8 @@ match(orama(dir, "workflow", "show", "flow:retries"), /linear #attempt 3/);
 const start = (workflow, params) =>
   orama(dir, "workflow", "start", "app", "--wait", "--data", JSON.stringify({ workflow, params }));
 match(start("other", "by hand"), /by hand/);
-throws(() => start("flow", { run: "branches" }), /"invoice"/);
+start("flow", { run: "branches" });
+const logs = () => orama(dir, "function", "logs", "app", "--limit", "500");
+while (!logs().includes('branches call step "quote"')) await setTimeout(100);
+doesNotMatch(logs(), /branches call step "invoice"/);
 throws(() => start("other", { $clone: ["Promise", ["Function", "globalThis.marker = 1"]] }), /unknown class/);

@@ -27,7 +27,8 @@ const RUNS = {
   parallel: (step) =>
     Promise.all(Array.from({ length: 20 }, (_, n) => step.do("é".repeat(200), async (ctx) => n + ctx.attempt))),
   async rounds(step) {
-    const results = [];
+    const racing = (millis) => scheduler.wait(millis).then(() => step.do(`after ${millis}`, async () => millis));
+    const results = await Promise.all([10, 60].map(racing));
     for (const round of [1, 2, 3]) {
       await scheduler.wait(5);
       results.push(
@@ -39,10 +40,19 @@ const RUNS = {
     }
     return results;
   },
+  async leaks(step) {
+    await step.do("race", () => Promise.race([1, scheduler.wait(3_000)]));
+    const pages = [];
+    for (const page of [1, 2, 3]) {
+      await scheduler.wait(5);
+      pages.push(await step.do("page", async () => page));
+    }
+    return pages;
+  },
   branches(step) {
     const branch = async (timers) => {
       for (let count = 0; count < timers; count++) await scheduler.wait(20);
-      return step.do("invoice", async () => timers);
+      return step.do("quote", async () => timers);
     };
     return Promise.all([1, 3].map(branch));
   },
@@ -103,7 +113,7 @@ export default {
       return Response.json([(await ended(instance)).error.message, await instance.pause().catch(String)]);
     }
     const instances = await Promise.all(
-      ["event", "values", "large", "parallel", "rounds", "retries", "events", "throws", "sleeps"].map(start),
+      ["event", "values", "large", "parallel", "rounds", "leaks", "retries", "events", "throws", "sleeps"].map(start),
     );
     await (await FLOW.get("events")).sendEvent({ type: "approved", payload: { by: 7 } });
     instances.push(...(await OTHER.createBatch([{ id: "event" }, { id: "_second", params: [1] }])));
