@@ -12,6 +12,9 @@ use super::Workflows;
 use crate::database;
 use crate::database::tables::{params, platform_op};
 
+/// A client that polls for the result must still find the run.
+const KEPT_MIN_SECS: u32 = 60;
+
 /// `?1` is the default cutoff, and `?2` has the cutoffs of functions with a `run_retention`. A failed run keeps its
 /// steps for a retry.
 macro_rules! is_expired {
@@ -47,6 +50,7 @@ impl Workflows {
         let mut by_function = BTreeMap::new();
         for function in self.meta.functions(namespace) {
             if let Some(seconds) = function.spec.options.run_retention {
+                let seconds = seconds.max(KEPT_MIN_SECS);
                 by_function.insert(function.name.clone(), cutoff(seconds.into()));
             }
         }

@@ -158,6 +158,7 @@ fn run_retention_applies_to_the_completed_and_cancelled_runs_of_its_function() {
             ("short", "run_retention: 3600"),
             ("long", "run_retention: 864000"),
             ("default", ""),
+            ("zero", "run_retention: 0"),
         ] {
             let manifest = Manifest::parse(&format!("name: {function}\n{setting}")).unwrap();
             node.deploy("tenant", function, ECHO, manifest.spec).await;
@@ -180,6 +181,8 @@ fn run_retention_applies_to_the_completed_and_cancelled_runs_of_its_function() {
             ("long", "completed", "241", "deleted"),
             ("default", "completed", "167", "kept"),
             ("default", "completed", "169", "deleted"),
+            ("zero", "completed", "1", "deleted"),
+            ("zero", "completed", "0", "kept"),
         ] {
             // More runs than one batch, which all ended at the same moment.
             let insert = format!(
@@ -200,7 +203,7 @@ fn run_retention_applies_to_the_completed_and_cancelled_runs_of_its_function() {
             tokio::time::sleep(Duration::from_millis(20)).await;
         }
         sweep.abort();
-        assert_eq!(count("kept").await, 5 * 150);
+        assert_eq!(count("kept").await, 6 * 150);
         node.stop().await;
     });
 }
