@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use orama_proto::limits::RUN_KEPT_DAYS;
-use orama_proto::sql::DatabaseId;
+use orama_proto::sql::{DatabaseId, SqlCode};
 use orama_proto::{ApiError, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
@@ -14,6 +14,7 @@ use crate::database::tables::{params, platform_op};
 
 /// A client that polls for the result must still find the run.
 const KEPT_MIN_SECS: u32 = 60;
+const BATCH_RUNS: u64 = 100;
 
 /// `?1` is the default cutoff, and `?2` has the cutoffs of functions with a `run_retention`. A failed run keeps its
 /// steps for a retry.
@@ -26,7 +27,7 @@ macro_rules! is_expired {
 const NEXT_BATCH: &str = concat!(
     "SELECT id, ended_at FROM _orama_runs WHERE ended_at BETWEEN ?3 AND ?4 AND ",
     is_expired!(),
-    " ORDER BY ended_at LIMIT 100"
+    " ORDER BY ended_at LIMIT ?5"
 );
 /// Checks each run again, because it may have been retried or replaced since it was read.
 const DELETE: &str = concat!(
@@ -58,20 +59,26 @@ impl Workflows {
         let by_function = json!(by_function).to_string();
         // Each batch continues where the last one ended, so the runs that are kept are read only once.
         let mut from: u64 = 0;
+        let mut limit = BATCH_RUNS;
         loop {
-            let args = params![default, by_function.as_str(), from, latest];
+            let args = params![default, by_function.as_str(), from, latest, limit];
             let runs: Vec<ExpiredRun> = self.queue.api_rows(namespace, NEXT_BATCH, args).await?;
             let Some(last) = runs.last().filter(|_| self.queue.exists(database)) else {
                 return Ok(());
             };
-            from = last.ended_at;
             let ids = json!(Vec::from_iter(runs.iter().map(|run| run.id))).to_string();
             let ops = vec![platform_op(
                 DELETE,
                 params![default, by_function.as_str(), ids],
             )];
-            let committed = self.queue.commit_in(database, ops).await;
-            committed.map_err(|error| database::api_error(&error))?;
+            match self.queue.commit_in(database, ops).await {
+                Ok(()) => from = last.ended_at,
+                // Deleting the steps of many long runs exceeds the work limit of a transaction.
+                Err(error) if error.code == SqlCode::DeadlineExceeded && limit > 1 => {
+                    limit = limit.div_ceil(10)
+                }
+                Err(error) => return Err(database::api_error(&error)),
+            }
         }
     }
 }

@@ -7,13 +7,17 @@ use orama_proto::RequestId;
 use orama_proto::function::FunctionSpec;
 use orama_proto::invocation::Principal;
 use orama_proto::manifest::Manifest;
-use orama_proto::sql::{OpKind, SqlOp, SqlOutcome};
+use orama_proto::sql::{OpKind, SqlError, SqlOp, SqlOutcome};
 
 use super::start_node;
 use crate::support::{ECHO, Node, Settings, ns, run_in_actix_system};
 
 /// Runs a statement on the platform's own tables, and returns how many rows it changed.
 async fn execute_as_platform(node: &Node, sql: &str) -> u64 {
+    try_as_platform(node, sql).await.unwrap()
+}
+
+async fn try_as_platform(node: &Node, sql: &str) -> Result<u64, SqlError> {
     let namespace = ns("tenant");
     let request_id = RequestId::random();
     let caller = SqlCaller::new(&namespace, &request_id);
@@ -28,8 +32,8 @@ async fn execute_as_platform(node: &Node, sql: &str) -> u64 {
         .sql()
         .execute(caller, vec![op], deadline)
         .await;
-    match written.unwrap().outcome {
-        SqlOutcome::Committed(done) => done[0].rows_affected,
+    match written?.outcome {
+        SqlOutcome::Committed(done) => Ok(done[0].rows_affected),
         other => unreachable!("{other:?}"),
     }
 }
@@ -204,6 +208,43 @@ fn run_retention_applies_to_the_completed_and_cancelled_runs_of_its_function() {
         }
         sweep.abort();
         assert_eq!(count("kept").await, 6 * 150);
+        node.stop().await;
+    });
+}
+
+#[test]
+fn runs_expire_although_one_transaction_cannot_delete_their_steps() {
+    run_in_actix_system(async {
+        let (_dir, node) = start_node(&Settings::default()).await;
+        node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
+            .await;
+        let events = node.platform.events();
+        let invoke = node.invoke("tenant", "echo", Principal::Admin, b"");
+        let started = events
+            .workflows()
+            .start_run(node.platform.invoker(), &invoke, None);
+        started.await.unwrap();
+        for run in 0..100 {
+            let insert_run = format!(
+                "INSERT INTO _orama_runs VALUES (NULL, '{run}', '', 'echo', 1, 0, '', 'completed', 0, 7, {run}, NULL, \
+                 NULL, 'long')"
+            );
+            let insert_steps = format!(
+                "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5100) \
+                 INSERT INTO _orama_steps SELECT NULL, '{run}', i, 'do', 'done', 1, 7, 7, NULL, NULL, '1' FROM n"
+            );
+            execute_as_platform(&node, &insert_run).await;
+            execute_as_platform(&node, &insert_steps).await;
+        }
+        let sweep = tokio::spawn(events.sweep_results(Duration::from_millis(20)));
+        let deadline = Instant::now() + Duration::from_secs(300);
+        let touch = "UPDATE _orama_runs SET calls = 0 WHERE input = 'long'";
+        // On a busy machine, a write behind the sweep's can time out.
+        while try_as_platform(&node, touch).await.ok() != Some(0) {
+            assert!(Instant::now() < deadline, "expired runs stay");
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+        sweep.abort();
         node.stop().await;
     });
 }
