@@ -3,11 +3,11 @@
 use std::fmt::Write as _;
 use std::time::{Duration, Instant};
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use orama_tests::Deploy;
 use serde_json::json;
 
-use super::{WorkflowNode, app};
+use super::{MIB, WorkflowNode, app};
 
 const RUNS_PER_SECOND: u32 = 10;
 const RETENTION_SECS: u32 = 60;
@@ -16,6 +16,17 @@ const INPUT_BYTES: usize = 1_024;
 /// The time between two sweeps of expired runs.
 const PERIOD_SECS: u32 = 300;
 const PERIODS: u32 = 4;
+
+/// Returns MiB without the WAL, whose size depends on the time since the last checkpoint.
+async fn file_size(node: &WorkflowNode) -> anyhow::Result<f64> {
+    // Both gauges must come from one scrape.
+    let metrics = node.cluster.node(0).metrics_text().await;
+    let gauge = |name: &'static str| {
+        let value = |line: &str| line.strip_prefix(name)?.trim().parse::<f64>().ok();
+        metrics.lines().find_map(value).context(name)
+    };
+    Ok((gauge("orama_sql_bytes")? - gauge("orama_sql_log_bytes")?) / MIB)
+}
 
 pub(crate) async fn section() -> anyhow::Result<String> {
     let module = app()?;
@@ -29,7 +40,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut text = format!(
         "## Retention of workflow runs\n\n\
          Two single nodes each start {RUNS_PER_SECOND} runs a second, with {STEPS} steps and an input of {INPUT_BYTES} \
-         bytes.\n\n\
+         bytes. The sizes exclude the WAL.\n\n\
          | Minute | Completed runs | Database with `run_retention: {RETENTION_SECS}` | With the default |\n\
          |--:|--:|--:|--:|\n"
     );
@@ -51,8 +62,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             "| {:.1} | {} | {:.1} MiB | {:.1} MiB |",
             started_at.elapsed().as_secs_f64() / 60.0,
             short.cluster.node(0).metric(completed).await,
-            short.database_size().await?,
-            default.database_size().await?
+            file_size(&short).await?,
+            file_size(&default).await?
         )?;
     }
     Ok(text)
