@@ -12,20 +12,6 @@ import { deserialize, pack, packJson } from "./values.js";
 const MESSAGE_MAX_BYTES = 32 * 1024 * 1024;
 const NEWLINE = 10;
 const ERROR_TEXT_MAX = 8192;
-const VALUE_HEAD = '{"type":"value"}';
-const KNOWN_HEADS_MAX = 64;
-const KNOWN_HEAD_MAX_LENGTH = 128;
-
-/** @type {Map<string, object>} The parsed heads of RPC, which repeat and which nothing changes. */
-const knownHeads = new Map([[VALUE_HEAD, JSON.parse(VALUE_HEAD)]]);
-
-/** @param {string} text */
-function parseHead(text) {
-  const head = JSON.parse(text);
-  if (head.type === "call" && text.length <= KNOWN_HEAD_MAX_LENGTH && knownHeads.size < KNOWN_HEADS_MAX)
-    knownHeads.set(text, head);
-  return head;
-}
 
 /** @typedef {{ head: any, payload: Uint8Array }} Message */
 
@@ -52,12 +38,12 @@ export function writeMessage(head, payload) {
  */
 export function readMessage(bytes, start) {
   const end = bytes.indexOf(NEWLINE, start);
-  const text = decode(bytes.subarray(start, end));
-  return { head: knownHeads.get(text) ?? parseHead(text), payload: bytes.subarray(end + 1) };
+  return { head: JSON.parse(decode(bytes.subarray(start, end))), payload: bytes.subarray(end + 1) };
 }
 
 /** @type {(value: unknown, asJson?: boolean) => string | Uint8Array} */
-export const valueMessage = (value, asJson) => writeMessage(VALUE_HEAD, asJson ? packJson(value) : pack(value, true));
+export const valueMessage = (value, asJson) =>
+  writeMessage('{"type":"value"}', asJson ? packJson(value) : pack(value, true));
 
 /** @param {any} error */
 function errorHead(error) {

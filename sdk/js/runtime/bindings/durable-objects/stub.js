@@ -13,14 +13,6 @@ const DISPOSER = { value() {}, writable: true, configurable: true };
 /** Whether reading this key gives a remote member. `JSON.stringify` must not make a call. @param {PropertyKey} key */
 const isRemote = (key) => typeof key === "string" && key !== "toJSON" && !(key in Object.prototype);
 
-const NO_ARGUMENTS = packJson([]);
-
-/** @param {Connection} connection @param {unknown[]} args */
-function packArguments(connection, args) {
-  if (args.length === 0) return NO_ARGUMENTS;
-  return connection.takesJson ? packJson(args) : pack(args, true);
-}
-
 /**
  * Calls a method, or without `args` reads a property.
  * @param {Connection} connection
@@ -28,11 +20,9 @@ function packArguments(connection, args) {
  * @param {unknown[]} [args]
  */
 async function call(connection, path, args) {
-  const label = path.length === 1 ? path[0] : path.join(".");
-  // An array takes several times as long to serialize as a string.
-  const names = path.length === 1 ? `[${JSON.stringify(label)}]` : JSON.stringify(path);
-  const head = `{"type":"${args ? "call" : "get"}","path":${names}}`;
-  const operation = connection.start(label, writeMessage(head, args ? packArguments(connection, args) : ""), false);
+  const head = `{"type":"${args ? "call" : "get"}","path":${JSON.stringify(path)}}`;
+  const payload = args && (connection.takesJson ? packJson(args) : pack(args, true));
+  const operation = connection.start(path.join("."), writeMessage(head, payload ?? ""), false);
   const frame = await operation.next();
   operation.cancel();
   const result = deserialize(connection.replyOf(frame).payload);
