@@ -46,7 +46,7 @@ use super::dump::sql_statements;
 use super::functions::Generator;
 use super::raw::ScratchLimits;
 use super::statements::StatementTiming;
-use super::{EngineFault, durable_object_tables, meter, own_tables, raw};
+use super::{EngineFault, meter, own_tables, raw};
 
 /// The table that stores a file's applied index and hash. Tenants cannot access it.
 pub(super) const STATE_TABLE: &str = "_orama_state";
@@ -193,8 +193,9 @@ impl Connection {
         if self.shared.schema_changed() {
             self.conn.flush_prepared_statement_cache();
         }
-        if self.tenant == Mode::Read && durable_object_tables::may_read_inline(sql) {
-            // What a reader learns about inline reads belongs to one version of the schema.
+        if self.tenant == Mode::Read {
+            // This starts the read's snapshot. Without one, SQLite gives up if the schema changes twice while it
+            // compiles. What a reader learns about inline reads also belongs to one version of the schema.
             self.refresh_expansion_cache()?;
         }
         self.denied.set(None);

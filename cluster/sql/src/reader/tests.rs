@@ -340,3 +340,29 @@ fn array_rows_keep_types_and_equal_column_names() {
     assert_eq!(json(&results[1]), "[]");
     assert_eq!(results[1].as_ref().unwrap().columns, ["a", "a"]);
 }
+
+#[test]
+fn a_missing_platform_table_is_no_fault_while_the_schema_changes() {
+    let (_dir, path) = file("CREATE TABLE t(a)");
+    let mut reader = Reader::open(&path).unwrap();
+    let migration = std::thread::spawn(move || {
+        let conn = rusqlite::Connection::open(path).unwrap();
+        conn.pragma_update(None, "synchronous", "OFF").unwrap();
+        for number in 0..1_000 {
+            conn.execute_batch(&format!("CREATE TABLE t{number}(a)"))
+                .unwrap();
+        }
+    });
+    let queries = [Query {
+        sql: "SELECT id FROM _orama_objects".into(),
+        args: Vec::new(),
+        own: true,
+    }];
+    while !migration.is_finished() {
+        let deadline = Instant::now() + Duration::from_secs(60);
+        let results = reader.run(&queries, 1, 1 << 10, deadline, &Arc::default());
+        let error = results.unwrap().remove(0).unwrap_err();
+        assert_eq!(error.message, "no such table: _orama_objects");
+    }
+    migration.join().unwrap();
+}
