@@ -100,6 +100,10 @@ fn each_paging_alert_fires() {
 
         tokio::time::sleep_until((filled_at + Duration::from_secs(300)).into()).await;
         await_alert("OramaDiskFilling").await;
+        // This is a fault, but writes still succeed.
+        cluster.disk(0).free();
+        cluster.disk(0).fill(35);
+        await_alert("OramaNodeFault").await;
         cluster.kill_all();
         await_alert("OramaDown").await;
         let rules = include_str!("../../../charts/orama/files/rules.yaml");
