@@ -115,9 +115,9 @@ async fn a_damaged_file_is_fetched_from_a_peer_and_a_new_member_gets_all_version
     for page in ["1", "2"] {
         deploy(&shop, DEPLOY, page).await;
     }
-    visit(cluster.node(1), &shop, "site@1/page.txt")
-        .await
-        .expect(200);
+    // The peer may still be a learner, for whose copy a deploy does not wait.
+    expect_site(cluster.node(1), &shop, "@1", "1").await;
+    expect_site(cluster.node(1), &shop, "@2", "2").await;
     visit(cluster.node(0), &shop, "site/page.txt")
         .await
         .expect(200);
