@@ -6,6 +6,14 @@ use orama_proto::{ApiError, ErrorCode};
 
 use crate::errors::{internal, unavailable};
 
+/// Whether an entry ran out of steps or memory, so that a smaller one may succeed.
+pub(crate) fn is_too_expensive(error: &SqlError) -> bool {
+    matches!(
+        error.code,
+        SqlCode::DeadlineExceeded | SqlCode::PayloadTooLarge
+    )
+}
+
 /// Converts the error of a failed statement or an unreachable database.
 ///
 /// A statement that ran out of time or steps will do so again, so this error is not retryable. Neither is a

@@ -39,6 +39,7 @@ use prometheus::Registry;
 pub(crate) use attached::attached_statements;
 pub(crate) use check::{check_query, sql_too_large};
 pub use errors::api_error;
+pub(crate) use errors::is_too_expensive;
 pub(crate) use failure::guest_message;
 pub(crate) use fence::check_epoch;
 pub use host::SqlStore;

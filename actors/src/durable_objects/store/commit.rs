@@ -20,10 +20,10 @@ use serde::Deserialize;
 
 use super::attachments::{Attachment, AttachmentError};
 use super::entries::{Entries, Entry, GUARD_POSITION, SINGLE_GUARDS, STAGED_GUARDS};
-use super::merge::is_too_expensive;
 use super::objects::{LOAD, StoredRow};
 use super::usage::{CHECK_SHARE, OBJECT_BYTES};
 use super::{APPLIED, Alarm, ObjectRow, StagedRows, Store, Usage, local, number};
+use crate::database::is_too_expensive;
 use crate::database::tables::{
     Headroom, committed, params, platform_query, read_rows, returned_row, violating_statement,
 };

@@ -3,9 +3,10 @@
 //! One entry could exceed the engine's limits on steps and undo space, so it takes several. They do not change the
 //! object's logical state. Any node may therefore send them without a token, and any number of times.
 
-use orama_proto::sql::{DatabaseId, SqlCode, SqlError};
+use orama_proto::sql::{DatabaseId, SqlError};
 
 use super::{StorageId, Store};
+use crate::database::is_too_expensive;
 use crate::database::tables::{committed, params, platform_op, violating_statement};
 
 /// The keys of the next `?3` rows that are staged under `?2`.
@@ -34,14 +35,6 @@ const FINISH_POSITION: usize = 4;
 
 /// The rows that one entry merges or sweeps, unless they exceed its budget.
 pub(super) const BATCH_ROWS: usize = 2000;
-
-/// Whether an entry ran out of steps or memory, so that a smaller one may succeed.
-pub(super) fn is_too_expensive(error: &SqlError) -> bool {
-    matches!(
-        error.code,
-        SqlCode::DeadlineExceeded | SqlCode::PayloadTooLarge
-    )
-}
 
 impl Store {
     /// Returns the index of an entry at which the merge is complete.

@@ -12,8 +12,9 @@ use orama_proto::sql::{DatabaseId, ReadOptions, SqlError, SqlOp};
 use serde::Deserialize;
 use tokio::task::JoinHandle;
 
-use super::merge::{BATCH_ROWS, is_too_expensive};
+use super::merge::BATCH_ROWS;
 use super::{StorageId, Store, linearizable, local, number};
+use crate::database::is_too_expensive;
 use crate::database::tables::{committed, params, platform_op, platform_query};
 use crate::metadata::NamespaceFlag;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use orama_proto::limits::RUN_KEPT_DAYS;
-use orama_proto::sql::{DatabaseId, SqlCode};
+use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
@@ -73,8 +73,8 @@ impl Workflows {
             )];
             match self.queue.commit_in(database, ops).await {
                 Ok(()) => from = last.ended_at,
-                // Deleting the steps of many long runs exceeds the work limit of a transaction.
-                Err(error) if error.code == SqlCode::DeadlineExceeded && limit > 1 => {
+                // Deleting the steps of many long runs exceeds a transaction's limit on work or on memory for rollback.
+                Err(error) if database::is_too_expensive(&error) && limit > 1 => {
                     limit = limit.div_ceil(10)
                 }
                 Err(error) => return Err(database::api_error(&error)),

@@ -213,7 +213,17 @@ fn run_retention_applies_to_the_completed_and_cancelled_runs_of_its_function() {
 }
 
 #[test]
-fn runs_expire_although_one_transaction_cannot_delete_their_steps() {
+fn runs_expire_although_their_steps_exceed_the_work_limit() {
+    assert_long_runs_expire(5_100, 1);
+}
+
+#[test]
+fn runs_expire_although_their_steps_exceed_the_memory_for_rollback() {
+    assert_long_runs_expire(700, 2_100);
+}
+
+fn assert_long_runs_expire(steps: usize, result_bytes: usize) {
+    let result = "1".repeat(result_bytes);
     run_in_actix_system(async {
         let (_dir, node) = start_node(&Settings::default()).await;
         node.deploy("tenant", "echo", ECHO, FunctionSpec::default())
@@ -229,9 +239,11 @@ fn runs_expire_although_one_transaction_cannot_delete_their_steps() {
                 "INSERT INTO _orama_runs VALUES (NULL, '{run}', '', 'echo', 1, 0, '', 'completed', 0, 7, {run}, NULL, \
                  NULL, 'long')"
             );
+            // The steps of concurrent runs are interleaved, so deleting them overwrites many pages.
             let insert_steps = format!(
-                "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 5100) \
-                 INSERT INTO _orama_steps SELECT NULL, '{run}', i, 'do', 'done', 1, 7, 7, NULL, NULL, '1' FROM n"
+                "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < {steps}) \
+                 INSERT INTO _orama_steps SELECT i * 100 + {run} * 37 % 100, '{run}', i, 'do', 'done', 1, 7, 7, \
+                 NULL, NULL, '{result}' FROM n"
             );
             execute_as_platform(&node, &insert_run).await;
             execute_as_platform(&node, &insert_steps).await;
