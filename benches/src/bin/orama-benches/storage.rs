@@ -74,8 +74,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let mut text = format!(
         "## File storage\n\n\
          A file of {} MiB, in MB/s, as medians of {ROUNDS} rounds. The baseline is an actix-web handler that \
-         writes and syncs, or reads, a plain file. Every node syncs the whole file before the upload returns, \
-         here to the same disk.\n\n\
+         writes and syncs, or reads, a plain file. It reads 64 KiB at a time, without `sendfile`. \
+         Every node syncs the whole file before the upload returns, here to the same disk.\n\n\
          | Nodes | Upload | Baseline | Ratio | Download | Baseline | Ratio |\n\
          |---|---|---|---|---|---|---|\n",
         FILE_BYTES >> 20
