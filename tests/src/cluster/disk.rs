@@ -57,7 +57,9 @@ impl SmallDisk {
         let stats = rustix::fs::statvfs(&self.path).expect("the file system's size");
         let free = stats.f_bavail * stats.f_frsize;
         let mut remaining = free.saturating_sub(leave_mib << 20);
-        let mut file = File::create(self.path.join("ballast")).expect("the ballast");
+        let ballast = self.path.join("ballast");
+        let file = File::options().create(true).append(true).open(ballast);
+        let mut file = file.expect("the ballast");
         let chunk = vec![0xaau8; 1 << 20];
         while remaining > 0 {
             let length = remaining.min(chunk.len() as u64) as usize;

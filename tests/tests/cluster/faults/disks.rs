@@ -19,6 +19,8 @@ use tokio::task::JoinSet;
 use super::{NODES, THREE_NODES};
 
 const TIMEOUT: Duration = Duration::from_secs(8);
+/// A node rejects all writes below 32 MiB.
+const FULL_DISK_FREE_MIB: u64 = 24;
 
 #[derive(Debug, Clone, Copy)]
 enum Fault {
@@ -47,7 +49,7 @@ impl Fault {
         let dir = cluster.node(i).data_dir();
         match self {
             Self::Hung => faults.hang(cluster.node(i)),
-            Self::Full => cluster.disk(i).fill(24),
+            Self::Full => cluster.disk(i).fill(FULL_DISK_FREE_MIB),
             Self::Missing => fs::rename(dir, dir.with_extension("away")).unwrap(),
         }
     }
@@ -84,6 +86,12 @@ async fn keep_uploading(tenant: Tenant, mut rng: Rng, stop: watch::Receiver<bool
 async fn await_verdict(cluster: &Cluster, via: usize, victims: &[usize], cause: &str) {
     let is_alone = victims.len() == 1;
     eventually(async || {
+        if cause == Fault::Full.cause() {
+            // A node frees space when its disk fills up, for example by discarding database history.
+            for victim in victims {
+                cluster.disk(*victim).fill(FULL_DISK_FREE_MIB);
+            }
+        }
         let status = cluster.status(via).await;
         for (i, node) in status.nodes.iter().enumerate() {
             let found = node
