@@ -3,10 +3,14 @@
 use std::time::Duration;
 
 use super::{Cluster, Net, Options, SmallDisk};
-use crate::Rng;
+use crate::{Rng, setting};
 
-/// The size of the file system that gets filled. The Raft log reserves 32 MiB of it.
-const DISK_MIB: u64 = 256;
+/// The size of the file system that gets filled. The Raft log reserves 32 MiB of it, and a longer run stores more.
+fn disk_mib() -> u64 {
+    let seconds: u64 = setting("ORAMA_CHAOS_SECS", 0);
+    (256 + 4 * seconds).min(2048)
+}
+
 /// Messages that nodes are expected to log at level ERROR.
 const ALLOWED_ERRORS: &[&str] = &[
     // A full disk is one of the injected faults.
@@ -57,7 +61,7 @@ impl Chaos {
     }
     /// The options for the cluster under test.
     pub fn options(&self) -> Options {
-        let small_disk = self.can_fill_disks.then_some((self.nodes - 1, DISK_MIB));
+        let small_disk = self.can_fill_disks.then_some((self.nodes - 1, disk_mib()));
         Options {
             net: self.net,
             allowed: ALLOWED_ERRORS
