@@ -2,7 +2,7 @@
 //
 //   ?call=METHOD&group=NAME&first=0&count=100        calls one of these objects, chosen at random
 //   ?call=METHOD&group=NAME&first=0&count=100&sum    calls all of them, and adds up the results
-//   ?call=NAME                                       runs one of `withoutObject`
+//   ?call=ping                                       responds without an object
 import { DurableObject } from "cloudflare:workers";
 
 const SCHEMA = [
@@ -47,23 +47,10 @@ export class Database extends DurableObject {
   }
 }
 
-const withoutObject = {
-  ping: () => "ping",
-  async create(env) {
-    await env.SHARED.batch(SCHEMA.map((statement) => env.SHARED.prepare(statement)));
-    return "create";
-  },
-  async insert(env) {
-    await env.SHARED.prepare(INSERT).bind(randomLabel()).run();
-    return "insert";
-  },
-  rows: (env) => env.SHARED.prepare(COUNT).first("total"),
-};
-
 async function run(query, env) {
   const method = query.get("call");
   const group = query.get("group");
-  if (group === null) return withoutObject[method](env);
+  if (group === null) return "ping";
   const first = Number(query.get("first"));
   const count = Number(query.get("count"));
   const call = (offset) => env.DATABASE.get(env.DATABASE.idFromName(`${group}-${first + offset}`))[method]();

@@ -1,7 +1,5 @@
-//! Baselines that are measured in the same run: the disk and plain SQLite.
+//! Baselines that are measured in the same run: plain SQLite, and the work of the Raft log.
 
-use std::fs::File;
-use std::io::Write as _;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -9,24 +7,6 @@ use orama_tests::cluster::Cluster;
 
 use crate::load::Measurement;
 use crate::statistics::Latencies;
-
-/// Measures one thread's appends per second, each followed by an fdatasync.
-///
-/// # Errors
-/// Fails on an I/O error.
-pub fn fdatasync_rate(bytes: usize, duration: Duration) -> anyhow::Result<f64> {
-    let dir = tempfile::tempdir()?;
-    let mut file = File::create(dir.path().join("log"))?;
-    let value = vec![7; bytes];
-    let started_at = Instant::now();
-    let mut count = 0u64;
-    while started_at.elapsed() < duration {
-        file.write_all(&value)?;
-        file.sync_data()?;
-        count += 1;
-    }
-    Ok(count as f64 / started_at.elapsed().as_secs_f64())
-}
 
 /// Creates a plain SQLite database with WAL, `synchronous=FULL` and a table `t(id, v)`.
 ///
@@ -38,34 +18,6 @@ pub fn sqlite(dir: &Path) -> anyhow::Result<rusqlite::Connection> {
     conn.pragma_update(None, "synchronous", "full")?;
     conn.execute_batch("CREATE TABLE t(id INTEGER PRIMARY KEY, v TEXT)")?;
     Ok(conn)
-}
-
-/// Measures synced transactions of `rows` inserts of `bytes` bytes into plain SQLite, on one thread.
-///
-/// # Errors
-/// Fails on an SQLite error.
-pub fn sqlite_writes(rows: usize, bytes: usize, duration: Duration) -> anyhow::Result<Measurement> {
-    let dir = tempfile::tempdir()?;
-    let mut conn = sqlite(dir.path())?;
-    let value = "v".repeat(bytes);
-    let started_at = Instant::now();
-    let mut nanos = Vec::new();
-    while started_at.elapsed() < duration {
-        let operation_start = Instant::now();
-        let transaction = conn.transaction()?;
-        {
-            let mut insert = transaction.prepare_cached("INSERT INTO t(v) VALUES (?)")?;
-            for _ in 0..rows {
-                insert.execute([&value])?;
-            }
-        }
-        transaction.commit()?;
-        nanos.push(u64::try_from(operation_start.elapsed().as_nanos()).unwrap_or(u64::MAX));
-    }
-    Ok(Measurement {
-        per_second: nanos.len() as f64 / started_at.elapsed().as_secs_f64(),
-        latencies: Latencies::new(nanos),
-    })
 }
 
 /// Measures point reads from plain SQLite, on one thread.
@@ -115,9 +67,7 @@ mod tests {
     #[test]
     fn baselines_measure_nonzero_rates() -> anyhow::Result<()> {
         let duration = Duration::from_millis(30);
-        assert!(sqlite_writes(100, 100, duration)?.per_second > 0.0);
         assert!(!sqlite_reads(50, 100, duration)?.latencies.is_empty());
-        assert!(fdatasync_rate(100, duration)? > 0.0);
         Ok(())
     }
 }

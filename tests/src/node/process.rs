@@ -71,10 +71,6 @@ impl Node {
             // Without a final newline, the address may be incomplete.
             .filter(|_| stdout.ends_with('\n'))
     }
-    /// The mesh address that the node has printed since its last start, if any.
-    pub fn mesh_address(&self) -> Option<String> {
-        self.announced("mesh on ")
-    }
 
     /// Waits until the node prints the console's URL, and returns it as `http://ADDRESS`.
     pub async fn console_url(&self) -> String {

@@ -1,10 +1,9 @@
-//! Forwarding, Raft writes and idle Raft groups on three nodes.
+//! Forwarding and idle Raft groups on three nodes.
 //!
 //! `CLUSTER_SECONDS` (2) is the time for each measurement.
 
 pub(crate) mod forwarding;
 pub(crate) mod idle;
-pub(crate) mod writes;
 
 use std::time::Duration;
 

@@ -1,11 +1,9 @@
-//! Durable Objects: calls compared with workerd, the CPU time of a commit, memory, and WebSockets compared with
-//! pub/sub. The Workers are in `benches/durable-objects`.
+//! Durable Objects: calls compared with workerd, memory, and WebSockets compared with pub/sub.
+//! The Workers are in `benches/durable-objects`.
 //!
 //! `DURABLE_OBJECTS_ROUNDS` (5) is the number of rounds. `ORAMA_BIN` selects the binary.
 
-pub(crate) mod broadcast;
 pub(crate) mod calls;
-pub(crate) mod commit;
 pub(crate) mod memory;
 mod rooms;
 pub(crate) mod sockets;
@@ -61,11 +59,6 @@ impl<'a> Objects<'a> {
         let path = format!("{}&sum", self.path(method));
         Request::get(&path).expecting(total.to_string().as_bytes())
     }
-}
-
-/// A request that the Worker serves without an object.
-fn without_object(name: &str, result: &str) -> Request {
-    Request::get(&format!("{PATH}?call={name}")).expecting(result.as_bytes())
 }
 
 async fn send(to: SocketAddr, request: &Request) -> anyhow::Result<()> {

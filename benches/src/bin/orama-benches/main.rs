@@ -9,30 +9,21 @@ mod cluster;
 mod cold_start;
 mod durable_objects;
 mod events;
-mod fetch;
 mod idle;
 mod instructions;
 mod invocation;
 mod javascript;
-mod kv;
 mod languages;
 mod large_database;
-mod large_sockets;
 mod limits;
 mod log_engine;
-mod logins;
-mod long_responses;
-mod modules;
-mod overhead;
 mod pages;
 mod pubsub;
-mod request;
 mod restore;
 mod scaling;
 mod shop;
 mod sql;
 mod storage;
-mod uploads;
 mod websockets;
 mod workflows;
 
@@ -94,42 +85,20 @@ const BY_NAME: &[Benchmark] = &[
     ("invocation/restart", || {
         Box::pin(invocation::waiting::restart())
     }),
-    ("kv", || Box::pin(kv::section())),
-    ("durable_objects/commit", || {
-        Box::pin(durable_objects::commit::section())
-    }),
-    ("durable_objects/broadcast", || {
-        Box::pin(durable_objects::broadcast::section())
-    }),
     ("languages", || Box::pin(languages::section())),
     ("javascript/many", || Box::pin(javascript::many_scripts())),
-    ("modules/wasm", || Box::pin(modules::wasm())),
-    ("modules/javascript", || Box::pin(modules::javascript())),
-    ("request", || Box::pin(request::section())),
-    ("fetch", || Box::pin(fetch::section())),
-    ("uploads", || Box::pin(uploads::section())),
-    ("logins", || Box::pin(logins::section())),
     ("websockets", || Box::pin(websockets::section())),
-    (
-        "sql/transactions",
-        || Box::pin(sql::transactions::section()),
-    ),
     ("sql/reads", || Box::pin(sql::reads::section())),
-    ("sql/history", || Box::pin(sql::history::section())),
-    ("sql/neighbour", || Box::pin(sql::neighbour::section())),
     ("sql/search", || Box::pin(sql::search::section())),
     ("workflows/steps", || Box::pin(workflows::steps())),
     ("workflows/retention", || {
         Box::pin(workflows::retention::section())
     }),
-    ("pubsub/election", || Box::pin(pubsub::election::section())),
     ("cluster/forwarding", || {
         Box::pin(cluster::forwarding::section())
     }),
-    ("cluster/writes", || Box::pin(cluster::writes::section())),
     ("cluster/idle", || Box::pin(cluster::idle::section())),
     ("limits", || Box::pin(limits::section())),
-    ("overhead", || Box::pin(overhead::section())),
     ("scaling/unequal", || {
         Box::pin(scaling::throughput::unequal())
     }),
@@ -146,7 +115,6 @@ const BY_NAME: &[Benchmark] = &[
     }),
     ("large/database", || Box::pin(large_database::section())),
     ("restore", || Box::pin(restore::section())),
-    ("long_responses", || Box::pin(long_responses::section())),
     ("log_engine", || Box::pin(log_engine::section())),
     (
         "invocation/older",
@@ -154,7 +122,6 @@ const BY_NAME: &[Benchmark] = &[
     ),
     ("scaling/older", || Box::pin(scaling::older::section())),
     ("sql/older", || Box::pin(sql::older::section())),
-    ("large/sockets", || Box::pin(large_sockets::section())),
 ];
 
 fn main() -> ExitCode {

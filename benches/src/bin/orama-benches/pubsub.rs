@@ -1,7 +1,6 @@
-//! Pub/sub fan-out, and leader elections under load. `PUBSUB_SECONDS` (1) is the time for each measurement.
+//! Pub/sub fan-out. `PUBSUB_SECONDS` (1) is the time for each measurement.
 
 mod client;
-pub(crate) mod election;
 pub(crate) mod fan_out;
 
 use std::time::Duration;

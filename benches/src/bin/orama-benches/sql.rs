@@ -1,14 +1,11 @@
-//! The replicated SQL databases, compared with etcd, plain SQLite and the disk.
+//! The replicated SQL databases, compared with etcd and plain SQLite.
 //!
 //! `SQL_SECONDS` (2) is the time for each measurement, and `SQL_NAMESPACES` (2000) the size of `sql/databases`.
 
 pub(crate) mod databases;
-pub(crate) mod history;
-pub(crate) mod neighbour;
 pub(crate) mod older;
 pub(crate) mod reads;
 pub(crate) mod search;
-pub(crate) mod transactions;
 pub(crate) mod writes;
 
 use std::time::Duration;

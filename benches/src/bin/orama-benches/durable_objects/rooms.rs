@@ -1,7 +1,7 @@
 //! Chat rooms on three nodes, as Durable Objects or as pub/sub topics. Both have the same clients, which check every
 //! message.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use base64::Engine as _;
@@ -20,7 +20,7 @@ use super::{CONNECTIONS, PATH, start_with};
 
 pub(super) const NODES: usize = 3;
 /// A message of this size fits into a frame with a short header.
-pub(super) const MESSAGE_BYTES: usize = 120;
+const MESSAGE_BYTES: usize = 120;
 const WORKER: &str = include_str!("../../../../durable-objects/rooms/worker.js");
 const CONFIGURATION: &str = include_str!("../../../../durable-objects/rooms/wrangler.json");
 /// Messages count as lost if none of them arrives for this long.
@@ -37,8 +37,6 @@ const PONG: u8 = 0x8a;
 pub(super) enum Backend {
     Topic,
     Object,
-    /// An object that stores each message before it sends it.
-    StoringObject,
 }
 
 impl Backend {
@@ -46,7 +44,6 @@ impl Backend {
         match self {
             Self::Topic => format!("/v1/pubsub/ws?topic={room}"),
             Self::Object => format!("{PATH}?room={room}"),
-            Self::StoringObject => format!("{PATH}?room={room}&store"),
         }
     }
 
@@ -56,13 +53,13 @@ impl Backend {
             Self::Topic => frame
                 .strip_prefix(br#"{"data":""#)
                 .is_some_and(|data| data.starts_with(STANDARD.encode(message).as_bytes())),
-            Self::Object | Self::StoringObject => frame == message.as_bytes(),
+            Self::Object => frame == message.as_bytes(),
         }
     }
 }
 
 /// The message with this position in its room.
-pub(super) fn message(number: usize) -> String {
+fn message(number: usize) -> String {
     format!("{number:0MESSAGE_BYTES$}")
 }
 
@@ -103,8 +100,7 @@ impl Chat {
             members: Vec::new(),
             clients: JoinSet::new(),
             deliveries,
-            sent_at: Vec::new(),
-            collected: 0,
+            sent: 0,
         };
         while room.members.len() < size {
             let batch = (room.members.len()..size).take(CONNECTIONS);
@@ -121,24 +117,17 @@ impl Chat {
     }
 }
 
-struct Delivery {
-    number: usize,
-    received_at: Instant,
-}
-
-/// Takes each message that a client has received, and the error that has ended the client.
-type Report = UnboundedSender<anyhow::Result<Delivery>>;
+/// Takes the number of each message that a client has received, and the error that has ended the client.
+type Report = UnboundedSender<anyhow::Result<usize>>;
 
 /// The clients of one room. Dropping it disconnects them.
 pub(super) struct Room {
     /// The frames that each client is to send.
     members: Vec<UnboundedSender<Vec<u8>>>,
     clients: JoinSet<()>,
-    deliveries: UnboundedReceiver<anyhow::Result<Delivery>>,
-    /// When each message was sent, by its number.
-    sent_at: Vec<Instant>,
-    /// The number of deliveries that `await_deliveries` has returned.
-    collected: usize,
+    deliveries: UnboundedReceiver<anyhow::Result<usize>>,
+    /// The number of messages that have been sent.
+    sent: usize,
 }
 
 impl Room {
@@ -155,40 +144,19 @@ impl Room {
         });
     }
 
-    /// The number of messages that have been sent.
-    pub(super) fn sent(&self) -> usize {
-        self.sent_at.len()
-    }
-
-    /// Sends the next message. Only messages of one member have an order, so await the deliveries before another sends.
-    pub(super) fn send(&mut self, member: usize) {
-        let frame = frame(TEXT, message(self.sent()).as_bytes());
-        self.sent_at.push(Instant::now());
-        // A client that has ended has reported why.
-        let _ = self.members[member % self.members.len()].send(frame);
-    }
-
-    /// Waits until every member has every message. Returns the latency of each new delivery, in nanoseconds.
-    pub(super) async fn await_deliveries(&mut self) -> anyhow::Result<Vec<u64>> {
-        let mut nanos = Vec::new();
-        let expected = self.sent() * self.members.len();
-        while self.collected < expected {
-            let Ok(Some(delivery)) = timeout(DELIVERY_TIMEOUT, self.deliveries.recv()).await else {
-                bail!("{} deliveries were lost", expected - self.collected);
-            };
-            let delivery = delivery?;
-            let sent_at = self.sent_at.get(delivery.number);
-            let latency = delivery.received_at - *sent_at.context("a message was never sent")?;
-            nanos.push(u64::try_from(latency.as_nanos())?);
-            self.collected += 1;
-        }
-        Ok(nanos)
-    }
-
     /// Sends one message, and waits until every member has it.
     pub(super) async fn exchange(&mut self, member: usize) -> anyhow::Result<()> {
-        self.send(member);
-        self.await_deliveries().await.map(drop)
+        let frame = frame(TEXT, message(self.sent).as_bytes());
+        // A client that has ended has reported why.
+        let _ = self.members[member % self.members.len()].send(frame);
+        for missing in (1..=self.members.len()).rev() {
+            let Ok(Some(number)) = timeout(DELIVERY_TIMEOUT, self.deliveries.recv()).await else {
+                bail!("{missing} deliveries were lost");
+            };
+            ensure!(number? == self.sent, "a message was never sent");
+        }
+        self.sent += 1;
+        Ok(())
     }
 }
 
@@ -226,7 +194,6 @@ async fn read(
         };
         payload.resize(length, 0);
         reader.read_exact(&mut payload).await?;
-        let received_at = Instant::now();
         match (kind, payload.as_slice()) {
             (PING, _) => outgoing.send(frame(PONG, &payload))?,
             (CLOSE, [high, low, reason @ ..]) => bail!(
@@ -240,10 +207,7 @@ async fn read(
                     "expected message {number}, but got the frame {kind:#x} {}",
                     String::from_utf8_lossy(&payload)
                 );
-                report.send(Ok(Delivery {
-                    number,
-                    received_at,
-                }))?;
+                report.send(Ok(number))?;
                 number += 1;
             }
         }
