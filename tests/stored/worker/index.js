@@ -1,5 +1,5 @@
 // The Worker of the stored clusters. An older release runs its POST, and the current release its GET.
-import { DurableObject } from "cloudflare:workers";
+import { DurableObject, WorkflowEntrypoint } from "cloudflare:workers";
 
 export class Room extends DurableObject {
   async fill(alarm) {
@@ -23,6 +23,7 @@ export class Room extends DurableObject {
   }
 
   async alarm() {
+    if (this.ctx.id.name === "failing" && !this.env.REPAIRED) throw new Error("this alarm fails");
     await this.ctx.storage.put("hasRung", true);
   }
 
@@ -47,9 +48,26 @@ export class Room extends DurableObject {
   }
 }
 
+export class Order extends WorkflowEntrypoint {
+  async run(event, step) {
+    const placedAt = await step.do("place", () => new Date());
+    await step.sleep("wait", "1 hour");
+    const shippedAt = await step.do("ship", () => new Date());
+    return { item: event.payload, placedAt: placedAt.getTime(), shippedAt: shippedAt.getTime() };
+  }
+}
+
+async function order(request, env) {
+  if (request.method === "POST") await env.ORDER.create({ id: "stored", params: await request.json() });
+  const run = await env.ORDER.get("stored");
+  return Response.json(await run.status());
+}
+
 export default {
   async fetch(request, env) {
-    const name = new URL(request.url).searchParams.get("name");
+    const url = new URL(request.url);
+    if (url.pathname.endsWith("/order")) return order(request, env);
+    const name = url.searchParams.get("name");
     const room = env.ROOM.getByName(name);
     if (request.method === "POST") {
       await room.fill(await request.json());

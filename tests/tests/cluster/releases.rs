@@ -7,7 +7,9 @@ use reqwest::Method;
 use serde_json::{Value, json};
 
 /// The releases that `scripts/build-older-release` lists, oldest first.
-const RELEASES: [&str; 6] = ["0.1.0", "0.2.3", "0.2.9", "0.2.14", "0.2.18", "0.3.3"];
+const RELEASES: [&str; 7] = [
+    "0.1.0", "0.2.3", "0.2.9", "0.2.14", "0.2.18", "0.3.3", "0.3.12",
+];
 const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
@@ -82,6 +84,12 @@ async fn each_node_serves_during_a_rolling_upgrade_from_0_2_18() {
 #[ignore = "needs release 0.3.3; `./check --full` runs it"]
 async fn each_node_serves_during_a_rolling_upgrade_from_0_3_3() {
     rolling_upgrade("0.3.3").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs release 0.3.12; `./check --full` runs it"]
+async fn each_node_serves_during_a_rolling_upgrade_from_0_3_12() {
+    rolling_upgrade("0.3.12").await;
 }
 
 async fn rolling_upgrade(release: &str) {

@@ -3,6 +3,7 @@
 use std::fs;
 use std::path::Path;
 
+use orama_tests::cluster::Cluster;
 use orama_tests::{Node, Orama, Tenant, eventually};
 use reqwest::Method;
 use serde::Deserialize;
@@ -48,7 +49,8 @@ async fn deploy_worker(shop: &Tenant) {
     orama.ok_in(project.path(), &["function", "deploy"]).await;
 }
 
-async fn check_objects_and_assets(shop: &Tenant, stored: &Stored) {
+pub(super) async fn check_objects_and_assets(shop: &Tenant, archive: &Archive) {
+    let stored: Stored = read_description(&archive.dir);
     for (name, alarm) in [("later", Some(stored.later_alarm)), ("soon", None)] {
         let expected = json!({
             "messages": {"count": 100, "length": 10_000},
@@ -104,13 +106,17 @@ async fn check_tokens_and_operators(node: &Node, stored: &Stored) {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_cluster_keeps_its_data_and_credentials_and_accepts_writes() {
     let archive = Archive::unpack("0.3.3");
-    let stored: Stored = read_description(&archive.dir);
     let cluster = archive.start_cluster().await;
     check_shop(&cluster, &archive.stored).await;
-    let client = |i| cluster.node(i).client("shop", &archive.stored.api_key);
-    deploy_worker(&client(0)).await;
+    deploy_worker(&cluster.node(0).client("shop", &archive.stored.api_key)).await;
+    check_members(&cluster, &archive).await;
+}
+
+pub(super) async fn check_members(cluster: &Cluster, archive: &Archive) {
+    let stored: Stored = read_description(&archive.dir);
     for i in 0..MEMBERS {
-        check_objects_and_assets(&client(i), &stored).await;
+        let shop = cluster.node(i).client("shop", &archive.stored.api_key);
+        check_objects_and_assets(&shop, archive).await;
         check_urls_and_api_keys(cluster.node(i), &stored).await;
         check_tokens_and_operators(cluster.node(i), &stored).await;
     }
@@ -119,6 +125,14 @@ async fn the_cluster_keeps_its_data_and_credentials_and_accepts_writes() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_backup_verifies_and_restores() {
     let archive = Archive::unpack("0.3.3");
+    let node = restore(&archive).await;
+    let shop = node.client("shop", &archive.stored.api_key);
+    deploy_worker(&shop).await;
+    check_objects_and_assets(&shop, &archive).await;
+}
+
+/// Restores the archive's backup to a new node, and checks the data that needs no Worker.
+pub(super) async fn restore(archive: &Archive) -> Node {
     let stored: Stored = read_description(&archive.dir);
     let node = archive.clock.install(Node::builder()).start().await;
     let mut operator = Orama::new()
@@ -142,7 +156,6 @@ async fn the_backup_verifies_and_restores() {
     assert_eq!(output, "stored secret");
     let inputs = ["before the upgrade", "queued", "delayed by 1h", "invoked"];
     await_inputs(&shop, &inputs).await;
-    deploy_worker(&shop).await;
-    check_objects_and_assets(&shop, &stored).await;
     check_urls_and_api_keys(&node, &stored).await;
+    node
 }
