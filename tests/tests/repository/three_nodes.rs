@@ -1,24 +1,29 @@
-//! Runs `deploy/three-nodes`, with which the quick start ends.
+//! Runs `./quickstart`, which ends with `deploy/three-nodes`.
 
 use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
-use orama_tests::{COMPILER_VARIABLE, orama_binary, shared_compiler};
+use orama_tests::{COMPILER_VARIABLE, quickstart_binary, shared_compiler};
 
-/// The script's time limit. Building the function takes most of it.
-const LIMIT: Duration = Duration::from_secs(300);
+/// The script's time limit, once the binary is built.
+const LIMIT: Duration = Duration::from_secs(500);
 
 fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap()
 }
 
 #[tokio::test]
-async fn three_nodes_script_forms_a_working_cluster() {
-    let mut command = tokio::process::Command::new(root().join("deploy/three-nodes"));
+async fn quickstart_script_runs_a_function_and_a_cluster() {
+    let mut command = tokio::process::Command::new(root().join("quickstart"));
+    // Test runners set these. Build scripts watch them, so the script's build would compile ring again.
+    for (name, _) in std::env::vars() {
+        if name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_") {
+            command.env_remove(name);
+        }
+    }
     command
-        .env("ORAMA_BIN", orama_binary())
-        .env(COMPILER_VARIABLE, shared_compiler(&orama_binary()))
+        .env(COMPILER_VARIABLE, shared_compiler(&quickstart_binary()))
         // The script must ignore these inherited settings.
         .env("ORAMA_JOIN", "/ip4/203.0.113.1/tcp/4001")
         .env("ORAMA_API_URL", "http://203.0.113.1")
