@@ -65,7 +65,11 @@ struct Production {
 
 impl Production {
     fn under_load(cluster: Cluster, shop: Tenant) -> Self {
-        let load = Invocations::start(FUNCTION, 3, Duration::from_millis(10));
+        let load = Invocations::start(
+            FUNCTION,
+            3,
+            Duration::from_millis(orama_tests::size(50, 10)),
+        );
         for i in 0..cluster.len() {
             load.add(&cluster.name(i), cluster.node(i).client_for(&shop));
         }

@@ -65,6 +65,7 @@ impl Load {
                     {
                         acknowledged.lock().insert(n);
                     }
+                    tokio::time::sleep(Duration::from_millis(orama_tests::size(30, 0))).await;
                 }
             })
         });
@@ -196,7 +197,7 @@ async fn backup_taken_under_load_restores_a_lost_cluster() {
         .done();
     let databases = (0..3).map(|i| Database::for_tenant(&cluster.node(i).client_for(&shop)));
     let load = Load::start(databases.collect());
-    while load.acknowledged().len() < 500 {
+    while load.acknowledged().len() < orama_tests::size(100, 500) {
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
 

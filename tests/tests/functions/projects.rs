@@ -100,7 +100,7 @@ async fn deploy_picks_up_changed_embeds_and_dependencies() {
 
 import (
 	_ "embed"
-	"fmt"
+	"os"
 
 	"example.com/words"
 )
@@ -108,7 +108,7 @@ import (
 //go:embed greeting.txt
 var greeting string
 
-func main() { fmt.Print(greeting, " ", words.Name) }
+func main() { os.Stdout.WriteString(greeting + " " + words.Name) }
 "#;
     let module = "module function.local/greets\n\ngo 1.21\n\nrequire example.com/words v0.0.0\n\nreplace example.com/words => ../words\n";
     let files = [
@@ -150,7 +150,9 @@ async fn prebuilt_module_is_deployed_until_a_source_is_newer() {
     let tenant = node.tenant("by-hand").await;
     let orama = Orama::for_tenant(&tenant);
     let code = |word: &str| {
-        format!("package main\n\nimport \"fmt\"\n\nfunc main() {{ fmt.Print({word:?}) }}\n")
+        format!(
+            "package main\n\nimport \"os\"\n\nfunc main() {{ os.Stdout.WriteString({word:?}) }}\n"
+        )
     };
     let dir = project(&orama, "handy", &[("function.go", &code("built"))]).await;
     write(&dir, &[("go.mod", "module handy\n\ngo 1.21\n")]);
@@ -190,8 +192,7 @@ async fn go_builds_without_go_mod_and_as_a_reactor() {
     let tenant = node.tenant("files").await;
     let orama = Orama::for_tenant(&tenant);
     let main = "package main\n\nfunc main() { print2(word) }\n";
-    let rest =
-        "package main\n\nimport \"fmt\"\n\nfunc print2(word string) { fmt.Print(word, word) }\n";
+    let rest = "package main\n\nimport \"os\"\n\nfunc print2(word string) { os.Stdout.WriteString(word + word) }\n";
     let files = [
         ("function.go", main),
         ("rest.go", rest),
@@ -236,12 +237,11 @@ async fn the_printed_address_of_a_public_function_works_for_anyone() {
     let node = Node::start().await;
     let tenant = node.tenant("open").await;
     let orama = Orama::for_tenant(&tenant);
-    let dir = project(
-        &orama,
-        "open-door",
-        &[("function.yaml", "name: open-door\npublic: yes\n")],
-    )
-    .await;
+    orama
+        .ok(&["function", "init", "open-door", "--language", "js"])
+        .await;
+    let dir = orama.home().join("open-door");
+    write(&dir, &[("function.yaml", "name: open-door\npublic: yes\n")]);
     let printed = orama.ok_in(&dir, &["function", "deploy"]).await;
     let value_after = |label: &str| {
         let line = printed

@@ -93,7 +93,7 @@ async fn visit(gateways: &[String], clients: usize) -> BTreeMap<String, usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn with_5000_clients_a_bad_canary_is_aborted_and_a_good_one_promoted() {
+async fn with_many_clients_a_bad_canary_is_aborted_and_a_good_one_promoted() {
     let options = Options {
         env: vec![("ORAMA_TRUSTED_PROXIES".into(), "127.0.0.0/8".into())],
         ..Options::default()
@@ -124,8 +124,10 @@ async fn with_5000_clients_a_bad_canary_is_aborted_and_a_good_one_promoted() {
         let watch = Watch::start(&orama, release, time).await;
         watch.signal(Signal::STOP);
         timeout(PATIENCE, await_canary(true)).await.unwrap();
-        let counts = visit(&gateways, 5000).await;
-        assert!(counts[release].abs_diff(500) <= 100, "{counts:?}");
+        let clients = orama_tests::size(2000, 5000);
+        let counts = visit(&gateways, clients).await;
+        let expected = orama_tests::size(135..=265, 400..=600);
+        assert!(expected.contains(&counts[release]), "{counts:?}");
         let status = orama.json(&["function", "canary", "shop"]).await;
         if status["silent"][0].is_null() {
             assert_eq!(status["canary"]["clients"], counts[release]);
@@ -134,7 +136,8 @@ async fn with_5000_clients_a_bad_canary_is_aborted_and_a_good_one_promoted() {
         watch.signal(Signal::CONT);
         let traffic = async {
             loop {
-                visit(&gateways, 5000).await;
+                visit(&gateways, clients).await;
+                tokio::time::sleep(std::time::Duration::from_secs(orama_tests::size(2, 0))).await;
             }
         };
         tokio::select! {

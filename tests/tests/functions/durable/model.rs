@@ -185,6 +185,8 @@ async fn generated_workflows_keep_the_guarantees_wherever_they_are_interrupted()
             cases.push((format!("{n}-{interruption}-{at}"), input));
         }
     }
+    // The step is odd, so that the sample has every kind of interruption.
+    let cases = cases.into_iter().step_by(size(3, 1));
     let records = stream::iter(cases).map(run).buffer_unordered(64);
     let events: Vec<Event> = records.concat().await;
     for kind in INTERRUPTIONS.into_iter().chain(["retry"]) {

@@ -64,7 +64,7 @@ async fn deploy_drain_and_restarts_fail_no_call(cluster: &mut Cluster, shop: &Te
     assert_eq!(drained.ok("increment").await, 1);
     let options = WorkloadOptions {
         clients_per_node: 6,
-        pause: Duration::from_millis(size(40, 10)),
+        pause: Duration::from_millis(size(100, 10)),
         timeout: PATIENCE,
         aborts: false,
         bookings: true,
