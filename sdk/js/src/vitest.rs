@@ -12,8 +12,8 @@ macro_rules! adapter {
 }
 
 const ADAPTER: &[(&str, &str)] = adapter!(
-    "background.js" "blocking-request.js" "cli-environment.js" "global-setup.js" "native.js" "orama.js" "plugin.js"
-    "polyfills.js" "request-worker.js" "setup.js" "test.js" "workers.js");
+    "background.js" "blocking-request.js" "cli-environment.js" "forwarded-calls.js" "global-setup.js" "native.js"
+    "orama.js" "plugin.js" "polyfills.js" "request-worker.js" "setup.js" "test.js" "workers.js");
 
 /// The path and the text of each file. `configured` is the same as [`crate::Script::declared`].
 pub fn vitest_files(configured: Option<&str>) -> Vec<(String, String)> {

@@ -4,6 +4,7 @@ import { isUtf8 } from "node:buffer";
 import { randomFillSync, randomUUID } from "node:crypto";
 import "./polyfills.js";
 import { request } from "./blocking-request.js";
+import { FORWARDED } from "./forwarded-calls.js";
 
 /** @typedef {string | Uint8Array} Data */
 /** @typedef {{ subject: string, claims?: Record<string, string> }} Caller */
@@ -41,16 +42,6 @@ function callOnNode(name, args) {
   return result;
 }
 
-/** The host functions that `/v1/host-calls` offers, by the type of their result. */
-const RETURN_BYTES = [
-  ...["cache_get", "db_execute_v2", "db_query_batch", "db_query_v2", "db_statements", "db_transaction"],
-  ...["exec_and_publish", "hash_password", "issue_token", "storage_get", "storage_put", "storage_url"],
-];
-const RETURN_NUMBER = [
-  ...["cache_delete", "cache_incr_by", "cache_incr_ttl", "cache_put", "cache_put_if_absent", "check_password"],
-  ...["pubsub_publish", "pubsub_publish_batch", "storage_delete", "storage_size"],
-];
-
 /** @type {Record<string, (...args: never[]) => unknown>} */
 const hostFunctions = {
   get_env: (name) => lookUp(invocation.vars, name),
@@ -71,10 +62,10 @@ const hostFunctions = {
   log_info: (message) => console.log(message),
   log_error: (message) => console.error(message),
 };
-for (const name of RETURN_NUMBER) hostFunctions[name] = (...args) => callOnNode(name, args).number;
-for (const name of RETURN_BYTES) {
+for (const [name, result] of Object.entries(FORWARDED)) {
   hostFunctions[name] = (...args) => {
-    const { bytes } = callOnNode(name, args);
+    const { bytes, number } = callOnNode(name, args);
+    if (result === "number") return number;
     return bytes ? new Uint8Array(Buffer.from(bytes, "base64")) : null;
   };
 }

@@ -8,6 +8,7 @@ const GO_STUBS: &str = "sdk/go/fn/host_other.go";
 const RUST_IMPORTS: &str = "sdk/rust/orama-fn/src/imports.rs";
 const JS_IMPORTS: &str = "sdk/js/engine/host_functions.h";
 const JS_DEFERRED: &str = "sdk/js/runtime/bindings/durable-objects/deferred-calls.js";
+const JS_FORWARDED: &str = "sdk/js/vitest/forwarded-calls.js";
 const REFERENCE: &str = "docs/reference/host-functions.md";
 const TABLE_HEADER: &str = "| Function | Result | Description |\n|---|---|---|\n";
 /// In native tests, the SDKs forward a host function to a node if its name appears as a string literal in
@@ -305,8 +306,21 @@ fn reference(functions: &[HostFunction]) -> String {
     format!("{before}{TABLE_HEADER}{rows}\n{after}")
 }
 
+/// The host functions that Vitest forwards to a node, with the type of their result.
+fn js_forwarded(functions: &[HostFunction]) -> String {
+    let rows: String = functions
+        .iter()
+        .filter(|f| f.is_forwarded && f.js_binding().is_some())
+        .map(|f| match f.result {
+            Some(Type::Bytes) => format!("  {}: \"bytes\",\n", f.name),
+            _ => format!("  {}: \"number\",\n", f.name),
+        })
+        .collect();
+    format!("{HEADER}\nexport const FORWARDED = /** @type {{const}} */ ({{\n{rows}}});\n")
+}
+
 /// The path and the content of each generated file.
-fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 6] {
+fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 7] {
     let hand_written = read(GO_HAND_WRITTEN_STUBS);
     let functions_in = |sdk| functions.iter().filter(move |f| f.sdks.contains(&sdk));
     let go: String = functions_in(Sdk::Go).map(HostFunction::go_import).collect();
@@ -356,6 +370,7 @@ fn bindings(functions: &[HostFunction]) -> [(&'static str, String); 6] {
         (GO_IMPORTS, format!("{HEADER}\n\n{package}{go}")),
         (GO_STUBS, stubs),
         (JS_DEFERRED, deferred),
+        (JS_FORWARDED, js_forwarded(functions)),
         (REFERENCE, reference(functions)),
         (RUST_IMPORTS, rust),
         (JS_IMPORTS, format!("{HEADER}\n{js}")),
