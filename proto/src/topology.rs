@@ -103,6 +103,8 @@ gates! {
     BLOCK_CHECKSUMS = (0, 3, 11);
     /// Enforces `run_retention` in `function.yaml`.
     RUN_RETENTION = (0, 3, 12);
+    /// Checks the copies of databases, and reports its damaged data and how far its histories reach.
+    CHECKED_COPIES = (0, 3, 13);
 }
 
 impl Release {

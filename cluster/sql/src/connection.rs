@@ -127,6 +127,10 @@ impl Connection {
     pub(super) fn sql(&self) -> &rusqlite::Connection {
         &self.conn
     }
+    /// Sets a deadline for internal statements, on a connection that applies no entries.
+    pub(super) fn interrupt_at(&self, deadline: std::time::Instant) {
+        self.shared.interrupt_at(deadline);
+    }
     /// Whether the file was replaced since it was opened.
     pub(super) fn is_stale(&self) -> bool {
         self.conn.is_stale()

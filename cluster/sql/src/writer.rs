@@ -8,6 +8,7 @@
 //! batch continues. An entry that uses a full-text table is the last of its transaction.
 
 mod entry;
+mod integrity;
 mod restore;
 mod scrub;
 
@@ -18,7 +19,7 @@ use orama_proto::sql::{OpDone, OpKind, SqlOutcome, SqlTransaction, Stamp};
 
 use self::entry::EntryResult;
 use super::compaction::{self, COMPACT};
-use super::connection::{Connection, Failure};
+use super::connection::Connection;
 use super::databases::{io_fault, restore_file_bytes, sqlite_fault};
 use super::raw::SpaceGuard;
 use super::{EngineFault, disk, effects, file_swap, restores, scrubs, statements};
@@ -100,7 +101,7 @@ impl Writer {
     pub(crate) fn open(path: &Path, check: bool) -> Result<Self, EngineFault> {
         let conn = Connection::writer(path)?;
         if check {
-            quick_check(&conn)?;
+            integrity::quick_check(&conn)?;
         }
         let mark = read_mark(&conn)?;
         Ok(Self {
@@ -406,29 +407,6 @@ fn read_mark(conn: &Connection) -> Result<Mark, EngineFault> {
         applied: applied.cast_unsigned(),
         hash: u128::from_be_bytes(hash),
     })
-}
-
-/// Checks the integrity of the whole file.
-fn quick_check(conn: &Connection) -> Result<(), EngineFault> {
-    // Skip CHECK constraints: one that passed when the row was written may fail now, which is not corruption.
-    let enforce_checks = |on: bool| {
-        conn.sql()
-            .pragma_update(None, "ignore_check_constraints", !on)
-            .map_err(|e| conn.failure(e).into_fault())
-    };
-    enforce_checks(false)?;
-    let check_result = conn
-        .sql()
-        .query_row("PRAGMA quick_check(1)", [], |row| row.get::<_, String>(0))
-        .map_err(|e| conn.failure(e));
-    enforce_checks(true)?;
-    match check_result {
-        Ok(check_result) if check_result == "ok" => Ok(()),
-        Ok(damage) => Err(EngineFault::Damaged(damage)),
-        // A generated column failed for some row. SQLite checks pages before rows, so the pages are intact.
-        Err(Failure::Statement(_)) => Ok(()),
-        Err(failure) => Err(failure.into_fault()),
-    }
 }
 
 #[cfg(test)]

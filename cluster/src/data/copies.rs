@@ -21,7 +21,7 @@ use super::transfers::Source;
 use super::wire::{Copied, CopyFor, Request, Response};
 use super::{DataError, DataGroups, Replica, attempt_deadline};
 use orama_sql::disk;
-use orama_sql::{Backup, empty_file, make_plain, make_readable};
+use orama_sql::{Backup, EngineFault, SaveFault, empty_file, make_plain, make_readable};
 
 /// Limits of concurrent copies for clients. A copy holds its slot until it is downloaded or expires.
 pub(super) const CLIENT_COPIES: Limits = Limits {
@@ -404,11 +404,21 @@ impl DataGroups {
                 CopyFor::Object { key, max_bytes } => {
                     databases.archive_object(&id, key, max_bytes, copy.path())
                 }
-                _ => databases.backup(&id, copy.path()),
+                CopyFor::Client => databases.export(&id, copy.path()),
+                CopyFor::Backup | CopyFor::Replica(_) => databases.backup(&id, copy.path()),
             };
             let backup = backup.map_err(|e| {
                 machine.queue_repair(&id);
-                copy_error(&e)
+                match e {
+                    SaveFault::Engine(EngineFault::Damaged(_)) => {
+                        DataError::Fenced("its file is damaged".into())
+                    }
+                    SaveFault::Engine(EngineFault::Full) => DataError::Full(group),
+                    SaveFault::Io(error) if error.kind() == io::ErrorKind::StorageFull => {
+                        DataError::Full(group)
+                    }
+                    other => copy_error(&other),
+                }
             })?;
             let Some(mut backup) = backup else {
                 return Ok(None);

@@ -108,7 +108,7 @@ pub enum DataError {
     Stale(String),
     /// The local database is being rebuilt, and no other replica is reachable. For a write, no replica could take over
     /// as the leader, and nothing was proposed.
-    #[error("the database is being rebuilt: {0}")]
+    #[error("the database needs a rebuild: {0}")]
     Fenced(String),
     /// The disk is full on the leader, or a replica lacks the space for a scrub.
     #[error("group {0}: the leader's disk is full")]

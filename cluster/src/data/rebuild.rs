@@ -34,6 +34,9 @@ const IMMEDIATE_FLOOR_TIMEOUT: Duration = Duration::from_secs(1);
 /// A rebuild fails after group checkpoints have blocked its file swap this many times.
 const EXCHANGES_MAX: usize = 8;
 
+/// Why a database is fenced that has served in spite of its damage.
+pub(super) const REPLACEABLE: &str = "it is damaged, and an intact copy exists";
+
 /// A database that is being rebuilt.
 struct Rebuild<'a> {
     databases: &'a Databases,
@@ -221,8 +224,8 @@ pub(super) fn resume(
     Ok(())
 }
 
-/// Rebuilds a fenced database from `copy` (or from scratch) and the log entries after `after`. On failure it stays
-/// fenced and unchanged.
+/// Rebuilds a fenced or damaged database from `copy` (or from scratch) and the log entries after `after`. On failure it
+/// stays as it was.
 pub(super) fn in_background(
     machine: &DataStateMachine,
     databases: &Databases,
@@ -249,13 +252,17 @@ pub(super) fn in_background(
         // Nothing is applied to this database from here on.
         let pause_guards = (machine.locks.lock(id), machine.replacing.lock());
         // A snapshot may have been installed meanwhile, or the database dropped.
-        if !machine.is_fenced(id) || !databases.is_fenced(id) {
+        let is_fenced = machine.is_fenced(id) && databases.is_fenced(id);
+        if !is_fenced && !databases.is_damaged(id) {
             return Err(io::Error::other("it is no longer fenced"));
         }
         rebuild.catch_up(machine.passed(id))?;
         if must_reach_old_index && let Some(entry) = rebuild.staged.lacks() {
             let message = format!("the copy and the log do not have its entry {entry}");
             return Err(io::Error::new(ErrorKind::NotFound, message));
+        }
+        if !is_fenced {
+            machine.fence(id, REPLACEABLE)?;
         }
         // A group checkpoint may take seconds, so resume applying while waiting for it.
         let Some(blocked) = rebuild.exchange(Duration::ZERO)? else {

@@ -1,5 +1,5 @@
-//! Rebuilds fenced databases from a copy and the log. The copy is this node's last backup if the other replicas agree
-//! with it, and otherwise comes from another replica.
+//! Rebuilds fenced and damaged databases from a copy and the log. The copy is this node's last backup if the other
+//! replicas agree with it, and otherwise comes from another replica.
 //!
 //! A node rebuilds one database at a time, and retries with exponential backoff, or as soon as disk space is freed.
 
@@ -9,6 +9,7 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
+use orama_proto::topology::{Member, Release};
 use orama_proto::{GroupId, NodeId};
 use orama_sql::disk;
 use xxhash_rust::xxh3::Xxh3;
@@ -39,7 +40,7 @@ const CHUNK_TIMEOUT: Duration = Duration::from_secs(20);
 /// Why another replica gave no copy.
 #[derive(derive_more::From)]
 enum CopyError {
-    /// The other replica's database is fenced too.
+    /// The other replica's database is fenced or damaged too.
     Fenced(String),
     #[from]
     Failed(String),
@@ -160,8 +161,9 @@ impl DataGroups {
         let machines: Vec<_> = self.0.machines.read().values().cloned().collect();
         let fenced = tokio::task::spawn_blocking(move || {
             let all = machines.iter().flat_map(|machine| {
-                let fenced = machine.all_fenced().into_iter();
-                fenced.map(|(id, _)| (machine.group, id))
+                let mut ids = machine.repairable();
+                ids.extend(machine.all_fenced().into_iter().map(|(id, _)| id));
+                ids.into_iter().map(|id| (machine.group, id))
             });
             all.collect::<Vec<_>>()
         });
@@ -184,13 +186,15 @@ impl DataGroups {
             return Ok(Repaired::Resumed);
         }
         let replicas = 1 + self.other_replicas(group).len();
-        if replicas <= 1 || (trust_local && self.others_agree_with_saved(&machine, group, id).await)
+        // Unlike a divergence, a failed check casts no doubt on a backup that passes it.
+        if replicas > 1
+            && trust_local
+            && (machine.is_damaged(id) || self.others_agree_with_saved(&machine, group, id).await)
         {
             match locally(Arc::clone(&machine), id.clone()).await {
                 Ok(()) => return Ok(Repaired::RebuiltFrom("local")),
-                Err(why) if replicas <= 1 => return Err(why),
                 Err(why) => {
-                    tracing::info!(%group, database = %id, why, "cannot rebuild from local data; asking another replica");
+                    tracing::info!(%group, database = %id, %why, "cannot rebuild from local data; asking another replica");
                 }
             }
         }
@@ -216,7 +220,11 @@ impl DataGroups {
             return Err(last_error);
         }
         // No replica is healthy, so use the local backup and the log. The next comparison verifies the result.
-        locally(machine, id.clone()).await?;
+        let rebuilt = locally(Arc::clone(&machine), id.clone()).await;
+        if rebuilt.as_ref().is_err_and(rebuild::is_permanent) {
+            machine.mark_irreparable(id);
+        }
+        rebuilt.map_err(|error| error.to_string())?;
         Ok(Repaired::RebuiltFrom("local"))
     }
 
@@ -269,20 +277,56 @@ impl DataGroups {
             Response::Copied(copied) => {
                 let fetched = self.fetch_copy(node, &copied).await;
                 self.release(node, copied.token).await;
+                if fetched.is_err() {
+                    self.fence_in_favour_of(node, machine, id).await;
+                }
                 (Some(fetched?), copied.at)
             }
             Response::Fenced(why) => return Err(CopyError::Fenced(why)),
             _ => return Err(format!("node {node} cannot provide a copy").into()),
         };
+        let has_copy = copy.is_some();
+        let rebuilt = tokio::task::spawn_blocking({
+            let machine = Arc::clone(machine);
+            let id = id.clone();
+            move || {
+                let path = copy.as_ref().map(TempCopy::path);
+                rebuild::in_background(&machine, &*machine.opened()?, &id, path, at)
+            }
+        });
+        match rebuilt.await.map_err(|e| e.to_string())? {
+            Ok(()) => Ok(()),
+            // An older release sends its copy unchecked.
+            Err(error) if error.kind() == io::ErrorKind::InvalidData => {
+                Err(CopyError::Fenced(error.to_string()))
+            }
+            Err(error) => {
+                if has_copy {
+                    self.fence_in_favour_of(node, machine, id).await;
+                }
+                Err(error.to_string().into())
+            }
+        }
+    }
+
+    /// Takes a damaged database out of service, because `node` has offered a copy that cannot be installed yet.
+    async fn fence_in_favour_of(
+        &self,
+        node: NodeId,
+        machine: &Arc<DataStateMachine>,
+        id: &DatabaseId,
+    ) {
+        let release = self.0.meta.topology().nodes.get(&node).map(Member::release);
+        if release < Some(Release::CHECKED_COPIES)
+            || !machine.is_damaged(id)
+            || machine.is_fenced(id)
+        {
+            return;
+        }
         let machine = Arc::clone(machine);
         let id = id.clone();
-        let rebuilt = tokio::task::spawn_blocking(move || {
-            let databases = machine.databases().ok_or("the databases are closed")?;
-            let path = copy.as_ref().map(TempCopy::path);
-            rebuild::in_background(&machine, &databases, &id, path, at).map_err(|e| e.to_string())
-        });
-        let rebuilt = rebuilt.await.unwrap_or_else(|e| Err(e.to_string()));
-        Ok(rebuilt?)
+        // After a failure, the next attempt to repair it comes here again.
+        let _ = tokio::task::spawn_blocking(move || machine.fence(&id, rebuild::REPLACEABLE)).await;
     }
 
     /// Fetches a copy into a file and checks it.
@@ -351,16 +395,15 @@ async fn resume(machine: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), St
     resumed.await.unwrap_or_else(|e| Err(e.to_string()))
 }
 
-async fn locally(machine: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), String> {
+async fn locally(machine: Arc<DataStateMachine>, id: DatabaseId) -> io::Result<()> {
     let rebuilt = tokio::task::spawn_blocking(move || {
-        let databases = machine.databases().ok_or("the databases are closed")?;
-        let result = rebuild::locally(&machine, &databases, &id);
+        let result = rebuild::locally(&machine, &*machine.opened()?, &id);
         if result.as_ref().is_err_and(rebuild::is_permanent) {
             machine.mark_unrecoverable(&id);
         }
-        result.map(drop).map_err(|e| e.to_string())
+        result.map(drop)
     });
-    rebuilt.await.unwrap_or_else(|e| Err(e.to_string()))
+    rebuilt.await?
 }
 
 #[cfg(test)]

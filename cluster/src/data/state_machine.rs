@@ -8,7 +8,7 @@ mod golden_tests;
 mod locks;
 mod snapshots;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, RandomState};
 use std::io;
 use std::path::PathBuf;
@@ -120,6 +120,8 @@ pub(super) struct DataStateMachine {
     awaiting_repair: Mutex<BTreeSet<DatabaseId>>,
     /// Those of them that this node has failed to rebuild from its own copies and log.
     unrecoverable: Mutex<BTreeSet<DatabaseId>>,
+    /// The damaged databases of which no replica has an intact copy, and when that was found. They stay in service.
+    irreparable: Mutex<BTreeMap<DatabaseId, Instant>>,
     /// Since when a due snapshot has been postponed.
     postponed: Mutex<Option<Instant>>,
 }
@@ -151,6 +153,7 @@ impl DataStateMachine {
             floor: Mutex::new((0, Instant::now())),
             awaiting_repair: Mutex::default(),
             unrecoverable: Mutex::default(),
+            irreparable: Mutex::default(),
             postponed: Mutex::default(),
         }
     }
@@ -160,7 +163,7 @@ impl DataStateMachine {
         self.databases.read().clone()
     }
 
-    fn opened(&self) -> io::Result<Arc<Databases>> {
+    pub(super) fn opened(&self) -> io::Result<Arc<Databases>> {
         let closed = || io::Error::other("the databases are closed");
         self.databases().ok_or_else(closed)
     }
@@ -229,6 +232,7 @@ impl DataStateMachine {
         let fenced = databases.list().into_iter().filter(|d| d.fenced.is_some());
         *self.awaiting_repair.lock() = fenced.map(|d| d.id).collect();
         self.unrecoverable.lock().clear();
+        self.irreparable.lock().clear();
         self.node.fenced.notify_one();
     }
 }
@@ -300,7 +304,12 @@ impl DiskMachine for DataStateMachine {
     fn save(&self, at: &ResumePoint) -> io::Result<Manifest> {
         let databases = self.opened()?;
         self.raise(&databases, at)?;
-        let mut manifest = databases.save().map_err(save_fault)?;
+        let earlier = Vec::from_iter(self.saved().into_iter().map(|saved| saved.pairs));
+        databases.salvage_backups(&earlier)?;
+        let mut manifest = databases
+            .save()
+            .inspect_err(|_| self.node.fenced.notify_one())
+            .map_err(save_fault)?;
         let index = index_of(at);
         let pairs = manifest.clone();
         self.saved.lock().insert(0, Saved { at: index, pairs });

@@ -75,6 +75,7 @@ pub const DATA_DIRECTORY: &[(&str, Fate)] = &[
     ("databases/*/history", Fate::Local),
     ("databases/*/staged", Fate::Local),
     ("databases/*/damaged", Fate::Local),
+    ("databases/*/salvage", Fate::Local),
     ("databases/copies", Fate::Local),
     ("blobs", Fate::Node(NodeData::Blobs)),
     ("files", Fate::Node(NodeData::Files)),

@@ -255,6 +255,10 @@ impl Shared {
         self.counting.load(Relaxed) && self.search.connected.load(Relaxed)
     }
 
+    pub(super) fn interrupt_at(&self, deadline: Instant) {
+        *self.read.lock() = Some((deadline, Default::default()));
+    }
+
     /// The progress handler: whether to interrupt.
     pub(super) fn tick(&self) -> bool {
         if let Some((deadline, cancelled)) = &*self.read.lock() {

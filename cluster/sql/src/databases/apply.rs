@@ -231,7 +231,11 @@ impl Databases {
             Err(e) if e.kind() == io::ErrorKind::NotFound => 0,
             Err(e) => return Err(files::io_fault(&slot.path, &e).into()),
         };
-        let needs_check = is_first_open && (self.unclean || is_new) && bytes <= CHECKED_MAX_BYTES;
+        // Known damage must not fence a database before an intact copy is found.
+        let needs_check = is_first_open
+            && (self.unclean || is_new)
+            && bytes <= CHECKED_MAX_BYTES
+            && !self.is_damaged(&slot.id);
         let opened = match bytes {
             // An empty file is an error only if entries were applied to it.
             0 if min_index > 0 => Err("its file is missing or empty".to_owned()),
@@ -322,6 +326,7 @@ impl Databases {
                 })?;
             }
             points::reached("row deleted");
+            self.forget_damage(id);
             self.discard(&slot, &mut work, false)?;
             return Ok(());
         }

@@ -56,6 +56,9 @@ impl Databases {
     /// Copies the databases that changed since the last save with SQLite's backup API. Returns the manifest, which
     /// lists every register and every backup with its checksum. Writes continue meanwhile, so each copy records its own
     /// index, which is at least the database's index at the time of the call.
+    ///
+    /// Fails if it finds new damage, so that the earlier snapshots and the log stay for a rebuild. A database that is
+    /// known to be damaged is saved as it is.
     pub fn save(&self) -> Result<Pairs, SaveFault> {
         let mut backups = self.backups.lock();
         self.check_open()?;
@@ -136,7 +139,7 @@ impl Databases {
             let required = slot.info.lock().reached();
             return Ok(Outcome::Entry(Entry::Fenced { required, why }));
         }
-        {
+        let current = {
             let info = slot.info.lock();
             if info.retired || !info.named {
                 return Ok(Outcome::Gone);
@@ -150,15 +153,17 @@ impl Databases {
             if info.mark.applied == 0 {
                 return Ok(Outcome::Empty);
             }
-            if let Some(saved) = &info.saved
-                && saved.mark() == info.mark
-            {
-                return Ok(Outcome::Entry(Entry::Saved((**saved).clone())));
-            }
+            info.saved.clone().filter(|saved| saved.mark() == info.mark)
+        };
+        let was_damaged = self.is_damaged(&slot.id);
+        if let Some(saved) = current
+            && (was_damaged || self.is_intact(slot, &saved))
+        {
+            return Ok(Outcome::Entry(Entry::Saved(*saved)));
         }
         let serial = backups.serial();
         let temp_path = layout::backups(&self.dir).join(format!("{serial}.part"));
-        let copied = match self.copy(slot, &temp_path, true) {
+        let (copied, damage) = match self.copy_and_check(slot, &temp_path, true) {
             // Even a successful copy is invalid: the write-ahead log may have been deleted before it was read.
             _ if slot.retired() => {
                 files::remove(&temp_path)?;
@@ -171,6 +176,16 @@ impl Databases {
                 return self.handle_save_fault(slot, fault);
             }
         };
+        if damage.is_none() {
+            slot.info.lock().checked_backup = Some(serial);
+        } else if !was_damaged {
+            files::remove(&temp_path)?;
+            let message = format!(
+                "the database {} is damaged, so the earlier snapshots are kept",
+                slot.id
+            );
+            return Err(io::Error::other(message).into());
+        }
         let saved = Saved {
             serial,
             applied: copied.mark.applied,
@@ -182,6 +197,20 @@ impl Databases {
         points::reached("backup written");
         new_backups.push((Arc::clone(slot), saved.clone()));
         Ok(Outcome::Entry(Entry::Saved(saved)))
+    }
+
+    /// Whether a backup can be part of another snapshot. One from before this start is checked first.
+    fn is_intact(&self, slot: &Slot, saved: &Saved) -> bool {
+        if slot.info.lock().checked_backup == Some(saved.serial) {
+            return true;
+        }
+        let path = self.backup_path(&slot.id, saved);
+        let is_intact =
+            files::sizes(&path).0 == saved.bytes && matches!(self.find_damage(&path), Ok(None));
+        if is_intact {
+            slot.info.lock().checked_backup = Some(saved.serial);
+        }
+        is_intact
     }
 
     /// Validates a file that was not used since an unclean shutdown, because rebuilds rely on its backup.
@@ -210,6 +239,25 @@ impl Databases {
         self.fence_slot(slot, &mut work, &why)?;
         let required = slot.info.lock().reached();
         Ok(Outcome::Entry(Entry::Fenced { required, why }))
+    }
+
+    /// Returns the copy and its damage, which is recorded as the database's.
+    fn copy_and_check(
+        &self,
+        slot: &Slot,
+        to: &Path,
+        durable: bool,
+    ) -> Result<(Backup, Option<String>), SaveFault> {
+        let was_damaged = self.is_damaged(&slot.id);
+        let copied = self.copy(slot, to, durable)?;
+        let damage = self.find_damage(to)?;
+        match &damage {
+            _ if slot.retired() => {}
+            Some(why) => self.record_damage(&slot.id, why),
+            None if was_damaged => self.forget_damage(&slot.id),
+            None => {}
+        }
+        Ok((copied, damage))
     }
 
     fn copy(&self, slot: &Slot, to: &Path, durable: bool) -> Result<Backup, SaveFault> {
@@ -267,17 +315,25 @@ impl Databases {
         Ok(())
     }
 
-    /// A fresh copy of a database in the file `to`, which is not synced. `None`: it does not exist.
+    /// A fresh and checked copy of a database in the file `to`, which is not synced. `None`: it does not exist.
     pub fn backup(&self, id: &DatabaseId, to: &Path) -> Result<Option<Backup>, SaveFault> {
+        match self.copy_with(id, |slot| self.copy_and_check(slot, to, false))? {
+            Some((_, Some(why))) => Err(EngineFault::Damaged(why).into()),
+            copied => Ok(copied.map(|(backup, _)| backup)),
+        }
+    }
+
+    /// Like [`Self::backup`] without the check, for a copy that replaces no other. It may rescue rows of a damaged file.
+    pub fn export(&self, id: &DatabaseId, to: &Path) -> Result<Option<Backup>, SaveFault> {
         self.copy_with(id, |slot| self.copy(slot, to, false))
     }
 
     /// Calls `copy` for a database that is complete, and again if its file was replaced meanwhile.
-    pub(super) fn copy_with(
+    pub(super) fn copy_with<T>(
         &self,
         id: &DatabaseId,
-        copy: impl Fn(&Slot) -> Result<Backup, SaveFault>,
-    ) -> Result<Option<Backup>, SaveFault> {
+        copy: impl Fn(&Slot) -> Result<T, SaveFault>,
+    ) -> Result<Option<T>, SaveFault> {
         loop {
             self.check_open()?;
             let slot = self.table.get(id).filter(|slot| slot.info.lock().named);

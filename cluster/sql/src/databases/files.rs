@@ -96,10 +96,15 @@ pub(super) fn sizes(path: &Path) -> (u64, u64) {
 
 /// Deletes a database's sidecar files, and then the database.
 pub fn remove(path: &Path) -> io::Result<()> {
+    remove_sidecars(path)?;
+    remove_file(path)
+}
+
+pub(super) fn remove_sidecars(path: &Path) -> io::Result<()> {
     for suffix in SIDECAR_SUFFIXES.into_iter().rev() {
         remove_file(&sidecar(path, suffix))?;
     }
-    remove_file(path)
+    Ok(())
 }
 
 /// The database file that a file in a directory belongs to, by its name.

@@ -53,6 +53,12 @@ pub(super) fn staged_name() -> String {
 pub(super) fn quarantine(dir: &Path) -> PathBuf {
     dir.join("damaged")
 }
+pub(super) fn salvage(dir: &Path) -> PathBuf {
+    dir.join("salvage")
+}
+pub(super) fn salvage_of(dir: &Path, id: &DatabaseId) -> PathBuf {
+    salvage(dir).join(format!("{}.{}", id.namespace, id.created_at.0))
+}
 /// The name of an erased group's directory while its files are being deleted.
 pub(super) fn erased(dir: &Path) -> PathBuf {
     files::sidecar(dir, ".erased")

@@ -26,6 +26,12 @@ orama_proto::metrics! {
         pub(super) inline_reads: IntCounter("orama_sql_inline_reads_total"),
         /// Databases that are fenced: damaged or diverged, and offline until rebuilt.
         pub(super) fenced: IntGauge("orama_sql_fenced"),
+        /// Databases whose copy has failed the integrity check, and that are not rebuilt yet.
+        pub(super) damaged: IntGauge("orama_sql_damaged"),
+        /// Times the integrity check of a copy found that a database is damaged.
+        pub(super) damage_found: IntCounter("orama_sql_damage_found_total"),
+        /// Duration of the integrity check of one copy of a database.
+        pub(super) check_seconds: Histogram("orama_sql_check_seconds", SECONDS),
         /// Damaged or diverged database files that were set aside.
         pub(super) quarantined: IntGauge("orama_sql_quarantined_files"),
         /// Times a database was fenced because it was damaged or had diverged.

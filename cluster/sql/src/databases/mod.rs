@@ -8,12 +8,14 @@
 //! DIR/history/NAME.BORN.GEN/   base copies and entries, for point-in-time recovery
 //! DIR/damaged/              files that were set aside, the last few
 //! DIR/restores/             past copies that restore entries need
+//! DIR/salvage/NAME.BORN/    marks a damaged database, and keeps its earlier copies
 //! DIR/staged/               files that are to replace others; none of them outlives the process
 //! ```
 
 mod apply;
 mod awaiting_space;
 mod backups;
+mod damage;
 mod durability;
 mod erasure;
 mod files;
@@ -143,6 +145,9 @@ pub struct Databases {
     untrimmed: AtomicBool,
     metrics: Metrics,
     quarantined: metrics::Share,
+    /// See [`Self::damaged`]. No other lock is taken while it is held.
+    damaged: Mutex<BTreeSet<DatabaseId>>,
+    damaged_count: metrics::Share,
 }
 
 impl Databases {
@@ -213,6 +218,8 @@ impl Databases {
             untrimmed: AtomicBool::new(true),
             metrics: metrics.clone(),
             quarantined: metrics::Share::new(&metrics.quarantined),
+            damaged: Mutex::default(),
+            damaged_count: metrics::Share::new(&metrics.damaged),
             dir: dir.to_owned(),
         };
         databases.quarantined.set(layout::quarantined_count(dir));
@@ -228,6 +235,7 @@ impl Databases {
                 .table
                 .put(&databases.slot(id, row.generation, info));
         }
+        databases.load_damage()?;
         databases.histories().sweep();
         let count = databases.table.all().len();
         tracing::info!(%group, databases = count, unclean, swept, "databases are open");

@@ -1,6 +1,7 @@
 //! Swaps the file of a fenced database, or all files of a group. The new files are complete and synced before one
 //! transaction of `group.db` switches to them.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -191,6 +192,9 @@ impl Databases {
         staged.installed = true;
         points::reached("copy placed");
         let slot = self.slot(id.clone(), generation, info);
+        if let Some(old) = old.as_ref().filter(|_| self.is_damaged(&id)) {
+            self.histories().pass_on(old, &slot);
+        }
         let named = sync_dir(&layout::live(&self.dir))
             .map_err(SaveFault::Io)
             .and_then(|()| {
@@ -210,6 +214,7 @@ impl Databases {
             return Err(fault);
         }
         points::reached("copy named");
+        self.forget_damage(&id);
         self.metrics.replaced.inc();
         if let (Some(old), Some(work)) = (&old, old_work.as_mut()) {
             // Quarantine the old file for inspection. Only log a failure: the swap is committed, and the caller must
@@ -271,6 +276,7 @@ impl Databases {
             .iter()
             .map(|(id, row)| self.slot(id.clone(), row.generation, Info::from_row(row)))
             .collect();
+        let damaged = self.check_received(&slots)?;
         let generation = *self.generation.lock();
         // The new rows become visible only once the old slots are retired.
         let replaced = self.table.group_db(|group_db| {
@@ -291,6 +297,12 @@ impl Databases {
             Ok(self.table.replace_all(&slots, registers))
         })?;
         points::reached("copies named");
+        for id in self.damaged().difference(&damaged) {
+            // A snapshot has no copy of a fenced database.
+            if !self.is_fenced(id) {
+                self.forget_damage(id);
+            }
+        }
         for old in replaced {
             let mut work = old.work.lock();
             if let Err(error) = self.discard(&old, &mut work, false) {
@@ -298,6 +310,27 @@ impl Databases {
             }
         }
         Ok(())
+    }
+
+    /// Checks the files of a snapshot, and returns the damaged databases. Their present files are kept.
+    fn check_received(&self, slots: &[Arc<Slot>]) -> Result<BTreeSet<DatabaseId>, SaveFault> {
+        let mut damaged = BTreeSet::new();
+        for slot in slots.iter().filter(|slot| slot.fence().is_none()) {
+            let Some(why) = self.find_damage(&slot.path)? else {
+                let mut info = slot.info.lock();
+                info.checked_backup = info.saved.as_ref().map(|saved| saved.serial);
+                continue;
+            };
+            self.record_damage(&slot.id, &why);
+            if let Some(old) = self.table.get(&slot.id) {
+                let mut kept = vec![old.path.clone(), files::sidecar(&old.path, "-wal")];
+                let saved = old.info.lock().saved.clone();
+                kept.extend(saved.map(|saved| self.backup_path(&old.id, &saved)));
+                self.salvage(&old.id, &kept)?;
+            }
+            damaged.insert(slot.id.clone());
+        }
+        Ok(damaged)
     }
 
     /// Like [`Self::reset`] for a directory that cannot be opened. [`Self::open`] succeeds afterwards, but still fails
@@ -314,7 +347,7 @@ impl Databases {
             other => other?,
         }
         sync_dir(dir)?;
-        layout::sweep(dir, &std::collections::BTreeSet::new())?;
+        layout::sweep(dir, &BTreeSet::new())?;
         // Delete the histories: generations restart, so an old history could be mistaken for a new file's.
         disk::remove_dir(&layout::history(dir))?;
         let mut state = State::default();

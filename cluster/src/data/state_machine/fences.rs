@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
 
@@ -10,7 +11,31 @@ use super::super::{apply, rebuild};
 use super::DataStateMachine;
 use orama_sql::Databases;
 
+/// How often the repair of an irreparable database is tried again. Each attempt makes every replica copy it.
+const IRREPARABLE_RETRY_INTERVAL: Duration = Duration::from_secs(3600);
+
 impl DataStateMachine {
+    /// Whether a copy of a database has failed its check. It is fenced only once an intact copy is found.
+    pub(in crate::data) fn is_damaged(&self, id: &DatabaseId) -> bool {
+        self.databases()
+            .is_some_and(|databases| databases.is_damaged(id))
+    }
+
+    /// The damaged databases for which an intact copy may exist.
+    pub(in crate::data) fn repairable(&self) -> BTreeSet<DatabaseId> {
+        let mut damaged = self.databases().map(|it| it.damaged()).unwrap_or_default();
+        let mut irreparable = self.irreparable.lock();
+        irreparable
+            .retain(|id, at| damaged.contains(id) && at.elapsed() < IRREPARABLE_RETRY_INTERVAL);
+        damaged.retain(|id| !irreparable.contains_key(id));
+        damaged
+    }
+
+    /// Records that no replica has an intact copy of a damaged database.
+    pub(in crate::data) fn mark_irreparable(&self, id: &DatabaseId) {
+        self.irreparable.lock().insert(id.clone(), Instant::now());
+    }
+
     /// Fences a database until it is rebuilt.
     pub(in crate::data) fn fence(&self, id: &DatabaseId, why: &str) -> io::Result<()> {
         self.awaiting_repair.lock().insert(id.clone());
@@ -19,13 +44,13 @@ impl DataStateMachine {
         result
     }
 
-    /// Queues a database for repair if it is fenced, such as after a read found damage.
+    /// Queues a database for repair if it is fenced or damaged, such as after a read found damage.
     pub(in crate::data) fn queue_repair(&self, id: &DatabaseId) {
         let mut awaiting_repair = self.awaiting_repair.lock();
         // Check under the lock that a finished repair takes. Otherwise a repaired database could be added, and would
         // never be removed.
         let fenced = self.databases().is_some_and(|d| d.is_fenced(id));
-        if fenced && awaiting_repair.insert(id.clone()) {
+        if (fenced && awaiting_repair.insert(id.clone())) || self.is_damaged(id) {
             self.node.fenced.notify_one();
         }
     }
@@ -45,7 +70,8 @@ impl DataStateMachine {
 
     /// The databases that wait to be rebuilt, and those of them that need another replica's copy.
     pub(in crate::data) fn fences(&self) -> (BTreeSet<DatabaseId>, BTreeSet<DatabaseId>) {
-        let fenced = self.awaiting_repair.lock().clone();
+        let mut fenced = self.repairable();
+        fenced.extend(self.awaiting_repair.lock().iter().cloned());
         let mut unrecoverable = self.unrecoverable.lock();
         unrecoverable.retain(|id| fenced.contains(id));
         (fenced, unrecoverable.clone())
@@ -64,7 +90,7 @@ impl DataStateMachine {
 
     /// How many databases wait to be rebuilt.
     pub(in crate::data) fn fenced_count(&self) -> usize {
-        self.awaiting_repair.lock().len()
+        self.fences().0.len()
     }
 
     /// The databases that wait to be rebuilt, and why. Blocks.

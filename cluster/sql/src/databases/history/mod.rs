@@ -248,10 +248,19 @@ impl Histories<'_> {
             let temp_path = staged.join(layout::staged_name());
             let space = &self.state.space;
             let written = space.copy(&self.state.dir, pin.bytes, || pin.write(&temp_path));
-            let written = written.map(|(bytes, sum)| {
-                self.with_store(slot, |store| {
-                    store.place_base(index, &temp_path, bytes, sum)
+            let written = written.and_then(|(bytes, sum)| {
+                let damage = self
+                    .databases
+                    .find_damage(&temp_path)
+                    .map_err(super::io_error)?;
+                if let Some(why) = damage.as_ref().filter(|_| !slot.retired()) {
+                    self.databases.record_damage(&slot.id, why);
+                }
+                self.with_store(slot, |store| match damage {
+                    None => store.place_base(index, &temp_path, bytes, sum),
+                    Some(_) => store.withdraw_base(index),
                 });
+                Ok(())
             });
             files::remove(&temp_path)?;
             written?;
@@ -261,7 +270,6 @@ impl Histories<'_> {
     /// Writes buffered entries and pending base copies, and enforces the age and size limits.
     pub(super) fn maintain(&self, now: Timestamp) {
         self.sweep();
-        let options = self.state.options;
         let mut total = 0;
         let mut largest: Option<(u64, Arc<Slot>)> = None;
         for slot in self.databases.table.all() {
@@ -270,6 +278,11 @@ impl Histories<'_> {
             }
             if self.store(&slot).has_pin() {
                 self.sync(&slot);
+            }
+            let mut options = self.state.options;
+            if self.databases.is_damaged(&slot.id) {
+                // Its oldest base may be its last intact copy.
+                options.max_age = Duration::MAX;
             }
             self.delete_files(&slot, |store| {
                 store.flush()?;
@@ -304,6 +317,20 @@ impl Histories<'_> {
         if let Err(error) = removed.iter().try_for_each(|path| disk::remove_file(path)) {
             self.with_store(slot, |_| Err::<(), _>(error));
         }
+    }
+
+    /// Gives the history of a file to its replacement, if that has the same entries. The caller pauses applying.
+    pub(super) fn pass_on(&self, old: &Slot, new: &Slot) {
+        let mark = new.info.lock().mark;
+        if !self.is_enabled(&old.id) || old.info.lock().mark != mark {
+            return;
+        }
+        let _syncing = old.history.syncing.lock();
+        let synced = self.sync_store(old);
+        self.with_store(old, |store| {
+            synced?;
+            disk::ignore_missing(fs::rename(&store.dir, self.history_dir(new)))
+        });
     }
 
     /// Deletes the history of a retired slot.

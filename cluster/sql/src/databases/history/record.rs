@@ -133,7 +133,12 @@ impl Histories<'_> {
     ) -> io::Result<()> {
         let (bytes, saved) = {
             let info = slot.info.lock();
-            (info.bytes, info.saved.clone())
+            // An unchecked backup may only start a history, where it replaces no other base.
+            let saved = info
+                .saved
+                .clone()
+                .filter(|saved| info.checked_backup == Some(saved.serial) || !store.is_recording());
+            (info.bytes, saved)
         };
         if !self.base_fits(bytes) {
             return Err(no_space());
@@ -150,7 +155,10 @@ impl Histories<'_> {
             }
         }
         let pins = Arc::strong_count(&self.state.space.pins) - 1;
-        if store.last == mark.applied && pins < self.state.pins_max {
+        if store.last == mark.applied
+            && pins < self.state.pins_max
+            && !self.databases.is_damaged(&slot.id)
+        {
             store.add_base(Source::Pinned(self.pin(slot, bytes)?), now)?;
         }
         Ok(())

@@ -397,6 +397,16 @@ impl Store {
         Ok(())
     }
 
+    /// Gives up a pinned base whose copy is damaged. Fails if no earlier base can stand in for it.
+    pub(super) fn withdraw_base(&mut self, index: u64) -> io::Result<()> {
+        let is_pending = |base: &Base| base.index == index && base.sum.is_none();
+        if self.bases.first().is_some_and(is_pending) {
+            return Err(io::Error::other("its only base copy is damaged"));
+        }
+        self.bases.retain(|base| !is_pending(base));
+        Ok(())
+    }
+
     /// Enforces the age and size limits. Returns the files that the caller must delete, in order.
     pub(super) fn expire(
         &mut self,

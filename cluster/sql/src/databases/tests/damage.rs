@@ -10,7 +10,7 @@ fn flip(path: &Path, at: usize) {
 }
 
 /// A group with three databases, optionally closed cleanly.
-fn create_group(dir: &Path, close: bool) -> Databases {
+pub(super) fn create_group(dir: &Path, close: bool) -> Databases {
     let databases = open(dir);
     for (n, name) in ["aa", "bb", "cc"].into_iter().enumerate() {
         let insert = "INSERT INTO t SELECT value, hex(randomblob(40)) FROM (WITH RECURSIVE c(value) AS (SELECT 1 UNION ALL SELECT value + 1 FROM c LIMIT 500) SELECT value FROM c)";
@@ -31,7 +31,7 @@ fn create_group(dir: &Path, close: bool) -> Databases {
     databases
 }
 
-fn live_files(dir: &Path) -> Vec<PathBuf> {
+pub(super) fn live_files(dir: &Path) -> Vec<PathBuf> {
     files_ending(&layout::live(dir), ".db")
 }
 

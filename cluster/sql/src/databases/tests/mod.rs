@@ -2,6 +2,7 @@
 
 mod awaiting_space;
 mod bounds;
+mod checked_copies;
 mod damage;
 mod file_swap;
 mod handles;

@@ -1,5 +1,6 @@
 //! Point-in-time recovery: past states against a model, through crashes, gaps, expiry and limits.
 
+mod damage;
 mod fixture;
 
 use std::os::unix::fs::MetadataExt;
