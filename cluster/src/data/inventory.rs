@@ -1,10 +1,11 @@
 //! Lists what a replica lacks and which restore copies it keeps, so that membership can tell whether it is usable.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use orama_proto::sql::DatabaseId;
-use orama_proto::{GroupId, NodeId};
+use orama_proto::{GroupId, NodeId, Timestamp};
+use orama_raft::QueueKey;
 use serde::{Deserialize, Serialize};
 
 use super::DataGroups;
@@ -53,6 +54,24 @@ impl DataGroups {
             unrecoverable,
             restore_copies: restore_copies.collect(),
         })
+    }
+
+    /// Where the histories of the local replica start. `None` unless it has received every committed entry.
+    pub(crate) async fn history_starts(
+        &self,
+        group: GroupId,
+        deadline: Instant,
+    ) -> Option<BTreeMap<DatabaseId, Timestamp>> {
+        let replica = self.running_replica(group)?;
+        replica
+            .group
+            .confirm_in(QueueKey::GROUP, deadline)
+            .await
+            .ok()?;
+        let databases = replica.machine.databases()?;
+        tokio::task::spawn_blocking(move || databases.histories().starts())
+            .await
+            .ok()
     }
 
     /// The databases of the local replica that wait to be rebuilt.

@@ -10,6 +10,7 @@ use orama_proto::topology::{NodeState, Topology};
 use orama_proto::{GroupId, NodeId};
 
 use super::core::Core;
+use super::histories::{self, GroupHistories};
 use super::locations::{self, Locations};
 use super::placement::{Action, ClusterView, plan};
 use super::quorum::{MembershipPlanner, Step};
@@ -26,6 +27,8 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 const MOVED_LEADER_DELAY: Duration = Duration::from_secs(10);
 /// How long members may take to report the state of their groups.
 const VIEWS_TIMEOUT: Duration = Duration::from_secs(1);
+/// For how long a survey of the histories holds back a move, before they are surveyed again.
+const HISTORIES_TTL: Duration = Duration::from_secs(10);
 
 /// What the controller remembers while it leads.
 struct Leadership {
@@ -33,6 +36,9 @@ struct Leadership {
     leader_moved_at: BTreeMap<GroupId, Instant>,
     /// When each stopped replica was first seen stopped.
     stopped_since: BTreeMap<(GroupId, NodeId), Instant>,
+    /// The last survey of the histories, unless it has expired or a placement has changed since.
+    histories: BTreeMap<GroupId, GroupHistories>,
+    histories_surveyed_at: Instant,
 }
 
 impl Leadership {
@@ -41,6 +47,8 @@ impl Leadership {
             since: Instant::now(),
             leader_moved_at: BTreeMap::new(),
             stopped_since: BTreeMap::new(),
+            histories: BTreeMap::new(),
+            histories_surveyed_at: Instant::now(),
         }
     }
 
@@ -120,6 +128,9 @@ async fn reconcile(core: &Core, leadership: &mut Leadership) -> bool {
     // epoch that it was planned for, and is rejected if that epoch is outdated.
     let linked = core.linked(&topology);
     let meta = core.meta_group.view();
+    if leadership.histories_surveyed_at.elapsed() >= HISTORIES_TTL {
+        leadership.histories.clear();
+    }
     let view = ClusterView {
         topology: &topology,
         meta: &meta,
@@ -131,12 +142,32 @@ async fn reconcile(core: &Core, leadership: &mut Leadership) -> bool {
         failed: &failed,
         unfit: &network_health::unfit_for_balancing(core, &topology),
         locations: &locations,
+        histories: &leadership.histories,
         recently_moved: &leadership.leader_moved_at.keys().copied().collect(),
         replicas: core.options.replicas,
         complete: !topology.groups.is_empty() || meta.voters.len() >= core.initial_voters(),
     };
+    let mut actions = plan_with_surveys(core, &view).await;
+    // An earlier survey can only hold a move back. The replacement of a dead member waits for none.
+    if actions
+        .iter()
+        .filter_map(|action| outgoing(&topology, action))
+        .any(|(_, node)| linked.contains(&node))
+    {
+        let histories = histories::gather(core, &topology).await;
+        actions = plan_with_surveys(
+            core,
+            &ClusterView {
+                histories: &histories,
+                ..view
+            },
+        )
+        .await;
+        leadership.histories = histories;
+        leadership.histories_surveyed_at = Instant::now();
+    }
     let mut has_changed = false;
-    for action in plan_with_surveys(core, &view).await {
+    for action in actions {
         if let Action::Remove(node) = action
             && !handover::may_remove(core, &topology, node).await
         {
@@ -154,6 +185,11 @@ async fn reconcile(core: &Core, leadership: &mut Leadership) -> bool {
             Ok(()) => {
                 core.metrics.actions.with_label_values(&[label]).inc();
                 tracing::info!(?action, "the cluster was changed");
+                if let Some((group, node)) = outgoing(&topology, &action)
+                    && let Some(histories) = std::mem::take(&mut leadership.histories).get(&group)
+                {
+                    report_shortened(core, group, node, histories);
+                }
                 has_changed = true;
             }
             Err(why) => tracing::info!(?action, why, "a cluster change is postponed"),
@@ -164,6 +200,28 @@ async fn reconcile(core: &Core, leadership: &mut Leadership) -> bool {
         }
     }
     has_changed
+}
+
+/// The replica that an action takes out of its placement.
+fn outgoing(topology: &Topology, action: &Action) -> Option<(GroupId, NodeId)> {
+    let Action::Place(group, next) = action else {
+        return None;
+    };
+    let node = topology
+        .groups
+        .get(group)?
+        .replicas
+        .iter()
+        .find(|node| !next.replicas.contains(node))?;
+    Some((*group, *node))
+}
+
+fn report_shortened(core: &Core, group: GroupId, node: NodeId, histories: &GroupHistories) {
+    let databases = histories.longest_on(node).count() as u64;
+    if databases > 0 {
+        core.metrics.histories_shortened.inc_by(databases);
+        tracing::warn!(%group, %node, databases, "the replica with the longest point-in-time history is moving, so that history may become shorter");
+    }
 }
 
 fn nodes_of(

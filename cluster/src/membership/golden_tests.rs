@@ -85,6 +85,7 @@ fn golden_membership_messages() {
         ),
         ("handovers", Request::Handovers),
         ("progress", Request::Progress),
+        ("histories", Request::Histories),
         (
             "snapshot",
             Request::Snapshot {
@@ -177,6 +178,16 @@ fn golden_membership_messages() {
         (
             "handing-over",
             Response::Handovers(vec![(NodeId(3), vec!["why".into()])]),
+        ),
+        (
+            "history-starts",
+            Response::Histories(
+                [(
+                    GroupId(5),
+                    [(orama_proto::sql::DatabaseId::platform(), Timestamp(300))].into(),
+                )]
+                .into(),
+            ),
         ),
         (
             "progressing",

@@ -2,7 +2,7 @@
 
 use orama_proto::metrics::Counters;
 use orama_proto::topology::{NodeState, Topology};
-use prometheus::{Gauge, IntGauge, IntGaugeVec};
+use prometheus::{Gauge, IntCounter, IntGauge, IntGaugeVec};
 
 use super::placement::Action;
 use super::quorum::Step;
@@ -34,6 +34,8 @@ orama_proto::metrics! {
         pub(super) metadata_differ: IntGauge("orama_cluster_metadata_differ"),
         /// Clock skew between members, as measured by the metadata leader.
         pub(super) clocks_apart: Gauge("orama_cluster_clocks_apart_seconds"),
+        /// Point-in-time histories whose longest replica this node, as leader, moved for a leave or to another zone or machine.
+        pub(super) histories_shortened: IntCounter("orama_cluster_histories_shortened_total"),
         /// Named operators, including expired ones.
         pub(super) operators: IntGauge("orama_cluster_operators"),
         /// API keys that are listed as leaked, in the namespace that has the most.

@@ -13,6 +13,7 @@ mod erasure;
 mod golden_tests;
 mod handover;
 mod health;
+mod histories;
 mod join;
 mod link_maintenance;
 mod locations;
@@ -204,6 +205,8 @@ pub struct Departure {
     pub lacking: Vec<String>,
     /// What only this unreachable member may have had.
     pub lost: Vec<String>,
+    /// The namespaces whose history reaches furthest back on this member.
+    pub shortened_histories: Vec<String>,
 }
 
 /// Why an operation on the cluster was not carried out.

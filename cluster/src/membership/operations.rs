@@ -10,7 +10,7 @@ use orama_proto::{GroupId, NodeId, RequestId, boxed_future};
 use super::core::Core;
 use super::quorum::has_quorum;
 use super::{Cluster, Departure, OperationError};
-use super::{handover, replicas, status};
+use super::{handover, histories, replicas, status};
 use crate::meta::ProposeError;
 
 /// How long it may take to confirm the topology before an operation is decided.
@@ -198,6 +198,7 @@ impl Cluster {
                 lost.join(", ")
             )));
         }
+        let shortened_histories = histories::shortened_without(core, &topology, id).await;
         if member.state != NodeState::Leaving {
             set_state(core, request_id, id, NodeState::Leaving).await?;
         }
@@ -233,6 +234,7 @@ impl Cluster {
             has_left,
             lacking,
             lost,
+            shortened_histories,
         })
     }
 

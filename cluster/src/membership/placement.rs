@@ -3,7 +3,7 @@
 //! - A placement changes when a member joins, leaves or is removed, or when a replica has long been unreachable or
 //!   stopped and another member can replace it. Lost contact alone changes nothing.
 //! - A group's replicas are spread over as many zones as possible, then over as many machines. Balancing replica
-//!   counts across members comes last.
+//!   counts across members comes last, and never shortens a database's point-in-time history.
 //! - A group moves one replica at a time, and only after its Raft membership matches the previous placement.
 //! - Leadership moves only to reduce an imbalance of at least two groups.
 //! - A large cluster gets a data group for each member. A new group gets namespaces once it has all its voters.
@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use orama_proto::topology::{NodeState, Placement, Release, Topology};
 use orama_proto::{GroupId, NodeId};
 
+use super::histories::GroupHistories;
 use super::locations::{Locations, crowding};
 use super::quorum::{MAX_LAG, round_down_to_odd};
 use orama_raft::GroupView;
@@ -42,6 +43,8 @@ pub(super) struct ClusterView<'a> {
     /// Members that are given no leadership, because of their links or clocks.
     pub(super) unfit: &'a BTreeSet<NodeId>,
     pub(super) locations: &'a Locations,
+    /// The histories of the groups that were surveyed.
+    pub(super) histories: &'a BTreeMap<GroupId, GroupHistories>,
     /// Groups whose leader was moved recently.
     pub(super) recently_moved: &'a BTreeSet<GroupId>,
     /// Replicas that a group should have if there are enough nodes.
@@ -291,7 +294,8 @@ impl ClusterView<'_> {
     }
 
     /// Moves one replica, once all groups are settled. A move must spread the group over more zones or machines. If the
-    /// spread stays the same, the target member must have at least two fewer replicas than the source.
+    /// spread stays the same, the target member must have at least two fewer replicas than the source, and the
+    /// other replicas must have every history.
     fn spread(&self) -> Option<Action> {
         let groups = &self.topology.groups;
         if !groups.iter().all(|(g, p)| p.formed && self.settled(*g, p)) {
@@ -307,19 +311,25 @@ impl ClusterView<'_> {
                 continue;
             }
             let leader = self.groups.get(group).and_then(|view| view.leader);
+            let histories = self.histories.get(group);
+            let complete_replicas = histories.map_or(0, GroupHistories::complete_replicas);
             for (from, from_count) in counts.iter().filter(|(n, _)| current.replicas.contains(n)) {
+                let keeps_histories = histories.is_none_or(|it| it.can_spare(*from));
                 let staying = || current.replicas.iter().filter(|n| *n != from);
                 let before = crowding(self.locations, *from, staying());
                 for (to, to_count) in counts.iter().filter(|(n, _)| !current.replicas.contains(n)) {
                     let after = crowding(self.locations, *to, staying());
-                    if after < before || (after == before && *from_count >= to_count + 2) {
+                    let balances = after == before && *from_count >= to_count + 2;
+                    if after < before || (balances && keeps_histories) {
                         // Prefer moving a follower's replica to moving the leader's.
                         let is_leader = leader == Some(*from);
                         let rank = (
                             after == before,
                             after,
+                            !keeps_histories,
                             *to_count,
                             Reverse(*from_count),
+                            Reverse(complete_replicas),
                             is_leader,
                         );
                         moves.push((rank, *group, *from, *to));

@@ -10,7 +10,9 @@ use parking_lot::Mutex;
 use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
-use super::{handover, join, network_health, progress, replicas, reports, status, workers};
+use super::{
+    handover, histories, join, network_health, progress, replicas, reports, status, workers,
+};
 use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
 
@@ -132,6 +134,9 @@ impl MembershipServer {
             }
             (Request::Views, Some(core)) => Ok(Response::Views(status::local_views(&core))),
             (Request::Progress, Some(core)) => Ok(Response::Progress(progress::own(&core))),
+            (Request::Histories, Some(core)) => {
+                Ok(Response::Histories(histories::own(&core).await))
+            }
             (Request::Location, Some(core)) => {
                 Ok(Response::Location(core.options.location.clone()))
             }

@@ -2,6 +2,7 @@
 //!
 //! [`Service::Membership`]: orama_mesh::Service::Membership
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use orama_mesh::{Rpc, Service};
@@ -9,6 +10,7 @@ use orama_proto::topology::{ClusterId, Location, Member};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
+use super::histories::HistoryStarts;
 use super::progress::ProgressReport;
 use super::starts::Start;
 use super::survey::ReplicaReport;
@@ -108,6 +110,8 @@ pub(super) enum Request {
     Snapshot { group: GroupId, through: u64 },
     /// Requests whether the node makes progress. Since release 0.3.5.
     Progress,
+    /// Requests how far back the node's replicas can restore their databases. Since release 0.3.13.
+    Histories,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -147,11 +151,12 @@ pub(super) enum Response {
     Replicas(Vec<(GroupId, ReplicaReport)>),
     Handovers(Vec<(NodeId, Vec<String>)>),
     Progress(ProgressReport),
+    Histories(BTreeMap<GroupId, HistoryStarts>),
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::{BTreeMap, BTreeSet};
+    use std::collections::BTreeSet;
 
     use super::*;
 

@@ -250,6 +250,9 @@ pub struct LeaveResponse {
     /// The data that only the unreachable node may have had.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub lost: Vec<String>,
+    /// The namespaces whose point-in-time history may become shorter, because it reaches furthest back on this node.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub shortened_histories: Vec<String>,
 }
 
 /// The body of `POST /v1/admin/cluster/groups/{g}/transfer`.

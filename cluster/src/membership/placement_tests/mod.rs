@@ -1,5 +1,6 @@
 //! Tests of the placement planner, with examples and random histories.
 
+mod histories;
 mod world;
 
 use std::collections::BTreeSet;

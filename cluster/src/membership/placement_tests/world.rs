@@ -6,6 +6,7 @@ use orama_proto::topology::{ClusterId, Location, Member, NodeState, Placement, T
 use orama_proto::{GroupId, NodeId, Timestamp};
 use orama_raft::GroupView;
 
+use crate::membership::histories::GroupHistories;
 use crate::membership::locations::Locations;
 use crate::membership::placement::{Action, ClusterView, plan};
 
@@ -18,6 +19,7 @@ pub(super) struct World {
     pub(super) unusable: BTreeSet<(GroupId, NodeId)>,
     pub(super) failed: BTreeSet<(GroupId, NodeId)>,
     pub(super) locations: Locations,
+    pub(super) histories: BTreeMap<GroupId, GroupHistories>,
     pub(super) unfit: BTreeSet<NodeId>,
     pub(super) recently_moved: BTreeSet<GroupId>,
     pub(super) complete: bool,
@@ -38,6 +40,7 @@ impl World {
             unusable: BTreeSet::new(),
             failed: BTreeSet::new(),
             locations: Locations::new(),
+            histories: BTreeMap::new(),
             unfit: BTreeSet::new(),
             recently_moved: BTreeSet::new(),
             complete: true,
@@ -105,6 +108,7 @@ impl World {
             unusable: &self.unusable,
             stopped: &self.failed,
             failed: &self.failed,
+            histories: &self.histories,
             unfit: &self.unfit,
             locations: &self.locations,
             recently_moved: &self.recently_moved,

@@ -90,6 +90,12 @@ async fn leave(
                 "Warning: no other reachable member has {data}."
             ));
         }
+        if !parsed.shortened_histories.is_empty() {
+            app.out.progress(format_args!(
+                "Warning: without {node}, the point-in-time history of {} may become shorter.",
+                parsed.shortened_histories.join(", ")
+            ));
+        }
         watch.record_response(parsed);
     }
     // 202 means that the removal is still in progress, so poll until it finishes.

@@ -188,6 +188,7 @@ fn leave_response(
         answered_by: answered_by.to_string(),
         lacking: departure.lacking,
         lost: departure.lost,
+        shortened_histories: departure.shortened_histories,
     };
     (status, body)
 }
@@ -258,6 +259,7 @@ mod tests {
                 has_left,
                 lacking: Vec::new(),
                 lost: Vec::new(),
+                shortened_histories: Vec::new(),
             };
             leave_response("n1", departure, NodeId(9))
         };

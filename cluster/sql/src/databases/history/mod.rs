@@ -10,7 +10,7 @@ mod segment;
 mod space;
 mod store;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -161,6 +161,21 @@ impl Histories<'_> {
             bytes: store.bytes(),
             changes: store.changes.since(since),
         })
+    }
+
+    /// The earliest time to which this replica can restore each database. It is zero for a history that covers the whole
+    /// retention or the database's whole life, so that replicas can be compared whatever their clocks say.
+    pub fn starts(&self) -> BTreeMap<DatabaseId, Timestamp> {
+        let horizon = self.state.options.horizon(Timestamp::now());
+        let mut starts = BTreeMap::new();
+        for slot in self.databases.table.all() {
+            if self.is_enabled(&slot.id) && slot.info.lock().damage().is_none() {
+                let since = self.store(&slot).since();
+                let is_whole = since <= horizon.max(slot.id.created_at);
+                starts.insert(slot.id.clone(), if is_whole { Timestamp(0) } else { since });
+            }
+        }
+        starts
     }
 
     fn is_enabled(&self, id: &DatabaseId) -> bool {
