@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use orama_proto::audit::SYSTEM;
 use orama_proto::command::MetaCommand;
+use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, KeyLimits, Namespace, RequestId};
 use zeroize::Zeroizing;
 
@@ -122,16 +123,22 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>) {
     let Some(mut changes) = weak.upgrade().map(|admin| admin.meta.changes()) else {
         return;
     };
-    let mut previous = HashSet::new();
+    let mut previous = HashSet::<DatabaseId>::new();
     loop {
         changes.borrow_and_update();
         let Some(admin) = weak.upgrade() else {
             return;
         };
         let entries = admin.meta.namespace_entries();
-        let current: HashSet<Namespace> = entries.iter().map(|e| e.name.clone()).collect();
+        let current = HashSet::from_iter(entries.iter().map(|entry| DatabaseId {
+            namespace: entry.name.clone(),
+            created_at: entry.created_at,
+        }));
         for deleted in previous.difference(&current) {
-            admin.remove_local_data(deleted).await;
+            admin.storage.remove_deleted(deleted).await;
+            if admin.meta.namespace(&deleted.namespace).is_none() {
+                admin.remove_local_data(&deleted.namespace).await;
+            }
         }
         previous = current;
         drop((entries, admin));

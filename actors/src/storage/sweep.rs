@@ -51,6 +51,16 @@ async fn on_disk<T: Send + 'static>(
 }
 
 impl Storage {
+    /// Deletes the files of a namespace whose deletion this node has applied. It needs no quorum, so it works on a full
+    /// disk. [`Self::erase`] makes up for a failure.
+    pub(crate) async fn remove_deleted(&self, database: &DatabaseId) {
+        let files = self.0.files.clone();
+        let directory = database.to_string();
+        if let Err(why) = on_disk(move || files.delete_all(&directory)).await {
+            tracing::warn!(%database, why, "deleting the files of a deleted namespace is postponed");
+        }
+    }
+
     /// Deletes the files of deleted namespaces.
     pub(crate) async fn erase(&self) -> Result<(), String> {
         let files = self.0.files.clone();

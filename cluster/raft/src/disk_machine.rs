@@ -146,6 +146,11 @@ pub trait DiskMachine: Send + Sync + 'static {
         Admission::Now(None)
     }
 
+    /// Whether a command leads to free disk space, and may therefore use the reserve. The bytes are untrusted.
+    fn frees_space(&self, _command: &[u8]) -> bool {
+        false
+    }
+
     /// Flushes buffered changes and closes the files. Also called when opening failed.
     fn close(&self);
     /// Deletes all files. Called after `close`, or if the machine was never opened.

@@ -17,6 +17,7 @@ use tokio::sync::{Semaphore, watch};
 use super::acknowledgements::AckTracker;
 use super::apply_pool::ApplyPool;
 use super::commit_notices::CommitInResponses;
+use super::disk_machine::Backend;
 use super::disk_machine_driver::DiskMachineDriver;
 use super::divergence::History;
 use super::fault::{Halt, HaltReason, ProposeFault};
@@ -112,6 +113,7 @@ pub(super) struct Inner {
     /// The positions that other replicas have acknowledged to this node.
     pub(super) acks: Arc<AckTracker>,
     pub(super) disk: PathBuf,
+    pub(super) backend: Backend,
     /// Present if the group has a disk machine.
     pub(super) driver: Option<Arc<DiskMachineDriver>>,
     pub(super) readers: Readers,
@@ -128,8 +130,6 @@ pub(super) struct Inner {
     pub(super) incoming: Incoming,
     pub(super) snapshots: Arc<SnapshotStore>,
     pub(super) views: watch::Sender<u64>,
-    /// Whether leadership is being transferred because the disk is full.
-    pub(super) stepping_down: AtomicBool,
     /// Whether entries are being rejected because the disk is full. Used to log once per episode.
     pub(super) rejecting_entries: AtomicBool,
     /// The last term in which this node started a leadership transfer.

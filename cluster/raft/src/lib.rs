@@ -44,6 +44,7 @@ mod quorum_recovery;
 mod read;
 mod receive;
 mod recover;
+mod reserve;
 mod resume;
 mod send;
 mod serve;

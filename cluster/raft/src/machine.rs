@@ -17,7 +17,7 @@ use super::acknowledgements::AckTracker;
 use super::apply_pool::{Applier, ApplyPool};
 use super::apply_queues::{ApplyQueues, State};
 use super::build::{Builder, Source};
-use super::disk_machine::{CommittedEntry, ResumePoint};
+use super::disk_machine::{Backend, CommittedEntry, ResumePoint};
 use super::disk_machine_driver::{DiskMachineDriver, is_closed};
 use super::fault::{HaltReason, is_full};
 use super::hashes::RecentHashes;
@@ -54,6 +54,11 @@ pub trait Machine: Send + Sync + 'static {
     /// # Errors
     /// An error stops the group, because continuing would make the replicas diverge.
     fn apply(&self, command: &[u8]) -> Result<Applied, String>;
+
+    /// Whether a command leads to free disk space, and may therefore use the reserve. The bytes are untrusted.
+    fn frees_space(&self, _command: &[u8]) -> bool {
+        false
+    }
 }
 
 pub(super) fn load_pairs<B: AsRef<[u8]>>(
@@ -111,6 +116,13 @@ impl Store {
         match self {
             Self::Pairs { .. } => None,
             Self::Files { driver, .. } => Some(Arc::clone(driver)),
+        }
+    }
+
+    pub(super) fn backend(&self) -> Backend {
+        match self {
+            Self::Pairs { machine, .. } => Backend::Pairs(Arc::clone(machine)),
+            Self::Files { driver, .. } => Backend::Files(Arc::clone(&driver.disk_machine)),
         }
     }
 }

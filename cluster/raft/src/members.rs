@@ -21,8 +21,6 @@ use super::types::Types;
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long to wait at most until the view shows a committed change.
 const VIEW_TIMEOUT: Duration = Duration::from_secs(1);
-/// How long a leader whose disk is full tries to transfer leadership.
-const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(3);
 
 type WriteError = RaftError<Types, ClientWriteError<Types>>;
 
@@ -247,29 +245,5 @@ impl Group {
             return Err(ProposeFault::NoLeader);
         }
         Ok(view)
-    }
-
-    /// Transfers leadership to a voter that has caught up, if there is one. Called when the disk is full.
-    pub(super) fn step_down(&self) {
-        let metrics = self.inner.raft.metrics();
-        let is_leader = metrics.borrow_watched().state == ServerState::Leader;
-        let view = self.view();
-        let me = self.inner.shared.node;
-        let mut others = view.voters.iter().filter(|id| **id != me);
-        let Some(to) = others.find(|id| view.caught_up(**id, 0)).copied() else {
-            return;
-        };
-        if !is_leader || self.inner.stepping_down.swap(true, Ordering::AcqRel) {
-            return;
-        }
-        let group = self.clone();
-        tokio::spawn(async move {
-            tracing::warn!(group = %group.inner.id, %to, "the disk is full; transferring leadership to another node");
-            let deadline = Instant::now() + STEP_DOWN_TIMEOUT;
-            if let Err(error) = group.transfer(to, deadline).await {
-                tracing::debug!(group = %group.inner.id, %error, "no other node took over leadership");
-            }
-            group.inner.stepping_down.store(false, Ordering::Release);
-        });
     }
 }

@@ -16,7 +16,6 @@ use super::group::{Committed, ENTRY_MAX_BYTES, Group};
 use super::types::Command;
 use super::wire::{self, GroupRequest, GroupResponse, WithCommit};
 use orama_mesh::{CallError, Lane, Service};
-use orama_sql::disk;
 
 /// How long a proposal looks for a leader before it gives up.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
@@ -108,7 +107,7 @@ impl Group {
                 attempt => attempt,
             };
             match attempt {
-                // Nothing was appended, and a leader with a full disk transfers leadership, so retry.
+                // Nothing was appended, and leadership may be moving to a member with room, so retry.
                 Attempt::Done(Err(ProposeFault::Full))
                     if !self.is_alone() && Instant::now() + pause < disk_full_deadline => {}
                 Attempt::Done(result) => return result,
@@ -132,8 +131,7 @@ impl Group {
         if known_leader != Some(self.inner.shared.node) && known_leader.is_some() {
             return Attempt::NotLeader(known_leader);
         }
-        if known_leader.is_some() && !disk::has_room(&self.inner.disk, command.len() as u64) {
-            self.step_down();
+        if known_leader.is_some() && !self.has_room_for(command) {
             return Attempt::Done(Err(ProposeFault::Full));
         }
         let permit = match known_leader {
@@ -217,7 +215,7 @@ impl Group {
         let attempt = match response {
             Ok(GroupResponse::Committed { index, reply }) => {
                 // A replica with a full disk cannot append the entry, so waiting is pointless.
-                let max_wait = if disk::has_room(&self.inner.disk, command.len() as u64) {
+                let max_wait = if self.has_room_for(command) {
                     APPLY_TIMEOUT
                 } else {
                     Duration::ZERO

@@ -198,6 +198,12 @@ impl Group {
             if let Round::Index(index) = response {
                 // If the group has shrunk to this node, wait only for acknowledged entries, as `applied_alone` does.
                 let index = index.min(self.sole_member_acked_index(queue).unwrap_or(index));
+                // Another replica can serve a database's read.
+                let deadline = if queue.is_some() && self.is_stuck_before(index) {
+                    deadline.min(Instant::now() + RETRY_DELAY_MAX)
+                } else {
+                    deadline
+                };
                 let reached = self.wait_for(queue, index, deadline).await;
                 return reached.then_some(index).ok_or(ReadFault::NoLeader);
             }

@@ -26,7 +26,6 @@ use super::wire::{
     SnapshotId, Transfer, WithCommit,
 };
 use orama_mesh::{BoxFuture, Declined, Handler, Incoming};
-use orama_sql::disk;
 
 /// Serves [`orama_mesh::Service::Raft`].
 pub(super) struct RaftService(pub(super) Weak<Inner>);
@@ -176,18 +175,8 @@ impl Group {
             return Err(declined("the entries have a gap"));
         }
         self.compare(&append).await?;
-        // A failed log write would stop the replica, so decline before the disk is full. The leader retries.
-        if !append.entries.is_empty() {
-            let bytes: usize = append.entries.iter().map(|e| e.size()).sum();
-            if !disk::has_room(&self.inner.disk, bytes as u64) {
-                if !self.inner.rejecting_entries.swap(true, Ordering::Relaxed) {
-                    tracing::error!(group = %self.inner.id, "the disk is full: this replica accepts no entries until space is freed");
-                }
-                return Err(declined("not enough disk space for log entries"));
-            }
-            if self.inner.rejecting_entries.swap(false, Ordering::Relaxed) {
-                tracing::info!(group = %self.inner.id, "disk space is available again: this replica accepts entries");
-            }
+        if !self.accepts(&append) {
+            return Err(declined("not enough disk space for log entries"));
         }
         let arrived_at = Instant::now();
         let commit = append.commit.map(|at| at.index);

@@ -130,6 +130,7 @@ impl Group {
         let halt = HaltReason::default();
         let snapshot_dir = storage.paths.snapshots.clone();
         let driver = recovered.store.driver();
+        let backend = recovered.store.backend();
         let incoming = Incoming::new(&snapshot_dir, id);
         let machine = GroupMachine {
             group: id,
@@ -175,6 +176,7 @@ impl Group {
             history,
             acks,
             disk: disk.map_or_else(PathBuf::new, PathBuf::from),
+            backend,
             driver,
             readers: Readers::default(),
             weak: Readers::default(),
@@ -187,7 +189,6 @@ impl Group {
             incoming,
             snapshots: recovered.snapshots,
             views: watch::Sender::new(0),
-            stepping_down: AtomicBool::new(false),
             rejecting_entries: AtomicBool::new(false),
             transfer_term: AtomicU64::new(0),
             stopping: Arc::default(),

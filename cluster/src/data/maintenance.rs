@@ -1,13 +1,14 @@
 //! Periodic maintenance of a node's databases: runs WAL and group checkpoints, and drops the databases of deleted
 //! namespaces.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use orama_proto::GroupId;
 use orama_proto::sql::DatabaseId;
+use orama_sql::disk;
 use tokio::task::JoinHandle;
 
 use super::command::Command;
@@ -83,7 +84,9 @@ async fn run_checkpoints(inner: Weak<Inner>, interval: Duration) {
 }
 
 async fn run_orphan_cleanup(inner: Weak<Inner>, interval: Duration) {
+    let mut known = BTreeSet::new();
     while let Some(groups) = DataGroups::next_round(&inner, interval).await {
+        groups.release_deleted(&mut known).await;
         for group in groups.local_groups() {
             groups.resume_orphan_cleanup(group).await;
             groups.drop_orphans(group).await;
@@ -95,6 +98,44 @@ impl DataGroups {
     pub(super) fn is_orphan(&self, id: &DatabaseId) -> bool {
         let entry = self.0.meta.namespace(&id.namespace);
         !id.is_platform() && entry.is_none_or(|entry| entry.created_at != id.created_at)
+    }
+
+    /// Frees the space of deleted databases on a full disk. Their drops may be behind more entries than fit.
+    ///
+    /// A full node may be unable to confirm its metadata. So this trusts only deletions that it has seen happen: `known`
+    /// has the databases whose namespaces existed in an earlier round.
+    async fn release_deleted(&self, known: &mut BTreeSet<DatabaseId>) {
+        let mut deleted = self.undropped();
+        deleted.retain(|id| known.contains(id));
+        let existing = self
+            .0
+            .meta
+            .namespace_entries()
+            .into_iter()
+            .map(|entry| DatabaseId {
+                namespace: entry.name.clone(),
+                created_at: entry.created_at,
+            });
+        *known = existing.chain(deleted.iter().cloned()).collect();
+        if deleted.is_empty()
+            || disk::has_room(&self.0.options.dir, orama_raft::APPEND_MAX_BYTES as u64)
+        {
+            return;
+        }
+        let machines = Vec::from_iter(self.0.machines.read().values().cloned());
+        let released = tokio::task::spawn_blocking(move || {
+            for machine in machines {
+                for id in &deleted {
+                    if machine.databases().is_some_and(|it| it.find(id).is_some()) {
+                        machine.release(id)?;
+                    }
+                }
+            }
+            io::Result::Ok(())
+        });
+        if let Ok(Err(error)) = released.await {
+            tracing::warn!(%error, "cannot free the space of a deleted database; will retry");
+        }
     }
 
     /// Drops the databases of deleted namespaces on all replicas. The leader repeats this periodically, because an

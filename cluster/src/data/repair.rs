@@ -123,7 +123,9 @@ pub(super) async fn run(inner: Weak<Inner>) {
         }
         let Some(inner) = inner.upgrade() else { return };
         let groups = DataGroups(inner);
-        let fenced = groups.fenced_here().await;
+        let mut fenced = groups.fenced_here().await;
+        // The database of a deleted namespace only waits for its drop.
+        fenced.retain(|(group, id)| !groups.is_orphan(id) || groups.orphan_cleanup_paused(*group));
         prune_retries(&mut retries, &fenced, Instant::now());
         for key in fenced {
             let free = disk::free_bytes(&groups.0.options.dir);

@@ -410,6 +410,10 @@ impl DiskMachine for DataStateMachine {
         }
     }
 
+    fn frees_space(&self, command: &[u8]) -> bool {
+        matches!(command::target(command), Some(Target::Drop(_)))
+    }
+
     fn close(&self) {
         let Some(databases) = self.databases.write().take() else {
             return;

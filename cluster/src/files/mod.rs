@@ -24,7 +24,7 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 
 use crate::membership::Cluster;
-use orama_sql::disk::make_dir;
+use orama_sql::disk::{make_dir, remove_dir};
 use stored::StoredFile;
 
 pub use read::{OpenFile, Verification};
@@ -203,7 +203,7 @@ impl Files {
 
     /// Deletes all files of a deleted namespace. Blocks.
     pub fn delete_all(&self, directory: &str) -> io::Result<()> {
-        fs::remove_dir_all(self.0.dir.join(directory))?;
+        remove_dir(&self.0.dir.join(directory))?;
         // Close the cached handles, because a deleted file uses disk space while it is open.
         let mut open = self.0.open.lock();
         open.retain(|((namespace, _), _)| namespace.to_string() != directory);

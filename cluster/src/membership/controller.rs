@@ -286,7 +286,11 @@ async fn reconcile_meta_members(
         };
         planner.step()
     };
-    let mut step = plan(&linked);
+    let mut presumed = linked.clone();
+    if reports::own_fault(core, GroupId::META).is_some() {
+        presumed.remove(&core.node);
+    }
+    let mut step = plan(&presumed);
     if let Some(Step::SetVoters(_) | Step::HandOver(_)) = step {
         let survey = reports::survey(core, GroupId::META, &view, reports::SURVEY_TIMEOUT).await;
         step = plan(&survey.usable());

@@ -105,7 +105,9 @@ async fn check_group(core: &Core, group: GroupId) -> GroupCheck {
             GroupCheck::Unsettled
         };
     }
-    if core.data.others_serve(group, deadline()).await {
+    // With a full disk, the replica will not catch up.
+    let has_space = running.as_ref().is_none_or(Group::has_disk_space);
+    if has_space && core.data.others_serve(group, deadline()).await {
         // The group is not running yet while it is being opened.
         GroupCheck::Behind(running.map_or(0, |group| group.progress()))
     } else {

@@ -1,6 +1,6 @@
 //! The metadata's Raft state machine. It decodes commands, applies them to the catalog, and encodes the responses.
 
-use orama_proto::command::{COMMAND_VERSION, MetaEnvelope, MetaResponse};
+use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaResponse};
 use orama_proto::record;
 use parking_lot::RwLock;
 
@@ -31,6 +31,18 @@ impl Machine for MetaMachine {
         let reply = apply::apply(&mut self.catalog.write(), envelope, &mut changes)?;
         let reply = record::encode(RESPONSE_VERSION, &reply).map_err(|e| e.to_string())?;
         Ok(Applied { reply, changes })
+    }
+
+    fn frees_space(&self, command: &[u8]) -> bool {
+        record::decode::<MetaEnvelope>(COMMAND_VERSION, command)
+            .is_ok_and(|it| deletes_namespace(&it.command))
+    }
+}
+
+fn deletes_namespace(command: &MetaCommand) -> bool {
+    match command {
+        MetaCommand::Audited { command, .. } => deletes_namespace(command),
+        command => matches!(command, MetaCommand::DeleteNamespace { .. }),
     }
 }
 

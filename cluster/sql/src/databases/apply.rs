@@ -292,6 +292,26 @@ impl Databases {
         Ok(WriterError::Fenced(why.to_owned()))
     }
 
+    /// Frees the disk space of a database that is about to be removed, and fences it until then.
+    pub fn release(&self, id: &DatabaseId) -> Result<(), EngineFault> {
+        const REASON: &str = "its namespace was deleted";
+        let Some(slot) = self.table.get(id) else {
+            return Ok(());
+        };
+        let _floor = self.floor.lock();
+        let mut work = slot.work.lock();
+        self.check_open()?;
+        if slot.retired() {
+            return Ok(());
+        }
+        // Set first, so that the fence is not reported as damage.
+        self.table
+            .change(&slot, |info| info.fenced = Some(REASON.into()));
+        self.fence_slot(&slot, &mut work, REASON)?;
+        self.histories().discard(&slot);
+        files::remove(&slot.path).map_err(|e| files::io_fault(&slot.path, &e))
+    }
+
     /// Deletes a database. Idempotent.
     pub fn remove(&self, id: &DatabaseId, index: u64) -> Result<(), EngineFault> {
         loop {

@@ -44,6 +44,13 @@ impl DataStateMachine {
         result
     }
 
+    /// Deletes the files of a deleted namespace's database. It stays fenced until its drop is applied.
+    pub(in crate::data) fn release(&self, id: &DatabaseId) -> io::Result<()> {
+        let _paused = self.locks.lock(id);
+        self.awaiting_repair.lock().insert(id.clone());
+        self.opened()?.release(id).map_err(apply::fault)
+    }
+
     /// Queues a database for repair if it is fenced or damaged, such as after a read found damage.
     pub(in crate::data) fn queue_repair(&self, id: &DatabaseId) {
         let mut awaiting_repair = self.awaiting_repair.lock();
