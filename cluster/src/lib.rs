@@ -37,7 +37,7 @@ pub use orama_raft::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX};
 pub use orama_sql::ACTOR_PART_BYTES;
 pub use orama_sql::HistoryOptions;
 pub use orama_sql::SqlErrorKind;
-pub use orama_sql::disk::{free_bytes, has_space_for_bulk};
+pub use orama_sql::disk::{free_bytes, free_ratio, has_space_for_bulk};
 pub use orama_sql::{
     Dump, DumpError, DumpStatement, KeyPragma, PlatformRows, SQL_STACK_BYTES, SessionUse, SqlLines,
     SqlSpan, SqlStatement, SqlTooLong, builds_index, explain_limit_failure, first_word,

@@ -385,14 +385,14 @@ tests:
             exp_annotations:
               summary: "Low disk space on full"
               description: >-
-                File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, including
-                deletes. Expand the disk, or delete files and databases before then.
+                File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, except the
+                deletion of a namespace. Expand the disk, or delete files and tables before then.
           - exp_labels: {severity: page, instance: mount}
             exp_annotations:
               summary: "Low disk space on mount"
               description: >-
-                File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, including
-                deletes. Expand the disk, or delete files and databases before then.
+                File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, except the
+                deletion of a namespace. Expand the disk, or delete files and tables before then.
   # The member of the second cluster has left after 50 minutes.
   - interval: 1m
     input_series:
@@ -509,3 +509,14 @@ tests:
               summary: "The Durable Objects of shop use over 85% of their room"
               description: >-
                 Delete data, or raise the namespace's limit with `orama namespace limits`.
+
+  - name: a disk alerts long before uploads stop
+    interval: 1m
+    input_series:
+      - {series: 'orama_disk_free_ratio{instance="low"}', values: "0.24x10"}
+      - {series: 'orama_disk_free_ratio{instance="roomy"}', values: "0.26x10"}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", instance!=""})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="OramaDiskLow", instance="low"}', value: 1}

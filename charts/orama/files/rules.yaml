@@ -176,6 +176,15 @@ groups:
           summary: "Slow Raft log disk on {{ $labels.instance }}"
           description: >-
             Every write waits for a quorum to sync its log. At half a second per sync, leader elections start.
+      - alert: OramaDiskLow
+        expr: orama_disk_free_ratio < 0.25
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The disk of {{ $labels.instance }} is three quarters full"
+          description: >-
+            Its bytes or its inodes are running out. File uploads stop when a tenth or less is left. Expand the
+            disk, or find the largest tenants with `orama namespace usage`.
       - alert: OramaDiskFilling
         expr: >-
           orama_disk_free_bytes < 1024 * 1024 * 1024
@@ -185,8 +194,8 @@ groups:
         annotations:
           summary: "Low disk space on {{ $labels.instance }}"
           description: >-
-            File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, including
-            deletes. Expand the disk, or delete files and databases before then.
+            File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, except the
+            deletion of a namespace. Expand the disk, or delete files and tables before then.
       - alert: OramaNodeFault
         expr: orama_cluster_node_fault == 1
         for: 1m

@@ -19,6 +19,8 @@ orama_proto::metrics! {
         cpu: Counter("process_cpu_seconds_total"),
         /// Free bytes on the disk of the data directory
         free: Gauge("orama_disk_free_bytes"),
+        /// Free share of that disk's bytes or inodes, whichever is less
+        free_ratio: Gauge("orama_disk_free_ratio"),
     }
 }
 
@@ -31,6 +33,8 @@ impl ProcessMetrics {
         let free = orama_cluster::free_bytes(data_dir);
         self.free
             .set(free.map_or(f64::INFINITY, |bytes| bytes as f64));
+        self.free_ratio
+            .set(orama_cluster::free_ratio(data_dir).unwrap_or(1.0));
         if let Ok(entries) = std::fs::read_dir("/proc/self/fd") {
             self.open_fds.set(entries.count() as f64);
         }
