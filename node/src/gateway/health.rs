@@ -102,6 +102,10 @@ impl Health {
             State::Draining | State::Removed | State::Failed
         )
     }
+    /// Whether keep-alive clients should reconnect, so that the load balancer can choose a ready node.
+    pub fn releases_clients(&self) -> bool {
+        self.is_draining() || self.0.progress.get().is_some_and(|it| it.is_impaired())
+    }
     /// The state as a word.
     pub fn label(&self) -> &'static str {
         match self.state() {

@@ -244,7 +244,7 @@ impl<B: Backend> Pipeline<B> {
                 && head.head().connection_type() == ConnectionType::KeepAlive
                 && self.backend.sheds_connection()
         };
-        if !is_socket && (self.health.is_draining() || is_upgrade || should_rebalance()) {
+        if !is_socket && (self.health.releases_clients() || is_upgrade || should_rebalance()) {
             response
                 .head_mut()
                 .set_connection_type(ConnectionType::Close);

@@ -42,8 +42,11 @@ pub struct NodeProgress {
     /// When the report was made, if there were enough other members to take over.
     judged_at: Mutex<Option<Instant>>,
     probe: OnceLock<Weak<DiskProbe>>,
+    /// As in the report. Every request reads it.
+    is_impaired: AtomicBool,
     is_metadata_behind: AtomicBool,
     metadata_fell_behind: Notify,
+    anonymous_rejected: Notify,
     is_quorum_faulty: AtomicBool,
 }
 
@@ -73,6 +76,24 @@ impl NodeProgress {
     /// node still lacks.
     pub fn is_metadata_behind(&self) -> bool {
         self.is_metadata_behind.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node has a fault that most members do not share.
+    pub fn is_impaired(&self) -> bool {
+        self.is_impaired.load(Ordering::Relaxed)
+    }
+
+    /// Whether this node must leave anonymous callers to the others, because a function may no longer be public.
+    pub fn rejects_anonymous(&self) -> bool {
+        self.is_impaired() && self.is_metadata_behind()
+    }
+
+    /// Waits until [`Self::rejects_anonymous`].
+    pub async fn wait_until_anonymous_is_rejected(&self) {
+        let notified = self.anonymous_rejected.notified();
+        if !self.rejects_anonymous() {
+            notified.await;
+        }
     }
 
     /// Whether faults, such as full disks, leave too few working members for a quorum.
@@ -252,6 +273,12 @@ impl Monitor {
             .store(is_behind, Ordering::Relaxed);
         if is_behind {
             progress.metadata_fell_behind.notify_waiters();
+        }
+        progress
+            .is_impaired
+            .store(report.is_impaired, Ordering::Relaxed);
+        if progress.rejects_anonymous() {
+            progress.anonymous_rejected.notify_waiters();
         }
         let own = topology.nodes.contains_key(&core.node).then_some(&report);
         let known = members.iter().flatten().chain(own);

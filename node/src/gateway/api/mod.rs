@@ -68,7 +68,7 @@ use super::health::Health;
 use super::path::FunctionRef;
 use super::pipeline::{Backend, Call};
 use super::respond::HttpResult;
-use super::routes::{Route, RouteKind};
+use super::routes::{LimitClass, Route, RouteKind};
 use super::sockets::Sockets;
 pub(crate) use table::ROUTES;
 
@@ -166,6 +166,18 @@ impl Api {
         Ok(principal)
     }
 
+    /// Rejects an anonymous caller if the other members know better what is public.
+    fn check_anonymous(&self, call: &Call) -> Result<(), ApiError> {
+        if self.platform.cluster().progress().rejects_anonymous()
+            && matches!(*call.principal, Principal::Anonymous)
+            && call.route.limit_class != LimitClass::Exempt
+        {
+            let text = "this node is impaired and behind its cluster; try again";
+            return Err(ApiError::new(ErrorCode::ServiceUnavailable, text).after(1.0));
+        }
+        Ok(())
+    }
+
     fn check_metadata_is_current(&self) -> Result<(), ApiError> {
         if self.platform.cluster().progress().is_metadata_behind() {
             let text = "this node is behind its cluster and cannot verify credentials; try again";
@@ -250,7 +262,10 @@ impl Backend for Api {
     }
 
     async fn call(&self, mut call: Call) -> HttpResult {
-        if let Err(error) = self.check_online(&call) {
+        if let Err(error) = self
+            .check_anonymous(&call)
+            .and_then(|()| self.check_online(&call))
+        {
             if !call.route.kind.is_socket() {
                 super::body::drain(&mut call.body).await;
             }

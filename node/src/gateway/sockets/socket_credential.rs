@@ -230,7 +230,6 @@ impl SocketCredential {
     ) -> CloseReason {
         loop {
             let current = self.current.read().clone();
-            let is_revocable = self.is_named_operator || current.principal.namespace().is_some();
             tokio::select! {
                 // Checks for a renewal first, so that a replaced token cannot close the socket.
                 biased;
@@ -239,10 +238,22 @@ impl SocketCredential {
                 () = sleep_until(self.operator_expires_at) => return expired(),
                 reason = self.until_revoked(&current, &check_access) => return reason,
                 reason = self.until_provider_rejects(&current) => return reason,
-                () = self.platform.cluster().wait_until_stale(), if is_revocable => {
+                () = self.until_stale(&current.principal) => {
                     return close_reason(CloseCode::Again, "this node is cut off from its cluster, or behind it; reconnect");
                 }
             }
+        }
+    }
+
+    /// Waits until this node may have missed the end of the caller's access.
+    async fn until_stale(&self, caller: &Principal) {
+        let cluster = self.platform.cluster();
+        if self.is_named_operator || caller.namespace().is_some() {
+            cluster.wait_until_stale().await;
+        } else if *caller == Principal::Anonymous {
+            cluster.progress().wait_until_anonymous_is_rejected().await;
+        } else {
+            std::future::pending().await
         }
     }
 
