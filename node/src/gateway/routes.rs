@@ -11,6 +11,7 @@ mod find_tests;
 pub(super) mod openapi;
 #[cfg(test)]
 mod page;
+mod parameter;
 
 use actix_web::http::Method;
 use futures::future::LocalBoxFuture;
@@ -23,6 +24,7 @@ pub(crate) use super::policy::Policy;
 use super::respond::HttpResult;
 use contents::Content;
 pub(crate) use find::{RouteMatch, Table};
+pub(crate) use parameter::{Parameter, flag, header, integer, query};
 
 /// Responds to an authorized request.
 pub(crate) type Handler = fn(&Api, Call) -> LocalBoxFuture<'_, HttpResult>;
@@ -38,6 +40,10 @@ pub(crate) struct Route {
     pub(crate) audit: Audit,
     pub(crate) limit_class: LimitClass,
     pub(crate) kind: RouteKind,
+    /// See [`RouteBuilder::destructive`].
+    pub(crate) is_destructive: bool,
+    /// See [`RouteBuilder::strict`].
+    is_strict: bool,
     /// The base of the OpenAPI operation id. Aliases share it.
     pub(crate) operation: &'static str,
     pub(crate) handler: Handler,
@@ -48,6 +54,12 @@ pub(crate) struct Route {
     body: Option<Content>,
     /// The successful responses by status. All others have the error envelope.
     responses: &'static [(u16, Content)],
+}
+
+impl Route {
+    pub(crate) fn takes_body(&self) -> bool {
+        self.body.is_some()
+    }
 }
 
 /// Which limits of a namespace apply to a route.
@@ -97,15 +109,6 @@ impl RouteKind {
     }
 }
 
-/// A parameter of the query, or a header.
-#[derive(Debug)]
-pub(crate) struct Parameter {
-    /// `query` or `header`.
-    location: &'static str,
-    name: &'static str,
-    description: &'static str,
-}
-
 /// The label of requests without a route.
 pub(crate) const UNMATCHED: &str = "unmatched";
 
@@ -150,6 +153,8 @@ impl RouteRules {
             audit: self.audit,
             limit_class: self.limit_class,
             kind: RouteKind::Ordinary,
+            is_destructive: false,
+            is_strict: false,
             operation,
             handler,
             summary: "",
@@ -166,6 +171,17 @@ pub(crate) struct RouteBuilder(Route);
 impl RouteBuilder {
     pub(crate) const fn kind(self, kind: RouteKind) -> Self {
         Self(Route { kind, ..self.0 })
+    }
+    /// For a route that deletes, discards, revokes or retries. It rejects undeclared and repeated parameters, another
+    /// namespace and an undeclared body, because ignoring a filter would destroy too much.
+    pub(crate) const fn destructive(mut self) -> Self {
+        self.0.is_destructive = true;
+        self
+    }
+    /// Rejects all undeclared parameters, also `namespace` and `level`, which would look like filters here.
+    pub(crate) const fn strict(mut self) -> Self {
+        self.0.is_strict = true;
+        self
     }
     pub(crate) const fn with(mut self, parameters: &'static [Parameter]) -> Self {
         self.0.parameters = parameters;
@@ -185,21 +201,5 @@ impl RouteBuilder {
             responses,
             ..self.0
         }
-    }
-}
-
-pub(crate) const fn query(name: &'static str, description: &'static str) -> Parameter {
-    Parameter {
-        location: "query",
-        name,
-        description,
-    }
-}
-
-pub(crate) const fn header(name: &'static str, description: &'static str) -> Parameter {
-    Parameter {
-        location: "header",
-        name,
-        description,
     }
 }

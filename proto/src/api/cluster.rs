@@ -224,6 +224,7 @@ pub struct DrainRequest {
 
 /// The optional body of `POST /v1/admin/cluster/nodes/{node}/leave`.
 #[derive(Debug, Clone, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct LeaveRequest {
     /// Whether to remove an unreachable node that may have the only copy of some data.
     #[serde(default)]

@@ -6,26 +6,12 @@ use orama_actors::reports::audit::AuditQuery;
 use orama_proto::audit::{AuditPage, PAGE_DEFAULT, PAGE_MAX};
 use orama_proto::{ApiError, Namespace};
 
-use super::logs::{number, reject_unknown_parameters, time};
+use super::logs::{number, time};
 use super::{Api, HttpResult};
 use crate::gateway::audit::actions;
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
-
-const PARAMETERS: &[&str] = &[
-    "namespace",
-    "action",
-    "principal",
-    "resource",
-    "result",
-    "request_id",
-    "since",
-    "until",
-    "before",
-    "after",
-    "limit",
-];
 
 impl Api {
     pub(super) async fn audit_log(&self, call: &Call) -> HttpResult {
@@ -52,7 +38,6 @@ impl Api {
 }
 
 fn parse(query: &str) -> Result<AuditQuery, ApiError> {
-    reject_unknown_parameters(query, PARAMETERS)?;
     // Empty filters are ignored, because clients of Orama Network may send them.
     let text = |name| {
         let value = path::query(query, name)?.filter(|value| !value.is_empty());

@@ -23,11 +23,14 @@ pub(super) fn name_resource(resource: &str) {
 }
 
 impl Api {
-    pub(super) async fn handle_audited(&self, call: Call) -> HttpResult {
+    pub(super) async fn handle_audited(&self, mut call: Call) -> HttpResult {
         let audit = call.route.audit;
         let is_recorded = audit.action().is_some() || audit == Audit::Schema;
         let draft = is_recorded.then(|| self.draft(&call, audit));
-        let handler = (call.route.handler)(self, call);
+        let handler = async move {
+            call.check().await?;
+            (call.route.handler)(self, call).await
+        };
         let Some(draft) = draft else {
             return handler.await;
         };

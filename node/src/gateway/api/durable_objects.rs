@@ -15,7 +15,6 @@ use orama_proto::durable_objects::{ObjectId, ObjectKey};
 
 use super::admin::message;
 use super::database::exported_file;
-use super::logs::reject_unknown_parameters;
 use super::{Api, HttpResult};
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
@@ -60,8 +59,6 @@ impl Api {
 
     pub(super) async fn delete_durable_class(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        // A request that names an object must not delete all of them.
-        reject_unknown_parameters(query, &["confirm"])?;
         let name = class_name(call)?;
         let is_confirmed = path::query(query, "confirm")?.is_some_and(|it| it == name.class);
         let admin = self.object_admin(call).await?;
@@ -78,8 +75,6 @@ impl Api {
     }
 
     pub(super) async fn delete_durable_object(&self, call: &Call) -> HttpResult {
-        // Otherwise a request that names a key would delete the whole object.
-        reject_unknown_parameters(call.request.query_string(), &["id", "name"])?;
         let admin = self.object_admin(call).await?;
         let key = find_object(&admin, call).await?;
         respond::ok(&admin.delete(key).await?)
@@ -123,7 +118,6 @@ impl Api {
     async fn import_from(&self, call: &Call, payload: &mut Payload) -> HttpResult {
         let query = call.request.query_string();
         let headers = call.request.headers();
-        reject_unknown_parameters(query, &["id", "name"])?;
         body::reject_encoding(headers)?;
         let admin = self.object_admin(call).await?;
         let key = find_object(&admin, call).await?;

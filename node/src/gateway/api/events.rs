@@ -14,7 +14,7 @@ use orama_proto::api::events::{
 };
 use orama_proto::limits::{MESSAGES_PER_BATCH, MIB};
 use orama_proto::trigger::TriggerSource;
-use orama_proto::{ApiError, FunctionName, Scope, Timestamp, Topic};
+use orama_proto::{ApiError, FunctionName, Scope, Topic};
 
 use super::functions::not_found;
 use super::logs::number;
@@ -179,12 +179,6 @@ impl Api {
 
     /// Retries or discards one dead letter if the path names it, else all.
     pub(super) async fn move_dead_letters(&self, call: &Call, retry: bool) -> HttpResult {
-        // Filters are rejected, because ignoring one would retry or discard all dead letters.
-        if dead_letters_query(call.request.query_string())?.0 != DeadLetterChoice::default() {
-            return Err(ApiError::validation(
-                "since, until and error are not supported here: send them to dead-letters/retry-chosen or discard-chosen",
-            ));
-        }
         let event = call.captures.get(1).map(String::as_str);
         let filter = event.map_or_else(DeadLetterChoice::default, DeadLetterChoice::one);
         self.move_matching(call, &filter, retry).await
@@ -283,12 +277,10 @@ fn decode_message(message: &PublishRequest) -> Result<(Topic, Bytes), ApiError> 
 
 /// Parses the filter and the page of a request that lists dead letters.
 fn dead_letters_query(query: &str) -> Result<(DeadLetterChoice, DeadLetterPage), ApiError> {
-    let time = |name: &str| match path::query(query, name)? {
-        None => Ok(None),
-        Some(text) => Timestamp::parse(&text).map(Some).ok_or_else(|| {
-            let form = "a time such as 2026-01-31T09:00:00Z";
-            ApiError::validation(format!("{name} must be {form}"))
-        }),
+    let time = |name: &str| {
+        path::query(query, name)?
+            .map(|text| super::logs::time(&text, name))
+            .transpose()
     };
     let filter = DeadLetterChoice {
         event_id: None,

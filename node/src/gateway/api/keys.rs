@@ -9,7 +9,7 @@ use orama_proto::invocation::Principal;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
 
-use super::logs::{reject_unknown_parameters, time};
+use super::logs::time;
 use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::credential::forbidden;
@@ -28,7 +28,6 @@ impl Api {
 
     pub(super) async fn list_all_keys(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        reject_unknown_parameters(query, &["namespace", "created_by", "since", "level"])?;
         let namespace = path::query(query, "namespace")?;
         let namespace = namespace.map(|name| Namespace::parse(&name)).transpose()?;
         let creator = path::query(query, "created_by")?;

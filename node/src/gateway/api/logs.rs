@@ -21,31 +21,10 @@ use crate::gateway::respond;
 
 /// The longest request or record id in a query.
 const ID_MAX_CHARS: usize = 128;
-/// The parameters of a search.
-const SEARCH_PARAMETERS: &[&str] = &[
-    "function",
-    "limit",
-    "after",
-    "since",
-    "before",
-    "request_id",
-    "trace",
-    "status",
-    "version",
-    "text",
-    "method",
-    "path",
-    "slower_than",
-    "node",
-    "user",
-];
-/// The parameters of a deletion.
-const DELETION_PARAMETERS: &[&str] = &["function", "since", "before", "all"];
 
 impl Api {
     pub(super) async fn search_logs(&self, call: &Call) -> HttpResult {
         let query_string = call.request.query_string();
-        reject_unknown_parameters(query_string, SEARCH_PARAMETERS)?;
         let mut query = search(query_string, call.namespace()?)?;
         query.function = function(query_string)?;
         let mut page = self.platform.logs().query(query).await?;
@@ -55,7 +34,6 @@ impl Api {
 
     pub(super) async fn delete_logs(&self, call: &Call) -> HttpResult {
         let query_string = call.request.query_string();
-        reject_unknown_parameters(query_string, DELETION_PARAMETERS)?;
         let range = JournalRange {
             namespace: call.namespace()?,
             function: function(query_string)?,
@@ -113,21 +91,6 @@ impl Api {
             since: page.since,
         })
     }
-}
-
-/// Rejects unknown parameters, because an ignored filter would return too many records without any warning.
-pub(super) fn reject_unknown_parameters(query: &str, known: &[&str]) -> Result<(), ApiError> {
-    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-        let name = path::decode(pair.split('=').next().unwrap_or_default(), true)?;
-        if !known.contains(&&*name) {
-            let name: String = name.chars().take(40).collect();
-            let known = known.join(", ");
-            return Err(ApiError::validation(format!(
-                "there is no parameter {name:?}; there are {known}"
-            )));
-        }
-    }
-    Ok(())
 }
 
 fn function(query: &str) -> Result<Option<FunctionName>, ApiError> {
@@ -289,14 +252,6 @@ mod tests {
         }
         assert!(path::flag("wasm_only=1", "wasm_only").unwrap());
         assert!(path::flag("wasm_only=yes", "wasm_only").is_err());
-        assert!(reject_unknown_parameters("since=1h&&text=a%26b", SEARCH_PARAMETERS).is_ok());
-        let rejection = reject_unknown_parameters("sinse=1h", SEARCH_PARAMETERS)
-            .unwrap_err()
-            .message;
-        assert!(
-            rejection.contains("\"sinse\"") && rejection.contains("since"),
-            "{rejection}"
-        );
     }
 
     #[test]

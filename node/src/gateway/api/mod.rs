@@ -32,6 +32,7 @@ mod push;
 mod quotas;
 mod read_consistency;
 mod request_body;
+mod request_check;
 mod scheduled;
 mod secrets;
 mod signing_keys;

@@ -7,7 +7,7 @@ use orama_proto::api::operators::{
 use orama_proto::{ApiError, Timestamp};
 
 use super::keys::may_have_created;
-use super::logs::{reject_unknown_parameters, time};
+use super::logs::time;
 use super::{Api, HttpResult};
 use crate::gateway::credential::unauthorized;
 use crate::gateway::pipeline::Call;
@@ -28,7 +28,6 @@ impl Api {
 
     pub(super) async fn list_operators(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        reject_unknown_parameters(query, &["created_by", "since", "level"])?;
         let created_by = path::query(query, "created_by")?;
         let since = path::query(query, "since")?;
         let since = since.map(|text| time(&text, "since")).transpose()?;

@@ -7,7 +7,6 @@ use orama_proto::backup::LAST_BACKUP;
 use orama_proto::cluster_health::{LastBackup, cluster_warnings};
 use orama_proto::{FunctionName, Namespace, Timestamp};
 
-use super::logs::reject_unknown_parameters;
 use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
@@ -19,7 +18,6 @@ const LAST_BACKUP_TIMEOUT: Duration = Duration::from_secs(2);
 impl Api {
     pub(super) async fn own_stats(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        reject_unknown_parameters(query, &["function", "minutes"])?;
         let function = path::query(query, "function")?;
         let gathered = self.platform.statistics().gather(StatsQuery {
             namespace: Some(call.namespace()?),
@@ -31,7 +29,6 @@ impl Api {
 
     pub(super) async fn cluster_stats(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        reject_unknown_parameters(query, &["namespace", "minutes"])?;
         let namespace = path::query(query, "namespace")?;
         let gathered = self.platform.statistics().gather(StatsQuery {
             namespace: namespace.map(|it| Namespace::parse(&it)).transpose()?,

@@ -4,21 +4,18 @@ use orama_actors::reports::usage::{UsageQuery, UsageScope};
 use orama_proto::api::usage::UsagePeriod;
 use orama_proto::{ApiError, Namespace};
 
-use super::logs::reject_unknown_parameters;
 use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
 impl Api {
     pub(super) async fn own_usage(&self, call: &Call) -> HttpResult {
-        reject_unknown_parameters(call.request.query_string(), &["by"])?;
         let scope = UsageScope::Tenant(call.namespace()?);
         self.usage_report(call, scope).await
     }
 
     pub(super) async fn monthly_usage(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        reject_unknown_parameters(query, &["by", "namespace", "after"])?;
         let name = |parameter: &str| -> Result<_, ApiError> {
             let text = path::query(query, parameter)?;
             Ok(text.map(|text| Namespace::parse(&text)).transpose()?)

@@ -8,11 +8,12 @@ use orama_proto::error::ErrorEnvelope;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-use super::{Policy, ROUTES, Route};
+use super::{Parameter, Policy, ROUTES, Route};
 
 const ABOUT: &str = "Every response has an `X-Request-ID` header, and the body of every error is an \
     `ErrorEnvelope`. In paths, `{function}` is a name, or `name@2` for a version on endpoints that \
-    accept a version.";
+    accept a version. An endpoint that deletes, discards, revokes or retries returns 400 for a query \
+    parameter or a body that it does not take, and 403 if `namespace` is not that of the credential.";
 
 /// Descriptions of the parameters in paths.
 const CAPTURES: &[(&str, &str)] = &[
@@ -186,14 +187,7 @@ fn parameters(route: &Route) -> Vec<Value> {
         let description = description.map_or("", |(_, description)| description);
         json!({"in": "path", "name": name, "description": description, "required": true, "schema": text})
     });
-    let others = route.parameters.iter().map(|parameter| {
-        json!({
-            "in": parameter.location,
-            "name": parameter.name,
-            "description": parameter.description,
-            "schema": text,
-        })
-    });
+    let others = route.parameters.iter().map(Parameter::openapi);
     path_parameters.chain(others).collect()
 }
 

@@ -30,6 +30,7 @@ The [scope](../guides/authentication.md#api-keys) `admin` of an API key includes
 
 Request and response bodies are JSON unless stated otherwise. Every response has an `X-Request-ID` header. Errors
 return an [ErrorEnvelope](#errorenvelope), and [errors.md](errors.md) explains the error codes.
+An endpoint that destroys data rejects a query parameter or a body that it would ignore.
 ";
 
 fn access_text(policy: Policy) -> String {
@@ -116,9 +117,14 @@ fn write_route(page: &mut String, route: &Route, operation: &Value) {
             let location = &parameter["in"];
             let location = location.as_str().unwrap_or_default();
             let name = sentence(&parameter["name"]);
+            let required = if parameter["required"] == true {
+                ", required"
+            } else {
+                ""
+            };
             let _ = writeln!(
                 page,
-                "- `{name}` ({location}): {}",
+                "- `{name}` ({location}{required}): {}",
                 sentence(&parameter["description"])
             );
         }

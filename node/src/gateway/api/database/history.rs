@@ -5,7 +5,6 @@ use orama_proto::api::database::DatabaseRestored;
 use orama_proto::limits::SQL_BODY_MAX_BYTES;
 
 use super::{Api, HttpResult, bodies, database_file, responses, to_api_error};
-use crate::gateway::api::logs::reject_unknown_parameters;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{path, respond};
 
@@ -27,7 +26,6 @@ impl Api {
 
     pub(in crate::gateway::api) async fn db_export_past(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        reject_unknown_parameters(query, &["at"])?;
         let at = bodies::time(&path::query(query, "at")?.unwrap_or_default())?;
         AuditScope::describe(|record| record.detail("at", at));
         let namespace = call.namespace()?;

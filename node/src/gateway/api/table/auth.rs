@@ -31,9 +31,11 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Issues a JWT for an end user whom your backend has authenticated.", &[(201, json::<TokenResponse>)]),
     on(POST, "/v1/auth/revoke-tokens", OWNER_OR_KEYS, Audit::Change("token.revoke_all"), LimitClass::Management)
         .calls("RevokeTokens", handler!(|api, call| api.revoke_issued(&call, Signed::Tokens).await))
+        .destructive()
         .returns("Invalidates all JWTs and wallet sessions that the namespace has issued, and closes their WebSockets.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/auth/revoke-urls", OWNER_OR_KEYS, Audit::Change("url.revoke_all"), LimitClass::Management)
         .calls("RevokeUrls", handler!(|api, call| api.revoke_issued(&call, Signed::Urls).await))
+        .destructive()
         .returns("Invalidates all signed URLs of the namespace's files.", &[(200, json::<Revocation>)]),
     on(POST, "/v1/auth/challenge", Public, END_USER, LimitClass::Standard)
         .calls("Challenge", handler!(|api, call| api.challenge(call).await))
@@ -71,6 +73,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Adds an OIDC provider, or replaces the provider with the same name.", &[(200, json::<IssuerList>)]),
     on(DELETE, "/v1/auth/issuers/{issuer}", Owner, Audit::Change("provider.delete"), LimitClass::Standard)
         .calls("DeleteIssuer", handler!(|api, call| api.delete_issuer(&call).await))
+        .destructive()
         .returns("Removes an OIDC provider.", &[(200, json::<IssuerList>)]),
 ];
 

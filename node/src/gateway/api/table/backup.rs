@@ -28,7 +28,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Exports the database of a namespace, including its queued events.", &[(200, database)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFiles", handler!(|api, call| api.list_files(&api.as_owner(call).await?, true).await))
-        .with(&[AFTER, query("snapshot_age", "Seconds since the database was exported. Leaves out content of KV and R2 that was freed well before that.")])
+        .with(&[AFTER, integer("snapshot_age", "Seconds since the database was exported. Leaves out content of KV and R2 that was freed well before that.")])
         .returns("Lists the files of a namespace.", &[(200, json::<FileList>)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files/{cid}", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFile", handler!(|api, call| api.download(&api.as_owner(call).await?, true).await))
@@ -52,7 +52,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Uploads the module of a function, which must be restored within an hour.", &[(200, json::<RestoredModule>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}", Admin, Audit::FirstChange("namespace.restore"), LimitClass::Standard)
         .calls("RestoreNamespace", handler!(|api, call| api.restore_namespace(call).await))
-        .with(&[BACKUP_KEY, query("default_limits", "`1` gives an empty cluster the backup's default limits, even if it has new keys."), query("lost_modules", "How many of the namespace's modules the backup lacks.")])
+        .with(&[BACKUP_KEY, flag("default_limits", "`1` gives an empty cluster the backup's default limits, even if it has new keys."), integer("lost_modules", "How many of the namespace's modules the backup lacks.")])
         .takes(content)
         .returns("Creates a paused namespace from an exported namespace record.", &[(201, json::<RestoredNamespace>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}/database", Admin, RESTORE_PART, LimitClass::Standard)

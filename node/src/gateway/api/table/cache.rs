@@ -27,6 +27,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Sets a cache entry.", &[(200, json::<CacheDone>)]),
     on(POST, "/v1/cache/delete", Owner, APPLICATION, LimitClass::Standard)
         .calls("CacheDelete", handler!(|api, call| api.cache_delete(call).await))
+        .destructive()
         .takes(json::<CacheKeyRequest>)
         .returns("Deletes a cache entry. Returns 404 if it does not exist.", &[(200, json::<CacheDone>)]),
     on(POST, "/v1/cache/incr", Owner, APPLICATION, LimitClass::Standard)
@@ -39,6 +40,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the keys of a cache map.", &[(200, json::<CacheKeys>)]),
     on(POST, "/v1/cache/clear", Owner, Audit::Sampled("cache.clear"), LimitClass::Standard)
         .calls("CacheClear", handler!(|api, call| api.cache_clear(call).await))
+        .destructive()
         .takes(json::<CacheScanRequest>)
         .returns("Deletes the entries whose keys match, or all entries of a map.", &[(200, json::<CacheCleared>)]),
 ];

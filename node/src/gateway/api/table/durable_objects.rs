@@ -12,7 +12,7 @@ use crate::gateway::routes::Parameter;
 
 const ID: Parameter = query("id", "The object's id. Give either `id` or `name`.");
 const NAME: Parameter = query("name", "The name from which the object's id is derived.");
-const PAGE_SIZE: Parameter = query("limit", "The size of a page, 1 to 1,000. Default: 100.");
+const PAGE_SIZE: Parameter = integer("limit", "The size of a page, 1 to 1,000. Default: 100.");
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
@@ -21,7 +21,9 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the Durable Object classes of the namespace, with the number and size of their objects.", &[(200, json::<DurableClassList>)]),
     on(DELETE, "/v1/durable-objects/classes/{function}/{class}", Owner, Audit::Request("durable_object.delete_class"), LimitClass::Standard)
         .calls("DeleteDurableClass", handler!(|api, call| api.delete_durable_class(&call).await))
-        .with(&[query("confirm", "Required: the class's name again.")])
+        .destructive()
+        .strict()
+        .with(&[query("confirm", "The class's name again. Without it, the error is `CONFIRMATION_REQUIRED`.")])
         .returns("Permanently deletes a class with all its objects. Returns 409 while its function declares it.", &[(200, json::<Message>)]),
     on(GET, "/v1/durable-objects/classes/{function}/{class}/objects", READ, Audit::Read, LimitClass::Sql)
         .calls("ListDurableObjects", handler!(|api, call| api.durable_objects(&call, ObjectFilter::All).await))
@@ -33,10 +35,13 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the objects of a class whose alarm has failed its last retry within 14 days.", &[(200, json::<DurableObjectPage>)]),
     on(POST, "/v1/durable-objects/classes/{function}/{class}/object/alarm/retry", Owner, Audit::Request("durable_object.retry_alarm"), LimitClass::Standard)
         .calls("RetryExhaustedAlarm", handler!(|api, call| api.retry_durable_alarm(&call).await))
+        .destructive()
         .with(&[ID, NAME])
         .returns("Schedules an exhausted alarm again, with all its retries. Returns 404 if the object has none.", &[(200, json::<Message>)]),
     on(DELETE, "/v1/durable-objects/classes/{function}/{class}/object", Owner, Audit::Request("durable_object.delete"), LimitClass::Standard)
         .calls("DeleteDurableObject", handler!(|api, call| api.delete_durable_object(&call).await))
+        .destructive()
+        .strict()
         .with(&[ID, NAME])
         .returns("Resets an object, and permanently deletes its keys, SQL database and alarm.", &[(200, json::<DurableObjectDeleted>)]),
     on(GET, "/v1/durable-objects/classes/{function}/{class}/object/keys", READ, Audit::Read, LimitClass::Sql)
@@ -56,6 +61,8 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Downloads one state of an object's SQL database, keys and alarm as a tar archive, also while it writes.", &[(200, archive)]),
     on(PUT, "/v1/durable-objects/classes/{function}/{class}/object/archive", Owner, Audit::Request("durable_object.import"), LimitClass::Sql)
         .calls("ImportDurableObjectArchive", handler!(|api, call| api.import_object_archive(call).await))
+        .destructive()
+        .strict()
         .with(&[ID, NAME])
         .takes(archive)
         .returns("Resets an object, and atomically replaces its SQL database, keys and alarm with those of an archive.", &[(200, json::<DurableObjectImported>)]),

@@ -15,7 +15,7 @@ use super::*;
 pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/functions", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("ListFunctions", handler!(|api, call| api.list_functions(&call).await))
-        .with(&[CALLS, URLS, query("all", "`1` lists every retained version, and not only the newest of each function.")])
+        .with(&[CALLS, URLS, flag("all", "`1` lists every retained version, and not only the newest of each function.")])
         .returns("Lists the functions of the namespace.", &[(200, json::<FunctionList>)]),
     on(POST, "/v1/functions", DEPLOY, Audit::Change("function.deploy"), LimitClass::Management)
         .calls("Deploy", handler!(|api, call| api.deploy(call).await))
@@ -25,7 +25,7 @@ pub(super) const ROUTES: &[Route] = &[
     // These must precede `/v1/functions/{function}`, which also matches their paths.
     on(GET, "/v1/functions/secrets", Owner, Audit::Read, LimitClass::Management)
         .calls("ListSecrets", handler!(|api, call| api.list_secrets(&call).await))
-        .with(&[USED, query("revisions", "`1` includes the revision of each secret, under `orama dev`.")])
+        .with(&[USED, flag("revisions", "`1` includes the revision of each secret, under `orama dev`.")])
         .returns("Lists the names of the namespace's secrets.", &[(200, json::<SecretList>)]),
     on(PUT, "/v1/functions/secrets", Owner, Audit::Change("secret.set"), LimitClass::Management)
         .calls("SetSecret", handler!(|api, call| api.set_secret(call).await))
@@ -33,14 +33,16 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Sets a secret. The API never returns its value.", &[(200, json::<SecretResponse>)]),
     on(DELETE, "/v1/functions/secrets/{secret}", Owner, Audit::Change("secret.delete"), LimitClass::Management)
         .calls("DeleteSecret", handler!(|api, call| api.delete_secret(&call).await))
+        .destructive()
         .returns("Deletes a secret.", &[(200, json::<SecretResponse>)]),
     on(GET, "/v1/functions/{function}", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("GetFunction", handler!(|api, call| api.get_function(&call).await))
         .with(&[SETTINGS, URLS])
-        .returns("Returns a function, or one version of it.", &[(200, json::<FunctionInfo>)]),
+        .returns("Returns a function, or with `NAME@N` one version of it.", &[(200, json::<FunctionInfo>)]),
     on(DELETE, "/v1/functions/{function}", Owner, Audit::Change("function.delete"), LimitClass::Management)
         .calls("DeleteFunction", handler!(|api, call| api.delete_function(&call).await))
-        .returns("Deletes a function, or one version of it.", &[(200, json::<Message>)]),
+        .destructive()
+        .returns("Deletes a function, or with `NAME@N` one version of it.", &[(200, json::<Message>)]),
     on(GET, "/v1/functions/{function}/module", READ, Audit::Read, LimitClass::Standard)
         .calls("GetModule", handler!(|api, call| api.get_module(&call).await))
         .returns("Downloads the WebAssembly module of a function, or of one version of it.", &[(200, module)]),
@@ -52,7 +54,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the hashes of a function's static assets, with which the CLI uploads only changed files.", &[(200, json::<PagesPieces>)]),
     on(GET, "/v1/functions/{function}/versions", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("Versions", handler!(|api, call| api.versions(&call).await))
-        .with(&[SETTINGS, query("sizes", "`1` includes the disk space of each version's static assets.")])
+        .with(&[SETTINGS, flag("sizes", "`1` includes the disk space of each version's static assets.")])
         .returns("Lists all versions of a function.", &[(200, json::<VersionList>)]),
     on(POST, "/v1/modules", DEPLOY, UNPUBLISHED, LimitClass::Management)
         .calls("StoreModule", handler!(|api, call| api.store_module(call).await))
@@ -76,10 +78,12 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Enables a disabled function.", &[(200, json::<EnabledResponse>)]),
     on(POST, "/v1/functions/{function}/disable", DEPLOY, Audit::Change("function.disable"), LimitClass::Management)
         .calls("Disable", handler!(|api, call| api.set_enabled(&call, false).await))
-        .with(&[query("discard", "`1` discards the function's events while it is disabled, instead of queueing them.")])
+        .destructive()
+        .with(&[flag("discard", "`1` discards the function's events while it is disabled, instead of queueing them.")])
         .returns("Disables a function. Its events are queued until it is enabled.", &[(200, json::<EnabledResponse>)]),
     on(POST, "/v1/functions/{function}/rollback", DEPLOY, Audit::Change("function.rollback"), LimitClass::Management)
         .calls("Rollback", handler!(|api, call| api.rollback(call).await))
+        .destructive()
         .takes(json::<RollbackRequest>)
         .returns("Rolls back by publishing a copy of an earlier version as a new version. With `NAME@VERSION` in the path, the body may be empty.", &[(200, json::<RollbackResponse>)]),
 ];

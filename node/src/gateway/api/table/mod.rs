@@ -48,7 +48,7 @@ use crate::gateway::routes::contents::{
     archive, content, database, form, input, json, module, output, socket,
 };
 use crate::gateway::routes::{
-    DELETE, GET, LimitClass, PATCH, POST, PUT, Route, RouteKind, on, query,
+    DELETE, GET, LimitClass, PATCH, POST, PUT, Route, RouteKind, flag, integer, on, query,
 };
 use parameters::*;
 

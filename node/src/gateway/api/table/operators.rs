@@ -9,9 +9,11 @@ use super::*;
 pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/operators", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("ListOperators", handler!(|api, call| api.list_operators(&call).await))
+        .strict()
         .with(&[
             query("created_by", "Only operators that this actor created: `operator:NAME`, or `operator` for the admin token."),
             query("since", "Only operators created since this time, day or age, such as `2026-01-31` or `12h`."),
+            LEVEL,
         ])
         .returns("Lists the named operators, without their tokens.", &[(200, json::<OperatorList>)]),
     on(POST, "/v1/admin/operators", Admin, Audit::Change("operator.create"), LimitClass::Standard)
@@ -20,5 +22,6 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Creates a named operator, and returns its token.", &[(201, json::<CreateOperatorResponse>)]),
     on(DELETE, "/v1/admin/operators/{operator}", Admin, Audit::Change("operator.revoke"), LimitClass::Standard)
         .calls("RevokeOperator", handler!(|api, call| api.revoke_operator(&call).await))
+        .destructive()
         .returns("Revokes a named operator. The keys and operators that it created stay valid.", &[(200, json::<Revocation>)]),
 ];

@@ -1,6 +1,6 @@
 //! Query parameters and headers that the route table refers to.
 
-use crate::gateway::routes::{Parameter, header, query};
+use crate::gateway::routes::{Parameter, flag, header, integer, query};
 
 pub(super) const INVOKE_PARAMS: &[Parameter] = &[
     query(
@@ -21,7 +21,7 @@ const CANARY: Parameter = header(
     "Orama-Canary",
     "During a canary release, `1` selects the canary and `0` the stable version.",
 );
-const ASYNC: Parameter = query(
+const ASYNC: Parameter = flag(
     "async",
     "`1` invokes asynchronously and returns 202. The result is kept for a day at `/v1/invocations/{id}`.",
 );
@@ -45,7 +45,7 @@ const REPEATABLE: Parameter = header(
     "Idempotency-Key",
     "Any value. Marks the request as safe to run twice, so it is retried if the node that runs it fails.",
 );
-const LIMIT: Parameter = query(
+const LIMIT: Parameter = integer(
     "limit",
     "Maximum number of invocations, 1 to 500. Default: 50.",
 );
@@ -75,7 +75,7 @@ const PATH: Parameter = query(
     "path",
     "Only paths with this prefix. An object's path is `CLASS/ID`, and that of a service's method is its entrypoint.",
 );
-const VERSION: Parameter = query("version", "Only this version of a function.");
+const VERSION: Parameter = integer("version", "Only this version of a function.");
 const TEXT: Parameter = query(
     "text",
     "Only invocations with this text in a log line or in the error.",
@@ -104,7 +104,7 @@ pub(super) const LOG_PARAMS: &[Parameter] = &[
     SLOWER_THAN,
     LOGS_NODE,
     LOGS_USER,
-    query(
+    flag(
         "wasm_only",
         "`1` returns only the log lines, without the invocation records.",
     ),
@@ -127,16 +127,16 @@ pub(super) const LOG_SEARCH_PARAMS: &[Parameter] = &[
     LOGS_NODE,
     LOGS_USER,
 ];
-pub(super) const URLS: Parameter = query("urls", "`1` adds the URLs of each function.");
-pub(super) const CALLS: Parameter = query(
+pub(super) const URLS: Parameter = flag("urls", "`1` adds the URLs of each function.");
+pub(super) const CALLS: Parameter = flag(
     "calls",
     "`1` adds each function's invocation count, failure count and duration over the last day.",
 );
-pub(super) const SETTINGS: Parameter = query(
+pub(super) const SETTINGS: Parameter = flag(
     "settings",
     "`1` returns all settings, including environment variable values and the deployed triggers.",
 );
-pub(super) const IF_VERSION: Parameter = query(
+pub(super) const IF_VERSION: Parameter = integer(
     "if_version",
     "Deploys only if this is the latest version (`0`: only if the function does not exist). Otherwise returns 409.",
 );
@@ -144,7 +144,7 @@ pub(super) const LOG_DELETION_PARAMS: &[Parameter] = &[
     FUNCTION,
     SINCE,
     BEFORE,
-    query(
+    flag(
         "all",
         "`1`, without other parameters, deletes all logs of the namespace.",
     ),
@@ -156,12 +156,12 @@ pub(super) const NEXT_PAGE: Parameter = query(
 pub(super) const DEAD_LETTER_PARAMS: &[Parameter] = &[
     query(
         "since",
-        "Only dead letters that failed at this time or later, such as 2026-01-31T09:00:00Z.",
+        "Only dead letters that failed since this time: a timestamp (`2026-01-31T18:00:00Z`) or an age (`12h`).",
     ),
     query("until", "Only dead letters that failed before this time."),
     query("error", "Only dead letters whose error contains this text."),
-    query("input", "`1` includes the function's input."),
-    query(
+    flag("input", "`1` includes the function's input."),
+    integer(
         "limit",
         "Maximum number of dead letters, 1 to 1,000. Default: 100.",
     ),
@@ -173,7 +173,7 @@ pub(super) const RUN_PARAMS: &[Parameter] = &[
         "status",
         "`running`, `sleeping`, `completed`, `failed` or `cancelled`.",
     ),
-    query("limit", "Maximum number of runs, 1 to 1,000. Default: 100."),
+    integer("limit", "Maximum number of runs, 1 to 1,000. Default: 100."),
     NEXT_PAGE,
 ];
 /// Read consistency. Fields in the body take precedence.
@@ -186,7 +186,7 @@ pub(super) const CONSISTENCY_PARAMS: &[Parameter] = &[
         "freshness",
         "With level `none`: the maximum staleness of the result, such as `2s`.",
     ),
-    query(
+    flag(
         "freshness_strict",
         "`1`, with `freshness`: a replica does not serve the read until it has applied the writes that it knows of.",
     ),
@@ -204,13 +204,17 @@ pub(super) const PUBLIC_FILE_PARAMS: &[Parameter] = &[
         "The signature, which proves that the namespace created this URL.",
     ),
 ];
-pub(super) const USED: Parameter = query("used", "`1` includes when each item was last used.");
+pub(super) const LEVEL: Parameter = query(
+    "level",
+    "Read consistency of the metadata: `linearizable` or `none`.",
+);
+pub(super) const USED: Parameter = flag("used", "`1` includes when each item was last used.");
 pub(super) const FILE_LIST_PARAMS: &[Parameter] = &[
     query(
         "prefix",
         "Only files whose name starts with this text, which may be empty. Sorts the files by name.",
     ),
-    query(
+    integer(
         "limit",
         "With `prefix`: the maximum number of files, 1 to 1,000. Default: 1,000.",
     ),
@@ -220,7 +224,7 @@ pub(super) const FILE_LIST_PARAMS: &[Parameter] = &[
     ),
     USED,
 ];
-const MINUTES: Parameter = query("minutes", "The length of the period, 1 to 60. Default: 60.");
+const MINUTES: Parameter = integer("minutes", "The length of the period, 1 to 60. Default: 60.");
 pub(super) const STATS_PARAMS: &[Parameter] = &[FUNCTION, MINUTES];
 pub(super) const CLUSTER_STATS_PARAMS: &[Parameter] = &[
     query("namespace", "Only the traffic of this namespace."),
@@ -244,7 +248,7 @@ pub(super) const BACKUP_KEY: Parameter = header(
 const API_KEY: Parameter = query("api_key", "An API key, instead of a header.");
 const TOKEN: Parameter = query("token", "A token, instead of a header; `jwt` is an alias.");
 pub(super) const SUBSCRIBE_PARAMS: &[Parameter] = &[
-    query("topic", "The topic."),
+    query("topic", "The topic.").required(),
     query(
         "presence",
         "`true` enables presence: other subscribers see this member.",
@@ -292,5 +296,5 @@ pub(super) const AUDIT_PARAMS: &[Parameter] = &[
         "after",
         "Only records with a higher `sequence`, oldest first.",
     ),
-    query("limit", "Maximum number of records, 1 to 200. Default: 50."),
+    integer("limit", "Maximum number of records, 1 to 200. Default: 50."),
 ];

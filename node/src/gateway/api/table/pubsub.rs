@@ -27,7 +27,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the topics that currently have subscribers.", &[(200, json::<TopicList>)]),
     on(GET, "/v1/pubsub/presence", Topic(Scope::Read), Audit::Read, LimitClass::Standard)
         .calls("Presence", handler!(|api, call| api.presence(&call).await))
-        .with(&[query("topic", "The topic.")])
+        .with(&[query("topic", "The topic.").required()])
         .returns("Lists the members that are present on a topic.", &[(200, json::<PresenceList>)]),
     on(GET, "/v1/pubsub/allowed", READ, Audit::Read, LimitClass::Standard)
         .calls("OpenTopics", handler!(|api, call| api.open_topics(&call).await))
@@ -38,6 +38,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Allows end users to access the topics that match a pattern.", &[(200, json::<OpenTopicList>)]),
     on(DELETE, "/v1/pubsub/allowed", Owner, Audit::Change("topic.deny"), LimitClass::Standard)
         .calls("CloseTopic", handler!(|api, call| api.close_topic(&call).await))
-        .with(&[query("pattern", "The pattern, exactly as it was allowed.")])
+        .destructive()
+        .with(&[query("pattern", "The pattern, exactly as it was allowed.").required()])
         .returns("Revokes end users' access to a topic pattern and closes their WebSockets on those topics.", &[(200, json::<OpenTopicList>)]),
 ];

@@ -15,22 +15,28 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the invocations of a function with their log lines.", &[(200, json::<LogsResponse>)]),
     on(GET, "/v1/usage/{month}", READ, Audit::Read, LimitClass::Report)
         .calls("OwnUsage", handler!(|api, call| api.own_usage(&call).await))
+        .strict()
         .with(&[USAGE_PERIOD])
         .returns("Reports what the namespace used in a month.", &[(200, json::<UsageReport>)]),
     on(GET, "/v1/stats", READ, Audit::Read, LimitClass::Report)
         .calls("Stats", handler!(|api, call| api.own_stats(&call).await))
+        .strict()
         .with(STATS_PARAMS)
         .returns("Returns the namespace's requests, errors, latency and CPU time for each minute of the last hour.", &[(200, json::<Stats>)]),
     on(GET, "/v1/logs", READ, Audit::Read, LimitClass::Report)
         .calls("SearchLogs", handler!(|api, call| api.search_logs(&call).await))
+        .strict()
         .with(LOG_SEARCH_PARAMS)
         .returns("Searches the invocation logs of all functions in the namespace.", &[(200, json::<LogsPage>)]),
     on(DELETE, "/v1/logs", Owner, Audit::Request("logs.delete"), LimitClass::Standard)
         .calls("DeleteLogs", handler!(|api, call| api.delete_logs(&call).await))
+        .destructive()
+        .strict()
         .with(LOG_DELETION_PARAMS)
         .returns("Deletes invocation logs.", &[(200, json::<LogsDeleted>)]),
     on(GET, "/v1/audit", OwnerOrAdmin, Audit::Read, LimitClass::Management)
         .calls("AuditLog", handler!(|api, call| api.audit_log(&call).await))
+        .strict()
         .with(AUDIT_PARAMS)
         .returns("Lists audit records, newest first: those of the key's namespace, or all of them for the operator.", &[(200, json::<AuditPage>)]),
 
@@ -39,10 +45,12 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Returns the disk usage of each namespace.", &[(200, json::<UsageList>)]),
     on(GET, "/v1/admin/usage/{month}", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("MonthlyUsage", handler!(|api, call| api.monthly_usage(&call).await))
+        .strict()
         .with(USAGE_PARAMS)
         .returns("Reports what namespaces used in a month, including deleted namespaces.", &[(200, json::<UsageReport>)]),
     on(GET, "/v1/admin/stats", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("ClusterStats", handler!(|api, call| api.cluster_stats(&call).await))
+        .strict()
         .with(CLUSTER_STATS_PARAMS)
         .returns("Returns the traffic and the nodes' load for each minute of the last hour, and the busiest namespaces.", &[(200, json::<ClusterStats>)]),
 ];

@@ -9,8 +9,8 @@ use orama_proto::api::storage::{
 use super::*;
 use crate::gateway::routes::Parameter;
 
-const STORE: Parameter = query("store", "Required: `kv:ID` or `r2:BUCKET`.");
-const KEY: Parameter = query("key", "Required: the key, up to 1,024 bytes.");
+const STORE: Parameter = query("store", "`kv:ID` or `r2:BUCKET`.").required();
+const KEY: Parameter = query("key", "The key, up to 1,024 bytes.").required();
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
@@ -34,6 +34,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Pins a file, which keeps it until it is unpinned.", &[(200, json::<Pinned>)]),
     on(DELETE, "/v1/storage/unpin/{cid}", Owner, Audit::Sampled("file.delete"), LimitClass::Standard)
         .calls("Unpin", handler!(|api, call| api.unpin(&call).await))
+        .destructive()
         .returns("Removes a file from the namespace.", &[(200, json::<Unpinned>)]),
     on(POST, "/v1/storage/url", Owner, Audit::Sampled("file.share"), LimitClass::Standard)
         .calls("FileUrl", handler!(|api, call| api.file_url(call).await))
@@ -46,7 +47,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Downloads a file by its signed URL. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
     on(GET, "/v1/objects/stores", READ, Audit::Read, LimitClass::Sql)
         .calls("ListStores", handler!(|api, call| api.list_stores(&call).await))
-        .with(&[query("usage", "If 1, also counts the keys and bytes of each store.")])
+        .with(&[flag("usage", "If 1, also counts the keys and bytes of each store.")])
         .returns("Lists the KV namespaces and R2 buckets that have keys.", &[(200, json::<StoreList>)]),
     on(GET, "/v1/objects/keys", READ, Audit::Read, LimitClass::Sql)
         .calls("ListObjects", handler!(|api, call| api.list_objects(&call).await))
@@ -55,7 +56,7 @@ pub(super) const ROUTES: &[Route] = &[
             query("prefix", "Only keys that start with this text."),
             query("delimiter", "Groups the keys that contain this text after the prefix."),
             query("cursor", "Pagination cursor from the previous response."),
-            query("limit", "The maximum number of keys and prefixes, 1 to 1,000. Default: 1,000."),
+            integer("limit", "The maximum number of keys and prefixes, 1 to 1,000. Default: 1,000."),
         ])
         .returns("Lists the keys of a KV namespace or an R2 bucket.", &[(200, json::<ObjectPage>)]),
     on(GET, "/v1/objects/value", READ, Audit::Read, LimitClass::Standard)
@@ -68,12 +69,13 @@ pub(super) const ROUTES: &[Route] = &[
             STORE,
             KEY,
             query("metadata", "JSON of up to 16 KiB. For R2, an object with `httpMetadata` and `customMetadata`."),
-            query("expires", "When the key expires, in Unix milliseconds."),
+            integer("expires", "When the key expires, in Unix milliseconds."),
         ])
         .takes(content)
         .returns("Writes a KV value or an R2 object of up to 1 GiB.", &[(200, json::<ObjectInfo>)]),
     on(DELETE, "/v1/objects/value", Owner, Audit::Sampled("object.delete"), LimitClass::Standard)
         .calls("DeleteObject", handler!(|api, call| api.delete_object(&call).await))
+        .destructive()
         .with(&[STORE, KEY])
         .returns("Deletes a KV value or an R2 object, if it exists.", &[(200, json::<ObjectDeleted>)]),
 ];

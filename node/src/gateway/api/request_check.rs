@@ -1,0 +1,41 @@
+//! Checks a request against its route before the handler runs, so that a destructive one ignores no part of itself.
+
+use orama_proto::ApiError;
+use orama_proto::limits::JSON_BODY_MAX_BYTES;
+
+use crate::gateway::credential::forbidden;
+use crate::gateway::pipeline::Call;
+use crate::gateway::{body, path};
+
+impl Call {
+    pub(super) async fn check(&mut self) -> Result<(), ApiError> {
+        if let Err(error) = self.check_query() {
+            body::drain(&mut self.body).await;
+            return Err(error);
+        }
+        if self.route.is_destructive && !self.route.takes_body() {
+            let mut body = self.read_uncompressed(JSON_BODY_MAX_BYTES).await?.to_vec();
+            body.retain(|byte| !byte.is_ascii_whitespace());
+            // Clients send these where they have no body.
+            if !matches!(&body[..], b"" | b"{}" | b"[]" | b"null") {
+                return Err(ApiError::validation("this endpoint takes no request body"));
+            }
+        }
+        Ok(())
+    }
+
+    fn check_query(&self) -> Result<(), ApiError> {
+        let query = self.request.query_string();
+        self.route.check_query(query)?;
+        if self.route.is_destructive
+            && let Some(own) = self.principal.namespace()
+            && path::query(query, "namespace")?
+                .is_some_and(|named| !named.is_empty() && named != own.as_str())
+        {
+            return Err(forbidden(
+                "the parameter namespace and the credential select different namespaces",
+            ));
+        }
+        Ok(())
+    }
+}
