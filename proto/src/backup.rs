@@ -21,6 +21,9 @@ pub const BACKUP_VERSION: u8 = 1;
 /// Version of a [`Manifest`] that is followed by the chunks of the platform's database. Releases before 0.2.12 cannot
 /// read it, which also keeps them from pruning these chunks.
 const MANIFEST_WITH_PLATFORM_VERSION: u8 = 2;
+/// The same layout, for a backup whose archives of static assets share chunks. It keeps releases before 0.3.13 from
+/// pruning these.
+const MANIFEST_WITH_SHARED_ASSETS_VERSION: u8 = 3;
 
 /// The group and key of the register in which `orama backup` stores the start time of the last complete cluster backup,
 /// in Unix microseconds. Group 1 is used because every cluster has it.
@@ -125,12 +128,18 @@ pub struct Manifest {
     /// The chunks of the platform's database, an SQLite file. Only a backup of the whole cluster has any.
     #[serde(skip)]
     pub platform_database: Vec<ChunkId>,
+    /// Whether an archive of static assets is stored as an index of shared chunks.
+    #[serde(skip)]
+    pub shares_assets: bool,
 }
 
 impl Manifest {
     /// Encodes the manifest in the oldest version that can hold it.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
         match self.platform_database.as_slice() {
+            chunks if self.shares_assets => {
+                record::encode(MANIFEST_WITH_SHARED_ASSETS_VERSION, &(self, chunks))
+            }
             [] => record::encode(BACKUP_VERSION, self),
             chunks => record::encode(MANIFEST_WITH_PLATFORM_VERSION, &(self, chunks)),
         }
@@ -141,8 +150,15 @@ impl Manifest {
         if bytes.first() == Some(&BACKUP_VERSION) {
             return record::decode(BACKUP_VERSION, bytes);
         }
-        let (manifest, platform_database) = record::decode(MANIFEST_WITH_PLATFORM_VERSION, bytes)?;
+        let shares_assets = bytes.first() != Some(&MANIFEST_WITH_PLATFORM_VERSION);
+        let version = if shares_assets {
+            MANIFEST_WITH_SHARED_ASSETS_VERSION
+        } else {
+            MANIFEST_WITH_PLATFORM_VERSION
+        };
+        let (manifest, platform_database) = record::decode(version, bytes)?;
         Ok(Self {
+            shares_assets,
             platform_database,
             ..manifest
         })

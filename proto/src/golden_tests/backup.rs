@@ -65,6 +65,7 @@ fn golden_records_of_backups() {
         cluster_keys: Some(wrapped("b1")),
         namespaces: vec![(namespace(), vec![ChunkId([3; 32])])],
         platform_database: Vec::new(),
+        shares_assets: false,
     };
     let files = vec![StoredFile {
         cid: "bafk".into(),
@@ -91,7 +92,15 @@ fn golden_records_of_backups() {
         platform_database: vec![ChunkId([4; 32])],
         ..manifest.clone()
     };
-    for (sample, manifest) in [("manifest", manifest), ("manifest-2", with_platform)] {
+    let with_shared_assets = Manifest {
+        shares_assets: true,
+        ..with_platform.clone()
+    };
+    for (sample, manifest) in [
+        ("manifest", manifest),
+        ("manifest-2", with_platform),
+        ("manifest-3", with_shared_assets),
+    ] {
         golden.holds(sample, &manifest.encode().unwrap(), |bytes| {
             Manifest::decode(bytes).unwrap().encode().unwrap()
         });

@@ -7,6 +7,7 @@ use orama_proto::ContentId;
 use orama_proto::api::kv_and_r2::PART_FILE_NAME;
 use orama_proto::backup::{ChunkId, NamespaceBackup, StoredFile};
 
+use super::archives::SHARED_CHUNK_BYTES;
 use super::key::BackupKey;
 use super::store::{CHUNK_BYTES, Store};
 use crate::error::{CliError, Result};
@@ -19,6 +20,7 @@ pub struct Content<'a> {
     bytes: u64,
     /// The name of the file, or of a function that has the module, for errors.
     name: &'a str,
+    is_archive: bool,
 }
 
 impl<'a> Content<'a> {
@@ -29,6 +31,7 @@ impl<'a> Content<'a> {
             cid: cid.to_string(),
             bytes,
             name: function,
+            is_archive: false,
         }
     }
 
@@ -39,12 +42,18 @@ impl<'a> Content<'a> {
             cid: file.cid.clone(),
             bytes: file.bytes,
             name: &file.name,
+            is_archive: false,
         }
     }
 
     /// Its content id.
     pub fn cid(&self) -> &str {
         &self.cid
+    }
+
+    /// Whether it is an archive of static assets that is worth [sharing](super::archives) between versions.
+    pub fn is_large_archive(&self) -> bool {
+        self.is_archive && self.bytes > SHARED_CHUNK_BYTES as u64
     }
 
     /// The names of its chunks, in their order.
@@ -71,7 +80,7 @@ impl std::fmt::Display for Content<'_> {
     }
 }
 
-/// The distinct modules and static asset archives of a namespace. Archives are stored like modules.
+/// The distinct modules and static asset archives of a namespace.
 pub fn modules(backup: &NamespaceBackup) -> Vec<Content<'_>> {
     let versions = backup
         .record
@@ -83,7 +92,10 @@ pub fn modules(backup: &NamespaceBackup) -> Vec<Content<'_>> {
         for (cid, bytes) in record.blobs() {
             modules.insert(
                 cid,
-                Content::module(cid, bytes, record.version.name.as_str()),
+                Content {
+                    is_archive: cid != record.version.wasm_cid,
+                    ..Content::module(cid, bytes, record.version.name.as_str())
+                },
             );
         }
     }

@@ -1,5 +1,6 @@
 //! `orama backup …` and `orama restore`: back up a cluster to a directory or S3 bucket, and restore it.
 
+mod archives;
 mod aws_settings;
 mod backend;
 mod bucket;

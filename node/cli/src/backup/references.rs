@@ -5,10 +5,10 @@ use std::collections::{BTreeSet, HashSet};
 use orama_proto::Namespace;
 use orama_proto::backup::{ChunkId, NamespaceBackup, StoredFile};
 
-use super::PLATFORM_DATABASE;
 use super::catalog::Backup;
 use super::chunks::{Content, modules};
 use super::store::Store;
+use super::{PLATFORM_DATABASE, archives};
 use crate::error::{CliError, Result};
 
 /// What a walk finds. The text names the owner.
@@ -83,8 +83,15 @@ impl<'a, V: FnMut(Reference<'_>)> Walk<'a, V> {
     }
 
     fn content(&mut self, content: &Content<'_>, owner: &str) {
-        let chunks = content.chunks(self.store.key());
-        self.chunks(&chunks, &format!("{content} of {owner}"));
+        let owner = format!("{content} of {owner}");
+        let chunks = archives::index_of(self.store, content).and_then(|index| {
+            self.chunks(index.as_slice(), &owner);
+            archives::chunks_of(self.store, content, &owner)
+        });
+        match chunks {
+            Ok(chunks) => self.chunks(&chunks, &owner),
+            Err(error) => (self.visit)(Reference::Unreadable(error)),
+        }
     }
 
     fn chunks(&mut self, chunks: &[ChunkId], owner: &str) {

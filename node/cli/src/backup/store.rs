@@ -120,7 +120,8 @@ impl Store {
         self.replace(id, bytes)
     }
 
-    fn replace(&self, id: ChunkId, bytes: &[u8]) -> Result<u64> {
+    /// Like [`Self::put`], also if the chunk exists.
+    pub fn replace(&self, id: ChunkId, bytes: &[u8]) -> Result<u64> {
         let name = chunk_path(id);
         let sealed = self.key.seal(&name, bytes)?;
         let written = sealed.len() as u64;

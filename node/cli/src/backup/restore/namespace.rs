@@ -15,6 +15,7 @@ use reqwest::header::CONTENT_LENGTH;
 use reqwest::multipart::{Form, Part};
 use reqwest::{Body, Method};
 
+use super::super::archives;
 use super::super::catalog::Backup;
 use super::super::chunks::{Content, modules};
 use super::super::database_file::DatabaseFile;
@@ -104,7 +105,7 @@ impl Target<'_> {
         for module in modules(copy) {
             let upload = async || {
                 let mut bytes = Vec::new();
-                for id in module.chunks(self.store.key()) {
+                for id in archives::chunks_of(self.store, &module, &self.owner(&module))? {
                     bytes.extend(self.store.get(id, &self.owner(&module))?);
                 }
                 let path = ["admin", "restore", "modules"];

@@ -19,7 +19,9 @@ use super::super::chunks::{ChunkWriter, Content, modules};
 use super::super::details::CopyDetails;
 use super::super::retry::{self, has_status, is_temporary, retrying};
 use super::super::store::Store;
-use super::super::{KEY_HEADER, TRANSFER_TIMEOUT, classes, format_size, namespace_states};
+use super::super::{
+    KEY_HEADER, TRANSFER_TIMEOUT, archives, classes, format_size, namespace_states,
+};
 use crate::App;
 use crate::client::Client;
 use crate::error::{CliError, Result};
@@ -43,6 +45,7 @@ pub(super) struct NamespaceCopy {
     pub(super) chunks: Vec<ChunkId>,
     pub(super) details: CopyDetails,
     pub(super) summary: String,
+    pub(super) shares_assets: bool,
 }
 
 /// The result of one attempt to copy a namespace.
@@ -177,6 +180,7 @@ impl Copier<'_> {
         if classes::have_changed(&earlier, &backup.record.functions) {
             return Ok(Attempt::Inconsistent(CLASSES_CHANGED));
         }
+        let mut shares_assets = false;
         for module in modules(&backup) {
             let path = ["admin", "backup", "modules", module.cid()];
             match self
@@ -192,6 +196,7 @@ impl Copier<'_> {
                 }
                 result => result?,
             }
+            shares_assets |= archives::index_of(self.store, &module)?.is_some();
         }
         let (files, count) = self.files(&base_path, begun_at, &mut details).await?;
         // The snapshot may refer to content whose grace period has ended. A retry is faster, because it skips stored files.
@@ -212,6 +217,7 @@ impl Copier<'_> {
             chunks,
             details,
             summary,
+            shares_assets,
         }))
     }
 
@@ -306,11 +312,20 @@ impl Copier<'_> {
     }
 
     async fn content(&mut self, path: &[&str], content: &Content<'_>) -> Result<()> {
-        if content.is_in(self.store)? {
+        if archives::is_stored(self.store, content)? {
+            return Ok(());
+        }
+        let name = Path::new("the backup");
+        if content.is_large_archive() {
+            let mut archive = Vec::new();
+            self.bytes_read += self
+                .client
+                .download(path, &[], &mut archive, name, TRANSFER_TIMEOUT)
+                .await?;
+            self.bytes_written += archives::put(self.store, content, &archive)?;
             return Ok(());
         }
         let mut chunks = ChunkWriter::for_content(self.store, content);
-        let name = Path::new("the backup");
         let download = self
             .client
             .download(path, &[], &mut chunks, name, TRANSFER_TIMEOUT);
