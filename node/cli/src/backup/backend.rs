@@ -4,6 +4,7 @@ use std::fs::{self, File, OpenOptions, TryLockError};
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 
+use super::KEY_CHECK_FILE;
 use super::bucket::Bucket;
 use crate::error::{CliError, Result};
 use crate::new_file::replace_private;
@@ -13,30 +14,73 @@ const S3: &str = "s3://";
 /// The extension of a file that is still being written.
 const PART: &str = "part";
 
+/// What a command does with the backups.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access {
+    Read,
+    /// Adds a backup, and makes the directory if it is missing.
+    Add,
+    Delete,
+}
+
 /// A directory or a bucket.
 pub enum Backend {
-    /// A directory. It is locked, because a concurrent command could delete files that this command needs.
-    Directory { dir: PathBuf, _lock: File },
+    /// A directory. One command at a time writes to it, and holds the file `lock`. Readers share a lock on the key
+    /// check file, which needs no write access, and a command that deletes holds that one alone.
+    Directory { dir: PathBuf, _locks: Vec<File> },
     /// A bucket. It cannot be locked, so the user must not run commands concurrently.
     Bucket(Bucket),
 }
 
 impl Backend {
-    /// Opens a directory or bucket. With `create`, makes a directory that is missing.
-    pub fn open(location: &Path, create: bool) -> Result<Self> {
+    /// Opens a directory or bucket.
+    pub fn open(location: &Path, access: Access) -> Result<Self> {
         if let Some(bucket) = location.to_str().and_then(|text| text.strip_prefix(S3)) {
             return Bucket::open(bucket).map(Self::Bucket);
         }
-        if create {
+        if access == Access::Add {
             fs::create_dir_all(location).map_err(CliError::file("cannot create", location))?;
         } else if !location.is_dir() {
             let text = format!("there is no directory {}", location.display());
             return Err(CliError::NotFound(text));
         }
+        let in_use = || {
+            CliError::Failed(format!(
+                "another command is using {}: wait for it to finish",
+                location.display()
+            ))
+        };
+        let key_check = location.join(KEY_CHECK_FILE);
+        let mut locks = Vec::new();
+        if access != Access::Read {
+            locks.push(lock(&location.join("lock"))?.ok_or_else(in_use)?);
+        }
+        if access == Access::Delete && key_check.exists() {
+            locks.push(lock(&key_check)?.ok_or_else(in_use)?);
+        }
+        // Reading the file reports why it cannot be opened. Read-only media may have no locks at all.
+        if access == Access::Read
+            && let Ok(file) = File::open(&key_check)
+        {
+            if let Err(TryLockError::WouldBlock) = file.try_lock_shared() {
+                return Err(in_use());
+            }
+            locks.push(file);
+        }
         Ok(Self::Directory {
-            _lock: lock(location)?,
+            _locks: locks,
             dir: location.to_owned(),
         })
+    }
+
+    /// Runs `delete` for a command with [`Access::Add`], unless another command is reading.
+    pub fn without_readers<T>(&self, delete: impl FnOnce() -> Result<T>) -> Result<Option<T>> {
+        match self {
+            Self::Directory { dir, .. } => lock(&dir.join(KEY_CHECK_FILE))?
+                .map(|_held| delete())
+                .transpose(),
+            Self::Bucket(_) => delete().map(Some),
+        }
     }
 
     /// The full name of a file, for messages.
@@ -114,17 +158,17 @@ impl Backend {
     }
 }
 
-fn lock(dir: &Path) -> Result<File> {
-    let path = dir.join("lock");
-    let mut open = OpenOptions::new();
-    let file = open.create(true).truncate(false).write(true).open(&path);
-    let file = file.map_err(CliError::file("cannot open", &path))?;
+/// Takes an exclusive lock, for which NFS needs write access. `None` if another command has the lock.
+fn lock(path: &Path) -> Result<Option<File>> {
+    let file = OpenOptions::new()
+        .create(true)
+        .truncate(false)
+        .write(true)
+        .open(path)
+        .map_err(CliError::file("cannot open", path))?;
     match file.try_lock() {
-        Ok(()) => Ok(file),
-        Err(TryLockError::WouldBlock) => Err(CliError::Failed(format!(
-            "another command is using {}: wait for it to finish",
-            dir.display()
-        ))),
+        Ok(()) => Ok(Some(file)),
+        Err(TryLockError::WouldBlock) => Ok(None),
         Err(TryLockError::Error(error)) => Err(CliError::file("cannot lock", path)(error)),
     }
 }
@@ -150,7 +194,11 @@ fn list(root: &Path, dir: &Path, found: &mut Vec<(String, u64)>) -> io::Result<(
     for file in files {
         let file = file?;
         let path = file.path();
-        let meta = file.metadata()?;
+        let meta = match file.metadata() {
+            // A concurrent backup has renamed its unfinished file.
+            Err(error) if error.kind() == ErrorKind::NotFound => continue,
+            meta => meta?,
+        };
         if meta.is_dir() {
             list(root, &path, found)?;
         } else if let Ok(name) = path.strip_prefix(root) {

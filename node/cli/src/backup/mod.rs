@@ -34,6 +34,7 @@ use orama_proto::{NameError, Namespace, record};
 use reqwest::Method;
 use serde::Serialize;
 
+use self::backend::Access;
 use self::key::BackupKey;
 use self::retention::Retention;
 use self::store::Store;
@@ -156,7 +157,13 @@ pub async fn run(app: &mut App, args: BackupArgs) -> Result<()> {
             .map(|keep| retention(keep, args.keep_daily, false));
         return take::run(app, &Store::create(&dir, key)?, &dir, retention).await;
     };
-    let open = |dir: PathBuf| Store::open(&dir, key);
+    let access = match command {
+        BackupCommand::List { .. }
+        | BackupCommand::Verify { .. }
+        | BackupCommand::Extract { .. } => Access::Read,
+        BackupCommand::Prune { .. } | BackupCommand::Forget { .. } => Access::Delete,
+    };
+    let open = |dir: PathBuf| Store::open(&dir, key, access);
     match command {
         BackupCommand::List { dir } => list::run(app, &open(dir)?),
         BackupCommand::Verify { dir, from } => verify::run(app, &open(dir)?, from).await,
@@ -186,7 +193,11 @@ fn retention(keep: u32, keep_daily: Option<u32>, all_clusters: bool) -> Retentio
 
 /// Runs `orama restore`.
 pub async fn restore(app: &mut App, args: RestoreArgs) -> Result<()> {
-    let store = Store::open(&args.dir, BackupKey::from_variables(&app.vars)?)?;
+    let store = Store::open(
+        &args.dir,
+        BackupKey::from_variables(&app.vars)?,
+        Access::Read,
+    )?;
     restore::run(app, store, args).await
 }
 

@@ -17,7 +17,7 @@ use orama_proto::topology::Release;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::backend::Backend;
+use super::backend::{Access, Backend};
 use super::details::Details;
 use super::key::BackupKey;
 use super::{BACKUPS_DIR, KEY_CHECK_FILE};
@@ -46,8 +46,8 @@ impl Store {
     ///
     /// # Errors
     /// When there are no backups, or they were encrypted with a different key.
-    pub fn open(location: &Path, key: BackupKey) -> Result<Self> {
-        let backend = Backend::open(location, false)?;
+    pub fn open(location: &Path, key: BackupKey, access: Access) -> Result<Self> {
+        let backend = Backend::open(location, access)?;
         Self { backend, key }.verify_key(location)
     }
 
@@ -56,7 +56,7 @@ impl Store {
     /// # Errors
     /// When it contains unrelated files, or backups encrypted with a different key.
     pub fn create(location: &Path, key: BackupKey) -> Result<Self> {
-        let backend = Backend::open(location, true)?;
+        let backend = Backend::open(location, Access::Add)?;
         if !backend.has(KEY_CHECK_FILE)? {
             let files = backend.list("")?;
             let mut names = files.iter().map(|(name, _)| name.as_str());
@@ -86,6 +86,11 @@ impl Store {
                 self.backend.show(KEY_CHECK_FILE)
             ))),
         }
+    }
+
+    /// See [`Backend::without_readers`].
+    pub fn without_readers<T>(&self, delete: impl FnOnce() -> Result<T>) -> Result<Option<T>> {
+        self.backend.without_readers(delete)
     }
 
     /// The key of these backups.

@@ -75,8 +75,11 @@ pub async fn run(
         format_size(copier.bytes_read),
         format_size(copier.bytes_written)
     );
-    match retention.map(|retention| prune(app, store, retention, only)) {
-        Some(Ok(pruned)) => {
+    match retention.map(|retention| store.without_readers(|| prune(app, store, retention, only))) {
+        Some(Ok(None)) => app
+            .out
+            .warn("nothing was pruned, because another command is reading the backups"),
+        Some(Ok(Some(pruned))) => {
             app.out.progress(&pruned);
             json["pruned"] = serde_json::json!(pruned);
             gaps.extend(pruned.shortfall);
