@@ -25,6 +25,9 @@ const MANIFEST_WITH_PLATFORM_VERSION: u8 = 2;
 /// pruning these.
 const MANIFEST_WITH_SHARED_ASSETS_VERSION: u8 = 3;
 
+/// Starts the version of a database whose copies pass an integrity check. So an unchecked copy never counts as current.
+pub const CHECKED_VERSION_PREFIX: &str = "checked.";
+
 /// The group and key of the register in which `orama backup` stores the start time of the last complete cluster backup,
 /// in Unix microseconds. Group 1 is used because every cluster has it.
 pub const LAST_BACKUP: (GroupId, &str) = (GroupId(1), "last-backup");

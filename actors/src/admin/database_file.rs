@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use futures::{Stream, TryStreamExt};
 use orama_cluster::data::AdoptionError;
+use orama_proto::backup::CHECKED_VERSION_PREFIX;
 use orama_proto::sql::{ReadOptions, SqlError};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode};
@@ -31,7 +32,19 @@ impl Admin {
         self.meta.catch_up().await?;
         let created_at = self.meta.existing_namespace(caller.namespace)?.created_at;
         let state = self.database_state(caller).await?;
-        Ok(format!("{}.{}.{}", created_at.0, state.applied, state.hash))
+        let is_checked = self
+            .cluster
+            .topology()
+            .members_support(Release::CHECKED_COPIES);
+        let prefix = if is_checked {
+            CHECKED_VERSION_PREFIX
+        } else {
+            ""
+        };
+        Ok(format!(
+            "{prefix}{}.{}.{}",
+            created_at.0, state.applied, state.hash
+        ))
     }
 
     /// Whether all nodes support [`Self::restore_database`].

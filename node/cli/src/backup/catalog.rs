@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use orama_proto::Namespace;
 use orama_proto::backup::{ChunkId, Manifest};
+use orama_proto::{Namespace, Timestamp};
 
 use super::details::{CopyDetails, Details};
 use super::store::Store;
@@ -120,6 +120,14 @@ impl Catalog {
             backups,
             unreadable,
         })
+    }
+
+    /// Moves the backups that are dated after `now` to the front, because their age is unknown. Returns their number.
+    pub fn demote_future(&mut self, now: Timestamp) -> usize {
+        self.backups
+            .sort_by_key(|backup| backup.manifest.begun_at <= now);
+        self.backups
+            .partition_point(|backup| backup.manifest.begun_at > now)
     }
 
     /// Takes out the backup with this name.

@@ -1,6 +1,8 @@
 //! Chooses the backup to restore. The newest one can be the wrong one: a scheduled backup may have run on the new
 //! cluster before the restore.
 
+use orama_proto::Timestamp;
+
 use super::catalog::{Backup, Catalog};
 use super::namespace_names;
 use super::store::Store;
@@ -65,6 +67,14 @@ pub(super) fn choose(
     }
     if is_named {
         return Ok((backup, has_skipped));
+    }
+    if backup.manifest.begun_at > Timestamp::now()
+        && let Some(other) = others.peek()
+    {
+        app.out.warn(format_args!(
+            "the backup {name} is dated in the future, so {} may be newer; --from selects a backup",
+            other.name
+        ));
     }
     if let Some(previous) = others.peek().filter(|_| only.is_none()) {
         let earlier_names = namespace_names(&previous.manifest);

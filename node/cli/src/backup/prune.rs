@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use orama_proto::backup::CHECKED_VERSION_PREFIX;
+use orama_proto::{Namespace, Timestamp};
 use serde::Serialize;
 
 use super::catalog::{Backup, Catalog};
@@ -42,12 +44,12 @@ impl std::fmt::Display for Pruned {
 /// Runs the command.
 pub fn run(app: &mut App, store: &Store, retention: Retention) -> Result<()> {
     let only = app.global.namespace.clone();
-    let pruned = prune(app, store, retention, only.as_deref())?;
+    let pruned = prune(app, store, retention, only.as_deref(), Timestamp::now())?;
     app.out.value_or_line(&serde_json::json!(pruned), &pruned)?;
     pruned.shortfall.map(CliError::Partial).map_or(Ok(()), Err)
 }
 
-/// With `only`, deletes just backups of that namespace.
+/// With `only`, deletes just backups of that namespace. Backups that are dated after `now` stay, and replace none.
 ///
 /// # Errors
 /// Fails without deleting anything if a backup is unreadable for another reason than damage.
@@ -56,9 +58,11 @@ pub fn prune(
     store: &Store,
     retention: Retention,
     only: Option<&str>,
+    now: Timestamp,
 ) -> Result<Pruned> {
     let nothing_deleted = |error: CliError| error.and("nothing was deleted");
-    let catalog = Catalog::load(store)?;
+    let mut catalog = Catalog::load(store)?;
+    let future = catalog.demote_future(now);
     let origin = |backup| origin(store, backup, retention.all_clusters);
     let origins: Result<Vec<Origin>> = catalog.backups.iter().map(origin).collect();
     let origins = origins.map_err(nothing_deleted)?;
@@ -79,6 +83,13 @@ pub fn prune(
         ));
     }
     let mut is_expired = expired(&origins, retention, only);
+    is_expired[..future].fill(false);
+    for backup in &catalog.backups[..future] {
+        app.out.warn(format_args!(
+            "the backup {} is dated in the future, so it is kept and not counted; check the clock, or delete its manifest",
+            backup.name
+        ));
+    }
     let shortfall = keep_complete_copies(app, store, &catalog.backups, &origins, &mut is_expired)
         .map_err(nothing_deleted)?;
 
@@ -95,7 +106,7 @@ pub fn prune(
         // It may be a full backup, which only full backups replace.
         let replaces =
             |it: &&Backup| it.name > name && it.is_full() && !it.manifest.namespaces.is_empty();
-        let newer = catalog.backups.iter().filter(replaces).count();
+        let newer = catalog.backups[future..].iter().filter(replaces).count();
         if only.is_none() && newer >= retention.keep {
             pruned.deleted.push(name);
         } else {
@@ -148,6 +159,16 @@ fn origin(store: &Store, backup: &Backup, all_clusters: bool) -> Result<Origin> 
     })
 }
 
+/// Whether a backup had to reuse a copy that an older release did not check. If damage is the reason, that copy may have
+/// it too.
+fn is_doubtful(backup: &Backup, name: &Namespace) -> bool {
+    let copy = backup.copy_of(name);
+    let is_checked = copy
+        .database_version
+        .is_some_and(|it| it.starts_with(CHECKED_VERSION_PREFIX));
+    !is_checked && copy.copied_at != backup.manifest.begun_at
+}
+
 /// Keeps the newest complete copy of each namespace that a kept backup has, or should have. Returns the damage that it
 /// found.
 fn keep_complete_copies(
@@ -176,6 +197,24 @@ fn keep_complete_copies(
         let Some((_, oldest_expired)) = oldest(true) else {
             continue;
         };
+        if copies
+            .clone()
+            .next_back()
+            .is_some_and(|(_, newest)| is_doubtful(newest, name))
+        {
+            for (at, backup) in copies
+                .clone()
+                .filter(|(_, backup)| backup.copy_of(name).copied_at == backup.manifest.begun_at)
+            {
+                if std::mem::take(&mut is_expired[at]) {
+                    app.out.warn(format_args!(
+                        "the backup {} is kept, because {name} cannot be backed up and its last copy was never checked",
+                        backup.name
+                    ));
+                }
+            }
+            continue;
+        }
         // All kept copies may share a chunk. It is read once, when the last copy that does without it expires.
         let kept = oldest(false).map(|(_, backup)| chunks_of_copy(store, backup, name));
         let to_read = &kept.unwrap_or_default() - &chunks_of_copy(store, oldest_expired, name);

@@ -75,7 +75,9 @@ pub async fn run(
         format_size(copier.bytes_read),
         format_size(copier.bytes_written)
     );
-    match retention.map(|retention| store.without_readers(|| prune(app, store, retention, only))) {
+    match retention.map(|retention| {
+        store.without_readers(|| prune(app, store, retention, only, copier.begun_at))
+    }) {
         Some(Ok(None)) => app
             .out
             .warn("nothing was pruned, because another command is reading the backups"),
@@ -185,7 +187,9 @@ async fn copy_all(
         }
     }
     if backup.details.platform_failed || !failed.is_empty() {
-        let earlier = Catalog::load(copier.store)?.backups;
+        let mut catalog = Catalog::load(copier.store)?;
+        catalog.demote_future(copier.begun_at);
+        let earlier = catalog.backups;
         reuse_earlier_copies(&mut backup, &earlier, &failed, &states);
     }
     reuse_unrestored_copies(&mut backup, copier)?;
