@@ -1,4 +1,5 @@
-// Zeroes the pages of a large deletion in the file, so that they need no memory. See ../../patches/sqlite/.
+// Zeroes the pages of a large deletion in the file, so that they need no memory, and those that the rollback of a
+// savepoint has freed. See ../../patches/sqlite/.
 //
 // SQLite never reads the content of a leaf of its freelist. The host commits the zeros with the same turn.
 
@@ -16,9 +17,8 @@ static uint32_t freed_count;
 static uint8_t *deferred;
 static size_t deferred_bytes;
 
-// Returns whether `zero_freed_pages` takes care of the page.
-int defer_zeroing(uint32_t page) {
-    if (++freed_count <= ZEROED_AT_ONCE_MAX) return false;
+// Has the page zeroed if it is free after the commit. Returns false for lack of memory.
+int zero_if_free(uint32_t page) {
     if (page / 8 >= deferred_bytes) {
         size_t bytes = page / 4 + 1;
         uint8_t *grown = realloc(deferred, bytes);
@@ -30,6 +30,9 @@ int defer_zeroing(uint32_t page) {
     deferred[page / 8] |= 1 << page % 8;
     return true;
 }
+
+// Returns whether `zero_freed_pages` takes care of the page.
+int defer_zeroing(uint32_t page) { return ++freed_count > ZEROED_AT_ONCE_MAX && zero_if_free(page); }
 
 static uint32_t number_at(const uint8_t *page, size_t offset) {
     uint32_t number;
@@ -49,7 +52,8 @@ static void zero_leaves(const uint8_t *trunk) {
 
 // A page may be in use again, after a rollback or an insert. So only the freelist says which are free.
 void zero_freed_pages(void) {
-    if (freed_count == 0 || (database && sqlite3_txn_state(database, "main") == SQLITE_TXN_WRITE)) return;
+    if (freed_count == 0 && !deferred) return;
+    if (database && sqlite3_txn_state(database, "main") == SQLITE_TXN_WRITE) return;
     freed_count = 0;
     static uint8_t page[PAGE_BYTES];
     if (deferred && database && copy_page(0, page)) {

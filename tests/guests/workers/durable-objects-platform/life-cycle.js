@@ -57,6 +57,15 @@ export class LifeCycleProbe extends Probe {
   }
 
   /** Drops `blobs` and uses its pages again, in a transaction that is rolled back. */
+  /** Rolls back an inner transaction, between writes that commit. */
+  undoInsert() {
+    this.insertBlobs(1, 1);
+    this.ctx.storage.transactionSync(() => {
+      this.insertBlobs(100, 3000);
+      this.fail("throw");
+    });
+  }
+
   undoDrop() {
     this.ctx.storage.transactionSync(() => {
       this.sql("DROP TABLE blobs");

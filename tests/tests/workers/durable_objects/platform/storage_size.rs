@@ -78,6 +78,13 @@ async fn a_large_table_can_be_rewritten_in_batches_and_dropped() {
     app.call("a", "sql", json!(["DROP TABLE blobs"])).await;
     // Only the trunks of the freelist stay, so nothing of the rows is stored.
     assert!(stored_bytes().await < before + batches * 60_000);
+    // Neither are rows that went into free pages, and were rolled back.
+    app.abort("a").await;
+    let after_drop = stored_bytes().await;
+    app.try_call("a", "undoInsert", json!([]))
+        .await
+        .error(&["planned failure"]);
+    assert!(stored_bytes().await < after_drop + 20_000);
     app.call("a", "write", json!([2])).await;
     app.abort("a").await;
     assert_eq!(app.ask("a", "verify").await, 2);
