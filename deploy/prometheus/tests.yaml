@@ -520,3 +520,19 @@ tests:
         eval_time: 6m
         exp_samples:
           - {labels: '{alertname="OramaDiskLow", instance="low"}', value: 1}
+
+  - name: damage alerts also after its repair, and so does a lost file
+    interval: 1m
+    input_series:
+      - {series: 'orama_sql_damaged{instance="damaged"}', values: "1x10"}
+      - {series: 'orama_sql_damaged{instance="repaired"}', values: "0x10"}
+      - {series: 'orama_sql_damage_found_total{instance="repaired"}', values: "0 1x9"}
+      - {series: 'orama_files_lost{instance="lost"}', values: "1x10"}
+      - {series: 'orama_files_lost{instance="repaired"}', values: "0x10"}
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing", instance!=""})
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="OramaDatabaseCheckFailed", instance="damaged"}', value: 1}
+          - {labels: '{alertname="OramaDatabaseCheckFailed", instance="repaired"}', value: 1}
+          - {labels: '{alertname="OramaFilesLost", instance="lost"}', value: 1}

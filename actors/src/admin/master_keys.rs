@@ -82,6 +82,8 @@ impl Admin {
             rewrapped: 0,
             oldest_data_key_at: creation_times.into_iter().min(),
             unfinished_rotations,
+            unconfirmed_nodes: Vec::new(),
+            nodes_without_key: Vec::new(),
         }
     }
 
@@ -95,7 +97,7 @@ impl Admin {
             let text = "a rotation of the master key is running already";
             return Err(ApiError::new(ErrorCode::Conflict, text));
         };
-        self.check_active_master_key().await?;
+        let unconfirmed_nodes = self.check_active_master_key().await?;
         let masters = self.vaults.masters();
         let mut count = 0;
         if let Some(old) = self.meta.platform_keys() {
@@ -120,6 +122,7 @@ impl Admin {
         }
         let status = MasterKeyStatus {
             rewrapped: count,
+            unconfirmed_nodes,
             ..self.master_key_status()
         };
         tracing::info!(

@@ -18,7 +18,7 @@ use crate::errors;
 const RESERVED_KEY_PREFIX: &str = "_orama/";
 
 /// Timeout for a member's status response.
-const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a request waits for a member to leave. The removal continues after the timeout.
 const LEAVE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long a request waits for new data groups. Their setup continues after the timeout.
@@ -41,7 +41,13 @@ impl Admin {
 
     /// The status of members and groups, with the members' recent load reports.
     pub async fn cluster_status(&self) -> ClusterStatus {
-        let status = self.cluster.status(Instant::now() + STATUS_TIMEOUT).await;
+        let (mut status, without_key) = tokio::join!(
+            self.cluster.status(Instant::now() + STATUS_TIMEOUT),
+            self.nodes_without_master_key()
+        );
+        for node in status.nodes.iter_mut().chain(&mut status.workers) {
+            node.lacks_master_key = without_key.contains(&node.name);
+        }
         with_loads(status, &self.router.loads().into_iter().collect())
     }
 
@@ -233,6 +239,9 @@ mod tests {
             erasure_overdue: Vec::new(),
             waiting_for: Vec::new(),
             only_copy_of: Vec::new(),
+            damaged: Vec::new(),
+            lost_files: Vec::new(),
+            lacks_master_key: false,
         };
         let status = ClusterStatus {
             nodes: vec![node(1), node(0xab)],

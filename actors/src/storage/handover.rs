@@ -51,6 +51,13 @@ impl NodeStore for FileHandover {
         })
     }
 
+    fn lost(&self) -> Vec<String> {
+        self.storage
+            .upgrade()
+            .map(|storage| storage.lost.lock().describe())
+            .unwrap_or_default()
+    }
+
     fn copies(&self, node: NodeId, limits: Inspection) -> BoxFuture<'static, Copies> {
         let storage = self.storage.upgrade();
         Box::pin(async move {

@@ -16,6 +16,8 @@ orama_proto::metrics! {
         pub(super) rebalancing: IntGauge("orama_files_rebalancing"),
         /// Missing file replicas, in the namespaces whose data group this node leads.
         pub(super) missing: IntGauge("orama_files_copies_missing"),
+        /// Stored files of which no member has an intact copy, as far as this node has found.
+        pub(super) lost: IntGauge("orama_files_lost"),
         /// Bytes of stored files, without replicas, in the namespaces whose data group this node leads.
         pub(super) bytes: IntGauge("orama_files_bytes"),
         /// KV values, R2 objects and parts of multipart uploads written through this node.

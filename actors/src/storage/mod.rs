@@ -10,6 +10,7 @@ mod handover;
 mod holders;
 pub(crate) mod host;
 mod kv_and_r2;
+mod lost;
 mod metrics;
 mod placement;
 mod public;
@@ -137,6 +138,7 @@ struct Inner {
     metrics: Metrics,
     uploads: Arc<TenantLimit>,
     unfinished: Unfinished,
+    lost: parking_lot::Mutex<lost::LostFiles>,
     read_sessions: ReadSessions,
     uses: Arc<LastUses>,
     url_keys: UrlKeys,
@@ -159,6 +161,7 @@ impl Storage {
             sql,
             max_bytes,
             unfinished: Unfinished::new(metrics.unfinished.clone()),
+            lost: parking_lot::Mutex::default(),
             read_sessions: ReadSessions::new(metrics.kv_read_sessions.clone()),
             metrics,
             uploads: TenantLimit::register(
@@ -261,13 +264,14 @@ impl Storage {
         self.0.copies()
     }
 
-    /// Starts the tasks that keep enough copies and delete unused files.
-    pub(crate) fn start(&self) -> [tokio::task::AbortHandle; 2] {
+    /// Starts the tasks that keep enough copies, count lost files and delete unused files.
+    pub(crate) fn start(&self) -> [tokio::task::AbortHandle; 3] {
         let inner = Arc::downgrade(&self.0);
         let for_sweep = Weak::clone(&inner);
         let handover = Arc::new(FileHandover::new(Weak::clone(&inner)));
         self.0.cluster.register_store(NodeData::Files, handover);
         [
+            tokio::spawn(lost::run(Weak::clone(&inner))).abort_handle(),
             tokio::spawn(replication::run(inner)).abort_handle(),
             tokio::spawn(sweep::run(for_sweep)).abort_handle(),
         ]

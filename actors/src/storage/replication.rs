@@ -75,7 +75,15 @@ pub(super) struct Nodes {
 struct LastCheck {
     at: Instant,
     nodes: Nodes,
+    totals: Totals,
+}
+
+#[derive(Default)]
+struct Totals {
+    /// Copies that are still missing.
     missing: u64,
+    /// Files whose records name no member.
+    lost: u64,
     bytes: u64,
 }
 
@@ -118,7 +126,7 @@ pub(super) async fn run(storage: Weak<Inner>) {
         for database in databases.clone() {
             let due = last_checks.get(&database).is_none_or(|check| {
                 is_handing_over
-                    || check.missing > 0
+                    || check.totals.missing > 0
                     || check.nodes != nodes
                     || check.at.elapsed() >= RECHECK_INTERVAL
             });
@@ -129,12 +137,11 @@ pub(super) async fn run(storage: Weak<Inner>) {
                 tracing::debug!(%database, %error, "deleting expired objects is postponed");
             }
             match storage.repair(&database, &nodes).await {
-                Ok((missing, bytes)) => {
+                Ok(totals) => {
                     let check = LastCheck {
                         at: Instant::now(),
                         nodes: nodes.clone(),
-                        missing,
-                        bytes,
+                        totals,
                     };
                     last_checks.insert(database, check);
                 }
@@ -149,8 +156,15 @@ pub(super) async fn run(storage: Weak<Inner>) {
         let sum = |field: fn(&LastCheck) -> u64| {
             i64::try_from(last_checks.values().map(field).sum::<u64>()).unwrap_or(i64::MAX)
         };
-        storage.metrics.missing.set(sum(|check| check.missing));
-        storage.metrics.bytes.set(sum(|check| check.bytes));
+        storage
+            .metrics
+            .missing
+            .set(sum(|check| check.totals.missing));
+        storage.metrics.bytes.set(sum(|check| check.totals.bytes));
+        storage.lost.lock().without_holder = last_checks
+            .iter()
+            .map(|(database, check)| (database.clone(), check.totals.lost))
+            .collect();
         for database in &databases {
             passes.entry(database.clone()).or_insert_with(|| Pass {
                 began: Instant::now(),
@@ -199,17 +213,17 @@ impl Inner {
         }
     }
 
-    /// Makes missing copies. Returns how many are still missing, and the bytes of all files.
-    async fn repair(
-        &self,
-        database: &DatabaseId,
-        nodes: &Nodes,
-    ) -> Result<(u64, u64), StorageError> {
+    /// Makes missing copies.
+    async fn repair(&self, database: &DatabaseId, nodes: &Nodes) -> Result<Totals, StorageError> {
         let request_id = RequestId::random();
         let caller = SqlCaller::new(&database.namespace, &request_id);
+        let was_restoring = self
+            .cluster
+            .meta()
+            .is_restoring(database.namespace.as_str());
         let sets: Vec<FileSet> = self.rows(caller, SETS, Vec::new()).await?;
         if sets.is_empty() {
-            return Ok((0, 0));
+            return Ok(Totals::default());
         }
         let now = params![Timestamp::now()];
         let expired: Vec<Row> = self.rows(caller, EXPIRED, now.clone()).await?;
@@ -225,7 +239,12 @@ impl Inner {
         let target_copies = nodes.staying.len().min(self.copies());
         let deadline = Instant::now() + DATABASE_COPY_TIMEOUT;
         let mut missing = 0;
+        let mut lost = 0;
         for set in sets {
+            // A restore records its files before it uploads them.
+            if !was_restoring && self.names_no_member(&set.holders) {
+                lost += set.files;
+            }
             let current = set.holders.nodes();
             let mut healthy = current.clone();
             healthy.retain(|node| nodes.staying.contains(node));
@@ -246,7 +265,12 @@ impl Inner {
             let copied = self.copy_set(caller, &set.holders, &job, deadline).await?;
             missing = missing.saturating_sub(copied);
         }
-        Ok((missing, self.used(caller).await?))
+        let bytes = self.used(caller).await?;
+        Ok(Totals {
+            missing,
+            lost,
+            bytes,
+        })
     }
 
     /// Adds one copy of each file in an under-replicated set, and removes leaving nodes from the recorded holders

@@ -264,6 +264,14 @@ groups:
           description: >-
             The replica is rebuilt automatically. Unless OramaDatabaseDiffers fires too, its file was corrupt
             or missing, so check the disk.
+      - alert: OramaDatabaseCheckFailed
+        expr: orama_sql_damaged > 0 or increase(orama_sql_damage_found_total[1h]) > 0
+        labels: {severity: ticket}
+        annotations:
+          summary: "A database on {{ $labels.instance }} failed its integrity check"
+          description: >-
+            Check the disk. The node rebuilds the database if an intact copy exists. If `orama cluster status`
+            keeps naming it, there is none, and its backups fail: restore the namespace from an earlier backup.
       - alert: OramaDatabaseLogLong
         expr: orama_sql_log_bytes > 1073741824
         for: 30m
@@ -482,6 +490,15 @@ groups:
           summary: "Stored files are under-replicated"
           description: >-
             The log of {{ $labels.instance }} gives the reason: a full disk or unreachable nodes.
+      - alert: OramaFilesLost
+        expr: orama_files_lost > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: "Stored files are lost"
+          description: >-
+            No member has an intact copy. `orama cluster status` names their namespaces. Upload the files
+            again, or delete them.
       - alert: OramaWebSocketsRefused
         expr: sum by (instance) (increase(orama_websockets_refused_total{limit="node"}[15m]) + increase(orama_websocket_instances_refused_total{limit="node"}[15m])) > 0
         for: 15m

@@ -74,6 +74,17 @@ impl DataGroups {
             .ok()
     }
 
+    /// The databases on this node whose last copy has failed its check.
+    pub(crate) fn damaged(&self) -> Vec<DatabaseId> {
+        self.0
+            .machines
+            .read()
+            .values()
+            .filter_map(|machine| machine.databases())
+            .flat_map(|databases| databases.damaged())
+            .collect()
+    }
+
     /// The databases of the local replica that wait to be rebuilt.
     pub(crate) fn fenced(&self, group: GroupId) -> BTreeSet<DatabaseId> {
         let replica = self.running_replica(group);

@@ -1,6 +1,7 @@
 //! File storage on the nodes' disks: streaming writes, checksummed chunked reads, and replication between nodes.
 //! `orama-actors` records which nodes have which file in the namespace's database.
 
+mod failed_reads;
 mod net;
 mod read;
 mod stored;
@@ -69,6 +70,8 @@ struct Inner {
     open: Mutex<VecDeque<(Key, Arc<StoredFile>)>>,
     /// Damaged copies that are being replaced, with the node that has them.
     repairing: Mutex<HashSet<(NodeId, Key)>>,
+    /// Files that none of the nodes that were asked could supply, with the chunk if the file could be opened.
+    failed_reads: Mutex<HashMap<Key, Option<u64>>>,
     /// Limits the concurrent chunk requests to each node. Requests wait in FIFO order.
     request_slots: Mutex<HashMap<NodeId, Arc<Semaphore>>>,
     next_temporary: AtomicU64,
@@ -93,6 +96,7 @@ impl Files {
             change_lock: Mutex::new(()),
             open: Mutex::default(),
             repairing: Mutex::default(),
+            failed_reads: Mutex::default(),
             request_slots: Mutex::default(),
             next_temporary: AtomicU64::new(0),
         }));

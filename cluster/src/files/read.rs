@@ -72,7 +72,7 @@ impl Files {
         // Fall back to the local disk: after a recovery, this node may have a copy without being listed as a holder.
         match self.stored(database, id).await {
             Ok(file) => Ok(opened(file.index.clone(), vec![local])),
-            Err(_) => Err(FileError::Missing),
+            Err(_) => Err(self.read_failed(database, id, None)),
         }
     }
 }
@@ -122,7 +122,7 @@ impl OpenFile {
             files.repair_copy(*node, database, *id, holders);
         }
         tracing::warn!(file = %id, piece = chunk, pieces = index.digests.len(), "no copy of the file has this chunk");
-        Err(FileError::Missing)
+        Err(files.read_failed(database, *id, Some(chunk)))
     }
 
     /// Reads and verifies a part of a chunk, as [`Self::range`] yields it.

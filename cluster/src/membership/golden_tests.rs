@@ -85,6 +85,7 @@ fn golden_membership_messages() {
         ),
         ("handovers", Request::Handovers),
         ("progress", Request::Progress),
+        ("damage", Request::Damage),
         ("histories", Request::Histories),
         (
             "snapshot",
@@ -188,6 +189,13 @@ fn golden_membership_messages() {
                 )]
                 .into(),
             ),
+        ),
+        (
+            "damage-report",
+            Response::Damage(super::damage::DamageReport {
+                damaged: vec!["a".into()],
+                lost_files: vec!["b".into()],
+            }),
         ),
         (
             "progressing",

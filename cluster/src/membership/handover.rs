@@ -48,6 +48,15 @@ impl Handovers {
         self.waiting.lock().clone().into_iter().collect()
     }
 
+    /// See [`NodeStore::lost`].
+    pub(super) fn lost(&self) -> Vec<String> {
+        NodeData::ALL
+            .into_iter()
+            .filter_map(|kind| self.store(kind))
+            .flat_map(|store| store.lost())
+            .collect()
+    }
+
     fn store(&self, kind: NodeData) -> Option<Arc<dyn NodeStore>> {
         self.stores.lock().get(&kind).cloned()
     }

@@ -7,6 +7,7 @@ mod backup_age;
 mod bootstrap;
 mod controller;
 mod core;
+mod damage;
 mod erased;
 mod erasure;
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
 use super::{
-    handover, histories, join, network_health, progress, replicas, reports, status, workers,
+    damage, handover, histories, join, network_health, progress, replicas, reports, status, workers,
 };
 use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
@@ -137,6 +137,7 @@ impl MembershipServer {
             (Request::Histories, Some(core)) => {
                 Ok(Response::Histories(histories::own(&core).await))
             }
+            (Request::Damage, Some(core)) => Ok(Response::Damage(damage::own(&core))),
             (Request::Location, Some(core)) => {
                 Ok(Response::Location(core.options.location.clone()))
             }

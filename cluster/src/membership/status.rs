@@ -10,7 +10,7 @@ use orama_proto::{GroupId, NodeId};
 use super::core::Core;
 use super::survey::Survey;
 use super::wire::{Request, Response};
-use super::{erasure, handover, health, locations, network_health, progress, reports};
+use super::{damage, erasure, handover, health, locations, network_health, progress, reports};
 use orama_raft::GroupView;
 
 /// How long members may take to report their groups.
@@ -174,13 +174,23 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let within = deadline.saturating_duration_since(Instant::now());
     let within = within.min(REQUEST_TIMEOUT);
     let initial_topology = core.meta.topology();
-    let (groups, mut handovers, mut healths, mut locations, mut overdue, mut faults, network) = tokio::join!(
+    let (
+        groups,
+        mut handovers,
+        mut healths,
+        mut locations,
+        mut overdue,
+        mut faults,
+        mut damage,
+        network,
+    ) = tokio::join!(
         survey_groups(core, within),
         handover::gather(core, &initial_topology, within),
         health::gather(core, within),
         locations::gather(core, &initial_topology, within),
         erasure::gather(core, &initial_topology, within),
         progress::gather(core, &initial_topology, within),
+        damage::gather(core, &initial_topology, within),
         network_health::problems(core, &initial_topology, within)
     );
     let (best, surveys, silent) = groups;
@@ -191,6 +201,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let mut describe = |m: &Member| {
         let health = healths.remove(&m.id).unwrap_or_default();
         let location = locations.remove(&m.id).unwrap_or_default();
+        let damage = damage.remove(&m.id).unwrap_or_default();
         let mut waiting_for = Vec::new();
         if m.state == NodeState::Leaving {
             if !linked.contains(&m.id) && !m.is_abandoned() {
@@ -229,6 +240,9 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
             erasure_overdue: overdue.remove(&m.id).unwrap_or_default(),
             waiting_for,
             only_copy_of: Vec::new(),
+            damaged: damage.damaged,
+            lost_files: damage.lost_files,
+            lacks_master_key: false,
         }
     };
     let mut nodes: Vec<ClusterNode> = topology.nodes.values().map(&mut describe).collect();

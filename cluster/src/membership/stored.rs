@@ -124,4 +124,9 @@ pub trait NodeStore: Send + Sync + 'static {
 
     /// Finds what depends on a member. A verification may repair a copy.
     fn copies(&self, node: NodeId, limits: Inspection) -> BoxFuture<'static, Copies>;
+
+    /// The data that this node has found to be on no member. It does not block.
+    fn lost(&self) -> Vec<String> {
+        Vec::new()
+    }
 }

@@ -10,6 +10,7 @@ use orama_proto::topology::{ClusterId, Location, Member};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use serde::{Deserialize, Serialize};
 
+use super::damage::DamageReport;
 use super::histories::HistoryStarts;
 use super::progress::ProgressReport;
 use super::starts::Start;
@@ -112,6 +113,8 @@ pub(super) enum Request {
     Progress,
     /// Requests how far back the node's replicas can restore their databases. Since release 0.3.13.
     Histories,
+    /// Requests the damaged and lost data that the node knows of. Since release 0.3.13.
+    Damage,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -152,6 +155,7 @@ pub(super) enum Response {
     Handovers(Vec<(NodeId, Vec<String>)>),
     Progress(ProgressReport),
     Histories(BTreeMap<GroupId, HistoryStarts>),
+    Damage(DamageReport),
 }
 
 #[cfg(test)]

@@ -105,6 +105,18 @@ fn print_master_keys(app: &mut App, response: &Response, rotated: bool) -> Resul
             ))?;
         }
         out.line(format!("Active master key: {}", status.active))?;
+        if !status.unconfirmed_nodes.is_empty() {
+            out.warn(format_args!(
+                "could not ask {} for this key: a node without it cannot read secrets, and does not start",
+                status.unconfirmed_nodes.join(", ")
+            ));
+        }
+        if !status.nodes_without_key.is_empty() {
+            out.warn(format_args!(
+                "the active master key is missing on {}: add it there and restart",
+                status.nodes_without_key.join(", ")
+            ));
+        }
         data_keys::print_status(out, &status)?;
         let mut table = Table::new(&["MASTER KEY", "WRAPS", "STATE"]);
         for (id, wraps) in &status.wrapped_by {

@@ -202,6 +202,12 @@ pub struct MasterKeyStatus {
     /// The namespaces whose data key rotation is running or was interrupted.
     #[serde(default)]
     pub unfinished_rotations: Vec<String>,
+    /// After a rotation: the nodes that could not be asked whether they have the active key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed_nodes: Vec<String>,
+    /// The connected nodes that lack the active key.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub nodes_without_key: Vec<String>,
 }
 
 /// The response to `GET /v1/auth/whoami`.

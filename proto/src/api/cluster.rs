@@ -110,6 +110,15 @@ pub struct ClusterNode {
     /// The data of which no other reachable member has a usable copy. Only for the member that `without` names.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub only_copy_of: Vec<String>,
+    /// The databases that have failed an integrity check on this node, and are not rebuilt yet. At most 20.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub damaged: Vec<String>,
+    /// The stored files that this node has found to be on no member, for at most 20 namespaces.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lost_files: Vec<String>,
+    /// Whether the node lacks a master key that is in use.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub lacks_master_key: bool,
 }
 
 /// Why a node makes no progress although it responds.

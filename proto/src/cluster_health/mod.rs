@@ -3,6 +3,8 @@
 
 mod warnings;
 
+use std::collections::BTreeSet;
+
 use crate::api::{ClusterGroup, ClusterNode, ClusterStatus, ReplicaDefect};
 use crate::limits::CLOCK_SKEW_MAX_MS;
 
@@ -39,6 +41,9 @@ enum Cause {
     Lost,
     Stopped,
     Fenced,
+    Damaged,
+    FilesLost,
+    MasterKey,
     AtRisk,
     Network,
     Timing,
@@ -84,6 +89,8 @@ impl Verdict {
         }
         problems.extend(stopped(status).map(|text| (text, Cause::Stopped)));
         problems.extend(fenced(status).map(|text| (text, Cause::Fenced)));
+        problems.extend(damaged(status).map(|text| (text, Cause::Damaged)));
+        problems.extend(without_master_key(status).map(|text| (text, Cause::MasterKey)));
         let full = nodes.iter().filter(|n| !has_disk_space(n));
         let full = full.map(|n| format!("{} is out of disk space and rejects writes", n.name));
         problems.extend(full.map(|text| (text, Cause::Disk)));
@@ -102,6 +109,8 @@ impl Verdict {
         problems.extend(clock_skew(status).map(|text| (text, Cause::Clocks)));
         problems.extend(overdue(status).map(|text| (text, Cause::Erasure)));
         let mut notes = Vec::new();
+        // No change of the cluster brings them back, so they must not hold up a rollout that waits for its health.
+        notes.extend(lost_files(status).map(|text| (text, Cause::FilesLost)));
         let draining = nodes.iter().filter(|n| n.state == "draining");
         notes.extend(draining.map(|n| {
             let text = format!("{} is draining", n.name);
@@ -168,6 +177,45 @@ fn lost(status: &ClusterStatus) -> Option<String> {
     let lost = status.groups.iter().flat_map(|group| &group.lost);
     let lost = list(lost.map(String::as_str));
     (!lost.is_empty()).then(|| format!("no replica has or can rebuild {lost}"))
+}
+
+fn damaged(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    status
+        .nodes
+        .iter()
+        .filter(|node| !node.damaged.is_empty())
+        .map(|node| {
+            format!(
+                "{} has found damage in {}",
+                node.name,
+                list(node.damaged.iter().map(String::as_str))
+            )
+        })
+}
+
+fn lost_files(status: &ClusterStatus) -> Option<String> {
+    let files: BTreeSet<&str> = status
+        .nodes
+        .iter()
+        .chain(&status.workers)
+        .flat_map(|node| &node.lost_files)
+        .map(String::as_str)
+        .collect();
+    (!files.is_empty()).then(|| {
+        format!(
+            "lost, because no member has an intact copy: {}",
+            list(files)
+        )
+    })
+}
+
+fn without_master_key(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    status
+        .nodes
+        .iter()
+        .chain(&status.workers)
+        .filter(|node| node.lacks_master_key)
+        .map(|node| format!("{} lacks the active master key", node.name))
 }
 
 /// The nodes with stopped replicas.

@@ -24,6 +24,9 @@ fn node(n: u8, state: &str) -> ClusterNode {
         erasure_overdue: Vec::new(),
         waiting_for: Vec::new(),
         only_copy_of: Vec::new(),
+        damaged: Vec::new(),
+        lost_files: Vec::new(),
+        lacks_master_key: false,
     }
 }
 

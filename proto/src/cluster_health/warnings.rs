@@ -94,6 +94,9 @@ fn code(cause: &Cause) -> &'static str {
         Cause::Lost => "DATABASE_LOST",
         Cause::Stopped => "REPLICA_STOPPED",
         Cause::Fenced => "DATABASE_FENCED",
+        Cause::Damaged => "DATABASE_DAMAGED",
+        Cause::FilesLost => "FILES_LOST",
+        Cause::MasterKey => "MASTER_KEY_MISSING",
         Cause::AtRisk => "QUORUM_AT_RISK",
         Cause::Network => "NETWORK",
         Cause::Timing => "HEARTBEAT_MISMATCH",
@@ -124,6 +127,18 @@ fn remedy(cause: &Cause) -> (&'static str, Option<String>) {
         Cause::Lost => (
             "The nodes' logs say why. Restore the namespace from a backup.",
             orama("restore DIRECTORY"),
+        ),
+        Cause::Damaged => (
+            "Check the disk. The node rebuilds the database if an intact copy exists. If not, restore the namespace from a backup.",
+            None,
+        ),
+        Cause::FilesLost => (
+            "Upload the files again, or delete them. A backup names them.",
+            None,
+        ),
+        Cause::MasterKey => (
+            "Give the node the same ORAMA_MASTER_KEY as the others, and restart it.",
+            None,
         ),
         Cause::Stopped => (
             "The node's log says why. Free disk space or repair the disk, and then restart the node.",

@@ -31,6 +31,9 @@ fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
         erasure_overdue: Vec::new(),
         waiting_for: Vec::new(),
         only_copy_of: Vec::new(),
+        damaged: Vec::new(),
+        lost_files: Vec::new(),
+        lacks_master_key: false,
     };
     ClusterStatus {
         answered_by: answered_by.into(),

@@ -90,7 +90,12 @@ impl Api {
 
     pub(super) async fn master_key_status(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
-        respond::ok(&self.platform.admin().master_key_status())
+        let admin = self.platform.admin();
+        let mut status = admin.master_key_status();
+        status
+            .nodes_without_key
+            .extend(admin.nodes_without_master_key().await);
+        respond::ok(&status)
     }
 
     pub(super) async fn rotate_master_key(&self, call: &Call) -> HttpResult {
