@@ -4,6 +4,8 @@ mod bucket;
 mod copy;
 mod credentials;
 mod damaged;
+mod damaged_pages;
+mod directory;
 mod forget;
 mod generated;
 mod mock_s3;

@@ -120,6 +120,13 @@ async fn what_the_cluster_cannot_read_is_named_and_the_last_complete_copy_is_kep
             .expect_error(ErrorCode::Internal, &["lost"]);
     }
 
+    // One node has failed to read the files, and the other has records without holders.
+    for node in [&source, &node] {
+        node.await_metric("orama_files_lost", 2.0).await;
+        let status = operator(node).ok(&["cluster", "status"]).await;
+        assert!(status.contains("2 stored file(s) of shop"), "{status}");
+    }
+
     fs::remove_dir_all(home.path().join("details")).unwrap();
     let copy = ["restore", dir, "-n", "shop", "--as", "copy"];
     let output = operator(&node).run(&copy).await.expect_code(PARTIAL);
