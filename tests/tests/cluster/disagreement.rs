@@ -154,6 +154,24 @@ async fn the_master_key_is_not_rotated_while_a_node_lacks_it() {
     );
     let status = cluster.node(0).master_keys().await;
     assert_eq!(Vec::from_iter(status.wrapped_by.keys()), ["old"]);
+    assert_eq!(status.nodes_without_key, ["n2", "n3"]);
+    let status = operator(cluster.node(0))
+        .run(&["cluster", "status"])
+        .await
+        .all();
+    assert!(
+        status.contains("n3 lacks the active master key"),
+        "{status}"
+    );
+
+    restart_with_keys(&mut cluster, 1, &both).await;
+    cluster.stop(2).await;
+    cluster.await_unreachable(0, 2).await;
+    let rotated = operator(cluster.node(0))
+        .run(&["key", "rotate-master"])
+        .await
+        .expect_code(0);
+    assert!(rotated.stderr.contains("could not ask n3 "), "{rotated:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]

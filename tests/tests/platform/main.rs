@@ -10,6 +10,7 @@ mod console_api;
 mod console_port;
 mod crash;
 mod damage;
+mod destructive_requests;
 mod development;
 mod environments;
 mod limits;
