@@ -192,7 +192,7 @@ impl Databases {
         staged.installed = true;
         points::reached("copy placed");
         let slot = self.slot(id.clone(), generation, info);
-        if let Some(old) = old.as_ref().filter(|_| self.is_damaged(&id)) {
+        if let Some(old) = &old {
             self.histories().pass_on(old, &slot);
         }
         let named = sync_dir(&layout::live(&self.dir))

@@ -32,3 +32,23 @@ fn a_damaged_base_is_dropped_and_the_history_survives_the_rebuild() {
     fixture.write(&["DELETE FROM t"]);
     assert_eq!(fixture.at(after(filled_at)).unwrap(), contents);
 }
+
+#[test]
+fn the_history_survives_a_rebuild_after_a_fence() {
+    let mut fixture = Fixture::new(HistoryOptions::default());
+    let created_at = fixture.write(&[CREATE]);
+    let contents = fixture.now();
+    let last = fixture.write(&["CREATE TABLE later (n)"]);
+    fixture.at(after(last)).unwrap();
+    let intact = fixture.root.path().join("past.db");
+    fixture
+        .databases
+        .fence(&fixture.id, "a read found damage")
+        .unwrap();
+    fixture
+        .databases
+        .replace(&fixture.id, Some(&intact))
+        .unwrap();
+    fixture.write(&["DROP TABLE t"]);
+    assert_eq!(fixture.at(after(created_at)).unwrap(), contents);
+}
