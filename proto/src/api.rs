@@ -404,6 +404,7 @@ pub struct EnabledResponse {
 
 /// The body of `POST /v1/functions/{name}/rollback`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct RollbackRequest {
     /// The version to copy.
     pub version: u64,

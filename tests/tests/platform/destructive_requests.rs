@@ -23,12 +23,25 @@ async fn a_filter_that_a_deletion_does_not_know_deletes_nothing() {
             r#"{"event_id": "1"}"#,
             400,
         ),
+        (
+            Method::POST,
+            "/rollback",
+            r#"{"version": 1, "dry_run": true}"#,
+            400,
+        ),
         (Method::GET, "/dead-letters?since=12h&unknown=1", "", 200),
     ] {
         shop.call(method, &format!("{function}{rest}"), body)
             .await
             .expect(status);
     }
+    node.admin(
+        Method::DELETE,
+        "/v1/admin/namespaces/shop?namespace=staging",
+        None,
+    )
+    .await
+    .expect(403);
     let guess = shop
         .call(Method::DELETE, &format!("{function}?version=1"), "")
         .await;

@@ -27,13 +27,18 @@ impl Call {
     fn check_query(&self) -> Result<(), ApiError> {
         let query = self.request.query_string();
         self.route.check_query(query)?;
+        let target = if self.route.pattern.starts_with("/v1/admin/namespaces/{") {
+            Some(self.capture(0))
+        } else {
+            self.principal.namespace().map(|own| own.as_str())
+        };
         if self.route.is_destructive
-            && let Some(own) = self.principal.namespace()
+            && let Some(target) = target
             && path::query(query, "namespace")?
-                .is_some_and(|named| !named.is_empty() && named != own.as_str())
+                .is_some_and(|named| !named.is_empty() && named != target)
         {
             return Err(forbidden(
-                "the parameter namespace and the credential select different namespaces",
+                "the parameter namespace differs from the namespace of the credential or the path",
             ));
         }
         Ok(())
