@@ -98,6 +98,8 @@ pub(super) struct Shared {
     pub(super) votes: Arc<watch::Sender<bool>>,
     /// See [`super::Groups::set_suspended`].
     pub(super) is_suspended: Arc<AtomicBool>,
+    /// See [`super::Groups::set_full_peers`].
+    pub(super) full_peers: Arc<parking_lot::RwLock<BTreeSet<NodeId>>>,
     pub(super) commit_in_responses: CommitInResponses,
 }
 

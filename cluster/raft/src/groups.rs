@@ -1,6 +1,6 @@
 //! The Raft groups of this node: one log, one state database, one network for all of them.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::path::PathBuf;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
@@ -109,6 +109,7 @@ impl Groups {
             pool: ApplyPool::default(),
             votes: Arc::new(watch::Sender::new(true)),
             is_suspended: Arc::default(),
+            full_peers: Arc::default(),
             commit_in_responses: CommitInResponses::default(),
         };
         Ok(Self {
@@ -190,6 +191,11 @@ impl Groups {
     pub fn set_suspended(&self, is_suspended: bool) {
         let flag = &self.inner.shared.is_suspended;
         flag.store(is_suspended, Ordering::Relaxed);
+    }
+
+    /// Sets the other members whose disks are full. A group accepts no ordinary command while its quorum needs one.
+    pub fn set_full_peers(&self, peers: BTreeSet<NodeId>) {
+        *self.inner.shared.full_peers.write() = peers;
     }
 
     pub fn is_suspended(&self) -> bool {

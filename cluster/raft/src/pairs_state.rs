@@ -10,6 +10,7 @@ mod golden_tests;
 use std::collections::HashMap;
 use std::fs::{self, File, TryLockError};
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::Path;
 use std::sync::Arc;
@@ -22,6 +23,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::cell;
 use super::fault::StorageFault;
+use super::reserve::DELETION_RESERVE_BYTES;
 use super::types::{MembershipRecord, Position};
 
 /// Key of the applied record; data keys never begin with this byte.
@@ -132,10 +134,22 @@ fn check_unlocked(path: &Path) -> Result<(), StorageFault> {
     }
 }
 
+/// sled fills the rest of its last segment when it reopens a file. A small state takes less space to rebuild.
+fn needs_rebuild_for_space(path: &Path) -> bool {
+    path.join(SLED_LOCKED_FILE).metadata().is_ok_and(|file| {
+        let used = file.blocks() * 512;
+        let padding = (SEGMENT_BYTES as u64).saturating_sub(used);
+        used < padding && !disk::leaves_free(path, padding, DELETION_RESERVE_BYTES)
+    })
+}
+
 impl StateDb {
     /// Opens or creates the database. The caller holds the log's lock, so no other process opens it meanwhile. Blocks.
     pub fn open(path: &Path) -> Result<Result<Self, Unusable>, StorageFault> {
         check_unlocked(path)?;
+        if needs_rebuild_for_space(path) {
+            return Ok(Err(Unusable("the disk is too full to reopen it".into())));
+        }
         match catch_panic("while opening", || config(path).open()) {
             Ok(db) => Ok(Ok(Self {
                 db: Arc::new(RwLock::new(db)),

@@ -88,7 +88,7 @@ impl Storage {
                 (db, verified_states, recreated_because)
             }
             Err(Unusable(why)) => {
-                tracing::warn!(why, "the state is damaged and set aside");
+                tracing::warn!(why, "the state is unusable and set aside");
                 set_aside(&paths.state)?;
                 let db = StateDb::open(&paths.state)?.map_err(|Unusable(what)| {
                     StorageFault::io(&paths.state, io::Error::other(what))

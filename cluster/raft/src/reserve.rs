@@ -12,14 +12,17 @@ use super::wire::Append;
 
 /// No entry is accepted below this.
 const LAST_RESERVE_BYTES: u64 = 1 << 20;
+/// Work that frees no space leaves this much for a deletion, which may start a new segment of the log.
+pub(super) const DELETION_RESERVE_BYTES: u64 = 10 << 20;
 /// An entry is written to the log, then to a write-ahead log and a file, and to a history.
 const COPIES_PER_ENTRY: u64 = 4;
 
 impl Group {
-    /// Whether this replica has the disk space for a new command.
+    /// Whether this replica and a quorum have the disk space for a new command.
     pub(super) fn has_room_for(&self, command: &[u8]) -> bool {
         let bytes = command.len() as u64;
-        disk::has_room(&self.inner.disk, bytes)
+        // Entries that no quorum accepts would pile up in front of a deletion.
+        (disk::has_room(&self.inner.disk, bytes) && !self.is_quorum_full(false))
             || (self.frees_space(command) && self.fits_into_reserve(bytes))
     }
 
@@ -40,6 +43,17 @@ impl Group {
         {
             return true;
         }
+        // Clients have no member with room to turn to, so this one needs current metadata. The leader adds no more.
+        if matches!(self.inner.backend, Backend::Pairs(_))
+            && self.is_quorum_full(true)
+            && disk::leaves_free(
+                &self.inner.disk,
+                bytes * COPIES_PER_ENTRY,
+                DELETION_RESERVE_BYTES,
+            )
+        {
+            return true;
+        }
         if !is_rejecting.swap(true, Ordering::Relaxed) {
             tracing::error!(group = %self.inner.id, "the disk is full: this replica accepts no entries until space is freed");
         }
@@ -51,6 +65,17 @@ impl Group {
         self.inner.rejecting_entries.load(Ordering::Relaxed)
             && self.view().last < index
             && !self.has_disk_space()
+    }
+
+    /// Whether the voters with room are too few for a quorum.
+    fn is_quorum_full(&self, is_own_disk_full: bool) -> bool {
+        let mut full = self.inner.shared.full_peers.read().clone();
+        if full.is_empty() {
+            return false;
+        }
+        full.extend(is_own_disk_full.then_some(self.inner.shared.node));
+        let voters = self.view().voters;
+        2 * voters.iter().filter(|it| !full.contains(it)).count() <= voters.len()
     }
 
     /// A new leader searches for the end of this log with batches that the log already has, or that start beyond it.

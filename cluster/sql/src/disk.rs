@@ -24,6 +24,9 @@ pub const BULK_RESERVED_BYTES: u64 = 2 * RESERVED_BYTES;
 /// A running rewrite is aborted when less than this is free, which is before other databases' writes are rejected.
 pub(crate) const REWRITE_ABORT_BYTES: u64 = RESERVED_BYTES + RESERVED_BYTES / 2;
 
+/// A checkpoint leaves this much of the reserve, for a restart and the deletion of a namespace.
+pub(crate) const CHECKPOINT_RESERVED_BYTES: u64 = 20 << 20;
+
 /// With these bounds, [`RESERVED_BYTES`] stand for 32 to 2,048 inodes.
 const BYTES_PER_INODE_MIN: u64 = 16 << 10;
 const BYTES_PER_INODE_MAX: u64 = 1 << 20;

@@ -13,6 +13,7 @@ use tokio::task::JoinHandle;
 
 use super::command::Command;
 use super::{DataGroups, Inner, compact, compare, repair};
+use crate::data_dir::recovery_marker;
 
 /// Databases of a group that are dropped in one round.
 const DROPS_PER_ROUND: usize = 64;
@@ -102,11 +103,25 @@ impl DataGroups {
 
     /// Frees the space of deleted databases on a full disk. Their drops may be behind more entries than fit.
     ///
-    /// A full node may be unable to confirm its metadata. So this trusts only deletions that it has seen happen: `known`
+    /// A full node may be unable to confirm its metadata. It then trusts only deletions that it has seen happen: `known`
     /// has the databases whose namespaces existed in an earlier round.
     async fn release_deleted(&self, known: &mut BTreeSet<DatabaseId>) {
+        let is_full = !disk::has_room(&self.0.options.dir, orama_raft::APPEND_MAX_BYTES as u64);
         let mut deleted = self.undropped();
-        deleted.retain(|id| known.contains(id));
+        let is_confirmed = is_full
+            && deleted.iter().any(|id| !known.contains(id))
+            && !recovery_marker::orphan_cleanup_paused(&self.0.options.dir)
+            && !self
+                .local_groups()
+                .into_iter()
+                .any(|group| self.orphan_cleanup_paused(group))
+            && self
+                .0
+                .meta
+                .confirm(Instant::now() + CONFIRM_TIMEOUT)
+                .await
+                .is_ok();
+        deleted.retain(|id| self.is_orphan(id) && (is_confirmed || known.contains(id)));
         let existing = self
             .0
             .meta
@@ -117,9 +132,7 @@ impl DataGroups {
                 created_at: entry.created_at,
             });
         *known = existing.chain(deleted.iter().cloned()).collect();
-        if deleted.is_empty()
-            || disk::has_room(&self.0.options.dir, orama_raft::APPEND_MAX_BYTES as u64)
-        {
+        if deleted.is_empty() || !is_full {
             return;
         }
         let machines = Vec::from_iter(self.0.machines.read().values().cloned());

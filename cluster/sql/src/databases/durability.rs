@@ -104,7 +104,10 @@ impl Databases {
         self.histories().sync(slot);
         let _timed = self.metrics.checkpoint_seconds.start_timer();
         let synced = self.handles.open_with_retry(|| {
-            files::checkpoint(&slot.path).and_then(|_| Self::remove_log_if_closed(slot))
+            if files::checkpoint(&slot.path)? {
+                Self::remove_log_if_closed(slot)?;
+            }
+            Ok(())
         });
         match synced {
             _ if slot.retired() => {

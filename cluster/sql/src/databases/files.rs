@@ -10,6 +10,7 @@ use std::io::{self, ErrorKind, Read};
 use std::path::Path;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use rusqlite::backup::{Backup as Copying, StepResult};
 use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags, ffi};
@@ -17,9 +18,9 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::super::{EngineFault, Mark, file_swap, raw};
 use super::{Backup, SaveFault};
-use crate::connection::STATE_TABLE;
-use crate::disk::remove_file;
+use crate::connection::{PAGE_BYTES, STATE_TABLE};
 pub(super) use crate::disk::sidecar;
+use crate::disk::{self, remove_file};
 use crate::file_swap::OpenFile;
 
 /// How long to wait for a lock that another connection holds during recovery or while closing.
@@ -123,8 +124,8 @@ pub(super) fn owner(name: &str) -> &str {
 /// this function syncs the log.
 pub(super) fn checkpoint(path: &Path) -> Result<bool, EngineFault> {
     let conn = open(path, true)?;
-    let (busy, log, copied) = run_checkpoint(&conn, "PRAGMA wal_checkpoint(PASSIVE)")?;
-    if busy == 0 && log >= 0 && copied >= log {
+    let counts = checkpoint_if_it_fits(&conn, path, "PRAGMA wal_checkpoint(PASSIVE)")?;
+    if counts.is_some_and(|(busy, log, copied)| busy == 0 && log >= 0 && copied >= log) {
         return Ok(true);
     }
     let wal = sidecar(path, "-wal");
@@ -139,8 +140,32 @@ pub(super) fn checkpoint(path: &Path) -> Result<bool, EngineFault> {
 pub(super) fn truncate_log(path: &Path, wait: Duration) -> Result<bool, EngineFault> {
     let conn = open(path, true)?;
     conn.busy_timeout(wait).map_err(|e| fault(&e))?;
-    let (busy, ..) = run_checkpoint(&conn, "PRAGMA wal_checkpoint(TRUNCATE)")?;
-    Ok(busy == 0)
+    let counts = checkpoint_if_it_fits(&conn, path, "PRAGMA wal_checkpoint(TRUNCATE)")?;
+    Ok(counts.is_some_and(|(busy, ..)| busy == 0))
+}
+
+/// A checkpoint stores new pages a second time. The logs of a few databases would thus use up the disk's reserve.
+fn checkpoint_if_it_fits(
+    conn: &Connection,
+    path: &Path,
+    sql: &str,
+) -> Result<Option<(i64, i64, i64)>, EngineFault> {
+    /// Keeps checkpoints on a nearly full disk from counting on the same bytes.
+    static SCARCE_SPACE: Mutex<()> = Mutex::new(());
+
+    let (bytes, log_bytes) = sizes(path);
+    if disk::has_space_for_files(path, log_bytes) {
+        return run_checkpoint(conn, sql).map(Some);
+    }
+    let _alone = SCARCE_SPACE.lock();
+    let pages: u32 = conn
+        .query_row("PRAGMA page_count", [], |row| row.get(0))
+        .map_err(|e| fault(&e))?;
+    let growth = (u64::from(pages) * PAGE_BYTES).saturating_sub(bytes);
+    if growth > 0 && !disk::leaves_free(path, growth, disk::CHECKPOINT_RESERVED_BYTES) {
+        return Ok(None);
+    }
+    run_checkpoint(conn, sql).map(Some)
 }
 
 /// Merges the write-ahead log into a file that has no other connection, and deletes the log.
