@@ -16,15 +16,18 @@ const THREE_NODES: Convergence = Convergence {
 };
 const SITE: &str = "/v1/invoke/shop/site";
 
-async fn start(small_disks: &[usize]) -> Cluster {
-    let options = Options {
+fn options(small_disks: &[usize]) -> Options {
+    Options {
         // A history would give way when the disk fills up.
         args: vec!["--database-history-max-age".into(), "0s".into()],
         small_disks: small_disks.iter().map(|i| (*i, 400)).collect(),
         allowed: vec!["is full".into(), "no space left".into()],
         ..Options::default()
-    };
-    let cluster = Cluster::start(3, options).await;
+    }
+}
+
+async fn start(small_disks: &[usize]) -> Cluster {
+    let cluster = Cluster::start(3, options(small_disks)).await;
     cluster.converged(THREE_NODES).await;
     cluster
 }
@@ -197,7 +200,7 @@ async fn a_full_member_lets_its_clients_go_and_serves_nothing_that_became_privat
     if !SmallDisk::is_permitted() {
         return;
     }
-    let cluster = start(&[2]).await;
+    let cluster = start(&[1, 2]).await;
     let full = cluster.node(2);
     let shop = cluster.node(0).tenant("shop").await;
     let module = guests::constant("hello");
@@ -240,4 +243,56 @@ async fn a_full_member_lets_its_clients_go_and_serves_nothing_that_became_privat
         })
         .await;
     }
+
+    // With a second full member it is no longer impaired, and fetches the change.
+    cluster.disk(1).fill(16);
+    eventually(async || {
+        let reply = full.anonymous(Method::POST, SITE, "").await;
+        assert_ne!(reply.status, 200);
+        (reply.status == 401)
+            .then_some(())
+            .ok_or(format!("{reply:?}"))
+    })
+    .await;
+    // Even a leader with room lets no entries pile up in front of a deletion.
+    eventually(async || {
+        let secret = serde_json::json!({"name": "TOKEN", "value": "1"});
+        let reply = shop
+            .json(Method::PUT, "/v1/functions/secrets", &secret)
+            .await;
+        (reply.status == 507)
+            .then_some(())
+            .ok_or(format!("{reply:?}"))
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn checkpoints_and_a_restart_leave_the_space_for_a_deletion() {
+    if !SmallDisk::is_permitted() {
+        return;
+    }
+    let mut cluster = Cluster::founder(options(&[0])).await;
+    let names = ["first", "second", "third", "fourth", "fifth"];
+    for name in names {
+        let database = Database::for_tenant(&cluster.node(0).tenant(name).await);
+        database
+            .exec("CREATE TABLE blobs(data)", Vec::new())
+            .await
+            .done();
+        // This much stays in the write-ahead log until the node stops.
+        insert_megabytes(&database, 7).await;
+    }
+    cluster.disk(0).fill(16);
+    cluster.stop(0).await;
+    cluster.start_node(0).await;
+    let operator = cluster.operator(0);
+    for name in names {
+        operator.ok(&["namespace", "delete", name, "--force"]).await;
+    }
+    eventually(async || {
+        let output = operator.run(&["namespace", "create", "shop"]).await;
+        (output.code == 0).then_some(()).ok_or(output.stderr)
+    })
+    .await;
 }

@@ -85,7 +85,9 @@ impl NodeProgress {
 
     /// Whether this node must leave anonymous callers to the others, because a function may no longer be public.
     pub fn rejects_anonymous(&self) -> bool {
-        self.is_impaired() && self.is_metadata_behind()
+        // A full node stops being impaired when others fill up too.
+        self.is_metadata_behind()
+            && (self.is_impaired() || self.report.lock().cause == Some(Cause::DiskFull))
     }
 
     /// Waits until [`Self::rejects_anonymous`].
@@ -295,6 +297,12 @@ impl Monitor {
         });
         core.groups
             .set_suspended(report.is_impaired && cannot_write);
+        // An impaired member keeps its cause for a while after it has space again.
+        let full = reports
+            .iter()
+            .filter(|(_, (_, it))| it.cause == Some(Cause::DiskFull) && !it.is_impaired);
+        core.groups
+            .set_full_peers(full.map(|(node, _)| *node).collect());
         if let Some(mesh) = &core.mesh {
             reports.insert(core.node, (now, report));
             reports.retain(|_, (_, report)| report.is_impaired);
