@@ -42,6 +42,7 @@ pub(super) const ROUTES: &[Route] = &[
     on(DELETE, "/v1/functions/{function}", Owner, Audit::Change("function.delete"), LimitClass::Management)
         .calls("DeleteFunction", handler!(|api, call| api.delete_function(&call).await))
         .destructive()
+        .with(&[flag("purge", "Accepted for clients of the Orama Network. Every deletion is a purge.")])
         .returns("Deletes a function, or with `NAME@N` one version of it.", &[(200, json::<Message>)]),
     on(GET, "/v1/functions/{function}/module", READ, Audit::Read, LimitClass::Standard)
         .calls("GetModule", handler!(|api, call| api.get_module(&call).await))
