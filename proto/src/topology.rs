@@ -105,6 +105,8 @@ gates! {
     RUN_RETENTION = (0, 3, 12);
     /// Checks the copies of databases, and reports its damaged data and how far its histories reach.
     CHECKED_COPIES = (0, 3, 13);
+    /// Requests that are bound to a namespace's creation, and machine code from members.
+    SHARED_CODE = (0, 3, 14);
 }
 
 impl Release {
