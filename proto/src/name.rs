@@ -24,6 +24,13 @@ pub struct NameError {
     pub rule: String,
 }
 
+impl NameError {
+    pub(crate) fn new(field: &'static str, text: &str, rule: String) -> Self {
+        let given = quoted(text);
+        Self { field, given, rule }
+    }
+}
+
 fn quoted(text: &str) -> String {
     const CHARS_MAX: usize = 80;
     let mut shown: String = text.chars().take(CHARS_MAX).collect();
@@ -32,6 +39,50 @@ fn quoted(text: &str) -> String {
     }
     format!("{shown:?}")
 }
+
+/// Implements the conversions from and to text, for a type with `parse` and `as_str`.
+macro_rules! text_traits {
+    ($type:ident) => {
+        impl fmt::Display for $type {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                f.write_str(self.as_str())
+            }
+        }
+        impl fmt::Debug for $type {
+            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+                fmt::Debug::fmt(self.as_str(), f)
+            }
+        }
+        impl std::str::FromStr for $type {
+            type Err = NameError;
+            fn from_str(text: &str) -> Result<Self, NameError> {
+                Self::parse(text)
+            }
+        }
+        impl TryFrom<String> for $type {
+            type Error = NameError;
+            fn try_from(text: String) -> Result<Self, NameError> {
+                Self::parse(&text)
+            }
+        }
+        impl From<$type> for String {
+            fn from(name: $type) -> String {
+                name.as_str().to_owned()
+            }
+        }
+        impl AsRef<str> for $type {
+            fn as_ref(&self) -> &str {
+                self.as_str()
+            }
+        }
+        impl Borrow<str> for $type {
+            fn borrow(&self) -> &str {
+                self.as_str()
+            }
+        }
+    };
+}
+pub(crate) use text_traits;
 
 macro_rules! name {
     ($(#[$doc:meta])* $type:ident, $field:literal, $check:path) => {
@@ -49,54 +100,14 @@ macro_rules! name {
             pub fn parse(text: &str) -> Result<Self, NameError> {
                 match $check(text) {
                     Ok(()) => Ok(Self(Arc::from(text))),
-                    Err(rule) => Err(NameError { field: $field, given: quoted(text), rule }),
+                    Err(rule) => Err(NameError::new($field, text, rule)),
                 }
             }
         }
-        impl fmt::Display for $type {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(&self.0)
-            }
-        }
-        impl fmt::Debug for $type {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                fmt::Debug::fmt(&self.0, f)
-            }
-        }
-        impl std::str::FromStr for $type {
-            type Err = NameError;
-            fn from_str(text: &str) -> Result<Self, NameError> {
-                Self::parse(text)
-            }
-        }
-        impl TryFrom<String> for $type {
-            type Error = NameError;
-            fn try_from(text: String) -> Result<Self, NameError> {
-                Self::parse(&text)
-            }
-        }
-        impl From<$type> for String {
-            fn from(name: $type) -> String {
-                name.0.as_ref().to_owned()
-            }
-        }
-        impl AsRef<str> for $type {
-            fn as_ref(&self) -> &str {
-                &self.0
-            }
-        }
-        impl Borrow<str> for $type {
-            fn borrow(&self) -> &str {
-                &self.0
-            }
-        }
+        text_traits!($type);
     };
 }
 
-name!(
-    /// A tenant. `[a-z0-9][a-z0-9-]{0,38}[a-z0-9]`, 2 to 40 characters.
-    Namespace, "namespace", check_namespace
-);
 name!(
     /// A function of a namespace: letters, digits, `-` and `_`, not starting with
     /// `-`, at most 64 characters.
@@ -111,25 +122,6 @@ name!(
     /// A topic of a namespace: any text of 1 to 1,024 bytes.
     Topic, "topic", check_topic
 );
-
-impl Namespace {
-    /// The name in [`crate::sql::DatabaseId::platform`]. It selects the data group, so it must never change.
-    pub(crate) fn of_platform_database() -> Self {
-        Self(Arc::from("orama-platform-database"))
-    }
-}
-
-fn check_namespace(text: &str) -> Result<(), String> {
-    let bytes = text.as_bytes();
-    let is_alphanumeric = |b: &u8| b.is_ascii_lowercase() || b.is_ascii_digit();
-    let has_valid_bytes = bytes.iter().all(|b| is_alphanumeric(b) || *b == b'-');
-    let has_valid_ends =
-        bytes.first().is_some_and(is_alphanumeric) && bytes.last().is_some_and(is_alphanumeric);
-    if (2..=40).contains(&bytes.len()) && has_valid_bytes && has_valid_ends {
-        return Ok(());
-    }
-    Err("it must be 2 to 40 lower-case letters, digits or hyphens, and neither start nor end with a hyphen".into())
-}
 
 fn check_function(text: &str) -> Result<(), String> {
     if text.is_empty() {
@@ -186,6 +178,7 @@ fn check_topic(text: &str) -> Result<(), String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Namespace;
 
     #[test]
     fn function_names_are_validated() {

@@ -3,6 +3,8 @@
 //! Rows are the JSON text that guests and clients receive. They are encoded once, next to SQLite, and only copied
 //! afterwards.
 
+mod database_id;
+
 use std::fmt;
 use std::time::Duration;
 
@@ -10,37 +12,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::limits::{SQL_INDEX_MAX_SECS, SQL_STEPS_MAX, SQL_WRITE_MAX_SECS};
 use crate::topology::Release;
-use crate::{Namespace, RequestId, Timestamp};
-
-/// Identifies a namespace's database. A namespace that is deleted and recreated gets a new id.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub struct DatabaseId {
-    pub namespace: Namespace,
-    /// When the namespace was created, since earlier ones may have had the same name.
-    pub created_at: Timestamp,
-}
-
-impl DatabaseId {
-    /// The platform's own database, which holds usage and the audit log. Its creation time is 0, so it cannot collide
-    /// with a tenant's namespace of the same name.
-    pub fn platform() -> Self {
-        Self {
-            namespace: Namespace::of_platform_database(),
-            created_at: Timestamp(0),
-        }
-    }
-
-    /// Whether this is [`Self::platform`].
-    pub fn is_platform(&self) -> bool {
-        self.created_at == Timestamp(0) && *self == Self::platform()
-    }
-}
-
-impl fmt::Display for DatabaseId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}@{}", self.namespace, self.created_at.0)
-    }
-}
+use crate::{RequestId, Timestamp};
+pub use database_id::DatabaseId;
 
 /// An argument of a statement.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]

@@ -136,7 +136,7 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>) {
         }));
         for deleted in previous.difference(&current) {
             admin.storage.remove_deleted(deleted).await;
-            if admin.meta.namespace(&deleted.namespace).is_none() {
+            if admin.meta.namespace(&deleted.namespace.unbound()).is_none() {
                 admin.remove_local_data(&deleted.namespace).await;
             }
         }

@@ -107,6 +107,7 @@ impl Auth {
              `?namespace=` must name the namespace";
             ApiError::new(ErrorCode::Unauthorized, text)
         })?;
+        let namespace = &self.meta.bind(namespace.clone());
         let issuers = self.issuers(namespace);
         let (issuer, address) = issuer_of(&token, &issuers, namespace)?;
         let keys = &self.issuer_keys;

@@ -341,10 +341,7 @@ impl Sql {
                 confirmed.ok_or_else(|| failure::no_namespace(namespace))?
             }
         };
-        Ok(DatabaseId {
-            namespace: namespace.clone(),
-            created_at,
-        })
+        Ok(DatabaseId::new(namespace.clone(), created_at))
     }
 }
 

@@ -78,6 +78,17 @@ impl Metadata {
         self.existing_namespace(namespace)
     }
 
+    /// Fails if a bound name's namespace was deleted. This guards data that is kept by name, such as statistics.
+    ///
+    /// # Errors
+    /// `NOT_FOUND`.
+    pub fn check_not_deleted(&self, namespace: &Namespace) -> Result<(), ApiError> {
+        if self.store.is_deleted(namespace) {
+            return Err(errors::not_found("namespace", namespace.as_str()));
+        }
+        Ok(())
+    }
+
     /// Fails with 503 until every member runs `release` or a later one.
     pub(crate) fn require(&self, release: Release) -> Result<(), ApiError> {
         if self.store.topology().members_support(release) {

@@ -21,6 +21,9 @@ const QUEUE_RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 impl Inner {
     /// Executes a request on the client's node. An error is a message for the function's log.
     pub(super) async fn request(&self, request: ClientRequest) -> Result<(), String> {
+        if self.cluster.meta().is_deleted(&request.namespace) {
+            return Err(NO_SUCH_CLIENT.to_owned());
+        }
         let sending = self.send_with_retries(request);
         let result = timeout(QUEUE_TIMEOUT + REQUEST_TIMEOUT, sending).await;
         result.map_err(|_| "the client's node does not respond")?

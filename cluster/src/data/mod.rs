@@ -313,7 +313,7 @@ impl DataGroups {
         let meta = self.0.meta.clone();
         // An unknown namespace is not stale, because this node may not have learned of it yet.
         let is_stale = move |id: &DatabaseId| {
-            let entry = meta.namespace(&id.namespace);
+            let entry = meta.namespace(&id.namespace.unbound());
             !id.is_platform() && entry.is_some_and(|entry| entry.created_at > id.created_at)
         };
         let meta = self.0.meta.clone();

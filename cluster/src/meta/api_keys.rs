@@ -32,7 +32,7 @@ impl NamespaceContents {
 }
 
 impl Applier<'_> {
-    pub(super) fn create_key(&mut self, key: ApiKeyRecord) -> Outcome {
+    pub(super) fn create_key(&mut self, mut key: ApiKeyRecord) -> Outcome {
         let is_hash_taken = self.catalog.keys_by_hash.contains_key(&key.hash);
         let contents = self.catalog.namespace_mut(&key.namespace)?;
         if is_hash_taken || contents.keys.contains_key(&key.id) {
@@ -40,6 +40,7 @@ impl Applier<'_> {
         }
         let count = contents.keys.len();
         check_limit("API keys of a namespace", count, limits::KEYS_PER_NAMESPACE)?;
+        key.namespace = contents.bound_name();
         let stored = Arc::new(key.clone());
         contents.keys.insert(key.id.clone(), Arc::clone(&stored));
         self.catalog.keys_by_hash.insert(key.hash, stored);
@@ -111,7 +112,7 @@ impl MetaStore {
 
     /// The label of an API key.
     pub fn api_key_label(&self, namespace: &Namespace, id: &str) -> Option<String> {
-        self.read(|c| Some(c.namespaces.get(namespace)?.keys.get(id)?.label.clone()))
+        self.read(|c| Some(c.contents(namespace)?.keys.get(id)?.label.clone()))
     }
 
     /// A namespace's API keys, oldest first.

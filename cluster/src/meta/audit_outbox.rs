@@ -30,7 +30,7 @@ impl Outbox {
 impl Catalog {
     /// When the namespace of a record was created, if it exists.
     pub(super) fn namespace_created_at(&self, record: &AuditRecord) -> Option<Timestamp> {
-        let contents = self.namespaces.get(record.namespace.as_ref()?)?;
+        let contents = self.contents(record.namespace.as_ref()?)?;
         Some(contents.entry.created_at)
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn request_record(
             (&key.namespace, key.id.clone())
         }
         C::RevokeApiKey { namespace, key_id } => {
-            if let Some(contents) = catalog.namespaces.get(namespace) {
+            if let Some(contents) = catalog.contents(namespace) {
                 add_revoked_key(&mut record, contents, key_id);
             }
             (namespace, key_id.clone())
@@ -168,7 +168,7 @@ fn credentials_record(
         }
         C::RevokeLeakedKey { namespace, key_id } => {
             record.detail("leaked", true);
-            if let Some(contents) = catalog.namespaces.get(namespace)
+            if let Some(contents) = catalog.contents(namespace)
                 && let Some(key) = contents.key_like(key_id)
             {
                 add_revoked_key(&mut record, contents, &key.id);

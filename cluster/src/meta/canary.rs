@@ -118,7 +118,7 @@ impl MetaStore {
         spec: &FunctionSpec,
     ) -> Result<(), MetaRejection> {
         self.read(|catalog| {
-            let contents = catalog.namespaces.get(namespace);
+            let contents = catalog.contents(namespace);
             check_deploy(contents.and_then(|it| it.functions.get(name)), spec)
         })
     }

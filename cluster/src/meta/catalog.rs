@@ -93,6 +93,17 @@ impl NamespaceContents {
             settings: BTreeMap::new(),
         }
     }
+
+    pub(super) fn bound_name(&self) -> Namespace {
+        self.entry.name.clone()
+    }
+
+    pub(super) fn insert_trigger(&mut self, mut record: TriggerRecord) {
+        record.namespace = self.bound_name();
+        self.triggers
+            .insert(record.id.clone(), Arc::new(record.into()));
+    }
+
     /// Functions that have a version.
     pub(super) fn deployed_functions(&self) -> impl Iterator<Item = &Function> {
         self.functions.values().filter(|f| !f.versions.is_empty())
@@ -118,6 +129,15 @@ pub(super) struct Catalog {
 }
 
 impl Catalog {
+    /// A namespace's contents. A name that is bound to another creation finds nothing, so work that was admitted for a
+    /// deleted namespace never reaches its successor.
+    pub(super) fn contents(&self, namespace: &Namespace) -> Option<&NamespaceContents> {
+        let contents = self.namespaces.get(namespace)?;
+        namespace
+            .matches_creation(contents.entry.created_at)
+            .then_some(contents)
+    }
+
     /// Reads a stored state.
     pub(super) fn load(pairs: &mut dyn Iterator<Item = (&[u8], &[u8])>) -> Result<Self, String> {
         let mut catalog = Self::default();
@@ -130,6 +150,7 @@ impl Catalog {
                 Item::Operator(operator) => catalog.insert_operator(operator),
                 Item::NewestDeleted(newest) => catalog.newest_deleted = newest,
                 Item::Namespace(name, record) => {
+                    let name = name.bound_to(record.created_at);
                     let entry = NamespaceEntry {
                         name: name.clone(),
                         data_key: record.data_key,
@@ -195,8 +216,9 @@ impl Catalog {
                     .functions
                     .insert(name, Function { record, versions });
             }
-            Item::Version(version) => {
+            Item::Version(mut version) => {
                 let contents = self.loaded_namespace(&version.namespace)?;
+                version.namespace = contents.bound_name();
                 let name = &version.name;
                 let function = contents
                     .functions
@@ -206,8 +228,9 @@ impl Catalog {
                     .versions
                     .insert(version.version, Arc::from(version));
             }
-            Item::Key(key) => {
+            Item::Key(mut key) => {
                 let contents = self.loaded_namespace(&key.namespace)?;
+                key.namespace = contents.bound_name();
                 let key = Arc::new(key);
                 contents.keys.insert(key.id.clone(), Arc::clone(&key));
                 self.keys_by_hash.insert(key.hash, key);
@@ -233,8 +256,7 @@ impl Catalog {
             }
             Item::Trigger(record) => {
                 let contents = self.loaded_namespace(&record.namespace)?;
-                let id = record.id.clone();
-                contents.triggers.insert(id, Arc::new(record.into()));
+                contents.insert_trigger(record);
             }
             Item::Setting(namespace, name, value) => {
                 let contents = self.loaded_namespace(&namespace)?;

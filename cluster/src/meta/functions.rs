@@ -300,10 +300,11 @@ pub(super) fn remove_version(removed: &FunctionVersion, changes: &mut Vec<Change
 /// Adds or replaces a version whose number was taken from the function's counter.
 pub(super) fn add_version(
     contents: &mut NamespaceContents,
-    version: FunctionVersion,
+    mut version: FunctionVersion,
     record: NameRecord,
     changes: &mut Vec<Change>,
 ) -> Outcome {
+    version.namespace = contents.bound_name();
     let namespace = &version.namespace;
     let name = &version.name;
     put(changes, keys::name(namespace, name), &record)?;

@@ -26,6 +26,7 @@ impl Applier<'_> {
         data_key: orama_proto::sealed::WrappedKey,
         created_at: Timestamp,
     ) -> Outcome {
+        let namespace = namespace.bound_to(created_at);
         let record = NamespaceValue {
             data_key: data_key.clone(),
             created_at,

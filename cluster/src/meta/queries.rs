@@ -19,7 +19,7 @@ impl MetaStore {
         namespace: &Namespace,
         read: impl FnOnce(&NamespaceContents) -> T,
     ) -> T {
-        self.read(|c| c.namespaces.get(namespace).map(read).unwrap_or_default())
+        self.read(|c| c.contents(namespace).map(read).unwrap_or_default())
     }
 
     pub(super) fn read_function<T>(
@@ -85,7 +85,7 @@ impl MetaStore {
     /// The function that serves a namespace's own host. If there are several, the most recently deployed function wins.
     pub fn site(&self, namespace: &Namespace) -> Option<FunctionName> {
         self.read(|c| {
-            let functions = c.namespaces.get(namespace)?.functions.values();
+            let functions = c.contents(namespace)?.functions.values();
             let active = functions.filter_map(|function| function.latest_active());
             let sites = active.filter(|version| version.spec.options.site);
             let last = sites.max_by_key(|version| version.created_at)?;
@@ -113,7 +113,22 @@ impl MetaStore {
     }
 
     pub fn namespace(&self, namespace: &Namespace) -> Option<Arc<NamespaceEntry>> {
-        self.read(|c| c.namespaces.get(namespace).map(|s| Arc::clone(&s.entry)))
+        self.read(|c| c.contents(namespace).map(|s| Arc::clone(&s.entry)))
+    }
+
+    /// Binds a name to the namespace that has it now. A name that is bound or unknown stays as it is.
+    pub fn bind(&self, namespace: Namespace) -> Namespace {
+        self.read(|c| {
+            c.contents(&namespace)
+                .map_or(namespace, NamespaceContents::bound_name)
+        })
+    }
+
+    /// Whether the name is bound to a namespace that was deleted. One that this node has yet to learn of was not.
+    pub fn is_deleted(&self, namespace: &Namespace) -> bool {
+        namespace.binding().is_some_and(|created_at| {
+            self.read(|c| created_at <= c.newest_deleted && c.contents(namespace).is_none())
+        })
     }
 
     /// All namespaces with counts, by name.
@@ -158,12 +173,12 @@ impl MetaStore {
     }
 
     pub fn secret(&self, namespace: &Namespace, name: &SecretName) -> Option<Arc<SealedValue>> {
-        self.read(|c| c.namespaces.get(namespace)?.secrets.get(name).cloned())
+        self.read(|c| c.contents(namespace)?.secrets.get(name).cloned())
     }
 
     /// A setting that the platform keeps for a namespace.
     pub fn setting(&self, namespace: &Namespace, name: &SecretName) -> Option<Arc<SealedValue>> {
-        self.read(|c| c.namespaces.get(namespace)?.settings.get(name).cloned())
+        self.read(|c| c.contents(namespace)?.settings.get(name).cloned())
     }
 
     /// The settings of a namespace whose names begin with a prefix.

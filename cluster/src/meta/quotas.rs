@@ -60,7 +60,7 @@ impl MetaStore {
         /// Half of the largest size of an SQLite file.
         const RESTORE_BYTES_MAX: u64 = 8 << 40;
         self.read(|catalog| {
-            let Some(contents) = catalog.namespaces.get(namespace) else {
+            let Some(contents) = catalog.contents(namespace) else {
                 return ceiling;
             };
             if contents.settings.contains_key(RESTORING) {

@@ -59,7 +59,7 @@ impl MetaStore {
     /// Whether schedules, triggers and queued events start the functions of a namespace.
     pub fn namespace_state(&self, namespace: &Namespace) -> NamespaceState {
         self.read(|catalog| {
-            let contents = catalog.namespaces.get(namespace);
+            let contents = catalog.contents(namespace);
             contents.map_or(NamespaceState::Active, NamespaceContents::state)
         })
     }

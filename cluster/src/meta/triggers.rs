@@ -29,8 +29,7 @@ fn insert(
 ) -> Result<(), ApplyError> {
     let key = keys::trigger(&trigger.namespace, &trigger.id);
     put(changes, key, &trigger)?;
-    let id = trigger.id.clone();
-    contents.triggers.insert(id, Arc::new(trigger.into()));
+    contents.insert_trigger(trigger);
     Ok(())
 }
 

@@ -1,8 +1,8 @@
 //! `orama namespace …`, and the clients of admin commands.
 
+use orama_proto::Namespace;
 use orama_proto::Scope;
 use orama_proto::api::{CreateNamespaceRequest, CreateNamespaceResponse, Message, NamespaceList};
-use orama_proto::name::Namespace;
 
 use super::App;
 use super::args::NamespaceCommand;

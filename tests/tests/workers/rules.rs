@@ -39,6 +39,7 @@ rules! {
     Body: body_arrives_whole,
     Identity: code_sees_its_caller,
     Revocation: revocation_closes_sockets_and_lets_other_work_finish,
+    ReusedName: work_never_reaches_a_later_namespace_of_the_same_name,
     Quota: work_counts_toward_the_concurrency_quota,
     Usage: cpu_time_is_charged,
     Record: run_has_a_record,

@@ -165,7 +165,12 @@ impl Identity {
             return Err(Rejection::Expired.into());
         }
         if let Some(Ok((mut claims, _))) = token {
-            let namespace = Namespace::parse(&claims.namespace).map_err(|_| unauthorized())?;
+            let name = Namespace::parse(&claims.namespace).map_err(|_| unauthorized())?;
+            let created_at = match &claims.binding {
+                Some(binding) => Some(binding.born),
+                None => directory.read_issuer(&name, |created_at, _| created_at),
+            };
+            let namespace = name.bound_to(created_at.ok_or_else(unauthorized)?);
             if standing(directory, &namespace, &claims) != Standing::Valid {
                 return Err(unauthorized());
             }

@@ -50,10 +50,8 @@ impl Queue {
 
     /// The current database of a namespace.
     pub(super) fn database_of(&self, namespace: &Namespace) -> Option<DatabaseId> {
-        Some(DatabaseId {
-            created_at: self.meta.namespace(namespace)?.created_at,
-            namespace: namespace.clone(),
-        })
+        let created_at = self.meta.namespace(namespace)?.created_at;
+        Some(DatabaseId::new(namespace.clone(), created_at))
     }
 
     /// Whether the database still belongs to a namespace.

@@ -139,9 +139,10 @@ impl Metering {
 
     /// The account of a function that the caller has found in the metadata.
     pub(crate) fn function(&self, namespace: &Namespace, name: &FunctionName) -> FunctionAccount {
+        // The tables go by name, so a later namespace may inherit an entry with its key.
         FunctionAccount {
-            namespace: self.0.namespaces.entry(namespace.clone()),
-            function: self.0.functions.entry((namespace.clone(), name.clone())),
+            namespace: self.0.namespaces.entry(namespace.unbound()),
+            function: self.0.functions.entry((namespace.unbound(), name.clone())),
         }
     }
 

@@ -125,7 +125,7 @@ impl Api {
             self.platform.meta().catch_up().await?;
         }
         if exists() {
-            Ok(namespace)
+            Ok(self.platform.meta().bind(namespace))
         } else {
             Err(ApiError::not_found(format!(
                 "Namespace not found: \"{namespace}\""

@@ -94,6 +94,9 @@ impl Api {
                 Box::pin(self.serve_split(&mut call, function, stable, canary)).await
             }
             (resolved, _) => {
+                let namespace = resolved
+                    .as_ref()
+                    .map_or(namespace, |it| it.namespace.clone());
                 self.serve(&mut call, namespace, function, resolved, &mut None)
                     .await
             }
@@ -151,7 +154,7 @@ impl Api {
     async fn run(
         &self,
         call: &mut Call,
-        namespace: Namespace,
+        mut namespace: Namespace,
         function: FunctionRef,
         resolved: Option<&FunctionVersion>,
         tracker: &mut Option<Box<Tracker>>,
@@ -166,7 +169,7 @@ impl Api {
             if admission.is_err() {
                 body::drain(&mut call.body).await;
             }
-            versions.admitted = Some(admission?);
+            namespace.clone_from(&versions.admitted.insert(admission?).namespace);
         }
         let queue_options = match self.check_request(call, &namespace) {
             Ok(options) => options,
@@ -328,8 +331,11 @@ impl Api {
         if call.route.kind != RouteKind::Site {
             return target(call);
         }
-        let namespace = call.host_namespace.clone();
-        let namespace = namespace.ok_or_else(|| ApiError::not_found("no such endpoint"))?;
+        let of_host = call
+            .host_namespace
+            .as_ref()
+            .ok_or_else(|| ApiError::not_found("no such endpoint"))?;
+        let namespace = call.principal.namespace().unwrap_or(of_host).clone();
         let missing = || {
             ApiError::not_found(format!(
                 "namespace {namespace} has no site: deploy a function with `site: true` in function.yaml"
@@ -354,7 +360,9 @@ pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> 
                 "the host name and the path select different namespaces",
             ));
         }
-        return Ok((namespace, function));
+        // The credential's name is bound to the namespace that issued it.
+        let of_caller = call.principal.namespace().filter(|own| **own == namespace);
+        return Ok((of_caller.cloned().unwrap_or(namespace), function));
     }
     let function = FunctionRef::parse(call.capture(0))?;
     let implied = call.principal.namespace().or(call.host_namespace.as_ref());

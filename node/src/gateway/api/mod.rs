@@ -285,7 +285,14 @@ impl Backend for Api {
             // Invocations have no audit record, and bypass the route table's boxed handler.
             RouteKind::Invoke | RouteKind::InvokeIn | RouteKind::Site => self.invoke(call).await,
             // Boxed, so that this large future does not enlarge the future of every invocation.
-            _ => Box::pin(self.handle_audited(call)).await,
+            _ => {
+                let principal = Arc::clone(&call.principal);
+                let response = Box::pin(self.handle_audited(call)).await?;
+                if let Some(namespace) = principal.namespace() {
+                    self.platform.meta().check_not_deleted(namespace)?;
+                }
+                Ok(response)
+            }
         }
     }
 }

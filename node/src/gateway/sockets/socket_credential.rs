@@ -45,7 +45,6 @@ struct Renewal<'a> {
 pub(crate) struct SocketCredential {
     platform: Platform,
     namespace: Namespace,
-    namespace_created_at: Option<Timestamp>,
     /// Whether the caller is a named operator, whose token can be revoked.
     is_named_operator: bool,
     operator_expires_at: Option<Timestamp>,
@@ -107,12 +106,6 @@ pub(super) fn expired() -> CloseReason {
     close_reason(EXPIRED, "the credential has expired")
 }
 
-/// When a namespace was created, which distinguishes it from an earlier namespace with the same name.
-fn namespace_created_at(platform: &Platform, namespace: &Namespace) -> Option<Timestamp> {
-    let entry = platform.meta().namespace(namespace);
-    entry.map(|entry| entry.created_at)
-}
-
 impl SocketCredential {
     /// The credential of a request that has been authorized for a namespace.
     pub(crate) fn new(platform: &Platform, namespace: &Namespace, call: &Call) -> Arc<Self> {
@@ -150,8 +143,7 @@ impl SocketCredential {
         let operator = operator_name.and_then(|name| platform.meta().operator(name));
         Arc::new(Self {
             platform: platform.clone(),
-            namespace: namespace.clone(),
-            namespace_created_at: namespace_created_at(platform, namespace),
+            namespace: platform.meta().bind(namespace.clone()),
             is_named_operator: operator_name.is_some(),
             operator_expires_at: operator.and_then(|operator| operator.expires_at),
             renewal_timeout,
@@ -284,9 +276,8 @@ impl SocketCredential {
     ) -> CloseReason {
         let mut changes = self.platform.meta().changes();
         loop {
-            if self.namespace_created_at.is_none()
-                || namespace_created_at(&self.platform, &self.namespace)
-                    != self.namespace_created_at
+            if self.namespace.binding().is_none()
+                || self.platform.meta().is_deleted(&self.namespace)
             {
                 return close_reason(REVOKED, "the namespace was deleted");
             }

@@ -1,5 +1,5 @@
 // The job that every way to run code performs. It reports its progress to the test's server.
-import { caller, fail } from "orama";
+import { cache, caller, db, fail, invoke, publish, secret } from "orama";
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 export const report = async (job, what) => (await fetch(`${job.server}/${job.id}/${what}`)).text();
@@ -10,6 +10,24 @@ export async function cachedPage(job, name) {
   if (found) return found.text();
   await caches.default.put(key, new Response(job.id, { headers: { "cache-control": "max-age=600" } }));
   return job.id;
+}
+
+async function reportUsableServices(job, moment) {
+  const services = {
+    secret: () => secret("KEY").length,
+    sql: () => db.exec("CREATE TABLE IF NOT EXISTS notes (text)"),
+    cache: () => cache.set(job.id, "1"),
+    publish: () => publish("news", "1"),
+    invoke: () => invoke("plain", { ...job, id: "nested", action: "succeed" }, "text"),
+  };
+  for (const [name, use] of Object.entries(services)) {
+    try {
+      await use();
+    } catch {
+      continue;
+    }
+    await report(job, `${moment}/${name}`);
+  }
 }
 
 const actions = {
@@ -32,6 +50,11 @@ const actions = {
   },
   async wait(job) {
     while ((await report(job, "waiting")) !== "go") await sleep(50);
+  },
+  async useNamespace(job) {
+    await reportUsableServices(job, "before");
+    await actions.wait(job);
+    await reportUsableServices(job, "after");
   },
   async cache(job, env) {
     const pages = [await cachedPage(job, "own")];

@@ -2,7 +2,7 @@
 
 use orama_proto::invocation::{InvocationStatus, Trigger};
 use orama_proto::invocation_kind::InvocationKind::{self, *};
-use orama_tests::eventually;
+use orama_tests::{Deploy, eventually, guests};
 use reqwest::Method;
 use serde_json::json;
 
@@ -251,6 +251,56 @@ pub(super) async fn revocation_closes_sockets_and_lets_other_work_finish(
         assert_eq!(end_of(&mut job).await, Some(4403));
     } else {
         fixture.release(&job.id).await;
+    }
+}
+
+pub(super) async fn work_never_reaches_a_later_namespace_of_the_same_name(
+    fixture: &Fixture,
+    kind: InvocationKind,
+) {
+    let node = &fixture.node;
+    if fixture.barrier.wait().await.is_leader() {
+        fixture.owner.set_secret("KEY", "old").await;
+    }
+    fixture.barrier.wait().await;
+    let job = fixture.begin(kind, "useNamespace").await;
+    fixture.await_report(&job.id, "waiting").await;
+    let mut successor = None;
+    if fixture.barrier.wait().await.is_leader() {
+        node.admin(Method::DELETE, "/v1/admin/namespaces/shop", None)
+            .await
+            .expect(200);
+        let tenant = node.tenant("shop").await;
+        tenant.set_secret("KEY", "private").await;
+        tenant
+            .deploy(Deploy::new("plain", &guests::constant("1")))
+            .await;
+        successor = Some(tenant);
+    }
+    fixture.barrier.wait().await;
+    fixture.let_continue(&job.id);
+    // The deletion itself ends sockets, objects and the work of the event queue.
+    if matches!(
+        kind,
+        Request | StreamedUpload | StreamedResponse | NestedCall | ServiceCall
+    ) {
+        fixture.await_report(&job.id, "done").await;
+    }
+    node.await_metric(RUNNING, 0.0).await;
+    for service in ["secret", "sql", "cache", "publish", "invoke"] {
+        assert_eq!(
+            fixture.reports(&job.id, &format!("before/{service}")),
+            1,
+            "{service}"
+        );
+        assert_eq!(
+            fixture.reports(&job.id, &format!("after/{service}")),
+            0,
+            "{service}"
+        );
+    }
+    if let Some(tenant) = successor {
+        assert_eq!(tenant.logs("plain").await.invocations.len(), 0);
     }
 }
 

@@ -151,8 +151,13 @@ impl Fixture {
 
     /// Ends the action `wait`.
     pub(super) async fn release(&self, id: &str) {
-        self.reports.lock().released.insert(id.to_owned());
+        self.let_continue(id);
         self.await_report(id, "done").await;
+    }
+
+    /// Like [`Self::release`], for a job that may have been stopped.
+    pub(super) fn let_continue(&self, id: &str) {
+        self.reports.lock().released.insert(id.to_owned());
     }
 
     /// The record that has the job's log line.

@@ -90,7 +90,8 @@ impl CloseCause {
 
 impl Api {
     pub(super) async fn function_socket(&self, call: Call) -> HttpResult {
-        let (namespace, requested) = target(&call)?;
+        let (name, requested) = target(&call)?;
+        let namespace = self.platform.meta().bind(name);
         let platform = self.platform.clone();
         let function = self.admit(&call, &namespace, &requested).await?;
         let canary = platform.meta().canary(&namespace, &requested.name);
