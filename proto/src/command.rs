@@ -234,6 +234,12 @@ pub enum MetaCommand {
         namespace: Namespace,
         data_key: WrappedKey,
     },
+    /// Applies a command only to the namespace that was created at this time. Fails with `Missing` otherwise.
+    InNamespace {
+        namespace: Namespace,
+        created_at: Timestamp,
+        command: Box<MetaCommand>,
+    },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -248,6 +254,50 @@ pub struct CanaryUpdate {
 }
 
 impl MetaCommand {
+    /// The existing namespace that the command changes.
+    pub fn namespace(&self) -> Option<&Namespace> {
+        match self {
+            Self::DeleteNamespace { namespace }
+            | Self::RevokeApiKey { namespace, .. }
+            | Self::DeployFunction { namespace, .. }
+            | Self::RollbackFunction { namespace, .. }
+            | Self::SetFunctionEnabled { namespace, .. }
+            | Self::DeleteFunction { namespace, .. }
+            | Self::PutSecret { namespace, .. }
+            | Self::DeleteSecret { namespace, .. }
+            | Self::RewrapDataKey { namespace, .. }
+            | Self::DeleteTrigger { namespace, .. }
+            | Self::PutSetting { namespace, .. }
+            | Self::DeleteSetting { namespace, .. }
+            | Self::PauseFunction { namespace, .. }
+            | Self::PublishTogether { namespace, .. }
+            | Self::InNamespace { namespace, .. } => Some(namespace),
+            Self::CreateApiKey { key } => Some(&key.namespace),
+            Self::AddTrigger { trigger } => Some(&trigger.namespace),
+            Self::RestoreVersion { version, .. } => Some(&version.namespace),
+            Self::UpdateCanary(update) => Some(&update.namespace),
+            Self::Credentials(command) => command.namespace(),
+            Self::DeployFunctionWith {
+                deploy: command, ..
+            }
+            | Self::Audited { command, .. } => command.namespace(),
+            Self::InitPlatformKeys { .. }
+            | Self::RewrapPlatformKeys { .. }
+            | Self::CreateNamespace { .. }
+            | Self::BeginRestore { .. }
+            | Self::InitCluster { .. }
+            | Self::PutMember { .. }
+            | Self::SetMemberState { .. }
+            | Self::RemoveMember { .. }
+            | Self::PlaceGroup { .. }
+            | Self::PutWorker { .. }
+            | Self::RemoveWorker { .. }
+            | Self::DrainAuditOutbox { .. }
+            | Self::SetDefaultLimits { .. }
+            | Self::GrowDataGroups { .. } => None,
+        }
+    }
+
     /// The release that every member must run before the command is proposed.
     pub fn since(&self) -> Release {
         match self {
@@ -263,6 +313,7 @@ impl MetaCommand {
             Self::Credentials(_) => Release::KEY_ROTATION,
             Self::BeginRestore { .. } => Release::ADOPTION,
             Self::Audited { command, .. } => command.since(),
+            Self::InNamespace { command, .. } => command.since().max(Release::SHARED_CODE),
             _ => Release::OLDEST,
         }
     }
@@ -275,6 +326,7 @@ impl MetaCommand {
             | Self::Credentials(_)
             | Self::BeginRestore { .. }
             | Self::Audited { .. }
+            | Self::InNamespace { .. }
             | Self::GrowDataGroups { .. } => true,
             Self::PublishTogether { versions, .. } => {
                 versions.iter().any(Self::needs_upgraded_workers)

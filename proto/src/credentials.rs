@@ -52,6 +52,20 @@ pub enum CredentialCommand {
     },
 }
 
+impl CredentialCommand {
+    /// The namespace that the command changes.
+    pub fn namespace(&self) -> Option<&Namespace> {
+        match self {
+            Self::IssueApiKey { key, .. } => Some(&key.namespace),
+            Self::RevokeLeakedKey { namespace, .. }
+            | Self::RevokeIssued { namespace, .. }
+            | Self::RestoreRevocations { namespace, .. }
+            | Self::PutSealed { namespace, .. } => Some(namespace),
+            Self::CreateOperator(_) | Self::RevokeOperator { .. } => None,
+        }
+    }
+}
+
 /// Where a namespace stores an encrypted value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SealedSlot {

@@ -120,6 +120,17 @@ impl Applier<'_> {
     pub(super) fn run(mut self, command: MetaCommand) -> Outcome {
         match command {
             MetaCommand::Audited { command, record } => self.run_audited(*command, *record),
+            MetaCommand::InNamespace {
+                namespace,
+                created_at,
+                command,
+            } => {
+                let namespace = namespace.bound_to(created_at);
+                if self.catalog.contents(&namespace).is_none() {
+                    return Err(missing("namespace", namespace));
+                }
+                self.run(*command)
+            }
             MetaCommand::DrainAuditOutbox { through } => self.drain_outbox(through),
             MetaCommand::InitPlatformKeys { sealed } => {
                 if self.catalog.platform.is_some() {

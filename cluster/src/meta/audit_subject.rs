@@ -145,6 +145,7 @@ pub(super) fn request_record(
         | C::PutWorker { .. }
         | C::RemoveWorker { .. }
         | C::Audited { .. }
+        | C::InNamespace { .. }
         | C::DrainAuditOutbox { .. } => return None,
     };
     record.namespace = Some(namespace.clone());

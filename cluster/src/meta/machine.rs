@@ -41,7 +41,9 @@ impl Machine for MetaMachine {
 
 fn deletes_namespace(command: &MetaCommand) -> bool {
     match command {
-        MetaCommand::Audited { command, .. } => deletes_namespace(command),
+        MetaCommand::Audited { command, .. } | MetaCommand::InNamespace { command, .. } => {
+            deletes_namespace(command)
+        }
         command => matches!(command, MetaCommand::DeleteNamespace { .. }),
     }
 }

@@ -145,7 +145,9 @@ fn command_name(command: &MetaCommand) -> &'static str {
             CredentialCommand::RevokeOperator { .. } => "RevokeOperator",
             CredentialCommand::PutSealed { .. } => "PutSealed",
         },
-        MetaCommand::Audited { command, .. } => command_name(command),
+        MetaCommand::Audited { command, .. } | MetaCommand::InNamespace { command, .. } => {
+            command_name(command)
+        }
         MetaCommand::DrainAuditOutbox { .. } => "DrainAuditOutbox",
     }
 }

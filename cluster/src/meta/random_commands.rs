@@ -51,7 +51,7 @@ pub(super) fn deploy(ns: &Namespace, name: &FunctionName, n: u8) -> MetaCommand 
 /// The commands use few names, so that they often affect the same objects.
 pub(super) fn commands() -> impl Strategy<Value = MetaCommand> {
     let drain = (0u64..12).prop_map(|through| MetaCommand::DrainAuditOutbox { through });
-    prop_oneof![9 => metadata(), 10 => topology::commands(), 6 => audited(), 1 => drain]
+    prop_oneof![9 => metadata(), 10 => topology::commands(), 6 => audited(), 3 => bound(), 1 => drain]
 }
 
 /// Mostly commands about credentials, so that keys get children and grandchildren.
@@ -61,6 +61,17 @@ pub(super) fn credential_commands() -> impl Strategy<Value = MetaCommand> {
         data_key: wrapped(n),
     });
     prop_oneof![1 => create, 2 => metadata(), 10 => credentials::commands()]
+}
+
+fn bound() -> impl Strategy<Value = MetaCommand> {
+    let parts = (metadata(), namespaces(), 1u64..12);
+    parts.prop_map(
+        |(command, namespace, created_at)| MetaCommand::InNamespace {
+            namespace,
+            created_at: Timestamp(created_at),
+            command: Box::new(command),
+        },
+    )
 }
 
 fn audited() -> impl Strategy<Value = MetaCommand> {

@@ -4,10 +4,12 @@
 pub(super) mod standalone;
 
 use std::sync::Arc;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
-use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaResponse};
-use orama_proto::topology::Topology;
+use orama_proto::command::{
+    COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaRejection, MetaResponse,
+};
+use orama_proto::topology::{Release, Topology};
 use orama_proto::{NodeId, RequestId, Timestamp, record};
 
 use super::catalog::Catalog;
@@ -57,7 +59,7 @@ impl MetaStore {
         let envelope = MetaEnvelope {
             request_id: request_id.clone(),
             at,
-            command,
+            command: self.bind_command(command).await?,
         };
         let bytes = record::encode(COMMAND_VERSION, &envelope)
             .map_err(|e| ProposeError::Stopped(e.to_string()))?;
@@ -83,6 +85,40 @@ impl MetaStore {
         match reply {
             MetaResponse::Rejected(rejection) => Err(rejection.into()),
             reply => Ok(reply),
+        }
+    }
+
+    /// Keeps a command for a bound name from changing a later namespace. Only the log can decide that, because this
+    /// node may not know of the deletion yet.
+    async fn bind_command(&self, command: MetaCommand) -> Result<MetaCommand, MetaRejection> {
+        let bound = command
+            .namespace()
+            .and_then(|name| Some((name.clone(), name.binding()?)));
+        let Some((namespace, created_at)) = bound else {
+            return Ok(command);
+        };
+        if self.topology().all_nodes_support(Release::SHARED_CODE) {
+            return Ok(MetaCommand::InNamespace {
+                namespace,
+                created_at,
+                command: Box::new(command),
+            });
+        }
+        self.try_to_confirm().await;
+        if self.is_deleted(&namespace) {
+            return Err(MetaRejection::Missing {
+                what: "namespace".into(),
+                name: namespace.into(),
+            });
+        }
+        Ok(command)
+    }
+
+    /// Like [`Self::confirm`], for work that continues without a quorum.
+    pub async fn try_to_confirm(&self) {
+        const TIMEOUT: Duration = Duration::from_secs(2);
+        if !self.is_cut_off() {
+            let _ = self.confirm(Instant::now() + TIMEOUT).await;
         }
     }
 

@@ -391,6 +391,16 @@ pub(super) fn commands() -> Vec<(&'static str, MetaCommand)> {
             },
         ),
         (
+            "in-namespace",
+            MetaCommand::InNamespace {
+                namespace: namespace.clone(),
+                created_at: Timestamp(3),
+                command: Box::new(MetaCommand::DeleteNamespace {
+                    namespace: namespace.clone(),
+                }),
+            },
+        ),
+        (
             "drain-audit-outbox",
             MetaCommand::DrainAuditOutbox { through: 7 },
         ),

@@ -89,6 +89,23 @@ impl Model {
                 };
                 self.audited(&inner, &record)
             }
+            MetaCommand::InNamespace {
+                namespace,
+                created_at,
+                command,
+            } => {
+                if !self
+                    .namespaces
+                    .iter()
+                    .any(|(name, _, at)| *name == namespace && *at == created_at)
+                {
+                    return Kind::Missing;
+                }
+                self.apply(&MetaEnvelope {
+                    command: *command,
+                    ..envelope.clone()
+                })
+            }
             MetaCommand::DrainAuditOutbox { through } => self.drain_outbox(through),
             MetaCommand::InitPlatformKeys { sealed } => match self.platform {
                 Some(_) => Kind::Unchanged,

@@ -1,6 +1,7 @@
 //! Fixtures for the tests of the metadata group: against the model, across restarts, and with damaged files.
 
 mod audit;
+mod bindings;
 mod canary;
 mod commands;
 mod credentials;
