@@ -45,6 +45,7 @@ pub(crate) fn operation(error: OperationError) -> ApiError {
 /// A message was not published.
 pub(crate) fn publish(error: &PublishError) -> ApiError {
     match error {
+        PublishError::NamespaceDeleted => ApiError::not_found(error.to_string()),
         PublishError::TooLarge { .. } => {
             ApiError::new(ErrorCode::PayloadTooLarge, error.to_string())
         }

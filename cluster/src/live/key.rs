@@ -4,7 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use orama_proto::sql::DatabaseId;
-use orama_proto::{ClientId, Namespace, Topic};
+use orama_proto::{ClientId, Namespace, Timestamp, Topic};
 use serde::{Deserialize, Serialize};
 
 /// Separates the parts of a key. It cannot occur in the name of a namespace or of a map.
@@ -131,7 +131,10 @@ impl LiveKey {
 
     /// The namespace, map kind, topic and name of an entry that a client owns.
     pub(super) fn notice_subject(&self) -> Option<(Namespace, MapKind, Topic, &str)> {
-        let namespace = Namespace::parse(self.0.split('@').next()?).ok()?;
+        let (name, created_at) = self.0.split(SEPARATOR).next()?.split_once('@')?;
+        let namespace = Namespace::parse(name)
+            .ok()?
+            .bound_to(Timestamp(created_at.parse().ok()?));
         let (kind, topic) = self.map()?;
         let name = match kind {
             MapKind::Presence => self.name().rsplit_once(SEPARATOR)?.0,

@@ -8,8 +8,12 @@
 //! Events and broadcasts have a suffix after the namespace, which no valid namespace contains. Older releases that do
 //! not know the suffix therefore find no subscribers for them.
 //!
+//! Since release 0.3.14, `@` and the namespace's creation time, in 16 hexadecimal digits, may precede that suffix.
+//!
 //! Numbers are little-endian. The header identifies a frame uniquely. Messages are read without copying, so topics
 //! without local subscribers cost no copy.
+
+use std::io::Write;
 
 use bytes::{Buf, Bytes};
 use orama_proto::{Namespace, NodeId, Timestamp, Topic};
@@ -20,6 +24,14 @@ use orama_mesh::gossip::ID_BYTES;
 const VERSION: u8 = 1;
 /// The size of a message's header.
 const MESSAGE_HEADER_BYTES: usize = 15;
+/// The size of a namespace's creation time, with its `@`.
+const BINDING_BYTES: usize = 17;
+
+/// The length of a message's namespace with its suffixes.
+fn namespace_len(namespace: &Namespace, kind: MessageKind) -> usize {
+    let binding = namespace.binding().map_or(0, |_| BINDING_BYTES);
+    namespace.as_str().len() + binding + kind_suffix(kind).len()
+}
 
 /// The namespace suffix that encodes a message's kind.
 const fn kind_suffix(kind: MessageKind) -> &'static str {
@@ -54,14 +66,21 @@ pub(super) struct FrameMessage {
 }
 
 impl FrameMessage {
-    pub(super) fn namespace(&self) -> (&str, MessageKind) {
+    /// The namespace's name, its creation time if the publisher has sent it, and the message's kind.
+    pub(super) fn namespace(&self) -> (&str, Option<Timestamp>, MessageKind) {
         let text = std::str::from_utf8(&self.namespace).unwrap_or_default();
         let suffixed = [MessageKind::Event, MessageKind::Broadcast];
         let suffixed = suffixed.into_iter().find_map(|kind| {
             let namespace = text.strip_suffix(kind_suffix(kind))?;
             Some((namespace, kind))
         });
-        suffixed.unwrap_or((text, MessageKind::Plain))
+        let (bound, kind) = suffixed.unwrap_or((text, MessageKind::Plain));
+        let (name, digits) = bound.split_once('@').unwrap_or((bound, ""));
+        (
+            name,
+            u64::from_str_radix(digits, 16).ok().map(Timestamp),
+            kind,
+        )
     }
     pub(super) fn topic(&self) -> &str {
         std::str::from_utf8(&self.topic).unwrap_or_default()
@@ -134,13 +153,11 @@ impl FrameBuilder {
 
     /// The frame's length if this message were added.
     pub(super) fn len_with(&self, namespace: &Namespace, message: &Message) -> usize {
-        let namespace = namespace.as_str().len() + kind_suffix(message.kind).len();
-        let names = namespace + message.topic.as_str().len();
+        let names = namespace_len(namespace, message.kind) + message.topic.as_str().len();
         self.bytes.len().max(ID_BYTES) + MESSAGE_HEADER_BYTES + names + message.data.len()
     }
 
     pub(super) fn push(&mut self, namespace: &Namespace, message: &Message, at: Timestamp) {
-        let namespace = namespace.as_str();
         let topic = message.topic.as_str();
         let kind_suffix = kind_suffix(message.kind);
         if self.bytes.is_empty() {
@@ -149,12 +166,17 @@ impl FrameBuilder {
         }
         self.bytes.extend_from_slice(&at.0.to_le_bytes());
         // The limits on names and messages keep these casts from truncating.
-        self.bytes.push((namespace.len() + kind_suffix.len()) as u8);
+        self.bytes
+            .push(namespace_len(namespace, message.kind) as u8);
         self.bytes
             .extend_from_slice(&(topic.len() as u16).to_le_bytes());
         self.bytes
             .extend_from_slice(&(message.data.len() as u32).to_le_bytes());
-        self.bytes.extend_from_slice(namespace.as_bytes());
+        self.bytes.extend_from_slice(namespace.as_str().as_bytes());
+        if let Some(created_at) = namespace.binding() {
+            // Writing to a vector cannot fail.
+            let _ = write!(self.bytes, "@{:016x}", created_at.0);
+        }
         self.bytes.extend_from_slice(kind_suffix.as_bytes());
         self.bytes.extend_from_slice(topic.as_bytes());
         self.bytes.extend_from_slice(&message.data);
@@ -223,8 +245,8 @@ mod tests {
     }
 
     #[test]
-    fn the_message_kind_round_trips() {
-        let namespace = Namespace::parse("acme").unwrap();
+    fn the_message_kind_and_the_creation_time_round_trip() {
+        let namespace = Namespace::parse("acme").unwrap().bound_to(Timestamp(0xab));
         let kinds = [
             MessageKind::Plain,
             MessageKind::Event,
@@ -245,7 +267,11 @@ mod tests {
         let frame = Frame::decode(bytes).unwrap();
         let messages: Vec<FrameMessage> = frame.messages().collect();
         let found: Vec<_> = messages.iter().map(FrameMessage::namespace).collect();
-        assert_eq!(found, kinds.map(|kind| ("acme", kind)));
+        assert_eq!(
+            found,
+            kinds.map(|kind| ("acme", Some(Timestamp(0xab)), kind))
+        );
+        assert_eq!(messages[1].namespace, "acme@00000000000000ab!");
     }
 
     /// Changing the hash would break delivery between nodes during a rolling upgrade.

@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
+use orama_proto::{Namespace, Timestamp};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -16,6 +17,8 @@ pub const SUBSCRIBER_BYTES: usize = 2 << 20;
 
 #[derive(Default)]
 pub(super) struct Mailbox {
+    /// When the subscriber's namespace was created.
+    binding: Option<Timestamp>,
     queue: Mutex<Queue>,
     filled: Notify,
 }
@@ -29,6 +32,20 @@ struct Queue {
 }
 
 impl Mailbox {
+    pub(super) fn of(namespace: &Namespace) -> Self {
+        Self {
+            binding: namespace.binding(),
+            ..Self::default()
+        }
+    }
+
+    /// False for a publisher in an earlier or later namespace of the same name.
+    pub(super) fn accepts(&self, publisher: Option<Timestamp>) -> bool {
+        self.binding
+            .zip(publisher)
+            .is_none_or(|(own, other)| own == other)
+    }
+
     /// Queues messages in order, with `None` for a message that was already dropped. Returns how many were queued.
     pub(super) fn put(&self, messages: &[Option<Arc<Delivery>>]) -> usize {
         self.fill(|queue| {

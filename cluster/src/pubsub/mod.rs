@@ -119,9 +119,12 @@ pub enum PublishError {
     /// The message is too long.
     #[error("the message has {bytes} bytes, the limit is {MESSAGE_MAX_BYTES}")]
     TooLarge { bytes: usize },
+    #[error("the namespace was deleted")]
+    NamespaceDeleted,
 }
 
 struct Inner {
+    meta: MetaStore,
     subscribers: Arc<Subscribers>,
     metrics: Metrics,
     /// `None` on a standalone node.
@@ -144,9 +147,10 @@ impl PubSub {
         let network = mesh.map(|mesh| {
             let subscribers = Arc::clone(&subscribers);
             let metrics = metrics.clone();
-            Network::new(node, mesh, meta, subscribers, metrics)
+            Network::new(node, mesh, meta.clone(), subscribers, metrics)
         });
         Ok(Self(Arc::new(Inner {
+            meta,
             subscribers,
             metrics,
             network,
@@ -173,6 +177,9 @@ impl PubSub {
         if let Some(message) = too_large {
             let bytes = message.data.len();
             return Err(PublishError::TooLarge { bytes });
+        }
+        if self.0.meta.is_deleted(namespace) {
+            return Err(PublishError::NamespaceDeleted);
         }
         let at = Timestamp::now();
         for run in messages.chunk_by(|one, next| one.topic == next.topic) {
@@ -203,7 +210,7 @@ impl PubSub {
             pubsub: self.clone(),
             namespace: namespace.clone(),
             topics: Mutex::default(),
-            mailbox: Arc::default(),
+            mailbox: Arc::new(Mailbox::of(namespace)),
         }
     }
 

@@ -2,9 +2,11 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use orama_proto::topology::Release;
 use orama_proto::{Namespace, NodeId, Timestamp, Topic};
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
@@ -40,6 +42,8 @@ pub(super) struct Network {
     pub(super) subscribers: Arc<Subscribers>,
     pub(super) metrics: Metrics,
     origin: Origin,
+    /// Whether all nodes read the creation time of a message's namespace.
+    sends_bindings: AtomicBool,
     follower: mpsc::Sender<Command>,
     commands: Mutex<Option<mpsc::Receiver<Command>>>,
 }
@@ -62,6 +66,7 @@ impl Network {
             subscribers,
             origin: Origin::new(node, epoch, metrics.clone()),
             metrics,
+            sends_bindings: AtomicBool::new(false),
             follower,
             commands: Mutex::new(Some(commands)),
         })
@@ -78,11 +83,30 @@ impl Network {
             network.handle(call.from, call.body).map_err(Declined)
         });
         let follower = Follower::new(Arc::clone(self), gossip, commands);
-        tokio::join!(self.gossip(), self.report_positions(), follower.run());
+        tokio::join!(
+            self.gossip(),
+            self.report_positions(),
+            self.watch_releases(),
+            follower.run()
+        );
+    }
+
+    async fn watch_releases(&self) {
+        let mut changes = self.meta.changes();
+        loop {
+            let is_upgraded = self.meta.topology().all_nodes_support(Release::SHARED_CODE);
+            self.sends_bindings.store(is_upgraded, Ordering::Relaxed);
+            if changes.changed().await.is_err() {
+                return;
+            }
+        }
     }
 
     pub(super) async fn publish(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
-        self.origin.publish(namespace, messages, at).await;
+        let unbound = (!self.sends_bindings.load(Ordering::Relaxed)).then(|| namespace.unbound());
+        self.origin
+            .publish(unbound.as_ref().unwrap_or(namespace), messages, at)
+            .await;
     }
 
     /// Follows a bucket. Returns once the position of every reachable node in it is known.

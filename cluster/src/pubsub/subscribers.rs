@@ -91,20 +91,27 @@ impl Subscribers {
         };
         let bucket = bucket_of(namespace.as_str(), topic);
         let messages = messages.iter().map(|m| (m.kind, &m.data, at));
-        self.deliver(bucket, namespace.as_str(), topic.as_str(), messages);
+        self.deliver(
+            bucket,
+            namespace.as_str(),
+            namespace.binding(),
+            topic.as_str(),
+            messages,
+        );
     }
 
     /// Delivers a message that was published on another node.
     pub(super) fn deliver_remote(&self, bucket: u32, message: &FrameMessage) {
-        let (namespace, kind) = message.namespace();
+        let (namespace, binding, kind) = message.namespace();
         let messages = std::iter::once((kind, &message.data, message.at));
-        self.deliver(bucket, namespace, message.topic(), messages);
+        self.deliver(bucket, namespace, binding, message.topic(), messages);
     }
 
     fn deliver<'a>(
         &self,
         bucket: u32,
         namespace: &str,
+        binding: Option<Timestamp>,
         topic: &str,
         messages: impl Iterator<Item = (MessageKind, &'a Bytes, Timestamp)>,
     ) {
@@ -134,11 +141,13 @@ impl Subscribers {
             Some(Arc::new(Delivery::new(message, at, budget)))
         });
         let deliveries: Vec<_> = deliveries.collect();
-        let delivered: usize = mailboxes
-            .iter()
-            .map(|mailbox| mailbox.put(&deliveries))
-            .sum();
-        let dropped = mailboxes.len() * deliveries.len() - delivered;
+        let mut delivered = 0;
+        let mut dropped = 0;
+        for mailbox in mailboxes.iter().filter(|it| it.accepts(binding)) {
+            let queued = mailbox.put(&deliveries);
+            delivered += queued;
+            dropped += deliveries.len() - queued;
+        }
         self.metrics.delivered.inc_by(delivered as u64);
         self.metrics.slow.inc_by(dropped as u64);
     }
