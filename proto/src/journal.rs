@@ -234,6 +234,17 @@ pub struct JournalRange {
     pub before: Option<String>,
 }
 
+impl JournalRange {
+    pub fn all_of(namespace: &Namespace) -> Self {
+        Self {
+            namespace: namespace.clone(),
+            function: None,
+            from: None,
+            before: None,
+        }
+    }
+}
+
 /// The records of one node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JournalPage {

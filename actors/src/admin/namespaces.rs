@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use orama_proto::audit::SYSTEM;
 use orama_proto::command::MetaCommand;
+use orama_proto::journal::JournalRange;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, KeyLimits, Namespace, RequestId};
 use zeroize::Zeroizing;
@@ -97,9 +98,13 @@ impl Admin {
     pub(super) async fn remove_local_data(&self, namespace: &Namespace) {
         self.vaults.close(namespace);
         self.journal.flush(FLUSH_TIMEOUT).await;
+        self.remove_records(JournalRange::all_of(namespace)).await;
+    }
+
+    async fn remove_records(&self, range: JournalRange) {
         let store = self.journal_store.clone();
-        let name = namespace.clone();
-        let removed = tokio::task::spawn_blocking(move || store.delete_namespace(&name)).await;
+        let namespace = range.namespace.clone();
+        let removed = tokio::task::spawn_blocking(move || store.delete(&range)).await;
         match removed {
             Ok(Ok(records)) => {
                 tracing::debug!(%namespace, records, "records of a deleted namespace removed");
@@ -136,8 +141,13 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>) {
         }));
         for deleted in previous.difference(&current) {
             admin.storage.remove_deleted(deleted).await;
+            admin.journal.flush(FLUSH_TIMEOUT).await;
+            let own_records = admin.journal.take_range_of(deleted);
             if admin.meta.namespace(&deleted.namespace.unbound()).is_none() {
                 admin.remove_local_data(&deleted.namespace).await;
+            } else if let Some(range) = own_records {
+                // If this node was cut off, they may be newer than the namespace that has the name now.
+                admin.remove_records(range).await;
             }
         }
         previous = current;

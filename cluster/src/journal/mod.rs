@@ -205,19 +205,6 @@ impl JournalStore {
         prune::remove(&self.inner.file, &start, &PruneRule::between(from, to))
     }
 
-    /// Removes all records of a namespace.
-    ///
-    /// # Errors
-    /// On error, some records may already have been removed.
-    pub fn delete_namespace(&self, namespace: &Namespace) -> Result<u64, JournalError> {
-        self.delete(&JournalRange {
-            namespace: namespace.clone(),
-            function: None,
-            from: None,
-            before: None,
-        })
-    }
-
     /// Removes every byte of deleted namespaces, by rewriting the file and deleting damaged files. `created_at` returns when
     /// a namespace was created, or `None` if it does not exist. Older records belong to a deleted namespace of the same
     /// name.

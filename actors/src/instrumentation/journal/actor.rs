@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use actix::fut::wrap_future;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context};
-use orama_cluster::JournalError;
+use orama_cluster::{JournalError, MetaStore};
 use orama_proto::Timestamp;
 use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::UsedResource;
@@ -90,6 +90,15 @@ impl PendingBatch {
         self.batch = Arc::new(batch);
         self.waiters = waiters;
         true
+    }
+
+    /// Drops the records of deleted namespaces. They are stored by name, so a later namespace would show them.
+    fn drop_deleted(&mut self, shared: &Shared, meta: &MetaStore) {
+        let Some(records) = Arc::get_mut(&mut self.batch) else {
+            return;
+        };
+        let deleted = Vec::from_iter(records.extract_if(.., |it| meta.is_deleted(&it.namespace)));
+        shared.release(&deleted);
     }
 
     /// Gives each record its id. This happens here because ids must rise in the order in which records become
@@ -217,6 +226,13 @@ async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, pending: Arc<Mutex<Pendin
     while pending.fill(&shared, !sink.is_local()).await {
         // The attempt is counted first, so that a batch that causes a panic is eventually dropped.
         pending.tries += 1;
+        if let Some(meta) = &options.meta {
+            // A worker that has been cut off may have missed a deletion.
+            if pending.tries > 1 && !sink.is_local() {
+                meta.try_to_confirm().await;
+            }
+            pending.drop_deleted(&shared, meta);
+        }
         pending.assign_ids();
         let written = if pending.tries > options.tries {
             Err(JournalError::Storage(
@@ -246,6 +262,7 @@ async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, pending: Arc<Mutex<Pendin
         shared.release(&batch);
         if sink.is_local() {
             shared.stats.count(&batch);
+            shared.note_last_ids(&batch);
             for record in batch.iter() {
                 let function = UsedResource::Function(record.function.clone());
                 let at = record.completed_at;

@@ -1,5 +1,6 @@
 //! The handle of the journal: invocations add records through it and never wait.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -8,8 +9,9 @@ use actix::Arbiter;
 use orama_cluster::{Cluster, JournalError, JournalStore, MetaStore};
 use orama_proto::api::ActorInfo;
 use orama_proto::invocation::InvocationRecord;
-use orama_proto::journal::{FunctionCalls, UsedResource};
+use orama_proto::journal::{FunctionCalls, JournalRange, UsedResource};
 use orama_proto::limits::{LOGS_KEPT_DAYS, MIB};
+use orama_proto::sql::DatabaseId;
 use orama_proto::{FunctionName, Namespace, Timestamp};
 use parking_lot::Mutex;
 use prometheus::Registry;
@@ -96,6 +98,8 @@ pub(super) struct Shared {
     pub(super) metrics: Metrics,
     pub(super) stats: InvocationStats,
     pub(super) uses: Arc<LastUses>,
+    /// The id of the last record that this node has made for each namespace.
+    last_ids: Mutex<HashMap<DatabaseId, String>>,
     pub(super) queue: Queue,
     pub(super) bytes: AtomicUsize,
     pub(super) handled: AtomicU64,
@@ -111,6 +115,21 @@ impl Shared {
             self.uses.written(rows);
         }
         Ok(())
+    }
+
+    pub(super) fn note_last_ids(&self, records: &[InvocationRecord]) {
+        let mut last_ids = self.last_ids.lock();
+        let is_same = |a: &InvocationRecord, b: &InvocationRecord| {
+            a.namespace == b.namespace && a.namespace.binding() == b.namespace.binding()
+        };
+        for last in records.chunk_by(is_same).filter_map(<[_]>::last) {
+            if let Some(created_at) = last.namespace.binding() {
+                last_ids.insert(
+                    DatabaseId::new(last.namespace.clone(), created_at),
+                    last.id.clone(),
+                );
+            }
+        }
     }
 
     /// Releases the queue capacity of records that were written or dropped.
@@ -169,6 +188,16 @@ impl Journal {
         Self::with_sink(sink, uses, options, thread, registry)
     }
 
+    /// The range of the records that this node has made for a deleted namespace since its start. Flush first.
+    pub(crate) fn take_range_of(&self, deleted: &DatabaseId) -> Option<JournalRange> {
+        let last_id = self.0.shared.last_ids.lock().remove(deleted)?;
+        Some(JournalRange {
+            // The smallest text after the id.
+            before: Some(last_id + "\0"),
+            ..JournalRange::all_of(&deleted.namespace)
+        })
+    }
+
     pub(super) fn with_sink(
         sink: Arc<dyn Sink>,
         uses: Arc<LastUses>,
@@ -182,6 +211,7 @@ impl Journal {
             metrics: Metrics::register(registry)?,
             stats: InvocationStats::default(),
             uses,
+            last_ids: Mutex::default(),
             bytes: AtomicUsize::new(0),
             handled: AtomicU64::new(0),
             restarts: AtomicU64::new(0),

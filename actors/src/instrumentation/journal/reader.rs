@@ -22,10 +22,19 @@ pub struct LogReader {
 }
 
 impl LogReader {
+    /// Peers keep records by name, so a node that has missed a deletion must not reach those of a later namespace.
+    async fn check_current(&self, namespace: &Namespace) -> Result<(), ApiError> {
+        if !self.cluster.linked().is_empty() && !self.cluster.progress().is_quorum_faulty() {
+            self.meta.try_to_confirm().await;
+        }
+        self.meta.check_not_deleted(namespace)
+    }
+
     /// Deletes records of invocations on every member. Returns how many, and the names of members that did not
     /// respond and may still have them.
     #[boxed_future]
     pub async fn delete(&self, range: JournalRange) -> Result<(u64, Vec<String>), ApiError> {
+        self.check_current(&range.namespace).await?;
         let deleted = self.gather.delete(&self.cluster, range).await;
         deleted.map_err(|error| errors::journal(&error))
     }
@@ -77,7 +86,9 @@ impl LogReader {
         let created_at = self.meta.namespace(&query.namespace).map(|e| e.created_at);
         let first_id = created_at.map(|at| first_id_at(at.0 / 1_000));
         query.after = query.after.max(first_id);
+        let namespace = query.namespace.clone();
         let gathered = self.gather.logs(&self.cluster, query).await;
+        self.check_current(&namespace).await?;
         let (page, silent) = gathered.map_err(|error| errors::journal(&error))?;
         Ok(LogsPage {
             count: page.records.len(),

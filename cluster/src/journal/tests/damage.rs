@@ -203,7 +203,7 @@ fn the_journal_survives_corruption_at_any_offset() {
         );
         store.prune(at(100)).unwrap();
         store
-            .delete_namespace(&Namespace::parse("aa").unwrap())
+            .delete(&JournalRange::all_of(&Namespace::parse("aa").unwrap()))
             .unwrap();
     }
     assert!((1..60).contains(&lost_all), "{lost_all}");

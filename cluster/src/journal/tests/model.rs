@@ -104,7 +104,7 @@ proptest! {
                     let ns = Namespace::parse(NAMESPACES[ns as usize]).unwrap();
                     let count = model.len();
                     model.retain(|r| r.namespace != ns);
-                    prop_assert_eq!(fixture.store.delete_namespace(&ns).unwrap(), (count - model.len()) as u64);
+                    prop_assert_eq!(fixture.store.delete(&JournalRange::all_of(&ns)).unwrap(), (count - model.len()) as u64);
                 }
                 Step::Reopen => fixture = fixture.reopen(),
             }
