@@ -29,7 +29,7 @@ pub use files::{FileError, Files};
 pub use journal::{JournalError, JournalStats, JournalStore, SearchPage};
 pub use live::{LiveError, LiveState};
 pub use membership::{Cluster, ClusterError, ClusterOptions, LinkOptions, OperationError, Seed};
-pub use meta::{MetaStore, NamespaceEntry, ProposeError};
+pub use meta::{MetaStore, NamespaceEntry, ProposeError, Resync};
 pub use orama_mesh::{
     self as mesh, CallError, Callers, Declined, Handler, Incoming, Lane, Mesh, Rpc, Service, rpc,
 };

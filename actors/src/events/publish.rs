@@ -96,6 +96,8 @@ impl Topics {
         for message in &messages {
             check_message(&message.topic, message.data.len())?;
         }
+        // A function that was running during a pause must not miss a new trigger.
+        self.meta.resync().wait().await?;
         let batches = messages.chunk_by(|previous, next| previous.topic == next.topic);
         let ops = batches.flat_map(|batch| {
             let inputs = batch.iter().map(|message| (&message.data).into_sql_value());
@@ -138,6 +140,11 @@ impl Topics {
         // Check the worst-case size: a sequence number can be 13 bytes longer than its placeholder.
         let max_len = template.len() + template.matches(SEQUENCE_PLACEHOLDER).count() * 13;
         check_message(&topic, max_len).map_err(|error| SqlError::invalid(error.message))?;
+        self.meta
+            .resync()
+            .wait()
+            .await
+            .map_err(|error| SqlError::new(SqlCode::Unavailable, error.to_string()))?;
         ops.push(statements::next_sequence());
         let input = std::iter::once_with(|| template.into_sql_value());
         ops.extend(self.queue_events(publisher, &topic, input));

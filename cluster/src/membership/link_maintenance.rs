@@ -151,7 +151,13 @@ async fn probe(core: &Core, mesh: &Mesh, topology: &Topology) {
             // This node's record was committed before it received any metadata. So if the leader confirms that the
             // record is missing, the node was removed.
             match status {
-                MemberStatus::NotMember => core.mark_removed(),
+                MemberStatus::NotMember => {
+                    // A removed member stops, and must finish its requests.
+                    if core.options.worker {
+                        core.meta.resync().request();
+                    }
+                    core.mark_removed();
+                }
                 MemberStatus::StaleDataDir => core.expel(STALE_DATA_DIR),
                 MemberStatus::Member | MemberStatus::Unknown => {}
             }

@@ -28,6 +28,8 @@ orama_proto::metrics! {
         pub(super) faults: IntGaugeVec("orama_cluster_node_fault", &["cause"]),
         /// 1 while this node fails readiness and its peers avoid it, because most members do not share its fault.
         pub(super) impaired: IntGauge("orama_cluster_node_impaired"),
+        /// Times that this node held its requests to catch up, because it had been paused or removed.
+        pub(super) resyncs: IntCounter("orama_node_resyncs_total"),
         /// The link to each other node: 0 healthy, 1 degraded, 2 down.
         pub(super) link_states: IntGaugeVec("orama_cluster_link_state", &["peer"]),
         /// Members whose metadata has diverged from this node's. Reported by the metadata leader.

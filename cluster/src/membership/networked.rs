@@ -148,6 +148,12 @@ async fn become_member(
     core.spawn(health::run(Arc::clone(core)));
     core.spawn(network_health::run(Arc::clone(core), mesh.clone()));
     core.spawn(staleness::run(Arc::clone(core)));
+    core.meta.resync().watch_for_pauses().map_err(storage)?;
+    core.spawn(
+        core.meta
+            .clone()
+            .resync_on_request(core.metrics.resyncs.clone()),
+    );
     if core.options.worker {
         core.spawn(workers::rejoin_when_removed(Arc::clone(core), mesh.clone()));
     }

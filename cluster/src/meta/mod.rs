@@ -29,6 +29,7 @@ mod quotas;
 mod random_commands;
 pub(crate) mod recovered;
 mod restore;
+mod resync;
 mod revocations;
 mod sealed;
 mod store;
@@ -49,6 +50,7 @@ pub(crate) use machine::MetaMachine;
 pub use pins::pin_setting;
 pub use quotas::LimitedNamespace;
 pub use restore::{OFFLINE, PAUSED, PAUSED_IN_BACKUP, RESTORING};
+pub use resync::{NotCaughtUp, Resync};
 pub use store::MetaStore;
 
 /// A change failed, or its outcome is unknown.

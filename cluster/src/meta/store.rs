@@ -14,7 +14,7 @@ use orama_proto::{NodeId, RequestId, Timestamp, record};
 
 use super::catalog::Catalog;
 use super::machine::{MetaMachine, decode_response};
-use super::{ConfirmError, ProposeError, command_name};
+use super::{ConfirmError, ProposeError, Resync, command_name};
 use orama_raft::{ENTRY_MAX_BYTES, Group, ProposeFault, ReadFault};
 
 /// Handle of the metadata group. Cheap to clone. Reads never leave local
@@ -23,6 +23,7 @@ use orama_raft::{ENTRY_MAX_BYTES, Group, ProposeFault, ReadFault};
 pub struct MetaStore {
     group: Group,
     machine: Arc<MetaMachine>,
+    resync: Arc<Resync>,
     /// Set if this store opened the groups itself, and so must shut them down.
     #[cfg(test)]
     owned_groups: Option<orama_raft::Groups>,
@@ -34,6 +35,7 @@ impl MetaStore {
         Self {
             group,
             machine,
+            resync: Arc::default(),
             #[cfg(test)]
             owned_groups: None,
         }
@@ -138,6 +140,10 @@ impl MetaStore {
     /// Whether this node has been without a quorum for longer than an election takes.
     pub fn is_cut_off(&self) -> bool {
         self.group.is_cut_off()
+    }
+
+    pub fn resync(&self) -> &Arc<Resync> {
+        &self.resync
     }
 
     /// The members and placements, read from local memory.

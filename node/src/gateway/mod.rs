@@ -156,10 +156,11 @@ pub fn start(
         registry,
     )?;
     let connections = options.workers * options.max_connections;
-
+    let resync = Arc::clone(platform.meta().resync());
     let sockets = Arc::new(Sockets::register(
         connections,
         options.drain_timeout,
+        Arc::clone(&resync),
         registry,
     )?);
     let api = api::Api::new(&options, platform, health.clone(), uploads, &sockets);
@@ -168,6 +169,7 @@ pub fn start(
         isolate_cookies: options.isolate_cookies,
         trusted_proxies: options.trusted_proxies.clone(),
         rebalance_connections: options.rebalance_connections,
+        resync,
     };
     let pipeline = Pipeline::new(pipeline_options, api, health, metrics);
     server::listen(&options, pipeline, sockets)

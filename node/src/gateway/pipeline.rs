@@ -3,6 +3,7 @@
 //!
 //! It is generic over the backend, so that it can be tested without a node.
 
+mod backend;
 mod caller;
 
 use std::panic::AssertUnwindSafe;
@@ -15,10 +16,8 @@ use actix_web::http::{ConnectionType, Method, StatusCode};
 use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use bytes::Bytes;
 use futures::FutureExt;
-use orama_actors::instrumentation::metering::Metering;
-use orama_actors::instrumentation::telemetry::Span;
 use orama_actors::invoke::{Bodies, Share};
-use orama_proto::function::FunctionVersion;
+use orama_cluster::Resync;
 use orama_proto::invocation::Principal;
 use orama_proto::traceparent::TraceParent;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId};
@@ -28,10 +27,10 @@ use super::credential::{self, forbidden};
 use super::headers::{ALLOW, TRACEPARENT, X_REQUEST_ID};
 use super::health::Health;
 use super::metrics::Metrics;
-use super::path::FunctionRef;
 use super::respond::HttpResult;
 use super::routes::{ROUTES, Route, RouteMatch, Table, UNMATCHED};
 use super::{body, cookies, download, respond, sockets, traffic};
+pub(crate) use backend::Backend;
 
 /// How much of a client's own request id is logged.
 const CLIENT_ID_MAX_CHARS: usize = 64;
@@ -101,65 +100,6 @@ impl Call {
     }
 }
 
-/// Handles requests that the pipeline has authorized.
-pub(crate) trait Backend: 'static {
-    /// Checks a credential with local data, without waiting.
-    fn authenticate(&self, credential: &str) -> Result<Principal, ApiError>;
-    /// Checks a rejected credential again, after confirming that local metadata is current. This also accepts tokens of
-    /// the namespace's OIDC providers.
-    async fn authenticate_confirmed(
-        &self,
-        credential: &str,
-        _namespace: Option<&Namespace>,
-    ) -> Result<Principal, ApiError> {
-        self.authenticate(credential)
-    }
-    /// The namespace that a custom domain points at.
-    fn domain(&self, _name: &str) -> Option<Namespace> {
-        None
-    }
-    /// Looks up a function, or the namespace's site function if no name is given. `None` unless it is public.
-    fn public_function(
-        &self,
-        _: &Namespace,
-        _: Option<FunctionRef>,
-    ) -> Option<Arc<FunctionVersion>> {
-        None
-    }
-    /// Records that the route's policy rejected a request.
-    fn rejected(&self, _: &HttpRequest, _: &Route, _: ClientAddress, _: &RequestId, _: ErrorCode) {}
-    /// Where requests and their bytes are counted.
-    fn metering(&self) -> Option<&Metering> {
-        None
-    }
-    /// Whether the current connection should be closed, so that its client reconnects to a less busy node.
-    fn sheds_connection(&self) -> bool {
-        false
-    }
-    /// Starts the span of a request, if it is sampled.
-    fn trace(&self, _request_id: &mut RequestId, _method: &Method) -> Span {
-        Span::default()
-    }
-    /// The text at `/` of a host without a site.
-    fn welcome(&self) -> Option<&'static str> {
-        None
-    }
-    /// Whether the request is for a URL that only `orama dev` has. Such URLs are not in the route table.
-    fn is_test_url(&self, _request: &HttpRequest) -> bool {
-        false
-    }
-    /// Serves such a URL, with the namespace that the host name selects.
-    async fn serve_test_url(
-        &self,
-        _: &HttpRequest,
-        _: Option<Namespace>,
-        _: &RequestId,
-    ) -> HttpResult {
-        Err(ApiError::not_found("no such endpoint"))
-    }
-    async fn call(&self, call: Call) -> HttpResult;
-}
-
 pub(crate) struct PipelineOptions {
     /// Hosts `ns-NAME.DOMAIN` select a namespace.
     pub(crate) base_domain: Option<String>,
@@ -168,6 +108,7 @@ pub(crate) struct PipelineOptions {
     pub(crate) trusted_proxies: TrustedProxies,
     /// Whether keep-alive connections are closed when the backend sheds them.
     pub(crate) rebalance_connections: bool,
+    pub(crate) resync: Arc<Resync>,
 }
 
 /// All workers share one pipeline.
@@ -221,6 +162,8 @@ impl<B: Backend> Pipeline<B> {
             // Its metadata may still list revoked keys.
             let error = ApiError::new(ErrorCode::ServiceUnavailable, self.health.description());
             respond::error(error.after(1.0), &request_id)
+        } else if let Err(error) = self.options.resync.wait().await {
+            respond::error(error.into(), &request_id)
         } else {
             let routed = self.route(request, body, client, &request_id, &mut matched);
             // A panic becomes an error response to this request, and does not affect others.

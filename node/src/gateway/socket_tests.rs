@@ -72,9 +72,12 @@ fn node_at(addr: SocketAddr) -> Node {
     let health = Health::starting();
     let registry = Registry::new();
     let metrics = Metrics::register(&registry).unwrap();
-    let sockets = Arc::new(Sockets::register(64, Duration::from_secs(30), &registry).unwrap());
+    let sockets = Arc::new(
+        Sockets::register(64, Duration::from_secs(30), Arc::default(), &registry).unwrap(),
+    );
     let fake = Arc::new(Fake::new());
     let pipeline_options = PipelineOptions {
+        resync: Default::default(),
         base_domain: None,
         isolate_cookies: false,
         trusted_proxies: Default::default(),
@@ -314,6 +317,7 @@ async fn bind_error_names_the_address() {
     };
     let metrics = Metrics::register(&Registry::new()).unwrap();
     let pipeline_options = PipelineOptions {
+        resync: Default::default(),
         base_domain: None,
         isolate_cookies: false,
         trusted_proxies: Default::default(),

@@ -74,6 +74,7 @@ impl MetaStore {
         Ok(Self {
             group,
             machine,
+            resync: Arc::default(),
             owned_groups: Some(groups),
         })
     }

@@ -2,12 +2,15 @@
 //! stream of actix-ws checks the length only after the whole frame, and keeps every fragment of an unfinished message
 //! in a separate buffer.
 
+use std::sync::Arc;
+
 use actix_http::ws::{OpCode, Parser, ProtocolError};
 use actix_web::dev::Payload;
 use actix_ws::{AggregatedMessage, CloseCode, CloseReason};
 use bytes::BytesMut;
 use futures::{Stream, StreamExt, stream};
 use orama_actors::invoke::{Bodies, Share};
+use orama_cluster::Resync;
 
 use super::{FRAGMENT_BYTES, close_reason};
 
@@ -25,16 +28,18 @@ pub(super) struct Messages {
     unfinished: Option<(OpCode, BytesMut)>,
     /// The memory reservation for the message that is being received.
     share: Option<Share>,
+    resync: Arc<Resync>,
 }
 
 impl Messages {
-    pub(super) fn new(payload: Payload, limit: usize) -> Self {
+    pub(super) fn new(payload: Payload, limit: usize, resync: Arc<Resync>) -> Self {
         Self {
             payload,
             limit,
             buffer: BytesMut::new(),
             unfinished: None,
             share: None,
+            resync,
         }
     }
 
@@ -64,6 +69,10 @@ impl Messages {
                 Ok(None) => {
                     // A connection error also ends the stream.
                     let chunk = self.payload.next().await?.ok()?;
+                    // The client's credential may have been revoked during a pause.
+                    if let Err(error) = self.resync.wait().await {
+                        return Some(Err(close_reason(CloseCode::Again, &error.to_string())));
+                    }
                     if self.buffer.is_empty() {
                         self.buffer = chunk.into();
                     } else {

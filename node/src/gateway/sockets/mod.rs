@@ -24,6 +24,7 @@ use futures::{FutureExt, SinkExt, Stream, StreamExt};
 use orama_actors::invoke::Bodies;
 use orama_actors::runtime::ConnectionLimit;
 use orama_actors::tenant_limit::{Full, Permit, TenantLimit};
+use orama_cluster::Resync;
 use orama_proto::limits::KIB;
 use orama_proto::{ApiError, Namespace};
 use prometheus::Registry;
@@ -61,6 +62,7 @@ pub struct Sockets {
     /// How long a stopping node waits for its connections.
     drain_timeout: Duration,
     slots: Arc<TenantLimit>,
+    resync: Arc<Resync>,
     metrics: Metrics,
     pumps: Pumps,
 }
@@ -141,8 +143,8 @@ impl Sockets {
     /// and `drain_timeout` is the shutdown timeout.
     pub(crate) fn register(
         connections: usize,
-
         drain_timeout: Duration,
+        resync: Arc<Resync>,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
         // A quarter of the connections is reserved for plain HTTP requests.
@@ -155,6 +157,7 @@ impl Sockets {
             stopping: watch::Sender::new(false),
             drain_timeout,
             slots,
+            resync,
             metrics,
             pumps: Pumps::register(registry)?,
         })
@@ -206,7 +209,11 @@ impl Sockets {
         };
         let socket = Socket {
             session,
-            messages: Messages::new(backlog(request).watch(body), limit),
+            messages: Messages::new(
+                backlog(request).watch(body),
+                limit,
+                Arc::clone(&self.resync),
+            ),
             stopping: self.stopping.subscribe(),
             drain_timeout: self.drain_timeout,
             flush_timeout: Duration::ZERO,

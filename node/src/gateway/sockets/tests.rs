@@ -32,8 +32,9 @@ static LEAVE_RECEIVED: AtomicUsize = AtomicUsize::new(0);
 /// Each socket sends 50 numbers and then echoes its messages. `/end` only sends the numbers, `/flood` never stops
 /// sending, and `/leave` responds slowly.
 async fn serve() -> (SocketAddr, Arc<Sockets>) {
-    let sockets =
-        Arc::new(Sockets::register(8, Duration::from_secs(30), &Registry::new()).unwrap());
+    let sockets = Arc::new(
+        Sockets::register(8, Duration::from_secs(30), Arc::default(), &Registry::new()).unwrap(),
+    );
     let registry = Registry::new();
     let budget = MemoryBudget::register(64 * MIB, &registry).unwrap();
     let memory = BodyMemory::register("tests", MIB, &budget, &registry).unwrap();
@@ -284,7 +285,7 @@ async fn an_unfinished_message_takes_a_share_of_the_memory_for_bodies() {
         payload: chunks.boxed_local(),
     };
     let namespace = Namespace::parse("shop").unwrap();
-    let messages = Messages::new(payload, 90 * KIB);
+    let messages = Messages::new(payload, 90 * KIB, Arc::default());
     let mut messages = pin!(messages.received(memory.for_namespace(&namespace)));
     let data = || vec![7; 20 * KIB];
     let header = |first| header(first, 20 * KIB as u64);

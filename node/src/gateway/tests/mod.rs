@@ -199,6 +199,7 @@ async fn send(request: TestRequest) -> Response {
 
 fn pipeline(health: Health) -> Pipeline<Fake> {
     let options = PipelineOptions {
+        resync: Default::default(),
         base_domain: Some("example.com".into()),
         isolate_cookies: false,
         trusted_proxies: Default::default(),

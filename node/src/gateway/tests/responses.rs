@@ -141,6 +141,7 @@ async fn upgrade_requests_get_a_response_without_draining_the_stream() {
 async fn a_busy_node_closes_connections_unless_that_is_turned_off() {
     for rebalance_connections in [true, false] {
         let options = PipelineOptions {
+            resync: Default::default(),
             base_domain: None,
             isolate_cookies: false,
             trusted_proxies: Default::default(),

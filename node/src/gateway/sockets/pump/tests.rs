@@ -58,7 +58,7 @@ struct Connected {
 
 async fn connect(rules: Rules) -> Connected {
     let registry = Registry::new();
-    let sockets = Arc::new(Sockets::register(8, PATIENCE, &registry).unwrap());
+    let sockets = Arc::new(Sockets::register(8, PATIENCE, Arc::default(), &registry).unwrap());
     let budget = MemoryBudget::register(64 * MIB, &registry).unwrap();
     let memory = Arc::new(BodyMemory::register("tests", MIB, &budget, &registry).unwrap());
     let rules = Arc::new(rules);
