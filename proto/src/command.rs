@@ -240,6 +240,8 @@ pub enum MetaCommand {
         created_at: Timestamp,
         command: Box<MetaCommand>,
     },
+    /// Like `RemoveWorker`, and remembers that the worker may still be running.
+    RemoveSilentWorker { node: NodeId },
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -292,6 +294,7 @@ impl MetaCommand {
             | Self::PlaceGroup { .. }
             | Self::PutWorker { .. }
             | Self::RemoveWorker { .. }
+            | Self::RemoveSilentWorker { .. }
             | Self::DrainAuditOutbox { .. }
             | Self::SetDefaultLimits { .. }
             | Self::GrowDataGroups { .. } => None,
@@ -314,6 +317,7 @@ impl MetaCommand {
             Self::BeginRestore { .. } => Release::ADOPTION,
             Self::Audited { command, .. } => command.since(),
             Self::InNamespace { command, .. } => command.since().max(Release::SHARED_CODE),
+            Self::RemoveSilentWorker { .. } => Release::SHARED_CODE,
             _ => Release::OLDEST,
         }
     }
@@ -327,6 +331,7 @@ impl MetaCommand {
             | Self::BeginRestore { .. }
             | Self::Audited { .. }
             | Self::InNamespace { .. }
+            | Self::RemoveSilentWorker { .. }
             | Self::GrowDataGroups { .. } => true,
             Self::PublishTogether { versions, .. } => {
                 versions.iter().any(Self::needs_upgraded_workers)

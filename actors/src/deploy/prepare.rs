@@ -28,6 +28,7 @@ use tokio::time::timeout_at;
 use super::Deployer;
 use super::classes::{ClassUpdate, note_changes};
 use crate::errors;
+use crate::metadata::unconfirmed_trigger_warning;
 use crate::runtime::wants_snapshot;
 
 /// How long the other members may take to prepare a module.
@@ -166,6 +167,11 @@ impl Deployer {
                     .await,
             );
         }
+        if functions.iter().any(|it| self.has_added_topic(it)) {
+            warnings.extend(unconfirmed_trigger_warning(
+                &self.meta.unconfirmed_nodes().await,
+            ));
+        }
         let with_previous = |function: FunctionVersion| {
             let previous = self.version_before(&function);
             (function, previous)
@@ -177,6 +183,14 @@ impl Deployer {
             warnings,
             class_changes,
         })
+    }
+
+    /// Whether the command that created this version also created a trigger on a topic.
+    fn has_added_topic(&self, created: &FunctionVersion) -> bool {
+        self.meta
+            .triggers(&created.namespace, Some(&created.name))
+            .iter()
+            .any(|it| it.topics.is_some() && it.record.created_at == created.created_at)
     }
 
     /// The version that was current before this one was created.

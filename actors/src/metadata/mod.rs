@@ -134,6 +134,7 @@ impl Metadata {
     }
 
     /// The names of the members and workers that do not confirm that they have applied everything that this node has.
+    /// It includes the workers that were recently removed for silence, without waiting for them.
     #[boxed_future]
     pub async fn unconfirmed_nodes(&self) -> Vec<String> {
         let topology = self.store.topology();
@@ -145,7 +146,9 @@ impl Metadata {
         });
         let lagging = futures::future::join_all(lagging).await;
         let mut names = Vec::from_iter(lagging.into_iter().flatten());
+        names.extend(self.store.silent_workers());
         names.sort();
+        names.dedup();
         names
     }
 
@@ -153,4 +156,15 @@ impl Metadata {
     pub(crate) async fn applied_on(&self, member: NodeId, index: u64, deadline: Instant) -> bool {
         self.visibility.applied_on(member, index, deadline).await
     }
+}
+
+/// The warning about nodes that may not know a new trigger on a topic.
+pub fn unconfirmed_trigger_warning(nodes: &[String]) -> Option<String> {
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "the trigger is not confirmed by {}: messages that are published on a node that is cut off skip it until \
+             the node reconnects",
+            nodes.join(", ")
+        )
+    })
 }

@@ -99,7 +99,14 @@ pub(super) async fn remove_unreachable(core: &Core, topology: &Topology) -> bool
     let workers = topology.workers.keys().copied();
     let silent =
         workers.filter(|n| !linked.contains(n) && core.unreachable_for(*n) >= REMOVE_AFTER);
-    let removed = silent.map(|node| remove(core, node));
+    let removed = silent.map(|node| {
+        let command = if topology.all_nodes_support(Release::SHARED_CODE) {
+            MetaCommand::RemoveSilentWorker { node }
+        } else {
+            MetaCommand::RemoveWorker { node }
+        };
+        remove(core, node, command)
+    });
     futures::future::join_all(removed).await.contains(&true)
 }
 
@@ -108,12 +115,12 @@ pub(super) fn remove_stopping(core: &Arc<Core>, node: NodeId) {
     let leads = core.meta_group.view().leader == Some(core.node);
     if leads && core.meta.topology().workers.contains_key(&node) {
         let core = Arc::clone(core);
-        tokio::spawn(async move { remove(&core, node).await });
+        tokio::spawn(async move { remove(&core, node, MetaCommand::RemoveWorker { node }).await });
     }
 }
 
-async fn remove(core: &Core, node: NodeId) -> bool {
-    match core.propose(MetaCommand::RemoveWorker { node }).await {
+async fn remove(core: &Core, node: NodeId, command: MetaCommand) -> bool {
+    match core.propose(command).await {
         Ok(_) => {
             tracing::info!(%node, "removed a worker that is gone");
             true

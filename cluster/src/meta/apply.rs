@@ -284,8 +284,11 @@ impl Applier<'_> {
             | MetaCommand::RemoveWorker { .. }
             | MetaCommand::GrowDataGroups { .. }
             | MetaCommand::PlaceGroup { .. }) => {
-                topology::apply(&mut self.catalog.topology, command, self.changes)
+                let response = topology::apply(&mut self.catalog.topology, command, self.changes)?;
+                self.forget_rejoined_workers()?;
+                Ok(response)
             }
+            MetaCommand::RemoveSilentWorker { node } => self.remove_silent_worker(node),
         }
     }
 

@@ -144,6 +144,7 @@ pub(super) fn request_record(
         | C::PlaceGroup { .. }
         | C::PutWorker { .. }
         | C::RemoveWorker { .. }
+        | C::RemoveSilentWorker { .. }
         | C::Audited { .. }
         | C::InNamespace { .. }
         | C::DrainAuditOutbox { .. } => return None,

@@ -14,6 +14,7 @@ use orama_proto::{FunctionName, GroupId, Namespace, SecretName, Timestamp, Topic
 use super::NamespaceEntry;
 use super::audit_outbox::Outbox;
 use super::keys::{self, Item, NameRecord};
+use super::silent_workers::SilentWorker;
 
 /// A function's name with the versions that are not deleted.
 #[derive(Debug, Clone)]
@@ -125,6 +126,7 @@ pub(super) struct Catalog {
     pub(super) domains: BTreeMap<String, Namespace>,
     /// Replaced as a whole when it changes, so that readers share one value.
     pub(super) topology: Arc<Topology>,
+    pub(super) silent_workers: Vec<SilentWorker>,
     pub(super) outbox: Outbox,
 }
 
@@ -169,6 +171,7 @@ impl Catalog {
                 Item::AddedGroups(added) => topology.added_groups = Some(added),
                 Item::Member(member) => drop(topology.nodes.insert(member.id, member)),
                 Item::Worker(worker) => drop(topology.workers.insert(worker.id, worker)),
+                Item::SilentWorkers(workers) => catalog.silent_workers = workers,
                 Item::Placement(group, placement) => {
                     topology.groups.insert(group, placement);
                 }
@@ -205,6 +208,7 @@ impl Catalog {
             | Item::AddedGroups(_)
             | Item::Member(_)
             | Item::Worker(_)
+            | Item::SilentWorkers(_)
             | Item::AuditRecord(..)
             | Item::AuditDrained(_)
             | Item::Placement(..) => {}

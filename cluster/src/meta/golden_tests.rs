@@ -176,6 +176,14 @@ fn items() -> Vec<(&'static str, Item)> {
             "group",
             Item::Group(Namespace::parse("shop").unwrap(), GroupId(5)),
         ),
+        (
+            "silent-workers",
+            Item::SilentWorkers(vec![super::silent_workers::SilentWorker {
+                id: member.id,
+                name: "worker-1".into(),
+                removed_at: Timestamp(3),
+            }]),
+        ),
         ("worker", Item::Worker(member.clone())),
         ("member", Item::Member(member)),
         ("placement", Item::Placement(GroupId(5), placement)),
@@ -219,6 +227,7 @@ fn pair(item: &Item) -> Vec<u8> {
         Item::Origin(namespace, id, value) => (keys::origin(namespace, id), keys::encode(value)),
         Item::Revocations(namespace, value) => (keys::revocations(namespace), keys::encode(value)),
         Item::Operator(value) => (keys::operator(&value.name), keys::encode(value)),
+        Item::SilentWorkers(value) => (keys::SILENT_WORKERS.to_vec(), keys::encode(value)),
         Item::Topology(value) => (keys::TOPOLOGY.to_vec(), keys::encode(value)),
         Item::Member(value) => (keys::member(value.id), keys::encode(value)),
         Item::Worker(value) => (keys::worker(value.id), keys::encode(value)),

@@ -21,6 +21,7 @@
 //! | `q` namespace | [`GroupId`]: the data group of a namespace that was created after that |
 //! | `m` node (u64, big endian) | [`Member`] |
 //! | `w` node (u64, big endian) | [`Member`]: a worker |
+//! | `z` | a list of [`SilentWorker`], newest first |
 //! | `g` group (u32, big endian) | [`Placement`] |
 //! | `a` position (u64, big endian) | [`AuditRecord`] in the outbox |
 //! | `d` | u64: the last position that was removed from the outbox |
@@ -38,6 +39,8 @@ use orama_proto::topology::{AddedGroups, ClusterId, Member, Placement};
 use orama_proto::trigger::TriggerRecord;
 use orama_proto::{FunctionName, GroupId, Namespace, NodeId, SecretName, Timestamp};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
+
+use super::silent_workers::SilentWorker;
 
 /// Version of every value.
 const VERSION: u8 = 1;
@@ -87,6 +90,7 @@ pub(super) enum Item {
     Group(Namespace, GroupId),
     Member(Member),
     Worker(Member),
+    SilentWorkers(Vec<SilentWorker>),
     Placement(GroupId, Placement),
     AuditRecord(u64, Box<AuditRecord>),
     AuditDrained(u64),
@@ -97,6 +101,7 @@ pub(super) const TOPOLOGY: &[u8] = b"t";
 pub(super) const DEFAULT_LIMITS: &[u8] = b"l";
 pub(super) const ADDED_GROUPS: &[u8] = b"h";
 pub(super) const NEWEST_DELETED: &[u8] = b"b";
+pub(super) const SILENT_WORKERS: &[u8] = b"z";
 pub(super) const AUDIT_DRAINED: &[u8] = b"d";
 
 fn join(tag: u8, namespace: &Namespace, name: &str) -> Vec<u8> {
@@ -222,6 +227,7 @@ pub(super) fn decode(key: &[u8], bytes: &[u8]) -> Result<Item, String> {
         }
         b'h' if rest.is_empty() => value(bytes).map(Item::AddedGroups).map_err(bad_value),
         b'b' if rest.is_empty() => value(bytes).map(Item::NewestDeleted).map_err(bad_value),
+        b'z' if rest.is_empty() => value(bytes).map(Item::SilentWorkers).map_err(bad_value),
         b'l' if rest.is_empty() => value(bytes).map(Item::DefaultLimits).map_err(bad_value),
         b'c' => {
             let (namespace, name) =

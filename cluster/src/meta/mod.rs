@@ -32,6 +32,7 @@ mod restore;
 mod resync;
 mod revocations;
 mod sealed;
+mod silent_workers;
 mod store;
 #[cfg(test)]
 mod tests;
@@ -135,6 +136,7 @@ fn command_name(command: &MetaCommand) -> &'static str {
         MetaCommand::PublishTogether { .. } => "PublishTogether",
         MetaCommand::PutWorker { .. } => "PutWorker",
         MetaCommand::RemoveWorker { .. } => "RemoveWorker",
+        MetaCommand::RemoveSilentWorker { .. } => "RemoveSilentWorker",
         MetaCommand::SetDefaultLimits { .. } => "SetDefaultLimits",
         MetaCommand::GrowDataGroups { .. } => "GrowDataGroups",
         MetaCommand::UpdateCanary(_) => "UpdateCanary",

@@ -86,6 +86,9 @@ pub struct AddTriggerResponse {
     /// Problems that did not prevent the change, such as a trigger that the script has no handler for.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
+    /// The nodes that may not know a trigger on a topic yet.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unconfirmed_nodes: Vec<String>,
 }
 
 /// The response to `GET /v1/functions/{name}/triggers`.

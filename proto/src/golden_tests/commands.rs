@@ -401,6 +401,10 @@ pub(super) fn commands() -> Vec<(&'static str, MetaCommand)> {
             },
         ),
         (
+            "remove-silent-worker",
+            MetaCommand::RemoveSilentWorker { node: NodeId(7) },
+        ),
+        (
             "drain-audit-outbox",
             MetaCommand::DrainAuditOutbox { through: 7 },
         ),

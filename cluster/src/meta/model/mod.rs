@@ -440,6 +440,7 @@ impl Model {
             | MetaCommand::RemoveMember { .. }
             | MetaCommand::PutWorker { .. }
             | MetaCommand::RemoveWorker { .. }
+            | MetaCommand::RemoveSilentWorker { .. }
             | MetaCommand::GrowDataGroups { .. }
             | MetaCommand::PlaceGroup { .. } => unreachable!(),
             MetaCommand::UpdateCanary { .. } => unreachable!("tests/canary.rs has its own model"),

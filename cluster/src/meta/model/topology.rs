@@ -60,7 +60,7 @@ impl TopologyModel {
                 epoch,
             } => self.place(group, placement, epoch),
             MetaCommand::PutWorker { worker } => return Some(self.put_worker(worker)),
-            MetaCommand::RemoveWorker { node } => {
+            MetaCommand::RemoveWorker { node } | MetaCommand::RemoveSilentWorker { node } => {
                 let before = self.workers.len();
                 self.workers.retain(|w| w.id != node);
                 return Some(if self.workers.len() < before {
@@ -262,6 +262,7 @@ pub(in crate::meta) fn commands() -> impl Strategy<Value = MetaCommand> {
         2 => node().prop_map(|node| MetaCommand::RemoveMember { node }),
         2 => member().prop_map(|worker| MetaCommand::PutWorker { worker }),
         1 => node().prop_map(|node| MetaCommand::RemoveWorker { node }),
+        1 => node().prop_map(|node| MetaCommand::RemoveSilentWorker { node }),
         8 => (0u32..4, placement, prop::option::weighted(0.1, 0u64..20)).prop_map(|(group, placement, epoch)| MetaCommand::PlaceGroup {
             group: GroupId(group), placement, epoch: epoch.unwrap_or(NOW),
         }),

@@ -8,6 +8,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_actors::auth::TopicUse;
 use orama_actors::events::DeadLetterPage;
+use orama_actors::metadata::unconfirmed_trigger_warning;
 use orama_proto::api::events::{
     AddTriggerRequest, AddTriggerResponse, DeadLetterChoice, DeadLettersMoved, NotPublished,
     PublishBatchRequest, PublishRequest, Published, PublishedBatch, ResultsDeleted, TriggerList,
@@ -122,8 +123,15 @@ impl Api {
             StatusCode::OK
         };
         let deployer = self.platform.deployer();
+        let unconfirmed_nodes = match topic {
+            Some(_) => self.platform.meta().unconfirmed_nodes().await,
+            None => Vec::new(),
+        };
+        let mut warnings = deployer.missing_handlers(&namespace, &function).await;
+        warnings.extend(unconfirmed_trigger_warning(&unconfirmed_nodes));
         let response = AddTriggerResponse {
-            warnings: deployer.missing_handlers(&namespace, &function).await,
+            warnings,
+            unconfirmed_nodes,
             trigger_id,
             function: function.into(),
             topic,
