@@ -14,7 +14,7 @@ use orama_proto::{ContentId, FunctionName, Namespace};
 use tokio::task::JoinSet;
 
 use super::Deployer;
-use crate::runtime::wants_snapshot;
+use crate::runtime::{Compile, wants_snapshot};
 
 /// Modules that are loaded in advance, which may mean compiling them. The rest are only stored, and load with their
 /// first invocation.
@@ -144,7 +144,7 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
         let stored = deployer.blobs.ensure(job.cid).await;
         stored.map_err(|error| error.to_string())?;
         if !job.warm.is_empty() {
-            let loaded = deployer.modules.get(job.cid).await;
+            let loaded = deployer.modules.prefetch(job.cid, Compile::IfNeeded).await;
             let module = loaded.map_err(|error| error.to_string())?;
             for function in &job.warm {
                 // Load a snapshot from before the restart, so that the first invocation can use it.

@@ -71,6 +71,7 @@ pub use engine::Tuning;
 pub use error::{ModuleError, RuntimeError};
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
+pub(crate) use modules::Compile;
 pub use modules::ModuleLimits;
 pub use prepared::PreparedModule;
 pub use request_body::{BodyError, RequestBody};
@@ -89,7 +90,7 @@ pub use waiting::{ConnectionLimit, Connections};
 use crate::budget::MemoryBudget;
 use cache::Cache;
 use metrics::Metrics;
-use modules::Modules;
+use modules::{CountGuard, Modules};
 use reuse::IdlePool;
 pub use starts::{SnapshotRequest, Start, wants_snapshot};
 use ticker::Ticker;
@@ -201,8 +202,29 @@ impl Runtime {
         if let Some(module) = self.loaded(&cid) {
             return Ok(module);
         }
+        let _priority = self.prioritize(cid);
+        let wasm = || std::future::ready(Ok(wasm.clone()));
+        self.prepare_from(cid, wasm, Compile::IfNeeded).await
+    }
+
+    /// Like [`Self::prepare`], for a module whose bytes `wasm` reads when they are needed.
+    pub(crate) async fn prepare_from<F, E>(
+        &self,
+        cid: ContentId,
+        wasm: impl Fn() -> F,
+        compile: Compile,
+    ) -> Result<Arc<PreparedModule>, E>
+    where
+        F: Future<Output = Result<Bytes, E>>,
+        E: From<ModuleError>,
+    {
         let now = self.inner.ticker.now();
-        self.inner.modules.prepare(cid, wasm, now).await
+        self.inner.modules.prepare(cid, wasm, compile, now).await
+    }
+
+    /// Compiles this module before prefetched ones and snapshots, while the guard exists.
+    pub(crate) fn prioritize(&self, cid: ContentId) -> CountGuard<'_> {
+        self.inner.modules.compiler_queue.prioritize(cid)
     }
 
     /// A module that is already in memory. Every invocation tries this first.

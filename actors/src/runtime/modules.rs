@@ -3,6 +3,7 @@
 //! Requests for the same module at the same time wait for one task, which finishes even when all of them are
 //! cancelled.
 
+mod compiler_queue;
 mod limits;
 mod loaded;
 mod scripts;
@@ -32,6 +33,8 @@ use super::snapshot;
 use super::validate;
 use crate::budget::Holder;
 use crate::keyed_semaphore::KeyedSemaphore;
+use compiler_queue::CompilerQueue;
+pub(crate) use compiler_queue::CountGuard;
 pub use limits::ModuleLimits;
 use loaded::LoadedModules;
 
@@ -45,7 +48,23 @@ const IDLE_SCRIPTS_KEPT: usize = 512;
 enum Inspection {
     Compiled(Arc<PreparedModule>),
     Script(Bundle),
-    Valid((Bytes, CodeMetadata)),
+    Uncompiled,
+}
+
+/// Whether a load may start a compiler.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Compile {
+    IfNeeded,
+    Never,
+}
+
+impl Compile {
+    fn check(self) -> Result<(), ModuleError> {
+        match self {
+            Self::IfNeeded => Ok(()),
+            Self::Never => Err(ModuleError::Unavailable("it is not compiled".into())),
+        }
+    }
 }
 
 pub(crate) struct Modules {
@@ -62,7 +81,9 @@ pub(crate) struct Modules {
     pub(super) loaded: LoadedModules,
     /// Modules that are being loaded. The task that loads one holds its lock.
     load_locks: KeyedSemaphore<ContentId>,
-    compiling: Arc<Semaphore>,
+    pub(super) compiler_queue: CompilerQueue,
+    /// Limits the modules whose bytes are in memory without a compiler, which includes running a script's top level.
+    inspecting: Arc<Semaphore>,
     loading: Arc<Semaphore>,
 }
 
@@ -81,6 +102,7 @@ impl Modules {
         imports
             .link(&mut linker)
             .map_err(|e| RuntimeError(format!("{e:#}")))?;
+        let compilers = CpuShares::for_this_machine().at_once;
         Ok(Self {
             engine,
             compiler,
@@ -93,7 +115,8 @@ impl Modules {
             metrics,
             memory,
             load_locks: KeyedSemaphore::new(1),
-            compiling: Arc::new(Semaphore::new(CpuShares::for_this_machine().at_once)),
+            compiler_queue: CompilerQueue::new(compilers),
+            inspecting: Arc::new(Semaphore::new(compilers + 1)),
             loading: Arc::new(Semaphore::new(LOAD_AT_ONCE)),
         })
     }
@@ -132,52 +155,67 @@ impl Modules {
         .await
     }
 
-    /// Loads a module from disk, or validates and compiles it.
-    pub(crate) async fn prepare(
+    /// Loads a module from disk, or validates and compiles it. `wasm` returns its bytes, which are not kept while it
+    /// waits for a compiler.
+    pub(crate) async fn prepare<F, E>(
         self: &Arc<Self>,
         cid: ContentId,
-        wasm: Bytes,
+        wasm: impl Fn() -> F,
+        compile: Compile,
         now: u64,
-    ) -> Result<Arc<PreparedModule>, ModuleError> {
+    ) -> Result<Arc<PreparedModule>, E>
+    where
+        F: Future<Output = Result<Bytes, E>>,
+        E: From<ModuleError>,
+    {
         let load_lock = permit(&self.load_locks.for_key(&cid)).await?;
         if let Some(module) = self.loaded(&cid, now) {
             return Ok(module);
         }
-        let permit = permit(&self.compiling).await?;
+        let inspecting = permit(&self.inspecting).await?;
+        let bytes = wasm().await?;
         let modules = self.clone();
-        let work = async move {
-            let module = modules.read_or_compile(cid, wasm, now).await;
-            drop((permit, load_lock));
-            module
+        let inspect = move || Ok((modules.inspect(&cid, &bytes, now)?, load_lock));
+        let (inspection, load_lock) = blocking(inspect).await?;
+        let module = match inspection {
+            Inspection::Compiled(module) => module,
+            Inspection::Script(bundle) => {
+                let work = self.clone().prepare_script(cid, bundle, compile, now);
+                run_to_end(work, (inspecting, load_lock)).await?
+            }
+            Inspection::Uncompiled => {
+                drop(inspecting);
+                compile.check()?;
+                let compiler = self.compiler_queue.acquire(Some(cid)).await?;
+                let bytes = wasm().await?;
+                run_to_end(self.clone().compile(cid, bytes, now), (compiler, load_lock)).await?
+            }
         };
-        tokio::spawn(work).await.unwrap_or_else(interrupted)
+        Ok(module)
     }
 
-    async fn read_or_compile(
+    fn inspect(&self, cid: &ContentId, wasm: &Bytes, now: u64) -> Result<Inspection, ModuleError> {
+        if let Some(module) = self.read(cid, now)? {
+            return Ok(Inspection::Compiled(module));
+        }
+        let bundle = Bundle::parse(wasm).map_err(ModuleError::Invalid)?;
+        Ok(bundle.map_or(Inspection::Uncompiled, Inspection::Script))
+    }
+
+    async fn compile(
         self: Arc<Self>,
         cid: ContentId,
         wasm: Bytes,
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
         let modules = self.clone();
-        let bytes = wasm.clone();
-        let inspection = blocking(move || {
-            if let Some(module) = modules.read(&cid, now)? {
-                return Ok(Inspection::Compiled(module));
-            }
-            if let Some(bundle) = Bundle::parse(&bytes).map_err(ModuleError::Invalid)? {
-                return Ok(Inspection::Script(bundle));
-            }
-            validate::check(&bytes, &modules.imports).map_err(ModuleError::Invalid)?;
-            Ok(Inspection::Valid(to_compile(bytes)))
-        });
-        let (to_compile, metadata) = match inspection.await? {
-            Inspection::Compiled(module) => return Ok(module),
-            Inspection::Script(bundle) => return self.prepare_script(cid, bundle, now).await,
-            Inspection::Valid(to_compile) => to_compile,
-        };
-        let started = Instant::now();
         let wasm_bytes = wasm.len();
+        let validated = blocking(move || {
+            validate::check(&wasm, &modules.imports).map_err(ModuleError::Invalid)?;
+            Ok(to_compile(wasm))
+        });
+        let (to_compile, metadata) = validated.await?;
+        let started = Instant::now();
         let compiling = self
             .compiler
             .compile(&self.engine, to_compile, &self.memory);
@@ -327,6 +365,19 @@ async fn permit(semaphore: &Arc<Semaphore>) -> Result<OwnedSemaphorePermit, Modu
         .acquire_owned()
         .await
         .map_err(|e| ModuleError::Unavailable(e.to_string()))
+}
+
+/// Runs `work` in a task that holds `permits` until it ends, even if the caller is cancelled.
+async fn run_to_end<T: Send + 'static>(
+    work: impl Future<Output = Result<T, ModuleError>> + Send + 'static,
+    permits: impl Send + 'static,
+) -> Result<T, ModuleError> {
+    let task = tokio::spawn(async move {
+        let result = work.await;
+        drop(permits);
+        result
+    });
+    task.await.unwrap_or_else(interrupted)
 }
 
 async fn blocking<T: Send + 'static>(

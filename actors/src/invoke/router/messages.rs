@@ -17,6 +17,7 @@ use crate::invoke::worker::{
     Assignment, InFlight, Invoker, Modules, Request, Slot, Undelivered, WorkerMessage,
 };
 use crate::invoke::{Invoke, InvokeOutput, Share};
+use crate::runtime::Compile;
 
 /// Runs an invocation that a peer has forwarded, with its retries and records.
 pub(super) struct RunForwarded {
@@ -116,7 +117,7 @@ pub(super) struct LoadModule {
 impl WorkerMessage for LoadModule {
     async fn run(self, _assignment: Assignment) {
         let cid = self.loading.cid;
-        if let Err(error) = self.modules.get(cid).await {
+        if let Err(error) = self.modules.prefetch(cid, Compile::IfNeeded).await {
             // An invocation will log this as an error with the function's name.
             tracing::warn!(%cid, %error, "failed to load a module for a forwarded invocation");
         }

@@ -5,18 +5,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::TryFutureExt;
 use orama_cluster::{BlobError, BlobNet};
 use orama_proto::ContentId;
-use tokio::sync::Semaphore;
 
 use crate::errors::LoadError;
 use crate::keyed_semaphore::KeyedSemaphore;
-use crate::runtime::{BoxFuture, PreparedModule, Runtime};
+use crate::runtime::{BoxFuture, Compile, PreparedModule, Runtime};
 
 /// How long an invocation waits for its module. Loading continues afterwards.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(30);
-/// Modules that are compiled at once outside of a deploy. Each may hold a whole blob in memory.
-const COMPILE_AT_ONCE: usize = 2;
 
 /// Provides the bytes of modules from this node's disk or from other nodes. This is a trait so that tests need
 /// no mesh.
@@ -40,7 +38,6 @@ pub(crate) struct Modules {
     runtime: Runtime,
     blobs: Box<dyn Blobs>,
     loading: KeyedSemaphore<ContentId>,
-    compiling: Semaphore,
 }
 
 impl Modules {
@@ -49,22 +46,38 @@ impl Modules {
             runtime,
             blobs: Box::new(blobs),
             loading: KeyedSemaphore::new(1),
-            compiling: Semaphore::new(COMPILE_AT_ONCE),
         }
     }
 
+    /// A module that a caller waits for.
     pub(crate) async fn get(&self, cid: ContentId) -> Result<Arc<PreparedModule>, LoadError> {
         if let Some(module) = self.runtime.loaded(&cid) {
             return Ok(module);
         }
         // Boxed, so that the future of every other call stays small.
-        let find = Box::pin(self.find(cid));
-        tokio::time::timeout(LOAD_TIMEOUT, find)
+        Box::pin(async {
+            let _priority = self.runtime.prioritize(cid);
+            self.prefetch(cid, Compile::IfNeeded).await
+        })
+        .await
+    }
+
+    /// A module that no caller waits for yet.
+    pub(crate) async fn prefetch(
+        &self,
+        cid: ContentId,
+        compile: Compile,
+    ) -> Result<Arc<PreparedModule>, LoadError> {
+        tokio::time::timeout(LOAD_TIMEOUT, self.find(cid, compile))
             .await
             .unwrap_or(Err(LoadError::Late(LOAD_TIMEOUT)))
     }
 
-    async fn find(&self, cid: ContentId) -> Result<Arc<PreparedModule>, LoadError> {
+    async fn find(
+        &self,
+        cid: ContentId,
+        compile: Compile,
+    ) -> Result<Arc<PreparedModule>, LoadError> {
         let semaphore = self.loading.for_key(&cid);
         let _load_permit = semaphore.acquire().await;
         // The previous holder of the permit may have loaded it.
@@ -74,10 +87,9 @@ impl Modules {
         if let Some(module) = self.runtime.load(cid).await? {
             return Ok(module);
         }
-        // Fetching it from another node may take long, so this comes before the permit for compiling.
+        // Fetching it from another node may take long, so this comes before the permits for preparing it.
         self.blobs.ensure(cid).await?;
-        let _permit = self.compiling.acquire().await;
-        let wasm: Bytes = self.blobs.get(cid).await?;
-        Ok(self.runtime.prepare(cid, wasm).await?)
+        let wasm = || self.blobs.get(cid).map_err(LoadError::from);
+        self.runtime.prepare_from(cid, wasm, compile).await
     }
 }

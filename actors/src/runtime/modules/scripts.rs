@@ -12,16 +12,17 @@ use super::super::error::ModuleError;
 use super::super::prepared::PreparedModule;
 use super::super::script::{self, Bundle, Description, Dispatcher, Script, ScriptEngine};
 use super::super::validate;
-use super::{Modules, blocking, unavailable};
+use super::{Compile, Modules, blocking, permit, unavailable};
 
 impl Modules {
     pub(super) async fn prepare_script(
         self: Arc<Self>,
         cid: ContentId,
         bundle: Bundle,
+        compile: Compile,
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
-        let engine = self.engine_of(&bundle).await?;
+        let engine = self.engine_of(cid, &bundle, compile).await?;
         blocking(move || {
             let state =
                 script::state_after_top_level(&engine.module, &bundle, &self.imports, &self.memory);
@@ -34,16 +35,21 @@ impl Modules {
     /// Finds the engine in memory or on disk, or validates and compiles it.
     async fn engine_of(
         self: &Arc<Self>,
+        script: ContentId,
         bundle: &Bundle,
+        compile: Compile,
     ) -> Result<Arc<ScriptEngine>, ModuleError> {
         let modules = self.clone();
         let id = bundle.engine;
         let code = bundle.code.clone();
         let reading = self.clone();
-        let started = Instant::now();
+        let _load_lock = permit(&self.load_locks.for_key(&id)).await?;
         if let Some(engine) = blocking(move || reading.read_engine(&id)).await? {
             return Ok(engine);
         }
+        compile.check()?;
+        let _compiler = self.compiler_queue.acquire(Some(script)).await?;
+        let started = Instant::now();
         let code = blocking(move || {
             let checked = validate::check_engine(&code, &modules.imports);
             let connected = checked.and_then(|()| Dispatcher::for_engine(&code)?.connect(&code));

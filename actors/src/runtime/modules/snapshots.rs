@@ -8,7 +8,7 @@ use orama_proto::FunctionName;
 use orama_proto::gather::Program;
 use tokio::runtime::Handle;
 
-use super::{Modules, blocking, lost, permit, to_compile, unavailable};
+use super::{Modules, blocking, lost, to_compile, unavailable};
 use crate::runtime::cache::CodeName;
 use crate::runtime::error::ModuleError;
 use crate::runtime::prepared::PreparedModule;
@@ -78,7 +78,7 @@ impl Modules {
             return Ok(start);
         }
         let wasm = wasm.await.map_err(ModuleError::Unavailable)?;
-        let _permit = permit(&self.compiling).await?;
+        let _permit = self.compiler_queue.acquire(None).await?;
         let modules = self.clone();
         let functions = CodeName::functions(&program.module);
         let taken = blocking(move || {
