@@ -64,6 +64,9 @@ pub(super) fn start_invoker(
         host_functions,
         registry,
     )?;
+    if options.share_compiled_code {
+        runtime.share_code_with(&base.cluster);
+    }
     let modules = Arc::new(Modules::new(runtime.clone(), base.blobs.clone()));
     let metrics = Arc::new(worker::Metrics::register(registry)?);
     let limits = Limits {

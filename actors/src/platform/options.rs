@@ -12,6 +12,7 @@ pub struct PlatformOptions {
     /// The directory for the files of the namespaces.
     pub files_dir: std::path::PathBuf,
     pub compiler: crate::runtime::Compiler,
+    pub share_compiled_code: bool,
     /// The master keys, as [`crate::secrets::MasterKeys::parse`] reads them.
     pub master_keys: crate::secrets::MasterKeys,
     /// The bearer token of the administrative API.

@@ -9,6 +9,8 @@
 //! match its record is deleted and the module compiled again: this cache may be lost at any time, unlike the
 //! blobs.
 
+mod transfer;
+
 use std::collections::HashSet;
 use std::fs::{self, DirBuilder, File};
 use std::hash::Hash;
@@ -40,9 +42,10 @@ const FUNCTIONS: &str = "functions";
 /// The file name suffix of a script engine.
 const ENGINE: &str = "-engine";
 
+/// The record of a file.
 #[derive(Serialize, Deserialize)]
-struct Check {
-    length: u64,
+pub(crate) struct Check {
+    pub(crate) length: u64,
     xxh3: [u8; 16],
     metadata: CodeMetadata,
 }
@@ -99,6 +102,7 @@ pub(crate) enum Cached {
 /// The directory of compiled modules that fit this engine.
 pub(crate) struct Cache {
     dir: PathBuf,
+    pub(crate) fingerprint: String,
 }
 
 impl Cache {
@@ -121,7 +125,10 @@ impl Cache {
                 fs::remove_file(path)?;
             }
         }
-        Ok(Self { dir })
+        Ok(Self {
+            dir,
+            fingerprint: name,
+        })
     }
 
     fn path(&self, name: &CodeName, extension: &str) -> PathBuf {
@@ -144,7 +151,7 @@ impl Cache {
             return Ok(Cached::Absent);
         };
         let rejected = match verify(check, &mut code) {
-            Ok(metadata) => match map(engine, code) {
+            Ok(Check { metadata, .. }) => match map(engine, code) {
                 Ok(module) => return Ok(Cached::Module(Compiled { module, metadata })),
                 Err(e) => Cached::Incompatible(format!("{e:#}")),
             },
@@ -182,16 +189,25 @@ impl Cache {
         code: &[u8],
         metadata: CodeMetadata,
     ) -> io::Result<()> {
-        if !orama_cluster::has_space_for_bulk(&self.dir, code.len() as u64) {
-            return Err(io::ErrorKind::StorageFull.into());
-        }
+        self.check_space(code.len() as u64)?;
         let check = Check {
             length: code.len() as u64,
             xxh3: xxhash_rust::xxh3::xxh3_128(code).to_le_bytes(),
             metadata,
         };
-        let check = record::encode(CHECK_VERSION, &check).map_err(io::Error::other)?;
         self.replace(&self.path(name, CODE), code)?;
+        self.store_check(name, &check)
+    }
+
+    fn check_space(&self, bytes: u64) -> io::Result<()> {
+        if !orama_cluster::has_space_for_bulk(&self.dir, bytes) {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        Ok(())
+    }
+
+    fn store_check(&self, name: &CodeName, check: &Check) -> io::Result<()> {
+        let check = record::encode(CHECK_VERSION, check).map_err(io::Error::other)?;
         self.replace(&self.path(name, CHECK), &check)?;
         File::open(&self.dir)?.sync_all()
     }
@@ -282,8 +298,8 @@ enum Mismatch {
     Damaged(String),
 }
 
-/// Checks a file against its record and rewinds it. Returns its metadata.
-fn verify(check: File, code: &mut File) -> Result<CodeMetadata, Mismatch> {
+/// Checks a file against its record and rewinds it. Returns the record.
+fn verify(check: File, code: &mut File) -> Result<Check, Mismatch> {
     let mut bytes = Vec::new();
     // A valid record has only tens of bytes.
     check.take(4096).read_to_end(&mut bytes)?;
@@ -308,7 +324,7 @@ fn verify(check: File, code: &mut File) -> Result<CodeMetadata, Mismatch> {
         return Err(Mismatch::Damaged("its checksum is wrong".into()));
     }
     code.rewind()?;
-    Ok(check.metadata)
+    Ok(check)
 }
 
 /// Maps checked machine code into memory.
@@ -316,11 +332,13 @@ fn verify(check: File, code: &mut File) -> Result<CodeMetadata, Mismatch> {
 fn map(engine: &Engine, code: File) -> Result<Module, wasmtime::Error> {
     // SAFETY: `deserialize_open_file` demands that the file is what
     // `precompile_module` made and that it does not change while it is mapped.
-    // - Made by us: only `Cache::store` writes into this directory, which is
-    //   ours alone (mode 0700, in the locked data directory that also holds the
-    //   node's keys: who can write here has the node already). Length and
-    //   checksum of this very file, by descriptor and not by name, were compared
-    //   just before; wasmtime itself then compares version and settings.
+    // - Made by the cluster: only `Cache::store` and `Cache::install` write into
+    //   this directory, which is ours alone (mode 0700, in the locked data directory
+    //   that also holds the node's keys: who can write here has the node already).
+    //   `install` takes only files from the same directory of a member with this
+    //   release and fingerprint, and members are trusted fully. Length and checksum
+    //   of this very file, by descriptor and not by name, were compared just before;
+    //   wasmtime itself then compares version and settings.
     // - Does not change: files are replaced by rename and removed by unlink,
     //   never written in place or truncated, and the mapping holds the inode.
     unsafe { Module::deserialize_open_file(engine, code) }

@@ -15,6 +15,10 @@ orama_proto::metrics! {
         pub(crate) compilations: IntCounter("orama_runtime_compilations_total"),
         /// Time to validate and compile a module.
         pub(crate) compile_seconds: Histogram("orama_runtime_compile_seconds", BUCKETS),
+        /// Modules, snapshots and script engines that this node fetched from a member instead of compiling them.
+        pub(crate) code_fetched: IntCounter("orama_runtime_code_fetched_total"),
+        /// Times that no member supplied compiled code: none had it, one had another release or CPU, or a transfer failed.
+        pub(crate) code_not_fetched: Counters("orama_runtime_code_not_fetched_total", &[("reason", &["missing", "incompatible", "failed"])]),
         /// Modules loaded from the compiled cache on disk.
         pub(crate) cache_hits: IntCounter("orama_runtime_cache_hits_total"),
         /// Files removed from the compiled cache because they were corrupt or incompatible.

@@ -50,7 +50,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use orama_cluster::MetaStore;
+use orama_cluster::{Cluster, MetaStore};
 use orama_proto::ContentId;
 use orama_proto::function::FunctionVersion;
 use orama_proto::gather::Program;
@@ -187,6 +187,11 @@ impl Runtime {
         })
     }
 
+    /// Exchanges compiled code with the cluster's members from now on.
+    pub(crate) fn share_code_with(&self, cluster: &Cluster) {
+        self.inner.modules.share_with(cluster);
+    }
+
     /// Returns the task that discards idle instances when they expire, or when their version or a secret changes.
     pub(crate) fn sweep_idle(&self, meta: MetaStore) -> impl Future<Output = ()> + use<> {
         Arc::clone(&self.inner.idle).follow(meta)
@@ -269,7 +274,7 @@ impl Runtime {
         self.inner.modules.is_compiled(cid)
     }
 
-    /// Loads a compiled module from disk; `None` when there is none for this engine.
+    /// Loads a compiled module from disk or from a member; `None` when there is none for this engine.
     pub async fn load(&self, cid: ContentId) -> Result<Option<Arc<PreparedModule>>, ModuleError> {
         if let Some(module) = self.loaded(&cid) {
             return Ok(Some(module));

@@ -1,4 +1,4 @@
-//! The modules in memory, and loading them: from disk, or by compiling.
+//! The modules in memory, and loading them: from disk, from a member, or by compiling.
 //!
 //! Requests for the same module at the same time wait for one task, which finishes even when all of them are
 //! cancelled.
@@ -7,10 +7,12 @@ mod compiler_queue;
 mod limits;
 mod loaded;
 mod scripts;
+mod sharing;
 mod snapshots;
 
 use std::collections::HashSet;
-use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -37,6 +39,7 @@ use compiler_queue::CompilerQueue;
 pub(crate) use compiler_queue::CountGuard;
 pub use limits::ModuleLimits;
 use loaded::LoadedModules;
+use sharing::{Code, Sharing};
 
 /// Modules that are read from disk at once.
 const LOAD_AT_ONCE: usize = 4;
@@ -75,6 +78,7 @@ pub(crate) struct Modules {
     engines: Engines,
     last_sweep: Mutex<Option<u64>>,
     cache: Cache,
+    sharing: OnceLock<Sharing>,
     metrics: Arc<Metrics>,
     /// The budget for the compiler's processes.
     memory: Arc<Holder>,
@@ -111,6 +115,7 @@ impl Modules {
             engines: Engines::default(),
             last_sweep: Mutex::default(),
             cache,
+            sharing: OnceLock::new(),
             loaded: LoadedModules::new(limits, metrics.clone()),
             metrics,
             memory,
@@ -135,7 +140,7 @@ impl Modules {
         self.loaded.contains(cid) || self.cache.contains(&CodeName::module(cid))
     }
 
-    /// Loads a module from disk.
+    /// Loads a module from disk, or from a member.
     pub(crate) async fn load(
         self: &Arc<Self>,
         cid: ContentId,
@@ -145,14 +150,26 @@ impl Modules {
         if let Some(module) = self.loaded(&cid, now) {
             return Ok(Some(module));
         }
-        let permit = permit(&self.loading).await?;
         let modules = self.clone();
-        blocking(move || {
-            let module = modules.read(&cid, now);
-            drop((permit, load_lock));
-            module
-        })
-        .await
+        let work = async move {
+            match modules.load_from_disk(cid, now).await? {
+                None if modules.fetch(&Code::Module(cid)).await.is_ok() => {
+                    modules.load_from_disk(cid, now).await
+                }
+                found => Ok(found),
+            }
+        };
+        run_to_end(work, load_lock).await
+    }
+
+    async fn load_from_disk(
+        self: &Arc<Self>,
+        cid: ContentId,
+        now: u64,
+    ) -> Result<Option<Arc<PreparedModule>>, ModuleError> {
+        let _permit = permit(&self.loading).await?;
+        let modules = self.clone();
+        blocking(move || modules.read(&cid, now)).await
     }
 
     /// Loads a module from disk, or validates and compiles it. `wasm` returns its bytes, which are not kept while it
@@ -215,6 +232,11 @@ impl Modules {
             Ok(to_compile(wasm))
         });
         let (to_compile, metadata) = validated.await?;
+        if self.fetch_before_compiling(&Code::Module(cid)).await
+            && let Some(module) = self.load_from_disk(cid, now).await?
+        {
+            return Ok(module);
+        }
         let started = Instant::now();
         let compiling = self
             .compiler
@@ -254,6 +276,9 @@ impl Modules {
         self: &Arc<Self>,
         keep: HashSet<ContentId>,
     ) -> Result<u64, ModuleError> {
+        if let Some(sharing) = self.sharing.get() {
+            sharing.erasures.fetch_add(1, Ordering::SeqCst);
+        }
         let modules = self.clone();
         blocking(move || modules.retain(&keep, None)).await
     }

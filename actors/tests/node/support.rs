@@ -116,6 +116,7 @@ impl Node {
         let blobs = BlobStore::open(&dir.blobs(), &registry).unwrap();
         let journal = JournalStore::open(&dir.journal(), 1 << 30).unwrap();
         let options = PlatformOptions {
+            share_compiled_code: true,
             node_name: "test".into(),
             compiled_dir: dir.compiled(),
             files_dir: dir.files(),

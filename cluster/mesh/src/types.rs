@@ -130,10 +130,12 @@ pub enum Service {
     Channel = 23,
     /// Whether a node has a master key.
     MasterKeys = 24,
+    /// Compiled modules and snapshots, from a member of the same release.
+    MachineCode = 25,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 24] = [
+    pub(super) const ALL: [Self; 25] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -158,6 +160,7 @@ impl Service {
         Self::Ports,
         Self::Channel,
         Self::MasterKeys,
+        Self::MachineCode,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -190,6 +193,7 @@ impl Service {
             Self::Ports => "ports",
             Self::Channel => "channel",
             Self::MasterKeys => "master_keys",
+            Self::MachineCode => "machine_code",
         }
     }
 }

@@ -74,6 +74,7 @@ pub(super) fn platform_options(
             Mode::Node => Tuning::FastCode,
             Mode::Dev => Tuning::FastCompilation,
         }),
+        share_compiled_code: config.settings.share_compiled_code,
         master_keys,
         admin_token,
         max_running: config.settings.max_running,

@@ -119,6 +119,8 @@ settings! {
     /// Close some HTTP keep-alive connections while this node is much busier than a peer, so that the load balancer
     /// moves them
     rebalance_connections: flag("BOOL").default("true") => bool, boolean;
+    /// Fetch compiled functions from members instead of compiling them, and as a member, serve them to other nodes
+    share_compiled_code: flag("BOOL").default("true") => bool, boolean;
     /// Close an idle HTTP connection after this time, which must be longer than the load balancer's
     keep_alive_timeout: flag("TIME").default("75s") => Duration, at_least_a_second;
     /// Memory limit of this node, in bytes or with KiB, MiB, GiB

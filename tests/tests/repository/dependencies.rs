@@ -164,7 +164,7 @@ const CLUSTER: &str = "
 const UNSAFE: &[(&str, &str)] = &[
     (
         "actors/src/runtime/cache.rs",
-        "loading compiled code that this node wrote and checksummed",
+        "loading compiled code that this node or a member wrote and checksummed",
     ),
     (
         "actors/src/runtime/warm_memory.rs",

@@ -1,5 +1,5 @@
-//! Finds the module of a version: in memory, in the compiled cache on disk, or as a blob on this node or
-//! another, which is then compiled.
+//! Finds the module of a version: in memory, in the compiled cache of this node or a member, or as a blob,
+//! which is then compiled.
 
 use std::sync::Arc;
 use std::time::Duration;

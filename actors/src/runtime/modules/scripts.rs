@@ -12,7 +12,7 @@ use super::super::error::ModuleError;
 use super::super::prepared::PreparedModule;
 use super::super::script::{self, Bundle, Description, Dispatcher, Script, ScriptEngine};
 use super::super::validate;
-use super::{Compile, Modules, blocking, permit, unavailable};
+use super::{Code, Compile, Modules, blocking, permit, unavailable};
 
 impl Modules {
     pub(super) async fn prepare_script(
@@ -32,7 +32,7 @@ impl Modules {
         .await
     }
 
-    /// Finds the engine in memory or on disk, or validates and compiles it.
+    /// Finds the engine in memory, on disk or on a member, or validates and compiles it.
     async fn engine_of(
         self: &Arc<Self>,
         script: ContentId,
@@ -42,13 +42,26 @@ impl Modules {
         let modules = self.clone();
         let id = bundle.engine;
         let code = bundle.code.clone();
-        let reading = self.clone();
+        let read = || {
+            let modules = self.clone();
+            blocking(move || modules.read_engine(&id))
+        };
         let _load_lock = permit(&self.load_locks.for_key(&id)).await?;
-        if let Some(engine) = blocking(move || reading.read_engine(&id)).await? {
+        if let Some(engine) = read().await? {
+            return Ok(engine);
+        }
+        if self.fetch(&Code::Engine(id)).await.is_ok()
+            && let Some(engine) = read().await?
+        {
             return Ok(engine);
         }
         compile.check()?;
         let _compiler = self.compiler_queue.acquire(Some(script)).await?;
+        if self.fetch_before_compiling(&Code::Engine(id)).await
+            && let Some(engine) = read().await?
+        {
+            return Ok(engine);
+        }
         let started = Instant::now();
         let code = blocking(move || {
             let checked = validate::check_engine(&code, &modules.imports);

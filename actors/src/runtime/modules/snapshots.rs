@@ -1,4 +1,4 @@
-//! Creates the startup snapshots of modules, or loads them from disk.
+//! Creates the startup snapshots of modules, or loads them from disk or from a member.
 
 use std::cell::Cell;
 use std::sync::Arc;
@@ -8,7 +8,7 @@ use orama_proto::FunctionName;
 use orama_proto::gather::Program;
 use tokio::runtime::Handle;
 
-use super::{Modules, blocking, lost, to_compile, unavailable};
+use super::{Code, Modules, blocking, lost, to_compile, unavailable};
 use crate::runtime::cache::CodeName;
 use crate::runtime::error::ModuleError;
 use crate::runtime::prepared::PreparedModule;
@@ -77,8 +77,19 @@ impl Modules {
         if let Some(start) = blocking(load_from_disk.clone()).await? {
             return Ok(start);
         }
+        let shared = Code::Snapshot(program.clone());
+        if self.fetch(&shared).await.is_ok()
+            && let Some(start) = blocking(load_from_disk.clone()).await?
+        {
+            return Ok(start);
+        }
         let wasm = wasm.await.map_err(ModuleError::Unavailable)?;
         let _permit = self.compiler_queue.acquire(None).await?;
+        if self.fetch_before_compiling(&shared).await
+            && let Some(start) = blocking(load_from_disk.clone()).await?
+        {
+            return Ok(start);
+        }
         let modules = self.clone();
         let functions = CodeName::functions(&program.module);
         let taken = blocking(move || {
