@@ -14,6 +14,7 @@ mod publish;
 mod snapshots;
 mod triggers;
 mod versions;
+mod warm_worker;
 mod workers;
 
 use std::sync::Arc;
@@ -39,6 +40,7 @@ use crate::invoke::Invoker;
 use crate::invoke::worker::Modules;
 use crate::keyed_semaphore::KeyedSemaphore;
 use crate::metadata::Metadata;
+use crate::reports::stats::Statistics;
 use crate::runtime::Runtime;
 
 orama_proto::metrics! {
@@ -60,6 +62,7 @@ pub struct Deployer {
     events: Events,
     auth: Arc<Auth>,
     objects: Store,
+    statistics: Arc<Statistics>,
     /// Permits for deploys. Deleting unused modules takes all of them.
     permits: Semaphore,
     namespace_permits: KeyedSemaphore<Namespace>,
@@ -76,6 +79,7 @@ pub(crate) struct DeployServices {
     pub events: Events,
     pub auth: Arc<Auth>,
     pub objects: Store,
+    pub statistics: Arc<Statistics>,
 }
 
 impl Deployer {
@@ -92,6 +96,7 @@ impl Deployer {
             events,
             auth,
             objects,
+            statistics,
         } = services;
         let deployer = Arc::new(Self {
             cluster: cluster.clone(),
@@ -103,9 +108,10 @@ impl Deployer {
             events,
             auth,
             objects,
+            statistics,
             permits: Semaphore::new(publish::CONCURRENT_DEPLOYS_MAX),
             namespace_permits: KeyedSemaphore::new(1),
-            warm: watch::Sender::new(cluster.is_worker()),
+            warm: watch::Sender::new(false),
             metrics: Metrics::register(registry)?,
         });
         prepare::serve(&deployer);
@@ -116,8 +122,9 @@ impl Deployer {
     pub(crate) fn start(self: &Arc<Self>) -> Vec<AbortHandle> {
         let weak = || Arc::downgrade(self);
         let mut tasks = vec![tokio::spawn(cleanup::run(weak())).abort_handle()];
-        // A worker loads a module when it is first invoked.
-        if !self.cluster.is_worker() {
+        if self.cluster.is_worker() {
+            tasks.push(tokio::spawn(warm_worker::run(weak())).abort_handle());
+        } else {
             tasks.push(tokio::spawn(prefetch::run(weak())).abort_handle());
         }
         if let Some(requests) = self.runtime.snapshot_requests() {

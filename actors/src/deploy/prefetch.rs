@@ -224,6 +224,7 @@ impl Deployer {
     /// forwarded, or wait for their module.
     pub async fn warmed_up(&self) {
         let timeout = match self.cluster.mesh() {
+            Some(_) if self.cluster.is_worker() => super::warm_worker::DEADLINE,
             Some(_) => WARM_UP_TIMEOUT,
             None => SINGLE_NODE_WARM_UP_TIMEOUT,
         };

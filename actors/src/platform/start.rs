@@ -88,7 +88,10 @@ impl Services {
             base.sql.clone(),
             Arc::clone(&invoker),
         ));
+        let statistics =
+            Statistics::new(&base.cluster, &base.metering, &invoker, options.cpu.cores);
         let deploy_services = DeployServices {
+            statistics: Arc::clone(&statistics),
             meta: base.meta.clone(),
             blobs: base.blobs.clone(),
             invoker: Arc::clone(&invoker),
@@ -147,8 +150,6 @@ impl Services {
             meta: base.meta.clone(),
             gather,
         };
-        let statistics =
-            Statistics::new(&base.cluster, &base.metering, &invoker, options.cpu.cores);
         Ok(Self {
             cluster: base.cluster.clone(),
             meta: base.meta.clone(),

@@ -357,6 +357,12 @@ impl Runtime {
         self.inner.modules.has_snapshot(program)
     }
 
+    /// Like [`Self::has_snapshot`], but first tries to fetch a missing one from a member.
+    pub(crate) async fn fetch_snapshot(&self, module: &PreparedModule, program: &Program) -> bool {
+        let _making = module.starts.making.lock().await;
+        module.script.is_none() && self.inner.modules.fetch_snapshot(program).await
+    }
+
     /// The receiver of snapshot requests. Only the first call returns it.
     pub fn snapshot_requests(&self) -> Option<mpsc::Receiver<SnapshotRequest>> {
         self.inner.snapshot_receiver.lock().take()

@@ -130,7 +130,7 @@ const ACTORS: &str = "
     services: assets errors hostfn invoke runtime socket_pairs
     reports: database instrumentation invoke metadata storage
     admin: admission auth database durable_objects errors instrumentation invoke metadata reports runtime secrets storage
-    deploy: auth budget database durable_objects errors events invoke keyed_semaphore metadata runtime secrets
+    deploy: auth budget database durable_objects errors events invoke keyed_semaphore metadata reports runtime secrets
     platform: *";
 
 const EVENTS: &str = "

@@ -154,6 +154,31 @@ impl Statistics {
         }
     }
 
+    /// The traffic of all nodes, the load of each, and the names of those that did not respond.
+    async fn merge_reports(&self, selection: &Selection) -> (Excerpt, Vec<NodeStats>, Vec<String>) {
+        let report = |node| self.report_of(node, selection, move || self.report(selection));
+        let (reports, silent) = rpc::gather(&self.cluster.topology(), report).await;
+        let mut merged = Excerpt::default();
+        let mut nodes = Vec::new();
+        for report in reports {
+            merged.merge(report.traffic);
+            nodes.push(report.node);
+        }
+        nodes.sort_by(|a, b| a.name.cmp(&b.name));
+        (merged, nodes, silent)
+    }
+
+    /// The functions that ran in the cluster in the last hour, by CPU time.
+    pub(crate) async fn busiest_functions(&self) -> Vec<(Namespace, FunctionName)> {
+        let selection = Selection {
+            namespace: None,
+            function: None,
+            first_minute: minute_of(Timestamp::now()).saturating_sub(HISTORY_MINUTES),
+        };
+        let (traffic, ..) = self.merge_reports(&selection).await;
+        traffic.functions.into_iter().map(|(key, _)| key).collect()
+    }
+
     /// Merges the samples of all nodes.
     ///
     /// # Errors
@@ -175,15 +200,7 @@ impl Statistics {
             function: query.function,
             first_minute: first.max(created),
         };
-        let report = |node| self.report_of(node, selection, move || self.report(selection));
-        let (reports, silent) = rpc::gather(&self.cluster.topology(), report).await;
-        let mut merged = Excerpt::default();
-        let mut nodes = Vec::new();
-        for report in reports {
-            merged.merge(report.traffic);
-            nodes.push(report.node);
-        }
-        nodes.sort_by(|a, b| a.name.cmp(&b.name));
+        let (mut merged, nodes, silent) = self.merge_reports(selection).await;
 
         let mut total = Counts::default();
         merged.minutes.values().for_each(|counts| total += *counts);

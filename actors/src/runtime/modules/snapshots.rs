@@ -21,6 +21,10 @@ impl Modules {
         self.cache.contains(&name)
     }
 
+    pub(crate) async fn fetch_snapshot(self: &Arc<Self>, program: &Program) -> bool {
+        self.has_snapshot(program) || self.fetch(&Code::Snapshot(program.clone())).await.is_ok()
+    }
+
     /// Makes a snapshot, or finds it on disk, and records the result with the module. `wasm`
     /// returns the module's bytes.
     pub(crate) async fn take_snapshot(
