@@ -1,11 +1,13 @@
 //! Publishes a version only when it is ready to run on every node.
 //!
-//! Compiling a module takes seconds on each node. A deploy therefore first has the connected members prepare the
+//! Compiling a module takes seconds. A deploy therefore first has the connected members prepare the
 //! module, while the old version keeps serving. It then publishes the version, and waits until these members have
 //! applied the change. No caller waits for a compiler, and calls after the deploy's response get the new version.
 //!
 //! Preparing includes the startup snapshot, so that the first invocations are as fast as later ones. If the snapshot is
 //! late, the version is published without it.
+//!
+//! One member compiles, and the others fetch its code. Workers fetch it too, but the deploy does not wait for them.
 //!
 //! A member that cannot prepare the module in time does not delay the others. The response names it, and it forwards
 //! invocations to other nodes until it has the module.
@@ -14,24 +16,25 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_cluster::{CallError, Callers, Declined, Incoming, Lane, Service, rpc};
+use futures::future::join_all;
+use orama_cluster::{CallError, Callers, Declined, Incoming, Lane, Mesh, Service, rpc};
 use orama_proto::api::LateNode;
 use orama_proto::command::MetaCommand;
 use orama_proto::durable_objects::AppliedClassChanges;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::gather::{GATHER_VERSION, PrepareRequest, Program, SNAPSHOT_VERSION};
 use orama_proto::record::{self, RecordError};
-use orama_proto::topology::Member;
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, FunctionName, NodeId, RequestId};
-use tokio::time::timeout_at;
+use tokio::time::timeout;
 
 use super::Deployer;
 use super::classes::{ClassUpdate, note_changes};
 use crate::errors;
 use crate::metadata::unconfirmed_trigger_warning;
-use crate::runtime::wants_snapshot;
+use crate::runtime::{Compile, wants_snapshot};
 
-/// How long the other members may take to prepare a module.
+/// How long a node may take to prepare a module, or its snapshot.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long the members that have prepared a module may take to learn that it is published.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,6 +69,36 @@ impl Preparation {
         let function = self.snapshot.clone()?;
         Some(Program { module, function })
     }
+
+    async fn module_on(&self, mesh: &Mesh, node: NodeId) -> Result<(), String> {
+        let module = self.module;
+        call(
+            mesh,
+            node,
+            record::encode(GATHER_VERSION, &PrepareRequest { module }),
+        )
+        .await
+    }
+
+    async fn snapshot_on(&self, mesh: &Mesh, node: NodeId) {
+        if let Some(program) = self.program()
+            && let Err(why) = call(mesh, node, record::encode(SNAPSHOT_VERSION, &program)).await
+        {
+            // The node is still ready: its invocations start without a snapshot.
+            tracing::debug!(%node, why, "a snapshot was not waited for");
+        }
+    }
+}
+
+async fn call(
+    mesh: &Mesh,
+    node: NodeId,
+    request: Result<Vec<u8>, RecordError>,
+) -> Result<(), String> {
+    let request = Bytes::from(request.map_err(|error| error.to_string())?);
+    let deadline = Instant::now() + PREPARE_TIMEOUT;
+    let response = mesh.call(node, Lane::Calls, Service::Prepare, request, deadline);
+    response.await.map(drop).map_err(reason)
 }
 
 /// A version that is now the current one.
@@ -201,56 +234,66 @@ impl Deployer {
         older.filter(|version| *version < created.version).max()
     }
 
-    /// Has all members prepare a version at once, this node included.
+    /// Has this node and all members prepare a version.
     pub(super) async fn prepare_everywhere(&self, preparation: &Preparation) -> Vec<NodeResult> {
-        let deadline = Instant::now() + PREPARE_TIMEOUT;
-        let local = async {
-            let prepared = self.load_module(preparation.module).await;
-            if let Some(program) = preparation.program() {
-                // If the snapshot times out, publish the version without it.
-                let _ = timeout_at(deadline.into(), self.prepare_snapshot(program)).await;
-            }
-            NodeResult {
-                id: self.cluster.node_id(),
-                name: self.cluster.name().to_owned(),
-                prepared,
-            }
+        let local = NodeResult {
+            id: self.cluster.node_id(),
+            name: self.cluster.name().to_owned(),
+            prepared: self.load_module(preparation.module).await,
         };
-        let members = self.cluster.others().into_iter();
-        let members = members.map(|member| async move {
+        let Some(mesh) = self.cluster.mesh() else {
+            self.prepare_local_snapshot(preparation).await;
+            return vec![local];
+        };
+        let members = self.cluster.others();
+        // No node accepts code from a worker.
+        if self.cluster.is_worker()
+            && let Some(compiler) = members.iter().find(|it| mesh.is_healthy(it.id))
+            && preparation.module_on(mesh, compiler.id).await.is_ok()
+        {
+            preparation.snapshot_on(mesh, compiler.id).await;
+        }
+        let modules = join_all(members.into_iter().map(|member| async move {
             NodeResult {
-                prepared: self.prepare_on(&member, preparation, deadline).await,
+                prepared: preparation.module_on(mesh, member.id).await,
                 id: member.id,
                 name: member.name,
             }
-        });
-        let (local, mut nodes) = tokio::join!(local, futures::future::join_all(members));
+        }));
+        let (mut nodes, ()) = tokio::join!(modules, self.prepare_local_snapshot(preparation));
+        self.notify_workers(mesh, preparation);
+        let mut snapshots = Vec::new();
+        for node in nodes.iter().filter(|node| node.prepared.is_ok()) {
+            snapshots.push(preparation.snapshot_on(mesh, node.id));
+        }
+        join_all(snapshots).await;
         nodes.push(local);
         nodes.sort_unstable_by(|a, b| a.name.cmp(&b.name));
         nodes
     }
 
-    async fn prepare_on(
-        &self,
-        member: &Member,
-        preparation: &Preparation,
-        deadline: Instant,
-    ) -> Result<(), String> {
-        let mesh = self.cluster.mesh().ok_or("it cannot be reached")?;
-        let call = async |request: Result<Vec<u8>, RecordError>| {
-            let request = Bytes::from(request.map_err(|error| error.to_string())?);
-            let response = mesh.call(member.id, Lane::Calls, Service::Prepare, request, deadline);
-            response.await.map(drop).map_err(reason)
-        };
-        let module = preparation.module;
-        call(record::encode(GATHER_VERSION, &PrepareRequest { module })).await?;
-        if let Some(program) = preparation.program()
-            && let Err(why) = call(record::encode(SNAPSHOT_VERSION, &program)).await
-        {
-            // The member is still ready: its invocations start without a snapshot.
-            tracing::debug!(node = member.name, why, "a snapshot was not waited for");
+    /// An older worker is left out, because it would compile.
+    fn notify_workers(&self, mesh: &Mesh, preparation: &Preparation) {
+        for worker in self.cluster.topology().workers.values() {
+            let node = worker.id;
+            if node == self.cluster.node_id() || worker.release() < Release::SHARED_CODE {
+                continue;
+            }
+            let mesh = mesh.clone();
+            let preparation = preparation.clone();
+            tokio::spawn(async move {
+                if preparation.module_on(&mesh, node).await.is_ok() {
+                    preparation.snapshot_on(&mesh, node).await;
+                }
+            });
         }
-        Ok(())
+    }
+
+    async fn prepare_local_snapshot(&self, preparation: &Preparation) {
+        if let Some(program) = preparation.program() {
+            // If the snapshot times out, publish the version without it.
+            let _ = timeout(PREPARE_TIMEOUT, self.prepare_snapshot(program)).await;
+        }
     }
 
     /// Makes the snapshot of a program whose module is loaded.
@@ -278,7 +321,7 @@ impl Deployer {
                 node.prepared = Err("it has not heard of the new version yet".to_owned());
             }
         });
-        futures::future::join_all(applied).await;
+        join_all(applied).await;
     }
 }
 
@@ -331,10 +374,19 @@ pub(super) fn serve(deployer: &Arc<Deployer>) {
 async fn respond(deployer: Arc<Deployer>, call: Incoming) -> Result<Bytes, Declined> {
     if call.body.first() == Some(&SNAPSHOT_VERSION) {
         let program = record::decode(SNAPSHOT_VERSION, &call.body)?;
-        deployer.prepare_snapshot(program).await;
+        if deployer.cluster.is_worker() {
+            deployer.fetch_snapshot(program).await;
+        } else {
+            deployer.prepare_snapshot(program).await;
+        }
     } else {
         let PrepareRequest { module } = record::decode(GATHER_VERSION, &call.body)?;
-        deployer.load_module(module).await.map_err(Declined)?;
+        if deployer.cluster.is_worker() {
+            let fetched = deployer.modules.prefetch(module, Compile::Never).await;
+            fetched.map_err(|error| Declined(error.to_string()))?;
+        } else {
+            deployer.load_module(module).await.map_err(Declined)?;
+        }
     }
     Ok(Bytes::new())
 }

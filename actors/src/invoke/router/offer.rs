@@ -179,7 +179,7 @@ impl Shared {
     /// Chooses a peer that has not been `tried`.
     fn choose(&self, offer: &Offer<'_>, tried: &[NodeId]) -> Option<Arc<PeerLoad>> {
         let Reason::Cpu(job) = offer.reason else {
-            return self.peer_with_slot(offer.request, tried);
+            return self.peer_with_slot(offer, tried);
         };
         let faster = self.faster_peer(&job, offer.request, tried);
         if faster.is_none() {
@@ -188,14 +188,21 @@ impl Shared {
         faster
     }
 
-    fn peer_with_slot(&self, request: &Request, tried: &[NodeId]) -> Option<Arc<PeerLoad>> {
+    fn peer_with_slot(&self, offer: &Offer<'_>, tried: &[NodeId]) -> Option<Arc<PeerLoad>> {
         let now = Instant::now();
-        let function = &request.function;
+        let function = &offer.request.function;
         let target = Some((&function.wasm_cid, &function.namespace));
         let members = self.peer_loads.members();
         let peers = members.iter().filter(|peer| !tried.contains(&peer.id));
-        let eligible = peers.filter_map(|peer| Some((peer.eligible(target, now)?, peer)));
-        two_choices(eligible.collect(), random_below).map(Arc::clone)
+        let mut eligible =
+            Vec::from_iter(peers.filter_map(|peer| Some((peer.eligible(target, now)?, peer))));
+        // Members have every module, while each worker that declines would begin to load it too.
+        if matches!(offer.reason, Reason::Module)
+            && eligible.iter().any(|(_, peer)| !peer.is_worker)
+        {
+            eligible.retain(|(_, peer)| !peer.is_worker);
+        }
+        two_choices(eligible, random_below).map(Arc::clone)
     }
 
     pub(super) fn faster_peer(

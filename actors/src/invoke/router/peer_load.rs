@@ -29,7 +29,7 @@ pub(super) struct PeerLoadTable {
 pub(super) struct PeerLoad {
     pub(super) id: NodeId,
     pub(super) name: Arc<str>,
-    is_worker: bool,
+    pub(super) is_worker: bool,
     active: AtomicBool,
     /// Whether the last report that was sent to this member is still unacknowledged.
     report_in_flight: AtomicBool,
