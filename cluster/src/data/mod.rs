@@ -16,6 +16,7 @@ mod erasure;
 mod golden_tests;
 mod history;
 mod inventory;
+mod leader_hints;
 mod limit_cause;
 mod limiter;
 mod local_replica;
@@ -219,6 +220,7 @@ struct Inner {
     machines: RwLock<BTreeMap<GroupId, Arc<DataStateMachine>>>,
     /// A round-robin counter for choosing replicas.
     turn: AtomicUsize,
+    leader_hints: leader_hints::LeaderHints,
     metrics: Metrics,
     counters: orama_sql::Metrics,
     /// Limits the file handles of all groups together.
@@ -272,6 +274,7 @@ impl DataGroups {
             mesh,
             machines: RwLock::default(),
             turn: AtomicUsize::new(0),
+            leader_hints: leader_hints::LeaderHints::default(),
             counters: orama_sql::Metrics::register(registry)?,
             databases: DatabasesOptions::for_memory(options.connection_bytes)
                 .with_history(options.history),

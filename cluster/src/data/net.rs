@@ -132,6 +132,9 @@ impl DataGroups {
                     None => Response::Rows(rows.results),
                 })
             }
+            Request::Leader { group } => Ok(Response::Leader(
+                self.0.groups.get(group).and_then(|it| it.leader()),
+            )),
             Request::Databases { group } => {
                 let databases = self.databases_here(group).await;
                 databases.map(Response::Databases).ok_or(no_replica(group))
@@ -341,7 +344,7 @@ impl DataGroups {
         fallback: DataError,
     ) -> Result<Response, DataError> {
         let body = wire::encode(request).map_err(|why| DataError::Stopped { group, why })?;
-        for node in self.peers_with_replica(group) {
+        for node in self.peers_leader_first(group) {
             match self.call_node(node, body.clone(), deadline).await {
                 Ok(response) => return outcome(response, group),
                 Err(error) if error.maybe_handled() => return Err(DataError::Unknown(group)),

@@ -8,7 +8,7 @@ use orama_proto::sql::{
     DatabaseId, ReadOptions, Rows, SqlError, SqlLimits, SqlOutcome, SqlTransaction, StatementStats,
 };
 use orama_proto::sql_history::DatabaseHistory;
-use orama_proto::{GroupId, Timestamp, record};
+use orama_proto::{GroupId, NodeId, Timestamp, record};
 use orama_sql::RestoreFile;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -128,6 +128,8 @@ pub(super) enum Request {
         group: GroupId,
         database: DatabaseId,
     },
+    /// The leader that the receiver follows. Since release 0.3.14.
+    Leader { group: GroupId },
 }
 
 impl Request {
@@ -193,6 +195,7 @@ pub(super) enum Response {
     Restored(Timestamp),
     /// The results of a session's read, and its bookmark. Since release 0.2.18.
     SessionRows(Vec<Result<Rows, SqlError>>, u64),
+    Leader(Option<NodeId>),
 }
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, String> {

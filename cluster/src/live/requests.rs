@@ -210,7 +210,7 @@ impl Inner {
         if let Some(running) = self.groups.get(group).filter(|g| !g.is_stopped()) {
             return running.leader();
         }
-        self.data.peers_with_replica(group).first().copied()
+        self.data.peers_leader_first(group).first().copied()
     }
 
     /// Whether this node has been without a quorum of the group for longer than an election takes.
@@ -258,6 +258,7 @@ impl Inner {
             match response {
                 Response::NotLeader(other) => {
                     hint = other.filter(|other| Some(*other) != leader);
+                    self.data.note_leader(group, hint);
                     if Instant::now() + RETRY_DELAY >= deadline {
                         return Err(LiveError::Unavailable);
                     }
