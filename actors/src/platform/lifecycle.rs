@@ -109,7 +109,7 @@ impl Platform {
         for task in self.0.tasks.lock().drain(..) {
             task.abort();
         }
-        self.0.usage.flush_at_stop().await;
+        tokio::join!(self.0.usage.flush_at_stop(), self.0.statistics.hand_over());
         if !self.0.invoker.journal.flush(LAST_FLUSH_TIMEOUT).await {
             tracing::error!("the journal could not be flushed before shutdown");
         }

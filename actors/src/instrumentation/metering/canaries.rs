@@ -106,6 +106,10 @@ impl Canaries {
         self.0.lock().get(id).cloned().unwrap_or_default()
     }
 
+    pub(crate) fn take(&self) -> LinkedHashMap<CanaryId, [VersionCounts; 2]> {
+        std::mem::take(&mut self.0.lock())
+    }
+
     pub(super) fn len(&self) -> usize {
         self.0.lock().len()
     }

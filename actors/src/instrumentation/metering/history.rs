@@ -190,6 +190,15 @@ impl Minute {
     }
 }
 
+/// A [`Minute`] as one node sends it to another.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct MinuteRecord {
+    minute: u64,
+    total: Counts,
+    namespaces: Vec<(Namespace, Counts)>,
+    functions: Vec<(FunctionKey, Counts)>,
+}
+
 #[derive(Default)]
 pub(super) struct History(BTreeMap<u64, Minute>);
 
@@ -206,6 +215,33 @@ impl History {
             });
         }
         self.0.entry(now).or_default()
+    }
+
+    pub(super) fn take(&mut self) -> Vec<MinuteRecord> {
+        let to_record = |(minute, counts): (u64, Minute)| MinuteRecord {
+            minute,
+            total: counts.total,
+            namespaces: busiest(counts.namespaces, ENTRIES_PER_MINUTE_MAX),
+            functions: busiest(counts.functions, ENTRIES_PER_MINUTE_MAX),
+        };
+        std::mem::take(&mut self.0)
+            .into_iter()
+            .map(to_record)
+            .collect()
+    }
+
+    pub(super) fn add(&mut self, record: MinuteRecord, now: Timestamp) {
+        // This drops the minutes that are too old.
+        self.at(now);
+        // The sender's clock may be ahead.
+        let minute = self.0.entry(record.minute.min(minute_of(now))).or_default();
+        minute.total += record.total;
+        for (namespace, counts) in record.namespaces {
+            *minute.namespaces.entry(namespace).or_default() += counts;
+        }
+        for (function, counts) in record.functions {
+            *minute.functions.entry(function).or_default() += counts;
+        }
     }
 
     pub(super) fn select(&self, selection: &Selection) -> Excerpt {

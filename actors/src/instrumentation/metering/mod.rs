@@ -27,7 +27,7 @@ pub use quantity::{Quantity, Totals};
 
 use busiest::Busiest;
 use canaries::Canaries;
-use history::{Excerpt, History, Selection};
+use history::{Excerpt, History, MinuteRecord, Selection};
 use tally::Table;
 
 /// How often idle and deleted entries are removed, and the ranking of the busiest decays.
@@ -149,6 +149,15 @@ impl Metering {
     /// This node's traffic of the last hour, up to now.
     pub(crate) fn history(&self, selection: &Selection) -> Excerpt {
         self.0.drain_all().history.select(selection)
+    }
+
+    /// Removes this node's traffic of the last hour, for another node's [`Self::add_history`].
+    pub(crate) fn take_history(&self) -> Vec<MinuteRecord> {
+        self.0.drain_all().history.take()
+    }
+
+    pub(crate) fn add_history(&self, record: MinuteRecord) {
+        self.0.readers.lock().history.add(record, Timestamp::now());
     }
 
     pub(crate) fn canaries(&self) -> &Canaries {

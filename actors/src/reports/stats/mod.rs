@@ -1,6 +1,7 @@
 //! The traffic and load of the last hour. Each node keeps its own samples in memory, and a request merges those of all
 //! members and workers.
 
+mod handover;
 mod process;
 
 use std::sync::Arc;
@@ -240,6 +241,10 @@ async fn respond(statistics: Arc<Statistics>, call: Incoming) -> Result<Bytes, D
     if let Ok(id) = serde_json::from_slice::<CanaryId>(&call.body) {
         let counts = statistics.metering.canaries().get(&id);
         return Ok(serde_json::to_vec(&counts).map_err(declined)?.into());
+    }
+    if let Ok(part) = serde_json::from_slice(&call.body) {
+        statistics.take_over(part);
+        return Ok(Bytes::new());
     }
     let report = statistics.report(&serde_json::from_slice(&call.body).map_err(declined)?);
     Ok(serde_json::to_vec(&report).map_err(declined)?.into())
