@@ -150,6 +150,25 @@ impl TenantLimit {
         self.state.lock().used
     }
 
+    /// Reaches 1 when the namespace with the most permits would get no more. Quotas do not count.
+    pub fn saturation(&self) -> f64 {
+        let state = self.state.lock();
+        let own = state.namespaces.values().copied().max().unwrap_or(0);
+        let used = state.used;
+        drop(state);
+        // A binary search for the number of permits that it can still get.
+        let mut room = 0..self.node_max.saturating_sub(used);
+        while !room.is_empty() {
+            let more = room.start.midpoint(room.end);
+            if self.check(own + more, used + more, usize::MAX).is_ok() {
+                room.start = more + 1;
+            } else {
+                room.end = more;
+            }
+        }
+        (own as f64 / (own + room.start) as f64).max(used as f64 / self.node_max as f64)
+    }
+
     fn check(&self, own: usize, used: usize, quota: usize) -> Result<(), Full> {
         let free = self.node_max.saturating_sub(used);
         let share = match free {
@@ -285,5 +304,22 @@ mod tests {
         assert!(second.as_mut().now_or_never().is_none());
         drop(first.await);
         second.await;
+    }
+
+    #[test]
+    fn saturation_rises_to_one_exactly_at_the_first_rejection() {
+        let name = |text| Namespace::parse(text).unwrap();
+        for (namespace_max, others) in [(32, 0), (64, 0), (64, 1), (64, 20), (32, 30)] {
+            let limit = TenantLimit::new(64, namespace_max);
+            let mut permits =
+                Vec::from_iter((0..others).map(|_| limit.try_acquire(&name("other")).unwrap()));
+            let is_reached = || limit.is_reached(&name("shop")) || limit.is_reached(&name("other"));
+            while !is_reached() {
+                let before = limit.saturation();
+                permits.push(limit.try_acquire(&name("shop")).unwrap());
+                assert!(before < 1.0 && before <= limit.saturation());
+            }
+            assert_eq!(limit.saturation(), 1.0);
+        }
     }
 }

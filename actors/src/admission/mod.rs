@@ -5,3 +5,4 @@ pub mod cpu;
 pub(crate) mod queue;
 pub mod quotas;
 pub mod rate_limit;
+pub mod saturation;

@@ -11,6 +11,7 @@ mod guarded;
 mod idle;
 mod recent;
 mod resting;
+mod saturation;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -236,17 +237,23 @@ impl Holder {
         self.shared.rejected[self.kind as usize].inc();
     }
 
+    fn running_max(&self) -> usize {
+        self.max_bytes().saturating_sub(self.resting.bytes())
+    }
+
+    /// Growth needs room beyond this, also when waiting instances have most of the holder's limit.
+    fn start_max(&self) -> usize {
+        let available = self.running_max();
+        available - available / 7
+    }
+
     fn fits(&self, used: usize, holder_bytes: usize, extra_bytes: usize, demand: Demand) -> bool {
         let needed = used.saturating_add(extra_bytes);
         let Some(free) = self.shared.total.checked_sub(needed) else {
             return false;
         };
-        let resting = self.resting.bytes();
-        let available = self.max_bytes().saturating_sub(resting);
-        // Growth needs room beyond this, also when waiting instances have most of the holder's limit.
-        let to_start = free
-            .saturating_mul(FREE_MULTIPLE_MAX)
-            .min(available - available / 7);
+        let available = self.running_max();
+        let to_start = free.saturating_mul(FREE_MULTIPLE_MAX).min(self.start_max());
         let limit = match demand {
             Demand::Start => to_start,
             Demand::Wake => to_start / 4 * 3,

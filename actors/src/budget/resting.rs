@@ -11,6 +11,7 @@ use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{Instant, timeout_at};
 
+use super::saturation::share_in_use;
 use super::{Demand, FREE_MULTIPLE_MAX, Holder, Reservation, Shared, WaiterGuard};
 
 /// A wake fails if no instance of its holder could wake for this long. Those that are awake may be waiting for it.
@@ -45,6 +46,10 @@ impl Account {
 }
 
 impl Shared {
+    fn resting_with_buffers(&self) -> usize {
+        self.resting.load(Ordering::Relaxed) + self.resting_buffers.load(Ordering::Relaxed)
+    }
+
     /// The memory of waiting instances up to which the node admits connections.
     pub(super) fn connections_max(&self) -> usize {
         self.total / 16 * 13
@@ -97,9 +102,9 @@ impl Reservation {
     /// Whether the holder's waiting instances leave room for another connection.
     pub(crate) fn admits_connection(&self) -> bool {
         let shared = &self.holder.shared;
-        let all =
-            shared.resting.load(Ordering::Relaxed) + shared.resting_buffers.load(Ordering::Relaxed);
-        let free = shared.connections_max().saturating_sub(all);
+        let free = shared
+            .connections_max()
+            .saturating_sub(shared.resting_with_buffers());
         let own = self.holder.resting.bytes_with_buffers();
         own <= free * FREE_MULTIPLE_MAX
             && own + self.holder.resting.largest.load(Ordering::Relaxed) <= shared.connections_max()
@@ -152,6 +157,15 @@ impl Reservation {
 }
 
 impl Holder {
+    /// Reaches 1 when [`Reservation::admits_connection`] turns false.
+    pub(super) fn resting_saturation(&self) -> f64 {
+        let own = self.resting.bytes_with_buffers();
+        let max = self.shared.connections_max();
+        let when_woken = own + self.resting.largest.load(Ordering::Relaxed);
+        share_in_use(own, self.shared.resting_with_buffers(), max)
+            .max(when_woken as f64 / max as f64)
+    }
+
     /// Caps an estimate at what can start beside the waiting instances, which may stay for hours.
     pub(crate) fn startable(&self, estimate: usize) -> usize {
         let resting = self.shared.resting.load(Ordering::Relaxed)

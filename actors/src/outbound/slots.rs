@@ -10,7 +10,7 @@ use prometheus::Registry;
 use rustix::process::{Resource, getrlimit};
 use tokio::time::timeout;
 
-use super::{Failure, OpenResponse};
+use super::{Failure, OpenResponse, Outbound};
 use crate::runtime::operations::{BufferReservation, Frames};
 use crate::tenant_limit::{Permit, TenantLimit};
 
@@ -34,6 +34,16 @@ pub(super) struct Slots {
     pub(super) platform: Arc<TenantLimit>,
     /// Sockets and quiet responses, whose buffers count as their invocation's memory.
     lasting: Arc<TenantLimit>,
+}
+
+impl Outbound {
+    /// How near the requests and sockets of functions are to their limits.
+    pub(crate) fn saturation(&self) -> f64 {
+        self.slots
+            .requests
+            .saturation()
+            .max(self.slots.lasting.saturation())
+    }
 }
 
 impl Slots {

@@ -54,6 +54,7 @@ impl Platform {
             tokio::spawn(crate::runtime::keep_heaps_trimmed()).abort_handle(),
             tokio::spawn(Arc::clone(&services.audit).run()).abort_handle(),
             tokio::spawn(quotas.run(services.cluster.clone(), metering)).abort_handle(),
+            tokio::spawn(Arc::clone(&services.saturation).run()).abort_handle(),
             services.events.start(),
             services.metering.start(),
             services.statistics.start(),

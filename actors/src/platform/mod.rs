@@ -8,6 +8,7 @@ mod invoker;
 mod lifecycle;
 mod options;
 mod pool_size;
+mod saturation;
 mod start;
 mod test_host;
 
@@ -24,6 +25,7 @@ pub use test_host::HostForTests;
 use crate::admin::Admin;
 use crate::admission::quotas::Quotas;
 use crate::admission::rate_limit::RateLimiter;
+use crate::admission::saturation::Saturation;
 use crate::assets::AssetCache;
 use crate::auth::Auth;
 use crate::cache::Cache;
@@ -67,6 +69,7 @@ struct Services {
     key_uses: KeyUses,
     usage: Arc<Usage>,
     statistics: Arc<Statistics>,
+    saturation: Arc<Saturation>,
     host_for_tests: HostForTests,
     /// Background tasks, which a drain ends.
     tasks: Mutex<Vec<AbortHandle>>,
@@ -91,6 +94,10 @@ impl Platform {
 
     pub fn invoker(&self) -> &Arc<Invoker> {
         &self.0.invoker
+    }
+
+    pub fn saturation(&self) -> &Saturation {
+        &self.0.saturation
     }
 
     pub fn deployer(&self) -> &Deployer {

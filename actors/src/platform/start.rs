@@ -12,9 +12,11 @@ use tokio::sync::Semaphore;
 use super::base::Base;
 use super::features::Features;
 use super::invoker::{start_invoker, start_journal};
+use super::saturation::watch_limits;
 use super::{HostForTests, Platform, PlatformOptions, Services, StartError};
 use crate::admin::Admin;
 use crate::admission::rate_limit::RateLimiter;
+use crate::admission::saturation::Saturation;
 use crate::auth::Auth;
 use crate::deploy::{DeployServices, Deployer};
 use crate::instrumentation::journal::{Gather, KeyUses, LogReader};
@@ -150,6 +152,8 @@ impl Services {
             meta: base.meta.clone(),
             gather,
         };
+        let saturation = Saturation::register(options.cpu.cores, registry)?;
+        watch_limits(&saturation, &invoker, &base.outbound);
         Ok(Self {
             cluster: base.cluster.clone(),
             meta: base.meta.clone(),
@@ -173,6 +177,7 @@ impl Services {
             rate_limiter,
             usage,
             statistics,
+            saturation,
             host_for_tests,
             tasks: parking_lot::Mutex::default(),
         })

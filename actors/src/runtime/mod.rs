@@ -129,7 +129,7 @@ struct Inner {
 }
 
 /// Memory to reserve for a call whose module is not loaded yet. It is enough for most.
-const UNKNOWN_PEAK: usize = 4 * MIB;
+pub(crate) const UNKNOWN_PEAK: usize = 4 * MIB;
 
 /// The maximum number of queued snapshot requests.
 const SNAPSHOT_REQUESTS_MAX: usize = 64;
@@ -230,6 +230,10 @@ impl Runtime {
     /// Compiles this module before prefetched ones and snapshots, while the guard exists.
     pub(crate) fn prioritize(&self, cid: ContentId) -> CountGuard<'_> {
         self.inner.modules.compiler_queue.prioritize(cid)
+    }
+
+    pub(crate) fn callers_without_module(&self) -> usize {
+        self.inner.modules.compiler_queue.callers()
     }
 
     /// A module that is already in memory. Every invocation tries this first.

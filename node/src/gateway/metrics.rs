@@ -33,6 +33,8 @@ orama_proto::metrics! {
             .chain([[UNMATCHED, "any"]])
             .map(|labels| _latency.with_label_values(&labels))
             .collect(),
+        /// Open client connections, including idle ones and WebSockets
+        pub(crate) connections: IntGauge("orama_http_connections"),
         /// HTTP requests in flight
         pub(crate) in_flight: IntGauge("orama_http_requests_in_flight"),
         /// HTTP requests whose client disconnected before the response

@@ -42,6 +42,7 @@ use std::time::Duration;
 
 use actix_web::dev::{Server, ServerHandle};
 use orama_actors::Platform;
+use orama_actors::admission::saturation::Resource;
 use orama_actors::invoke::BodyMemory;
 use orama_proto::Namespace;
 use orama_proto::limits::MIB;
@@ -163,6 +164,13 @@ pub fn start(
         Arc::clone(&resync),
         registry,
     )?);
+    let open = metrics.connections.clone();
+    let socket_slots = Arc::clone(&sockets.slots);
+    platform.saturation().watch(Resource::Connections, move || {
+        socket_slots
+            .saturation()
+            .max(open.get() as f64 / connections as f64)
+    });
     let api = api::Api::new(&options, platform, health.clone(), uploads, &sockets);
     let pipeline_options = PipelineOptions {
         base_domain: options.base_domain.clone(),

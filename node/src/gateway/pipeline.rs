@@ -117,7 +117,7 @@ pub(crate) struct Pipeline<B> {
     table: Table,
     backend: B,
     health: Health,
-    metrics: Metrics,
+    pub(super) metrics: Metrics,
     anonymous: Arc<Principal>,
 }
 

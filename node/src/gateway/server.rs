@@ -80,6 +80,7 @@ pub(super) fn listen<B: Backend + Send + Sync>(
         let pipeline = pipeline.clone();
         let stopping = stopping.clone();
         let tls = tls.clone();
+        let open = pipeline.metrics.connections.clone();
         let has_live_reload = reload.is_some();
         let is_console = console.is_some();
         let app = App::new().wrap_fn(move |mut request, service| {
@@ -153,10 +154,13 @@ pub(super) fn listen<B: Backend + Send + Sync>(
             }
         })
         .and_then(http);
-        apply_fn_factory(connections, |socket: TcpStream, connections| {
+        apply_fn_factory(connections, move |socket: TcpStream, connections| {
             let connection = connections.call(socket);
+            let open = open.clone();
             async move {
+                open.inc();
                 let closed = connection.await;
+                open.dec();
                 background::keep_thread().await;
                 closed
             }

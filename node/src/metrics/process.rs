@@ -17,6 +17,8 @@ orama_proto::metrics! {
         threads: Gauge("process_threads"),
         /// CPU time, user and system
         cpu: Counter("process_cpu_seconds_total"),
+        /// CPU time of the compiler processes that have ended, which process_cpu_seconds_total excludes
+        compiler_cpu: Counter("orama_compiler_cpu_seconds_total"),
         /// Free bytes on the disk of the data directory
         free: Gauge("orama_disk_free_bytes"),
         /// Free share of that disk's bytes or inodes, whichever is less
@@ -55,6 +57,9 @@ impl ProcessMetrics {
         let field = |number: usize| fields.get(number - 3).copied().unwrap_or(0.0);
         let cpu = (field(14) + field(15)) / TICKS_PER_SECOND;
         self.cpu.inc_by((cpu - self.cpu.get()).max(0.0));
+        let of_children = (field(16) + field(17)) / TICKS_PER_SECOND;
+        self.compiler_cpu
+            .inc_by((of_children - self.compiler_cpu.get()).max(0.0));
         self.threads.set(field(20));
         self.resident
             .set(field(24) * rustix::param::page_size() as f64);

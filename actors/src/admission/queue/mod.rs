@@ -105,7 +105,6 @@ impl Queue {
         let _ = next.value.send(next.overtakes);
     }
 
-    #[cfg(test)]
     pub(crate) fn taken(&self) -> usize {
         self.state.lock().taken
     }

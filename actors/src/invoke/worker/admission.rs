@@ -172,6 +172,16 @@ impl Admission {
         )
     }
 
+    /// The highest value of `measure` for the slots in use and the memory of any namespace.
+    pub(crate) fn highest(&self, measure: impl Fn(usize, &Holder) -> f64) -> f64 {
+        let tenants = self.tenants.lock();
+        let values = tenants
+            .map
+            .values()
+            .map(|it| measure(it.slots.taken(), &it.memory));
+        values.fold(0.0, f64::max)
+    }
+
     /// The length of the node's queue. Namespace queues are not included, because they delay no other namespace.
     pub(crate) fn waiting_for_node(&self) -> u32 {
         u32::try_from(self.node_waiting.load(Ordering::Relaxed)).unwrap_or(u32::MAX)

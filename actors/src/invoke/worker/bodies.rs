@@ -61,6 +61,12 @@ impl BodyMemory {
         Ok(memory)
     }
 
+    /// The memory in use, relative to what one namespace may have.
+    pub(crate) fn saturation(&self) -> f64 {
+        (self.total_kib - self.kib.available_permits()) as f64
+            / namespace_limit(self.total_kib) as f64
+    }
+
     fn reject(&self, holders: &str) -> ApiError {
         self.rejected.inc();
         let text = format!(

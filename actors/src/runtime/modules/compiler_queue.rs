@@ -58,6 +58,11 @@ impl CompilerQueue {
         self.awaited.add(module)
     }
 
+    /// The number of callers that wait for a module.
+    pub(crate) fn callers(&self) -> usize {
+        self.awaited.0.lock().values().sum()
+    }
+
     /// Waits for a compiler. A snapshot has no `module`, since no caller needs it.
     pub(super) async fn acquire(
         &self,

@@ -60,7 +60,7 @@ impl From<ConnectionLimit> for ApiError {
 
 /// The connections of a node that have an instance.
 pub struct Connections {
-    limit: Arc<TenantLimit>,
+    pub(crate) limit: Arc<TenantLimit>,
     metrics: Metrics,
     /// For tests: packs at every wait, and compares the memory before and after.
     verifies: bool,

@@ -61,7 +61,7 @@ pub struct Sockets {
     stopping: watch::Sender<bool>,
     /// How long a stopping node waits for its connections.
     drain_timeout: Duration,
-    slots: Arc<TenantLimit>,
+    pub(super) slots: Arc<TenantLimit>,
     resync: Arc<Resync>,
     metrics: Metrics,
     pumps: Pumps,
