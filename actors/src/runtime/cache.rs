@@ -351,6 +351,10 @@ fn fingerprint(engine: &Engine, tuning: Tuning) -> String {
     if tuning == Tuning::FastCompilation {
         "development".hash(&mut hash);
     }
+    // Tests stand in for another CPU with it.
+    if let Some(salt) = std::env::var_os("TEST_ORAMA_FINGERPRINT") {
+        salt.hash(&mut hash);
+    }
     engine.precompile_compatibility_hash().hash(&mut hash);
     format!("{:032x}", hash.digest128())
 }

@@ -130,9 +130,13 @@ impl Cluster {
     }
     /// Adds a worker and does not wait for it.
     pub fn spawn_worker(&mut self) -> usize {
-        let i = self.prepare(JoinMode::Worker);
+        let i = self.add_worker_later();
         self.spawn(i);
         i
+    }
+    /// Prepares a worker that joins the cluster once it is started.
+    pub fn add_worker_later(&mut self) -> usize {
+        self.prepare(JoinMode::Worker)
     }
     /// Prepares a node that joins the cluster once it is started.
     pub fn add_later(&mut self) -> usize {

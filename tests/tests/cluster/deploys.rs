@@ -17,7 +17,11 @@ const RAN_ON: &str = "x-orama-node";
 
 async fn start_three_nodes(compiler: &HeldCompiler) -> (Cluster, Vec<Tenant>) {
     let options = Options {
-        env: vec![compiler.variable()],
+        // Each node compiles, as it does beside members with other CPUs.
+        env: vec![
+            compiler.variable(),
+            ("ORAMA_SHARE_COMPILED_CODE".into(), "false".into()),
+        ],
         ..Options::default()
     };
     let cluster = Cluster::start(NODES, options).await;

@@ -35,6 +35,7 @@ mod resize;
 mod router;
 mod scale_down;
 mod scaling;
+mod shared_code;
 mod stored_cluster;
 mod traceparent;
 mod turnover;
