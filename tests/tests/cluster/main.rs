@@ -36,6 +36,7 @@ mod router;
 mod scale_down;
 mod scaling;
 mod shared_code;
+mod stale_nodes;
 mod stored_cluster;
 mod traceparent;
 mod turnover;
