@@ -4,7 +4,10 @@ use std::time::{Duration, Instant};
 
 use orama_proto::invocation::InvocationStatus;
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Deploy, Socket, Subscriber, SubscriberEvent, await_record, guests};
+use orama_tests::sql::Database;
+use orama_tests::{
+    Deploy, Node, Socket, Subscriber, SubscriberEvent, await_record, eventually, guests,
+};
 use reqwest::Method;
 use serde_json::json;
 
@@ -107,4 +110,101 @@ async fn a_worker_waits_for_the_cluster_and_does_not_help_to_form_it() {
     }
     cluster.wait_until(0, knows_workers(2)).await;
     cluster.converged(THREE_NODES).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_calls_the_leader_directly_and_leaves_its_statistics() {
+    const CALLS: u32 = 60;
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    cluster.converged(THREE_NODES).await;
+    let worker = cluster.add_worker().await;
+    let tenant = cluster.node(0).tenant("shop").await;
+    let via = cluster.node(worker).client_for(&tenant);
+    let database = Database::for_tenant(&via);
+    let served = async |member: usize, service: &str| {
+        let series = format!("orama_mesh_served_total{{service=\"{service}\"}}");
+        cluster.node(member).metric(&series).await
+    };
+    let group = tenant_group(&cluster).await;
+    for leader in [1, 2] {
+        // Repeated, because a hint takes a moment to follow, and the controller may move the leader again.
+        eventually(async || {
+            cluster.make_leader(0, group, leader).await;
+            let cache_calls = "orama_mesh_calls_total{outcome=\"ok\",service=\"live\"}";
+            let sent_before = cluster.node(worker).metric(cache_calls).await;
+            let writes_before = served(leader, "data").await;
+            for _ in 0..CALLS {
+                let visit = json!({"dmap": "counts", "key": "visits"});
+                via.json(Method::POST, "/v1/cache/incr", &visit).await;
+                database.exec("CREATE TABLE IF NOT EXISTS notes (text)", vec![]).await;
+            }
+            let per_cache_call = (cluster.node(worker).metric(cache_calls).await - sent_before) / f64::from(CALLS);
+            let direct_writes = (served(leader, "data").await - writes_before) / f64::from(CALLS);
+            let found = format!("{per_cache_call} calls for the cache, {direct_writes} of the writes went to the leader");
+            println!("{found}");
+            ((1.0..=1.1).contains(&per_cache_call) && direct_writes >= 0.9).then_some(()).ok_or(found)
+        })
+        .await;
+    }
+
+    tenant
+        .deploy(Deploy::new("echo", &guests::echo()).metadata("stream", json!(true)))
+        .await;
+    for _ in 0..CALLS {
+        via.invoke("echo", "1").await.expect(200);
+    }
+    cluster.stop(worker).await;
+    let stats = tenant.get("/v1/stats").await.expect(200).json();
+    assert_eq!(stats["total"]["invocations"], CALLS);
+    assert_eq!(stats["functions"][0]["invocations"], CALLS);
+}
+
+async fn tenant_group(cluster: &Cluster) -> u32 {
+    let list = cluster
+        .node(0)
+        .admin(Method::GET, "/v1/admin/namespaces", None)
+        .await
+        .json();
+    serde_json::from_value(list["namespaces"][0]["data_group"].clone()).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn saturation_follows_the_share_of_a_namespace() {
+    let node = Node::builder()
+        .env("ORAMA_HTTP_THREADS", "1")
+        .env("ORAMA_MAX_CONNECTIONS", "64")
+        .env("ORAMA_MAX_RUNNING_PER_NAMESPACE", "2")
+        .start()
+        .await;
+    let tenant = node.tenant("shop").await;
+    let connections = "orama_resource_saturation_ratio{resource=\"connections\"}";
+    let mut sockets = Vec::new();
+    // A namespace gets 24 of the 64 connections as WebSockets.
+    for expected in [0.5, 1.0] {
+        for _ in 0..12 {
+            sockets.push(Subscriber::open(&tenant, "news").await);
+        }
+        node.await_metric(connections, expected).await;
+    }
+    node.await_metric("orama_saturation_ratio", 1.0).await;
+    let query = format!("topic=news&api_key={}", tenant.credential);
+    assert_eq!(
+        Subscriber::try_open(&node.url(), &query).await.err(),
+        Some(429)
+    );
+
+    tenant
+        .deploy(Deploy::new("sleeps", &guests::sleeper(200_000)).timeout(300))
+        .await;
+    let is_full = eventually(async || {
+        let slots = node
+            .metric("orama_resource_saturation_ratio{resource=\"slots\"}")
+            .await;
+        (slots > 0.6).then_some(()).ok_or(format!("{slots}"))
+    });
+    tokio::select! {
+        () = is_full => {}
+        reply = tenant.invoke("sleeps", "") => panic!("{reply:?}"),
+        reply = tenant.invoke("sleeps", "") => panic!("{reply:?}"),
+    }
 }
