@@ -99,6 +99,7 @@ async fn resident_memory_stays_within_the_warm_limit() {
     let dir = tempfile::tempdir().unwrap();
     let registry = prometheus::Registry::new();
     let options = RuntimeOptions {
+        shares_code_with: None,
         compiled_dir: dir.path().to_owned(),
         compiler: Compiler::InProcess,
         max_instances: SLOTS as u32,

@@ -42,6 +42,7 @@ impl Engine {
         let dir = tempfile::tempdir()?;
         let registry = prometheus::Registry::new();
         let options = RuntimeOptions {
+            shares_code_with: None,
             compiled_dir: dir.path().to_owned(),
             compiler: Compiler::InProcess,
             max_instances: 8,

@@ -56,6 +56,7 @@ pub(super) fn start_invoker(
         RuntimeOptions {
             compiled_dir: options.compiled_dir.clone(),
             compiler: options.compiler.clone(),
+            shares_code_with: options.share_compiled_code.then(|| base.cluster.clone()),
             max_instances,
             warm_memory: usize::try_from(options.warm_memory).unwrap_or(usize::MAX),
             module_limits: ModuleLimits::for_process(module_memory, max_instances),
@@ -64,9 +65,6 @@ pub(super) fn start_invoker(
         host_functions,
         registry,
     )?;
-    if options.share_compiled_code {
-        runtime.share_code_with(&base.cluster);
-    }
     let modules = Arc::new(Modules::new(runtime.clone(), base.blobs.clone()));
     let metrics = Arc::new(worker::Metrics::register(registry)?);
     let limits = Limits {

@@ -107,8 +107,13 @@ pub(crate) struct Cache {
 
 impl Cache {
     /// Opens the directory, and deletes files of other engines and of interrupted writes.
-    pub(crate) fn open(root: &Path, engine: &Engine, tuning: Tuning) -> io::Result<Self> {
-        let name = fingerprint(engine, tuning);
+    pub(crate) fn open(
+        root: &Path,
+        engine: &Engine,
+        tuning: Tuning,
+        is_shared: bool,
+    ) -> io::Result<Self> {
+        let name = fingerprint(engine, tuning, is_shared);
         let dir = root.join(&name);
         DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
         for entry in fs::read_dir(root)? {
@@ -344,12 +349,16 @@ fn map(engine: &Engine, code: File) -> Result<Module, wasmtime::Error> {
     unsafe { Module::deserialize_open_file(engine, code) }
 }
 
-fn fingerprint(engine: &Engine, tuning: Tuning) -> String {
+fn fingerprint(engine: &Engine, tuning: Tuning, is_shared: bool) -> String {
     let mut hash = Xxh3::new();
     FORMAT.hash(&mut hash);
     // A production node must not run the code that `orama dev` left in its directory.
     if tuning == Tuning::FastCompilation {
         "development".hash(&mut hash);
+    }
+    // Switching the sharing off discards what was fetched.
+    if !is_shared {
+        "unshared".hash(&mut hash);
     }
     // Tests stand in for another CPU with it.
     if let Some(salt) = std::env::var_os("TEST_ORAMA_FINGERPRINT") {

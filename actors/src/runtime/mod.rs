@@ -102,6 +102,8 @@ pub struct RuntimeOptions {
     /// The directory for compiled modules.
     pub compiled_dir: PathBuf,
     pub compiler: Compiler,
+    /// The cluster whose members supply compiled code. Without it, the runtime runs only what it has compiled itself.
+    pub shares_code_with: Option<Cluster>,
     pub max_instances: u32,
     /// The memory that finished instances may keep resident for the next ones, in bytes.
     pub warm_memory: usize,
@@ -157,8 +159,13 @@ impl Runtime {
         let metrics = Metrics::register_all(registry, &engine, options.warm_memory);
         let metrics = Arc::new(metrics.map_err(|e| RuntimeError(e.to_string()))?);
         let dir = &options.compiled_dir;
-        let cache = Cache::open(dir, &engine, options.compiler.tuning())
-            .map_err(|e| RuntimeError(format!("{}: {e}", dir.display())))?;
+        let cache = Cache::open(
+            dir,
+            &engine,
+            options.compiler.tuning(),
+            options.shares_code_with.is_some(),
+        )
+        .map_err(|e| RuntimeError(format!("{}: {e}", dir.display())))?;
         let ticker = Ticker::start(&engine).map_err(|e| RuntimeError(e.to_string()))?;
         let warm_memory = WarmMemory::new(&engine, options.max_instances, options.warm_memory);
         let idle = IdlePool::new(&engine, options.max_instances, &options.memory, registry)
@@ -172,11 +179,15 @@ impl Runtime {
             Arc::clone(&options.memory.compilers),
             metrics.clone(),
         )?;
+        let modules = Arc::new(modules);
+        if let Some(cluster) = &options.shares_code_with {
+            modules.share_with(cluster);
+        }
         let (snapshot_sender, snapshot_receiver) = mpsc::channel(SNAPSHOT_REQUESTS_MAX);
         Ok(Self {
             inner: Arc::new(Inner {
                 ticker,
-                modules: Arc::new(modules),
+                modules,
                 metrics,
                 warm_memory,
                 max_instances: options.max_instances as usize,
@@ -185,11 +196,6 @@ impl Runtime {
                 snapshot_receiver: Mutex::new(Some(snapshot_receiver)),
             }),
         })
-    }
-
-    /// Exchanges compiled code with the cluster's members from now on.
-    pub(crate) fn share_code_with(&self, cluster: &Cluster) {
-        self.inner.modules.share_with(cluster);
     }
 
     /// Returns the task that discards idle instances when they expire, or when their version or a secret changes.

@@ -134,11 +134,13 @@ async fn a_worker_compiles_what_no_member_can_supply() {
     );
     assert_compiled_before_ready(cluster.node(other_cpu), &tenant).await;
 
-    let switched_off = start_worker(
-        &mut cluster,
-        ("ORAMA_SHARE_COMPILED_CODE".into(), "false".into()),
-    )
-    .await;
+    let switched_off = cluster.add_worker().await;
+    assert_eq!(cluster.node(switched_off).metric(FETCHED).await, 2.0);
+    cluster.stop(switched_off).await;
+    cluster
+        .node_mut(switched_off)
+        .reconfigure(|builder| builder.env("ORAMA_SHARE_COMPILED_CODE", "false"));
+    cluster.start_node(switched_off).await;
     assert_compiled_before_ready(cluster.node(switched_off), &tenant).await;
 
     for directory in cluster

@@ -77,6 +77,7 @@ impl Node {
     ) -> Self {
         let registry = prometheus::Registry::new();
         let options = RuntimeOptions {
+            shares_code_with: None,
             compiled_dir: dir.path().join("compiled"),
             compiler: Compiler::InProcess,
             max_instances: instances,

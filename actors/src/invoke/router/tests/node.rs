@@ -63,6 +63,7 @@ impl Node {
         let dir = tempfile::tempdir().unwrap();
         let memory = MemoryBudget::register(1 << 30, &registry).unwrap();
         let options = RuntimeOptions {
+            shares_code_with: None,
             compiled_dir: dir.path().join("compiled"),
             compiler: Compiler::InProcess,
             max_instances: 16,
