@@ -144,7 +144,7 @@ def defaults() -> None:
         check(one[probe]["httpGet"] == {"path": path, "port": "metrics"}, f"{probe} {one[probe]}")
     ports = {p["name"]: p["containerPort"] for p in one["ports"]}
     check(ports == {"http": 6001, "metrics": 9090, "mesh": 4001}, f"ports {ports}")
-    check(pod["terminationGracePeriodSeconds"] == 3645, "the grace period is too short to move the data")
+    check(pod["terminationGracePeriodSeconds"] == 3655, "the grace period is too short to move the data")
     check(pod["securityContext"]["runAsNonRoot"] is True and pod["securityContext"]["runAsUser"] > 0, "runs as root")
     check(
         one["securityContext"]
@@ -166,7 +166,7 @@ def defaults() -> None:
     for variable, item in [("ORAMA_MASTER_KEY_FILE", "master-key"), ("ORAMA_ADMIN_TOKEN_FILE", "admin-token")]:
         check(variables[variable] == f"{mounts['keys']}/{item}", f"{variable} {variables[variable]}")
     check(variables["ORAMA_DRAIN_TIMEOUT"] == "30s", "the drain timeout")
-    check(variables["ORAMA_DRAIN_DELAY"] == "5s", "the drain delay is not 5 s")
+    check(variables["ORAMA_DRAIN_DELAY"] == "15s", "the drain delay is not 15 s")
     # A single node bootstraps a one-member cluster that others can join.
     check(variables["ORAMA_CLUSTER_SECRET_FILE"] == f"{mounts['keys']}/cluster-secret", "the cluster secret's file")
     check({i["key"] for i in volume["secret"]["items"]} == set(secret["data"]), "keys that are not mounted")
@@ -332,7 +332,7 @@ def workers() -> None:
     variables = {v["name"]: v.get("value") for v in one["env"]}
     check(one["args"] == ["node", "run", "--worker"], f"args {one['args']}")
     check(pod["automountServiceAccountToken"] is False, "a worker has a service account token")
-    check(pod["terminationGracePeriodSeconds"] == 45, "a worker's grace period includes time to move data")
+    check(pod["terminationGracePeriodSeconds"] == 55, "a worker's grace period includes time to move data")
     check(variables["ORAMA_JOIN"] == env(objects, name)["ORAMA_JOIN"], "workers join another address than members")
     check("ORAMA_MESH_ADVERTISE" not in variables, "a worker advertises a DNS name that it does not have")
     check("ORAMA_CONSOLE_ADDR" not in env(objects, name), "the console is on by default")
@@ -355,6 +355,12 @@ def workers() -> None:
     waiting = render("workers.enabled=true", "workers.autoscaling.waitingCalls=5")
     pods = waiting[f"HorizontalPodAutoscaler/{name}-workers"]["spec"]["metrics"][-1]["pods"]
     check((pods["metric"]["name"], pods["target"]["averageValue"]) == ("orama_invocations_queued", "5"), f"{pods}")
+    sets = ["cpuPercent=0", "saturationPercent=70", "extraMetrics[0].type=External"]
+    custom = render("workers.enabled=true", *(f"workers.autoscaling.{item}" for item in sets))
+    saturation, extra = custom[f"HorizontalPodAutoscaler/{name}-workers"]["spec"]["metrics"]
+    check(saturation["pods"]["target"]["averageValue"] == "700m" and extra == {"type": "External"}, f"{saturation}")
+    external = render("workers.enabled=true", "workers.autoscaling.enabled=false", "workers.replicas=null")
+    check("replicas" not in external[f"Deployment/{name}-workers"]["spec"], "helm resets another autoscaler's workers")
     fixed = render("workers.enabled=true", "workers.autoscaling.enabled=false", "workers.replicas=4")
     check(fixed[f"Deployment/{name}-workers"]["spec"]["replicas"] == 4, "the number of workers")
     check(f"HorizontalPodAutoscaler/{name}-workers" not in fixed, "the autoscaler cannot be turned off")

@@ -42,7 +42,7 @@ admissionPolicy:
 # "Workers" in docs/operations/cluster.md.
 workers:
   enabled: false
-  # Number of workers when autoscaling is off.
+  # Number of workers when autoscaling is off. null leaves it to another autoscaler, such as KEDA.
   replicas: 2
   # Needs the Kubernetes metrics server.
   autoscaling:
@@ -55,6 +55,11 @@ workers:
     # Target number of queued invocations per worker; 0 disables it. Needs a custom metrics adapter that exposes the
     # pod metric orama_invocations_queued.
     waitingCalls: 0
+    # Target of orama_saturation_ratio, which covers CPU, concurrency slots, memory and connections; 0 disables it. Needs
+    # a custom metrics adapter. At most 85, because the ratio ends at 100 and the autoscaler ignores small deviations.
+    saturationPercent: 0
+    # More entries for the `metrics` of the HorizontalPodAutoscaler.
+    extraMetrics: []
     # Scaling behavior, as in a HorizontalPodAutoscaler.
     behavior: {}
   # These three default to the values of the members when empty.
@@ -92,7 +97,7 @@ secrets:
 
 # How long a terminating pod still accepts requests. It is no longer ready, but receives traffic until all load
 # balancers have noticed.
-drainDelaySeconds: 5
+drainDelaySeconds: 15
 # How long running invocations then have to finish. The pod's termination grace period is both durations plus 10
 # seconds, and one more hour for a member that may have to move its data.
 drainTimeoutSeconds: 30

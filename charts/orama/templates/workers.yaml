@@ -12,7 +12,7 @@ metadata:
     {{- include "orama.labels" . | nindent 4 }}
     {{- include "orama.workerLabel" . | nindent 4 }}
 spec:
-  {{- if not $scaling.enabled }}
+  {{- if not (or $scaling.enabled (kindIs "invalid" .Values.workers.replicas)) }}
   replicas: {{ .Values.workers.replicas }}
   {{- end }}
   selector:
@@ -25,7 +25,7 @@ spec:
   template:
     {{- include "orama.pod" (merge (dict "worker" true) .) | nindent 4 }}
 {{- if $scaling.enabled }}
-{{- if not (or $scaling.cpuPercent $scaling.memoryPercent $scaling.waitingCalls) }}
+{{- if not (or $scaling.cpuPercent $scaling.memoryPercent $scaling.waitingCalls $scaling.saturationPercent $scaling.extraMetrics) }}
 {{- fail "workers.autoscaling has no metric, so Kubernetes would scale at 80 % CPU: set one, or set enabled: false" }}
 {{- end }}
 ---
@@ -62,6 +62,18 @@ spec:
         target:
           type: AverageValue
           averageValue: {{ int . | quote }}
+    {{- end }}
+    {{- with $scaling.saturationPercent }}
+    - type: Pods
+      pods:
+        metric:
+          name: orama_saturation_ratio
+        target:
+          type: AverageValue
+          averageValue: {{ mul . 10 }}m
+    {{- end }}
+    {{- with $scaling.extraMetrics }}
+    {{- toYaml . | nindent 4 }}
     {{- end }}
   {{- with $scaling.behavior }}
   behavior:
