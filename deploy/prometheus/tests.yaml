@@ -536,3 +536,41 @@ tests:
           - {labels: '{alertname="OramaDatabaseCheckFailed", instance="damaged"}', value: 1}
           - {labels: '{alertname="OramaDatabaseCheckFailed", instance="repaired"}', value: 1}
           - {labels: '{alertname="OramaFilesLost", instance="lost"}', value: 1}
+  # Two replicas of data-1 are busy, but only one of data-2. A busy worker does not count.
+  - interval: 1m
+    input_series:
+      - series: orama_cpu_utilization_ratio{instance="n1"}
+        values: 0.95x30
+      - series: orama_cluster_members{instance="n1",cluster_id="a",state="active"}
+        values: 4x30
+      - series: orama_raft_applied_index{instance="n1",group="data-1"}
+        values: 7x30
+      - series: orama_cpu_utilization_ratio{instance="n2"}
+        values: 0.9x30
+      - series: orama_cluster_members{instance="n2",cluster_id="a",state="active"}
+        values: 4x30
+      - series: orama_raft_applied_index{instance="n2",group="data-1"}
+        values: 7x30
+      - series: orama_raft_applied_index{instance="n2",group="data-2"}
+        values: 7x30
+      - series: orama_cpu_utilization_ratio{instance="n3"}
+        values: 0.3x30
+      - series: orama_cluster_members{instance="n3",cluster_id="a",state="active"}
+        values: 4x30
+      - series: orama_raft_applied_index{instance="n3",group="data-1"}
+        values: 7x30
+      - series: orama_raft_applied_index{instance="n3",group="data-2"}
+        values: 7x30
+      - series: orama_cpu_utilization_ratio{instance="n4"}
+        values: 0.3x30
+      - series: orama_cluster_members{instance="n4",cluster_id="a",state="active"}
+        values: 4x30
+      - series: orama_raft_applied_index{instance="n4",group="data-2"}
+        values: 7x30
+      - series: orama_cpu_utilization_ratio{instance="w1"}
+        values: 1x30
+    promql_expr_test:
+      - expr: count by (cluster_id, group) (ALERTS{alertname="OramaReplicasShortOfCpu",alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{cluster_id="a",group="data-1"}', value: 1}

@@ -146,6 +146,19 @@ groups:
           summary: "Replication lag on {{ $labels.instance }} in group {{ $labels.group }}"
           description: >-
             The node serves stale data. Its disk or network cannot keep up with the cluster's writes.
+      # A quorum commits each write, so the second busiest of three replicas sets the pace.
+      - alert: OramaReplicasShortOfCpu
+        expr: >-
+          quantile by (cluster_id, group) (0.5, avg_over_time(orama_cpu_utilization_ratio[5m])
+          * on (instance) group_right ()
+          group by (cluster_id, instance, group) (orama:raft_applied_index{group!="meta"})) > 0.85
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: "The replicas of group {{ $labels.group }} are short of CPU"
+          description: >-
+            Workers can take over functions, but not SQL, caches or Durable Objects. If the workers have CPU to
+            spare, more of them will not help: give the members more CPU.
       - alert: OramaAdmissionsRefused
         expr: sum by (instance) (increase(orama_mesh_admissions_total{result=~"wrong_secret|refused|version|noise"}[10m])) > 5
         labels: {severity: ticket}

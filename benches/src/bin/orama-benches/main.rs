@@ -65,6 +65,7 @@ const PAGE: &[Benchmark] = &[
     ("idle", || Box::pin(idle::section())),
     ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
     ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
+    ("scaling/sql", || Box::pin(scaling::with_sql::section())),
 ];
 
 /// The benchmarks that run only by name.

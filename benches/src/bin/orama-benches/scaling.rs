@@ -10,6 +10,7 @@ mod limited_cluster;
 pub(crate) mod older;
 pub(crate) mod overload;
 pub(crate) mod throughput;
+pub(crate) mod with_sql;
 
 use std::time::Duration;
 

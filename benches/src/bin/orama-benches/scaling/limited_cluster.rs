@@ -90,6 +90,19 @@ pub(crate) struct LimitedCluster {
 impl LimitedCluster {
     /// Starts a node for each quota, given in percent of a core. The first one is the member.
     pub(crate) async fn start(quotas: &[u64], args: &[&str]) -> anyhow::Result<Self> {
+        let mut cluster = Self::of_members(1, quotas, args).await?;
+        for _ in 1..quotas.len() {
+            cluster.nodes.add_worker().await;
+        }
+        Ok(cluster)
+    }
+
+    /// Starts only the members. The other quotas are for workers that are added later.
+    pub(crate) async fn of_members(
+        members: usize,
+        quotas: &[u64],
+        args: &[&str],
+    ) -> anyhow::Result<Self> {
         let name = |node| format!("orama-bench-{}-{node}", std::process::id());
         let groups = quotas.iter().enumerate();
         let groups = groups.map(|(node, percent)| Cgroup::new(&name(node), *percent));
@@ -101,10 +114,10 @@ impl LimitedCluster {
             wrappers: groups.iter().map(Cgroup::wrapper).collect(),
             ..Options::default()
         };
-        let mut nodes = Cluster::founder(options).await;
-        for _ in 1..quotas.len() {
-            nodes.add_worker().await;
-        }
+        let nodes = match members {
+            1 => Cluster::founder(options).await,
+            _ => Cluster::start(members, options).await,
+        };
         let tenant = nodes.node(0).tenant("shop").await;
         Ok(Self {
             nodes,
