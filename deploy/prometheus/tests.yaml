@@ -322,7 +322,7 @@ tests:
               description: >-
                 The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
                 and the nodes' logs. A tenant with 1,000 waiting changes gets 503 for further ones.
-          - exp_labels: {severity: ticket, instance: worker}
+          - exp_labels: {severity: ticket, instance: worker, cluster_id: a}
             exp_annotations:
               summary: "750 audit records wait to be stored"
               description: >-

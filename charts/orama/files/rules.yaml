@@ -9,10 +9,13 @@
 groups:
   - name: orama-cluster
     rules:
-      # 1 for each node. Alerts join it to aggregate per cluster. Workers do not report a cluster_id.
+      # 1 for each node. Alerts join it to aggregate per cluster. Before 0.3.14, only members report a cluster_id, so
+      # such workers get it only if Prometheus sees a single cluster.
       - record: orama:node
         expr: >-
-          group by (cluster_id, instance) (orama_cluster_members)
+          group by (cluster_id, instance) (orama_node_info or orama_cluster_members)
+          or on (instance) group by (instance) (orama_cluster_workers) * on () group_left (cluster_id)
+          (group by (cluster_id) (orama_cluster_members) and on () count(group by (cluster_id) (orama_cluster_members)) == 1)
           or on (instance) group by (instance) (orama_cluster_workers)
       - alert: OramaGroupWithoutLeader
         expr: >-

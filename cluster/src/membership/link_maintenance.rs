@@ -54,7 +54,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         if core.meta_group.divergence().is_some() {
             core.expel(DIVERGED);
         }
-        core.metrics.topology(&topology, core.options.worker);
+        core.metrics.topology(&topology, &core.options);
         keep(&core, &mesh, &topology, &mut link_addresses);
         let linked = core.linked(&topology);
         let all_linked =

@@ -4,12 +4,15 @@ use orama_proto::metrics::Counters;
 use orama_proto::topology::{NodeState, Topology};
 use prometheus::{Gauge, IntCounter, IntGauge, IntGaugeVec};
 
+use super::ClusterOptions;
 use super::placement::Action;
 use super::quorum::Step;
 
 orama_proto::metrics! {
     #[derive(Debug, Clone)]
     pub(super) struct Metrics {
+        /// Always 1. The labels give this node's cluster, its name and its role: member or worker.
+        info: IntGaugeVec("orama_node_info", &["cluster_id", "name", "role"]),
         /// Cluster members, by state.
         members: IntGaugeVec("orama_cluster_members", &["cluster_id", "state"]),
         /// Worker nodes in the cluster.
@@ -58,15 +61,22 @@ orama_proto::metrics! {
 impl Metrics {
     /// Updates the topology gauges. Workers do not report the member count, because alerts compare it with the number
     /// of nodes that report it.
-    pub(super) fn topology(&self, topology: &Topology, is_worker: bool) {
+    pub(super) fn topology(&self, topology: &Topology, options: &ClusterOptions) {
         self.workers
             .set(i64::try_from(topology.workers.len()).unwrap_or(i64::MAX));
         self.epoch
             .set(i64::try_from(topology.epoch).unwrap_or(i64::MAX));
-        let Some(cluster) = topology.cluster.filter(|_| !is_worker) else {
+        let Some(cluster) = topology.cluster else {
             return;
         };
         let cluster = cluster.to_string();
+        let role = if options.worker { "worker" } else { "member" };
+        self.info
+            .with_label_values(&[cluster.as_str(), &options.name, role])
+            .set(1);
+        if options.worker {
+            return;
+        }
         for state in [NodeState::Active, NodeState::Draining, NodeState::Leaving] {
             let count = topology.nodes.values().filter(|m| m.state == state).count();
             self.members
