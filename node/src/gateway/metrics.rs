@@ -5,6 +5,7 @@
     reason = "most combinations of route, method and status never occur"
 )]
 
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use actix_web::http::{Method, StatusCode};
@@ -18,6 +19,8 @@ const LATENCY_BUCKETS: &[f64] = &[
     5.0, 10.0, 30.0, 60.0, 300.0,
 ];
 
+type LazyHistogram = OnceLock<Histogram>;
+
 orama_proto::metrics! {
     pub(crate) struct Metrics {
         /// Completed HTTP requests
@@ -27,12 +30,10 @@ orama_proto::metrics! {
             .map(|[route, method]| requests.0.with_label_values(&[route, method, "200"]))
             .collect(),
         /// HTTP request latency, from the request headers to the response headers
-        _latency: HistogramVec("orama_http_request_seconds", LATENCY_BUCKETS, &["route", "method"]),
-        /// By route; the last one is for requests without a route.
-        seconds: Vec<Histogram> = route_labels()
-            .chain([[UNMATCHED, "any"]])
-            .map(|labels| _latency.with_label_values(&labels))
-            .collect(),
+        latency: HistogramVec("orama_http_request_seconds", LATENCY_BUCKETS, &["route", "method"]),
+        /// By route. Most routes are never used, so each histogram is created by its first request.
+        seconds: Vec<LazyHistogram> = ROUTES.iter().map(|_| OnceLock::new()).collect(),
+        unmatched_seconds: Histogram = latency.with_label_values(&[UNMATCHED, "any"]),
         /// Open client connections, including idle ones and WebSockets
         pub(crate) connections: IntGauge("orama_http_connections"),
         /// HTTP requests in flight
@@ -74,10 +75,11 @@ impl Metrics {
         status: StatusCode,
         elapsed: Duration,
     ) {
-        let route_index = route.unwrap_or(ROUTES.len());
-        if let Some(histogram) = self.seconds.get(route_index) {
-            histogram.observe(elapsed.as_secs_f64());
-        }
+        let histogram = route.map_or(&self.unmatched_seconds, |index| {
+            let labels = [pattern, ROUTES[index].method.as_str()];
+            self.seconds[index].get_or_init(|| self.latency.with_label_values(&labels))
+        });
+        histogram.observe(elapsed.as_secs_f64());
         match route.and_then(|index| self.successes.get(index)) {
             // HEAD is counted with the GET whose route it takes.
             Some(counter) if status == StatusCode::OK => counter.inc(),

@@ -162,6 +162,11 @@ async fn panels_and_alerts_have_their_series_from_the_start() {
         .await;
     let metrics = node.metrics_text().await;
     let series: Vec<&str> = metrics.lines().filter(|l| !l.starts_with('#')).collect();
+    assert!(
+        series.len() < 2_500,
+        "an idle node has {} series",
+        series.len()
+    );
     let mut checked = 0;
     let mut problems = Vec::new();
     for file in files() {
