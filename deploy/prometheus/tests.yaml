@@ -574,3 +574,64 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{cluster_id="a",group="data-1"}', value: 1}
+  # Only the platform's own failures page, also in clusters before 0.3.14. Functions run on another node.
+  - interval: 1m
+    input_series:
+      - series: orama_node_info{instance="failing",cluster_id="failing"}
+        values: 1x20
+      - series: orama_node_info{instance="failing-peer",cluster_id="failing"}
+        values: 1x20
+      - series: orama_http_requests_total{instance="failing",route="/",status="200"}
+        values: 0+60x20
+      - series: orama_http_requests_total{instance="failing",route="/",status="503"}
+        values: 0+540x20
+      - series: orama_function_responses_total{instance="failing-peer",class="5xx"}
+        values: 0+0x20
+      - series: orama_http_platform_failures_total{instance="failing"}
+        values: 0+540x20
+      - series: orama_node_info{instance="tenant",cluster_id="tenant"}
+        values: 1x20
+      - series: orama_node_info{instance="tenant-peer",cluster_id="tenant"}
+        values: 1x20
+      - series: orama_http_requests_total{instance="tenant",route="/",status="503"}
+        values: 0+540x20
+      - series: orama_http_requests_total{instance="tenant",route="/",status="500"}
+        values: 0+540x20
+      - series: orama_http_requests_total{instance="tenant",route="/",status="429"}
+        values: 0+540x20
+      - series: orama_function_responses_total{instance="tenant-peer",class="5xx"}
+        values: 0+1080x20
+      - series: orama_http_platform_failures_total{instance="tenant"}
+        values: 0+0x20
+      - series: orama_cluster_members{instance="old-failing",cluster_id="old-failing"}
+        values: 1x20
+      - series: orama_cluster_members{instance="old-failing-peer",cluster_id="old-failing"}
+        values: 1x20
+      - series: orama_http_requests_total{instance="old-failing",route="/",status="200"}
+        values: 0+60x20
+      - series: orama_http_requests_total{instance="old-failing",route="/",status="503"}
+        values: 0+540x20
+      - series: orama_http_requests_total{instance="old-failing",route="/",status="500"}
+        values: 0+60x20
+      - series: orama_function_responses_total{instance="old-failing-peer",class="5xx"}
+        values: 0+60x20
+      - series: orama_cluster_members{instance="old-tenant",cluster_id="old-tenant"}
+        values: 1x20
+      - series: orama_cluster_members{instance="old-tenant-peer",cluster_id="old-tenant"}
+        values: 1x20
+      - series: orama_http_requests_total{instance="old-tenant",route="/",status="503"}
+        values: 0+540x20
+      - series: orama_http_requests_total{instance="old-tenant",route="/",status="500"}
+        values: 0+540x20
+      - series: orama_http_requests_total{instance="old-tenant",route="/",status="429"}
+        values: 0+540x20
+      - series: orama_function_responses_total{instance="old-tenant-peer",class="5xx"}
+        values: 0+1080x20
+      - series: orama_http_requests_total{instance="old-tenant",route="/v1/health",status="503"}
+        values: 0+540x20
+    promql_expr_test:
+      - expr: count by (cluster_id) (ALERTS{alertname="OramaRequestsFailing",alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{cluster_id="failing"}', value: 1}
+          - {labels: '{cluster_id="old-failing"}', value: 1}

@@ -141,6 +141,9 @@ pub struct ApiError {
     /// Whether an otherwise valid credential has expired. It is never sent: clients get `UNAUTHORIZED`.
     #[serde(skip)]
     pub credential_expired: bool,
+    /// Whether a tenant has caused a 5xx, so that it pages no operator. It is never sent.
+    #[serde(skip)]
+    pub is_caused_by_tenant: bool,
 }
 
 impl ApiError {
@@ -152,6 +155,7 @@ impl ApiError {
             request_id: None,
             retry_after: None,
             credential_expired: false,
+            is_caused_by_tenant: false,
         }
     }
     /// A 400 error with this message.
@@ -166,6 +170,20 @@ impl ApiError {
     pub fn after(mut self, seconds: f64) -> Self {
         self.retry_after = Some(seconds);
         self
+    }
+    #[must_use]
+    pub fn caused_by_tenant(mut self) -> Self {
+        self.is_caused_by_tenant = true;
+        self
+    }
+    /// Whether the platform has failed, and neither the client, a function nor a tenant's limit.
+    pub fn is_platform_failure(&self) -> bool {
+        let codes = [
+            ErrorCode::Internal,
+            ErrorCode::ServiceUnavailable,
+            ErrorCode::FunctionUnavailable,
+        ];
+        codes.contains(&self.code) && !self.is_caused_by_tenant
     }
 }
 

@@ -125,7 +125,7 @@ impl Auth {
                     "the keys of the issuer {} cannot be fetched now",
                     issuer.name
                 );
-                ApiError::new(ErrorCode::ServiceUnavailable, text)
+                ApiError::new(ErrorCode::ServiceUnavailable, text).caused_by_tenant()
             })?;
             result = token.verify(issuer, &cached, Timestamp::now().secs());
         }

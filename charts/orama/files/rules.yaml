@@ -336,6 +336,34 @@ groups:
 
   - name: orama-invocations
     rules:
+      - record: orama:http_requests:rate5m
+        expr: >-
+          sum by (cluster_id, status) (rate(orama_http_requests_total{route!~".*/health"}[5m])
+          * on (instance) group_left (cluster_id) orama:node)
+      # An estimate for nodes before 0.3.14: the 5xx responses that no function accounts for, and at most the 503s.
+      - record: orama:http_unexplained_503:rate5m
+        expr: >-
+          sum by (cluster_id) (orama:http_requests:rate5m{status=~"5.."}
+          or (rate(orama_modules_unavailable_total[5m]) or -rate(orama_function_responses_total{class="5xx"}[5m]))
+          * on (instance) group_left (cluster_id) orama:node)
+          < sum by (cluster_id) (orama:http_requests:rate5m{status="503"})
+          or sum by (cluster_id) (orama:http_requests:rate5m{status="503"})
+      - record: orama:http_platform_failures:rate5m
+        expr: >-
+          orama:http_unexplained_503:rate5m and on (cluster_id) (orama:node unless on (instance) orama_node_info)
+          or sum by (cluster_id) (rate(orama_http_platform_failures_total[5m])
+          * on (instance) group_left (cluster_id) orama:node)
+      - alert: OramaRequestsFailing
+        expr: >-
+          (orama:http_platform_failures:rate5m > 0.1)
+          / sum by (cluster_id) (orama:http_requests:rate5m{status!="429"}) > 0.05
+        for: 5m
+        labels: {severity: page}
+        annotations:
+          summary: "The platform fails {{ $value | humanizePercentage }} of the requests"
+          description: >-
+            Clients get 500 or 503, and no function is the cause. `orama cluster status` shows a lost quorum or a
+            faulty node, and the cluster dashboard shows an overload.
       - alert: OramaRefusing
         expr: sum by (instance) (rate(orama_invocations_refused_total[5m])) > 1
         for: 5m

@@ -34,6 +34,8 @@ orama_proto::metrics! {
         /// By route. Most routes are never used, so each histogram is created by its first request.
         seconds: Vec<LazyHistogram> = ROUTES.iter().map(|_| OnceLock::new()).collect(),
         unmatched_seconds: Histogram = latency.with_label_values(&[UNMATCHED, "any"]),
+        /// HTTP requests that the platform failed with 500 or 503. Health checks, and the errors of functions, do not count
+        pub(crate) platform_failures: IntCounter("orama_http_platform_failures_total"),
         /// Open client connections, including idle ones and WebSockets
         pub(crate) connections: IntGauge("orama_http_connections"),
         /// HTTP requests in flight

@@ -197,6 +197,12 @@ impl<B: Backend> Pipeline<B> {
         let MatchedRoute { route, pattern } = matched;
         self.metrics
             .completed(route, pattern, head.method(), status, elapsed);
+        if status.is_server_error()
+            && response.extensions().contains::<respond::PlatformFailure>()
+            && !matches!(head.path(), "/health" | "/v1/health")
+        {
+            self.metrics.platform_failures.inc();
+        }
         if tracing::enabled!(tracing::Level::DEBUG) {
             let status = status.as_u16();
             log(&head, client, &request_id, pattern, status, elapsed);

@@ -79,15 +79,22 @@ pub(crate) fn json_parts(status: StatusCode, parts: Vec<Bytes>) -> HttpResponse 
     marked(HttpResponse::with_body(status, body).map_into_boxed_body())
 }
 
+/// Marks the response of an [`ApiError::is_platform_failure`].
+pub(crate) struct PlatformFailure;
+
 /// The error envelope as the response to a request.
 pub(crate) fn error(mut error: ApiError, request_id: &RequestId) -> HttpResponse {
     let status =
         StatusCode::from_u16(error.code.status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
     error.request_id = Some(request_id.to_string());
     let code = error.code;
+    let is_platform_failure = error.is_platform_failure();
     let retry_after = error.retry_after;
     let body = serde_json::to_vec(&ErrorEnvelope::from(error)).unwrap_or_default();
     let mut response = json_bytes(status, body.into());
+    if is_platform_failure {
+        response.extensions_mut().insert(PlatformFailure);
+    }
     let headers = response.headers_mut();
     if let Some(seconds) = retry_after {
         // The header takes whole seconds only.

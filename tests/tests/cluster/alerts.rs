@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use orama_tests::cluster::{Cluster, Convergence, Net, Options, SmallDisk, in_private_network};
 use orama_tests::prometheus::Prometheus;
 use orama_tests::sql::Database;
+use orama_tests::{Deploy, Node, guests};
 
 use crate::network::until;
 
@@ -48,7 +49,18 @@ fn each_paging_alert_fires() {
             .await
             .done();
         cluster.converged(THREE_NODES).await;
-        let prometheus = Prometheus::start(&[0, 1, 2].map(|i| cluster.node(i))).await;
+        let overloaded = Node::builder()
+            .env("ORAMA_MAX_RUNNING", "1")
+            .env("ORAMA_MAX_QUEUE_WAIT", "1s")
+            .start()
+            .await;
+        let prometheus = Prometheus::start(&[
+            cluster.node(0),
+            cluster.node(1),
+            cluster.node(2),
+            &overloaded,
+        ])
+        .await;
         let mut fired = BTreeSet::new();
         let mut await_alert = async |name: &str| {
             until(name, async || {
@@ -57,9 +69,20 @@ fn each_paging_alert_fires() {
             .await;
             fired.insert(name.to_owned());
         };
-        let all_are_scraped = async || prometheus.query("orama_cluster_epoch").await.len() == 3;
+        let all_are_scraped = async || prometheus.query("orama_cluster_epoch").await.len() == 4;
         until("all nodes are scraped", all_are_scraped).await;
         assert_eq!(firing_paging_alerts(&prometheus).await, BTreeSet::new());
+        // Its only slot is taken, so the platform rejects every other invocation.
+        let crowded = overloaded.tenant("crowded").await;
+        crowded
+            .deploy(Deploy::new("sleeps", &guests::sleeper(250_000)).timeout(300))
+            .await;
+        let load = tokio::spawn(async move {
+            let client = async || loop {
+                crowded.invoke_if_alive("sleeps", "").await;
+            };
+            tokio::join!(client(), client())
+        });
         cluster.disk(0).fill(900);
         let filled_at = Instant::now();
 
@@ -92,7 +115,12 @@ fn each_paging_alert_fires() {
         };
         assert_eq!(files.filter_map(modify_row).sum::<usize>(), 1);
         cluster.start_node(2).await;
-        prometheus.scrape(&[0, 1, 2].map(|i| cluster.node(i)));
+        prometheus.scrape(&[
+            cluster.node(0),
+            cluster.node(1),
+            cluster.node(2),
+            &overloaded,
+        ]);
         until("all nodes are scraped", all_are_scraped).await;
         database.exec("UPDATE t SET n = n + 1", vec![]).await.done();
         await_alert("OramaDatabaseDiffers").await;
@@ -104,6 +132,8 @@ fn each_paging_alert_fires() {
         cluster.disk(0).free();
         cluster.disk(0).fill(35);
         await_alert("OramaNodeFault").await;
+        await_alert("OramaRequestsFailing").await;
+        load.abort();
         cluster.kill_all();
         await_alert("OramaDown").await;
         let rules = include_str!("../../../charts/orama/files/rules.yaml");

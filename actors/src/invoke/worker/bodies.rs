@@ -119,7 +119,9 @@ impl Bodies<'_> {
             .for_key(self.namespace)
             .acquire_many_owned(namespace_kib);
         let Ok(Ok(namespace_permit)) = timeout_at(deadline, namespace_permit).await else {
-            return Err(memory.reject("the namespace's other requests"));
+            return Err(memory
+                .reject("the namespace's other requests")
+                .caused_by_tenant());
         };
         let node_permit = Arc::clone(&memory.kib).acquire_many_owned(node_kib);
         let Ok(Ok(node_permit)) = timeout_at(deadline, node_permit).await else {
