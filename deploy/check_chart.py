@@ -395,7 +395,7 @@ def extras() -> None:
     objects = render(
         *(f"{switch}.enabled=true" for switch in switches),
         values={
-            "metrics": {"rules": {"labels": {"release": "prometheus"}}},
+            "metrics": {"rules": {"labels": {"release": "prometheus"}, "docsUrl": "https://docs.example/"}},
             "service": {"ipFamilyPolicy": "PreferDualStack"},
             "extraVolumes": [{"name": "more", "emptyDir": {}}],
             "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}],
@@ -408,12 +408,14 @@ def extras() -> None:
         groupings = re.findall(r"\b(?:sum|max|min|count)(?: by \(([^)]*)\) )?\(", alert["expr"])
         check(all("cluster_id" in by or "instance" in by for by in groupings), f"mixes clusters: {alert['expr']}")
     check(len(alerts) > 20 and "$value" in json.dumps(alerts), "the alerts are not those of the file")
+    links = [alert["annotations"]["runbook_url"] for alert in alerts if "alert" in alert]
+    check(all(re.match(r"https://docs\.example/(operations|guides)/", link) for link in links), f"{links}")
     (scraped,) = objects[f"PodMonitor/{name}"]["spec"]["podMetricsEndpoints"]
     check(scraped["honorLabels"], "the pod's namespace replaces the tenant's")
     check(rule["metadata"]["labels"]["release"] == "prometheus", "the operator's label")
     boards = [o for o in objects.values() if o["kind"] == "ConfigMap" and "expect" not in o["data"]]
     files = {file for board in boards for file in board["data"]}
-    check(files == {path.name for path in Path("deploy/grafana").glob("*.json")}, f"dashboards {files}")
+    check(files == {f"orama-{path.name}" for path in Path("deploy/grafana").glob("*.json")}, f"dashboards {files}")
     check(all(json.loads(text)["panels"] for board in boards for text in board["data"].values()), "no dashboard")
     check(boards[0]["metadata"]["labels"]["grafana_dashboard"] == "1", "Grafana does not find them")
     ingress = {rule["ports"][0]["port"]: rule.get("from") for rule in objects[f"NetworkPolicy/{name}"]["spec"]["ingress"]}

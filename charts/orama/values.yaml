@@ -246,6 +246,8 @@ metrics:
   rules:
     enabled: false
     labels: {}
+    # The URL of the manual's directory, such as https://git.example/orama/blob/main/docs, for the alerts' runbook_url.
+    docsUrl: ""
   # Dashboards as ConfigMaps, which Grafana's sidecar discovers by label.
   dashboards:
     enabled: false

@@ -21,6 +21,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: never}
             exp_annotations:
+              runbook_url: docs/operations/backup.md#monitoring-backups
               summary: "No backup of the cluster has succeeded yet"
               description: >-
                 Schedule `orama backup` for all namespaces, or check the output of its job.

@@ -16,6 +16,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: flaps}
             exp_annotations:
+              runbook_url: docs/operations/network-faults.md#how-links-are-judged
               summary: "flaps has an unstable network"
               description: >-
                 Most of its links flap or lose packets. The other nodes avoid it, but its own clients are affected.
@@ -58,6 +59,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/cluster.md#replacing-a-failed-node
               summary: "Cluster nodes down: 1"
               description: >-
                 `orama cluster status` names the nodes. In a three-node cluster, another failure blocks all
@@ -67,6 +69,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, job: pods, instance: "10.0.0.1:9090"}
             exp_annotations:
+              runbook_url: docs/operations/network-faults.md#what-happens-in-each-fault
               summary: "10.0.0.1:9090 is not connected to all other nodes"
               description: >-
                 This may be a network partition between nodes that are all up. orama_mesh_links_ended_total
@@ -81,6 +84,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/cluster.md#failover-and-failure-modes
               summary: "The whole cluster is down"
               description: >-
                 All nodes were stopped, or Prometheus can no longer reach them.
@@ -104,6 +108,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: even}
             exp_annotations:
+              runbook_url: docs/operations/cluster.md#replication-and-quorum
               summary: "The metadata group has an even number of voters"
               description: >-
                 An even number tolerates no more failures than the next smaller odd number. Add or remove a
@@ -132,6 +137,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket}
             exp_annotations:
+              runbook_url: docs/operations/scaling.md#node-crashes-and-retries
               summary: "Forwarded invocations are being lost"
               description: >-
                 Callers do not learn the outcome of these invocations. A node or a connection between nodes
@@ -156,6 +162,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/backup.md#monitoring-backups
               summary: "The last complete backup is 1d 2h 40m 0s old"
               description: >-
                 Later backups did not run, or were partial. Check the output of `orama backup`.
@@ -186,6 +193,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a, function: shop/cart}
             exp_annotations:
+              runbook_url: docs/guides/logs.md#search-logs
               summary: "25% of the invocations of shop/cart fail"
               description: >-
                 `orama function logs NAME` shows the errors. If they began with a deploy, roll the function back.
@@ -213,6 +221,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a, function: shop/cart}
             exp_annotations:
+              runbook_url: docs/guides/logs.md#http-requests-and-error-rates
               summary: "25% of the responses of shop/cart are 5xx"
               description: >-
                 `orama logs --status 5xx` shows the requests. If they began with a deploy, roll the function back.
@@ -231,6 +240,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: stale}
             exp_annotations:
+              runbook_url: docs/operations/tls.md#renewal
               summary: "The TLS certificate of stale expires within 14 days, or has expired"
               description: >-
                 Renew the files of --tls-cert and --tls-key. If they are new, the node's log says why it rejects them.
@@ -275,6 +285,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, limit: requests}
             exp_annotations:
+              runbook_url: docs/operations/tenants.md#limit-a-namespace
               summary: "shop uses 90% of its requests limit"
               description: >-
                 Above the limit, requests get 429 and events wait. Check the tenants dashboard, and raise the limit
@@ -284,6 +295,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, kind: files}
             exp_annotations:
+              runbook_url: docs/operations/tenants.md#size-limits
               summary: "shop uses 95% of its files storage"
               description: >-
                 At the limit, writes that need more space are rejected. Ask the tenant to delete data, or raise the
@@ -318,12 +330,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/audit-log.md#crashes-and-outages
               summary: "500 audit records wait to be stored"
               description: >-
                 The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
                 and the nodes' logs. A tenant with 1,000 waiting changes gets 503 for further ones.
           - exp_labels: {severity: ticket, instance: worker, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/audit-log.md#crashes-and-outages
               summary: "750 audit records wait to be stored"
               description: >-
                 The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
@@ -357,6 +371,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: stopped}
             exp_annotations:
+              runbook_url: docs/operations/disk.md#stopped-data-groups
               summary: "Stopped replicas on stopped: 2"
               description: >-
                 The groups tolerate one failure less, so do not stop another node. The node's log gives the reason. Free
@@ -366,6 +381,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, instance: fenced}
             exp_annotations:
+              runbook_url: docs/operations/disk.md#fenced-databases
               summary: "fenced cannot rebuild a fenced database"
               description: >-
                 The other replicas serve the database. The node's log gives the reason, most likely a full disk or
@@ -373,6 +389,7 @@ tests:
                 (orama_sql_snapshots_put_off_seconds), and its Raft log grows.
           - exp_labels: {severity: ticket, instance: older}
             exp_annotations:
+              runbook_url: docs/operations/disk.md#fenced-databases
               summary: "older cannot rebuild a fenced database"
               description: >-
                 The other replicas serve the database. The node's log gives the reason, most likely a full disk or
@@ -383,12 +400,14 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: full}
             exp_annotations:
+              runbook_url: docs/operations/disk.md#disk-full
               summary: "Low disk space on full"
               description: >-
                 File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, except the
                 deletion of a namespace. Expand the disk, or delete files and tables before then.
           - exp_labels: {severity: page, instance: mount}
             exp_annotations:
+              runbook_url: docs/operations/disk.md#disk-full
               summary: "Low disk space on mount"
               description: >-
                 File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, except the
@@ -410,6 +429,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/cluster.md#removing-a-node
               summary: "A member has been leaving for more than an hour"
               description: >-
                 `orama cluster status` names it and what it waits for. If it was stopped before it had handed its data
@@ -427,6 +447,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: page, instance: "1", cause: disk_hung}
             exp_annotations:
+              runbook_url: docs/operations/impaired-nodes.md#faults
               summary: "1 has a fault: disk_hung"
               description: >-
                 The node responds, but cannot do its work. `orama cluster status` describes the fault, and says whether
@@ -466,6 +487,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/durable-objects.md#monitoring
               summary: "Durable Objects keep being reset"
               description: >-
                 They crash, time out or cannot commit. The logs of their functions have the reason.
@@ -474,6 +496,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/durable-objects.md#monitoring
               summary: "A tenth of the alarms of Durable Objects start more than 30 s late"
               description: >-
                 Check the CPU and memory of the replicas, and the limits of the namespaces.
@@ -482,6 +505,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/durable-objects.md#failed-alarms
               summary: "Alarms of Durable Objects wait for a working release"
               description: >-
                 A class has no alarm handler, or its constructor fails. Fix the function, or roll it back.
@@ -490,6 +514,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/durable-objects.md#failed-alarms
               summary: "Alarms of Durable Objects have failed their last retry"
               description: >-
                 Fix the cause, and run `orama durable-object retry-alarm` within 14 days.
@@ -498,6 +523,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
+              runbook_url: docs/operations/durable-objects.md#monitoring
               summary: "Calls to Durable Objects are rejected"
               description: >-
                 A queue is full, or a replica lacks memory or instances. The dashboard shows which.
@@ -506,6 +532,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: ticket, cluster_id: a, namespace: shop}
             exp_annotations:
+              runbook_url: docs/operations/tenants.md#size-limits
               summary: "The Durable Objects of shop use over 85% of their room"
               description: >-
                 Delete data, or raise the namespace's limit with `orama namespace limits`.

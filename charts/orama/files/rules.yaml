@@ -1,7 +1,7 @@
 # Prometheus alert rules for Orama. Add this file to `rule_files`.
 #
 # Severity `page` should wake someone: users are affected, or soon will be. Severity `ticket` can wait for working
-# hours. For the fixes, see docs/operations/monitoring.md, docs/operations/cluster.md and docs/operations/disk.md.
+# hours. Each `runbook_url` is a section of the manual. Replace its first part with the URL of your copy.
 #
 # No rule depends on a job name or another scrape label. Any service discovery works, and one Prometheus can monitor
 # several clusters. `promtool test rules tests.yaml` runs the unit tests.
@@ -15,7 +15,8 @@ groups:
         expr: >-
           group by (cluster_id, instance) (orama_node_info or orama_cluster_members)
           or on (instance) group by (instance) (orama_cluster_workers) * on () group_left (cluster_id)
-          (group by (cluster_id) (orama_cluster_members) and on () count(group by (cluster_id) (orama_cluster_members)) == 1)
+          (group by (cluster_id) (orama_cluster_members)
+          and on () count without (cluster_id) (group by (cluster_id) (orama_cluster_members)) == 1)
           or on (instance) group by (instance) (orama_cluster_workers)
       - alert: OramaGroupWithoutLeader
         expr: >-
@@ -24,6 +25,7 @@ groups:
         for: 30s
         labels: {severity: page}
         annotations:
+          runbook_url: docs/operations/cluster.md#running-without-a-quorum
           summary: "A Raft group has no leader"
           description: >-
             Writes to the group wait or fail, but functions keep running. Most likely a quorum of its replicas
@@ -37,6 +39,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
+          runbook_url: docs/operations/cluster.md#replacing-a-failed-node
           summary: "Cluster nodes down: {{ $value }}"
           description: >-
             `orama cluster status` names the nodes. In a three-node cluster, another failure blocks all
@@ -50,6 +53,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
+          runbook_url: docs/operations/cluster.md#failover-and-failure-modes
           summary: "The whole cluster is down"
           description: >-
             All nodes were stopped, or Prometheus can no longer reach them.
@@ -61,6 +65,7 @@ groups:
         for: 2m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/network-faults.md#what-happens-in-each-fault
           summary: "{{ $labels.instance }} is not connected to all other nodes"
           description: >-
             This may be a network partition between nodes that are all up. orama_mesh_links_ended_total counts
@@ -70,6 +75,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/network-faults.md#how-links-are-judged
           summary: "{{ $labels.instance }} has an unstable network"
           description: >-
             Most of its links flap or lose packets. The other nodes avoid it, but its own clients are affected.
@@ -80,6 +86,7 @@ groups:
         for: 2m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#stopped-data-groups
           summary: "Stopped replicas on {{ $labels.instance }}: {{ $value }}"
           description: >-
             The groups tolerate one failure less, so do not stop another node. The node's log gives the reason. Free
@@ -89,6 +96,7 @@ groups:
         for: 1h
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/cluster.md#removing-a-node
           summary: "A member has been leaving for more than an hour"
           description: >-
             `orama cluster status` names it and what it waits for. If it was stopped before it had handed its data
@@ -100,6 +108,7 @@ groups:
         for: 30m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/cluster.md#replication-and-quorum
           summary: "The metadata group has an even number of voters"
           description: >-
             An even number tolerates no more failures than the next smaller odd number. Add or remove a node.
@@ -109,6 +118,7 @@ groups:
           * on (instance) group_left (cluster_id) orama:node) > 0
         labels: {severity: page}
         annotations:
+          runbook_url: docs/operations/cluster.md#replacing-a-lost-disk
           summary: "Metadata has diverged between nodes"
           description: >-
             Nodes may respond differently to the same request. `orama cluster status` names the nodes that
@@ -121,6 +131,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/network-faults.md#wrong-clocks
           summary: "Clock skew between nodes is {{ $value | humanizeDuration }}"
           description: >-
             Nodes may reject each other's tokens. Synchronize the clocks with NTP.
@@ -130,6 +141,7 @@ groups:
           * on (instance) group_left (cluster_id) orama:node) > 5
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/network-faults.md#high-latency-between-nodes
           summary: "Frequent leader elections in group {{ $labels.group }}"
           description: >-
             Each election blocks writes for about a second. Look for a slow disk (Raft log sync latency),
@@ -146,6 +158,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/cluster.md#usable-replicas
           summary: "Replication lag on {{ $labels.instance }} in group {{ $labels.group }}"
           description: >-
             The node serves stale data. Its disk or network cannot keep up with the cluster's writes.
@@ -158,6 +171,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/scaling.md#when-workers-stop-helping
           summary: "The replicas of group {{ $labels.group }} are short of CPU"
           description: >-
             Workers can take over functions, but not SQL, caches or Durable Objects. If the workers have CPU to
@@ -166,6 +180,7 @@ groups:
         expr: sum by (instance) (increase(orama_mesh_admissions_total{result=~"wrong_secret|refused|version|noise"}[10m])) > 5
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/cluster.md#ports-and-firewall
           summary: "{{ $labels.instance }} is rejecting peer connections"
           description: >-
             A client connects to the mesh port without the cluster secret. It is either a node with a wrong
@@ -177,6 +192,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/scaling.md#node-crashes-and-retries
           summary: "Forwarded invocations are being lost"
           description: >-
             Callers do not learn the outcome of these invocations. A node or a connection between nodes fails
@@ -189,6 +205,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/sizing.md#machines
           summary: "Slow Raft log disk on {{ $labels.instance }}"
           description: >-
             Every write waits for a quorum to sync its log. At half a second per sync, leader elections start.
@@ -197,6 +214,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#disk-usage-per-namespace
           summary: "The disk of {{ $labels.instance }} is three quarters full"
           description: >-
             Its bytes or its inodes are running out. File uploads stop when a tenth or less is left. Expand the
@@ -208,6 +226,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
+          runbook_url: docs/operations/disk.md#disk-full
           summary: "Low disk space on {{ $labels.instance }}"
           description: >-
             File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, except the
@@ -217,6 +236,7 @@ groups:
         for: 1m
         labels: {severity: page}
         annotations:
+          runbook_url: docs/operations/impaired-nodes.md#faults
           summary: "{{ $labels.instance }} has a fault: {{ $labels.cause }}"
           description: >-
             The node responds, but cannot do its work. `orama cluster status` describes the fault, and says whether
@@ -228,6 +248,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/cluster.md#replication-and-quorum
           summary: "High commit latency in group {{ $labels.group }}"
           description: >-
             Check the Raft log sync latency and the mesh round-trip time of the consensus lane.
@@ -235,6 +256,7 @@ groups:
         expr: increase(orama_blob_corrupt_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#data-corruption
           summary: "Corrupt module on {{ $labels.instance }}"
           description: >-
             The module was quarantined and is fetched again from another node. Replace a disk that corrupts
@@ -244,6 +266,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#disk-full
           summary: "{{ $labels.instance }} is dropping invocation logs"
           description: >-
             The disk is full or cannot keep up with the invocations. Only log history is lost.
@@ -254,6 +277,7 @@ groups:
         expr: increase(orama_sql_divergences_total[1h]) > 0
         labels: {severity: page}
         annotations:
+          runbook_url: docs/operations/disk.md#fenced-databases
           summary: "A database replica on {{ $labels.instance }} has diverged"
           description: >-
             The replica was fenced, serves no more requests and is rebuilt automatically. Replication is
@@ -267,6 +291,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#fenced-databases
           summary: "{{ $labels.instance }} cannot rebuild a fenced database"
           description: >-
             The other replicas serve the database. The node's log gives the reason, most likely a full disk or
@@ -276,6 +301,7 @@ groups:
         expr: increase(orama_sql_fenced_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#fenced-databases
           summary: "{{ $labels.instance }} fenced a database"
           description: >-
             The replica is rebuilt automatically. Unless OramaDatabaseDiffers fires too, its file was corrupt
@@ -284,6 +310,7 @@ groups:
         expr: orama_sql_damaged > 0 or increase(orama_sql_damage_found_total[1h]) > 0
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#damaged-pages
           summary: "A database on {{ $labels.instance }} failed its integrity check"
           description: >-
             Check the disk. The node rebuilds the database if an intact copy exists. If `orama cluster status`
@@ -293,6 +320,7 @@ groups:
         for: 30m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#disk-space
           summary: "Large write-ahead logs on {{ $labels.instance }}"
           description: >-
             More than 1 GiB cannot be checkpointed, because reads overlap continuously or writes outpace the
@@ -302,6 +330,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/sizing.md#machines
           summary: "Slow database checkpoints on {{ $labels.instance }}"
           description: >-
             Syncing the database files takes seconds, and commits on the same disk wait for it.
@@ -312,6 +341,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/network-faults.md#what-happens-in-each-fault
           summary: "Database writes end with an unknown outcome"
           description: >-
             Leaders change or connections between nodes drop repeatedly. Check the leader elections and the
@@ -321,6 +351,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/database.md#find-slow-queries
           summary: "High database write latency on {{ $labels.instance }}"
           description: >-
             Check the Raft commit latency. If it is low, the time is spent applying transactions, and some
@@ -330,6 +361,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/database.md#find-slow-queries
           summary: "Database reads are queueing on {{ $labels.instance }}"
           description: >-
             Too many slow reads run at once. Each may take up to 10 s.
@@ -360,6 +392,7 @@ groups:
         for: 5m
         labels: {severity: page}
         annotations:
+          runbook_url: docs/operations/monitoring.md#failing-requests
           summary: "The platform fails {{ $value | humanizePercentage }} of the requests"
           description: >-
             Clients get 500 or 503, and no function is the cause. `orama cluster status` shows a lost quorum or a
@@ -369,6 +402,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/scaling.md#scaling-metrics
           summary: "{{ $labels.instance }} is rejecting invocations"
           description: >-
             A namespace is over its limits, or no node has capacity. Compare the running and queued
@@ -378,6 +412,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/single-node.md#out-of-memory
           summary: "{{ $labels.instance }} is out of memory for functions"
           description: >-
             Invocations are rejected or aborted for lack of memory. If `orama_memory_reserved_bytes` is near
@@ -391,6 +426,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/logs.md#search-logs
           summary: "{{ $value | humanizePercentage }} of the invocations of {{ $labels.function }} fail"
           description: >-
             `orama function logs NAME` shows the errors. If they began with a deploy, roll the function back.
@@ -403,6 +439,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/logs.md#http-requests-and-error-rates
           summary: "{{ $value | humanizePercentage }} of the responses of {{ $labels.function }} are 5xx"
           description: >-
             `orama logs --status 5xx` shows the requests. If they began with a deploy, roll the function back.
@@ -419,6 +456,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/tenants.md#limit-a-namespace
           summary: "{{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its {{ $labels.limit }} limit"
           description: >-
             Above the limit, requests get 429 and events wait. Check the tenants dashboard, and raise the limit
@@ -434,6 +472,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/tenants.md#size-limits
           summary: "{{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its {{ $labels.kind }} storage"
           description: >-
             At the limit, writes that need more space are rejected. Ask the tenant to delete data, or raise the
@@ -447,6 +486,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/audit-log.md#crashes-and-outages
           summary: "{{ $value }} audit records wait to be stored"
           description: >-
             The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
@@ -459,6 +499,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/scaling.md#events
           summary: "Events are delayed by minutes on {{ $labels.instance }}"
           description: >-
             Functions cannot keep up with their events, or their modules cannot be loaded. Check the results
@@ -469,6 +510,7 @@ groups:
           * on (instance) group_left (cluster_id) orama:node) > 0
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/triggers.md#dead-letters
           summary: "Events failed and became dead letters"
           description: >-
             `orama function triggers list NAME` shows the last error, and `orama function dead-letters list
@@ -480,6 +522,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/triggers.md#pause-and-resume-event-delivery
           summary: "Messages are rejected because an event queue is full"
           description: >-
             A function has reached its limit of queued events. `orama function disable NAME` lets publishing
@@ -490,6 +533,7 @@ groups:
           * on (instance) group_left (cluster_id) orama:node) > 0
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/triggers.md#dead-letters
           summary: "Dead letters are deleted because their storage is full"
           description: >-
             The node's log names the function. Use `orama function dead-letters` to list, redeliver or discard
@@ -502,6 +546,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/pubsub.md#delivery-guarantees-and-ordering
           summary: "Subscribers on {{ $labels.instance }} are missing pub/sub messages"
           description: >-
             The messages were lost between nodes, and the publishing node no longer had them. Connections
@@ -514,6 +559,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/cache.md#consistency-and-durability
           summary: "Caches led by {{ $labels.instance }} are under-replicated"
           description: >-
             Another node failure may empty these caches. `orama cluster status` names the unreachable nodes.
@@ -523,6 +569,7 @@ groups:
           * on (instance) group_left (cluster_id) orama:node) > 0
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/cache.md#consistency-and-durability
           summary: "Cache contents were lost"
           description: >-
             All nodes that held a replica failed or restarted at the same time.
@@ -531,6 +578,7 @@ groups:
         for: 30m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/file-storage.md#replication-and-durability
           summary: "Stored files are under-replicated"
           description: >-
             The log of {{ $labels.instance }} gives the reason: a full disk or unreachable nodes.
@@ -539,6 +587,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/disk.md#lost-files
           summary: "Stored files are lost"
           description: >-
             No member has an intact copy. `orama cluster status` names their namespaces. Upload the files
@@ -548,6 +597,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/guides/concurrency.md#idle-connections
           summary: "{{ $labels.instance }} has reached its WebSocket limit"
           description: >-
             Clients are told to retry. Add nodes or raise --max-connections. For persistent WebSocket
@@ -557,6 +607,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/single-node.md#waiting-instances
           summary: "{{ $labels.instance }} has no memory for more streams and sockets"
           description: >-
             The idle connections of a namespace have used up their share. Add nodes or memory.
@@ -569,6 +620,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/durable-objects.md#monitoring
           summary: "Durable Objects keep being reset"
           description: >-
             They crash, time out or cannot commit. The logs of their functions have the reason.
@@ -578,6 +630,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/durable-objects.md#monitoring
           summary: "A tenth of the alarms of Durable Objects start more than 30 s late"
           description: >-
             Check the CPU and memory of the replicas, and the limits of the namespaces.
@@ -587,6 +640,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/durable-objects.md#failed-alarms
           summary: "Alarms of Durable Objects wait for a working release"
           description: >-
             A class has no alarm handler, or its constructor fails. Fix the function, or roll it back.
@@ -595,6 +649,7 @@ groups:
           sum by (cluster_id) (increase(orama_durable_object_alarms_abandoned_total[1h])) > 0
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/durable-objects.md#failed-alarms
           summary: "Alarms of Durable Objects have failed their last retry"
           description: >-
             Fix the cause, and run `orama durable-object retry-alarm` within 14 days.
@@ -604,6 +659,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/durable-objects.md#monitoring
           summary: "Calls to Durable Objects are rejected"
           description: >-
             A queue is full, or a replica lacks memory or instances. The dashboard shows which.
@@ -613,6 +669,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/tenants.md#size-limits
           summary: "The Durable Objects of {{ $labels.namespace }} use over 85% of their room"
           description: >-
             Delete data, or raise the namespace's limit with `orama namespace limits`.
@@ -625,6 +682,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/tls.md#renewal
           summary: "The TLS certificate of {{ $labels.instance }} expires within 14 days, or has expired"
           description: >-
             Renew the files of --tls-cert and --tls-key. If they are new, the node's log says why it rejects them.
@@ -637,6 +695,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/backup.md#monitoring-backups
           summary: "The last complete backup is {{ $value | humanizeDuration }} old"
           description: >-
             Later backups did not run, or were partial. Check the output of `orama backup`.
@@ -646,6 +705,7 @@ groups:
         for: 26h
         labels: {severity: ticket}
         annotations:
+          runbook_url: docs/operations/backup.md#monitoring-backups
           summary: "No backup of the cluster has succeeded yet"
           description: >-
             Schedule `orama backup` for all namespaces, or check the output of its job.

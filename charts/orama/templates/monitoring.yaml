@@ -32,6 +32,9 @@ metadata:
 spec:
   {{- $hours := int .Values.backup.alertAfterHours }}
   {{- $rules := .Files.Get "files/rules.yaml" | replace "> 26 * 3600" (printf "> %d * 3600" $hours) }}
+  {{- with .Values.metrics.rules.docsUrl }}
+  {{- $rules = replace "runbook_url: docs/" (printf "runbook_url: %s/" (trimSuffix "/" .)) $rules }}
+  {{- end }}
   {{- $rules | replace "for: 26h" (printf "for: %dh" $hours) | nindent 2 }}
 {{- end }}
 {{- if .Values.metrics.dashboards.enabled }}
@@ -47,7 +50,8 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 data:
-  {{ base $path }}: |
+  {{- /* Grafana's sidecar writes the files of all ConfigMaps into one directory. */}}
+  orama-{{ base $path }}: |
     {{- $.Files.Get $path | nindent 4 }}
 {{- end }}
 {{- end }}

@@ -296,6 +296,19 @@ fn anchors(path: &Path) -> BTreeSet<String> {
 }
 
 #[test]
+fn each_alert_links_to_a_section_of_the_manual() {
+    let rules = std::fs::read_to_string(root().join("deploy/prometheus/rules.yaml")).unwrap();
+    for alert in rules.split("- alert: ").skip(1) {
+        let link = alert
+            .lines()
+            .find_map(|line| line.trim().strip_prefix("runbook_url: "))
+            .expect(alert);
+        let (file, heading) = link.split_once('#').expect(link);
+        assert!(anchors(&root().join(file)).contains(heading), "{link}");
+    }
+}
+
+#[test]
 fn internal_links_resolve() {
     let mut checked = 0;
     for (name, text) in documents() {
