@@ -368,6 +368,23 @@ def workers() -> None:
     refused("workers.enabled=true", "cluster.enabled=false", saying="workers.enabled needs cluster.enabled")
 
 
+def ordinary_values() -> None:
+    def worker(*sets: str) -> dict:
+        return render("workers.enabled=true", *sets)["Deployment/test-orama-workers"]["spec"]["template"]["spec"]
+
+    for given, requests in [("limits.memory=1Gi", {"cpu": "500m"}), ("limits.cpu=200m", None)]:
+        resources = worker(f"workers.resources.{given}")["containers"][0]["resources"]
+        check(resources.get("requests") == requests and "limits" in resources, f"{given} gives {resources}")
+    check(worker("affinity.of=members")["affinity"] == {"of": "members"}, "workers do not inherit the affinity")
+    check(worker("affinity.a=1", "workers.affinity.b=2")["affinity"] == {"b": 2}, "workers keep the members' affinity")
+    objects = render("enabled=true", "service.type=LoadBalancer", "service.externalTrafficPolicy=Local")
+    check(objects["Service/test-orama"]["spec"]["externalTrafficPolicy"] == "Local", "the traffic policy")
+    test = objects["Pod/test-orama-test"]["spec"]
+    for step in test["initContainers"] + test["containers"]:
+        named = [set(step["resources"][kind]) for kind in ("requests", "limits")]
+        check(named == [{"cpu", "memory"}] * 2, "a ResourceQuota would forbid the test")
+
+
 def open_telemetry() -> None:
     check(not [v for v in env(render(), "test-orama") if v.startswith("OTEL_")], "telemetry is on by default")
     sets = ["endpoint=http://c:4318", "existingSecret=otlp", "logs=false", "sampleRatio=0.01"]
@@ -772,6 +789,7 @@ choices()
 strings_stay_strings()
 three_nodes()
 workers()
+ordinary_values()
 open_telemetry()
 extras()
 ingress_and_route()

@@ -62,10 +62,11 @@ workers:
     extraMetrics: []
     # Scaling behavior, as in a HorizontalPodAutoscaler.
     behavior: {}
-  # These three default to the values of the members when empty.
+  # These four default to the values of the members when empty. If `resources` names no CPU, it gets the members' request.
   resources: {}
   nodeSelector: {}
   tolerations: []
+  affinity: {}
 
 # Lets Kubernetes evict only one member at a time. Created only with more than one replica.
 podDisruptionBudget:
@@ -143,6 +144,8 @@ service:
   port: 6001
   # SingleStack, PreferDualStack or RequireDualStack. Uses the cluster's default when empty.
   ipFamilyPolicy: ""
+  # For the types NodePort and LoadBalancer: Cluster, or Local, which keeps the client's address.
+  externalTrafficPolicy: ""
   annotations: {}
 
 # External access through an Ingress. If baseDomain is set, both `ingress` and `httpRoute` also route the namespace
@@ -216,6 +219,12 @@ restore:
   from: ""
   # For drills: shares no API key or signing key with the original cluster. The Job's log shows the new API keys.
   newKeys: false
+
+# The pod of `helm test`.
+test:
+  resources:
+    requests: {cpu: 100m, memory: 64Mi}
+    limits: {cpu: 500m, memory: 256Mi}
 
 persistence:
   # Volume size per member. Each database has up to three replicas. A replica needs the size of the database, a

@@ -112,10 +112,10 @@ tolerations:
   envFrom:
     - secretRef:
         name: {{ .Values.backup.existingSecret | quote }}
-  {{- with .Values.backup.resources }}
+  {{- end }}
+  {{- with empty .withBackup | ternary (.Values.test).resources .Values.backup.resources }}
   resources:
     {{- toYaml . | nindent 4 }}
-  {{- end }}
   {{- end }}
   {{- if or .withBackup (.Values.tls).existingSecret }}
   volumeMounts:

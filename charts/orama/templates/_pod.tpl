@@ -194,7 +194,13 @@ spec:
         periodSeconds: 1
         timeoutSeconds: 2
         failureThreshold: 3
-      {{- with (.worker | ternary .Values.workers.resources dict) | default .Values.resources }}
+      {{- $resources := (.worker | ternary .Values.workers.resources dict) | default .Values.resources | default dict }}
+      {{- /* The autoscaler needs a CPU request, which Kubernetes otherwise derives only from a CPU limit. */}}
+      {{- if and .worker .Values.workers.resources (not (or ($resources.requests).cpu ($resources.limits).cpu)) }}
+      {{- $cpu := ((.Values.resources).requests).cpu | default "500m" }}
+      {{- $resources = merge (dict "requests" (dict "cpu" $cpu)) $resources }}
+      {{- end }}
+      {{- with $resources }}
       resources:
         {{- toYaml . | nindent 8 }}
       {{- end }}
@@ -249,9 +255,10 @@ spec:
   nodeSelector:
     {{- toYaml . | nindent 4 }}
   {{- end }}
-  {{- if .Values.affinity }}
+  {{- $affinity := (.worker | ternary .Values.workers.affinity dict) | default .Values.affinity }}
+  {{- if $affinity }}
   affinity:
-    {{- toYaml .Values.affinity | nindent 4 }}
+    {{- toYaml $affinity | nindent 4 }}
   {{- else if .Values.cluster.enabled }}
   affinity:
     podAntiAffinity:
