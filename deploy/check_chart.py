@@ -7,6 +7,7 @@ converts the manifests to JSON with helm's own `fromYaml | toJson`.
 import base64
 import json
 import re
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -77,6 +78,19 @@ def render(
     named = {f"{o['kind']}/{o['metadata']['name']}": o for o in objects}
     check(len(named) == len(objects), "two objects share a name")
     return named
+
+
+def notes(*args: str) -> str:
+    """Renders NOTES.txt as a manifest, because `helm template` does not print it."""
+    with tempfile.TemporaryDirectory() as temp:
+        shutil.copytree(CHART, temp, dirs_exist_ok=True)
+        Path(temp, "templates/notes.yaml").write_text(
+            "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: notes}\n"
+            'data: {text: {{ include (print .Template.BasePath "/NOTES.txt") . | toJson }}}\n'
+        )
+        done = run("template", "test", temp, "--show-only", "templates/notes.yaml", *args)
+    check(done.returncode == 0, f"the notes do not render:\n{done.stderr}")
+    return done.stdout
 
 
 def refused(*sets: str, saying: str, cluster: str | None = None) -> None:
@@ -708,6 +722,10 @@ def degraded() -> None:
     for ready in [(True, True, True), (True, True, False), (False, False, False)]:
         with with_pods(dict(enumerate(ready))) as cluster:
             render(*change, cluster=cluster)
+            text = notes("--is-upgrade", "--set=replicas=3", *asking(cluster))
+            check(("delete pod test-orama-0 test-orama-1 test-orama-2" in text) != any(ready), f"{ready}: {text}")
+    check("is not published" in notes() and "delete pod" not in notes(), "the notes of an installation")
+    check("WARNING" not in notes("--set=image.repository=registry.example/orama"), "a warning about the user's image")
 
     objects = render("replicas=3", "admissionPolicy.enabled=true")
     pod = objects["StatefulSet/test-orama"]["spec"]["template"]

@@ -76,3 +76,24 @@ app.kubernetes.io/managed-by: {{ .Release.Service }}
 {{- define "orama.scheme" -}}
 http{{ if (.Values.tls).existingSecret }}s{{ end }}
 {{- end -}}
+
+{{- /* Not empty if the pod is ready and not being deleted. */}}
+{{- define "orama.isReady" -}}
+{{- range (dig "status" "conditions" list .) -}}
+{{- if and (eq .type "Ready") (eq .status "True") (not (dig "metadata" "deletionTimestamp" "" $)) -}}true{{- end -}}
+{{- end -}}
+{{- end -}}
+
+{{- /* The members' pods, if an upgrade finds none of them ready. A rolling update then replaces only one. */}}
+{{- define "orama.stuckPods" -}}
+{{- $pods := list -}}
+{{- $anyReady := false -}}
+{{- $name := include "orama.fullname" . -}}
+{{- range until (dig "spec" "replicas" 0 (lookup "apps/v1" "StatefulSet" .Release.Namespace $name) | int) -}}
+{{- with lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) -}}
+{{- $pods = append $pods .metadata.name -}}
+{{- $anyReady = or $anyReady (include "orama.isReady" .) -}}
+{{- end -}}
+{{- end -}}
+{{- if and .Release.IsUpgrade .Values.replicas (not $anyReady) -}}{{ join " " $pods }}{{- end -}}
+{{- end -}}

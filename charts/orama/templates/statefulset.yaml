@@ -24,12 +24,7 @@
 {{- $down := "" }}
 {{- range $ordinal := until (min $running $replicas | int) }}
 {{- $member := printf "%s-%d" $name $ordinal }}
-{{- $found := lookup "v1" "Pod" $.Release.Namespace $member }}
-{{- $ready := false }}
-{{- range (dig "status" "conditions" list $found) }}
-{{- $ready = or $ready (and (eq .type "Ready") (eq .status "True")) }}
-{{- end }}
-{{- if or (not $ready) (dig "metadata" "deletionTimestamp" "" $found) }}
+{{- if not (include "orama.isReady" (lookup "v1" "Pod" $.Release.Namespace $member)) }}
 {{- $down = $member }}
 {{- else if $down }}
 {{- fail (printf "%s is not ready, and this upgrade would restart %s too, which can take the quorum away. Repeat it when %s is ready, or set cluster.upgradeWhileDegraded=true; see docs/operations/kubernetes.md" $down $member $down) }}
