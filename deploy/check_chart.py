@@ -496,6 +496,24 @@ def ingress_and_route() -> None:
     refused("httpRoute.enabled=true", saying="parentRefs")
 
 
+def blocked_admin_api() -> None:
+    name = "test-orama"
+    sets = ["ingress.enabled=true", "ingress.hosts={a.example}", "ingress.blockAdminApi=true", "networkPolicy.enabled=true"]
+    objects = render(*sets, "httpRoute.enabled=true", "httpRoute.parentRefs[0].name=g", "httpRoute.blockAdminApi=true")
+    _, public = objects[f"Service/{name}"]["spec"]["ports"]
+    (path,) = objects[f"Ingress/{name}"]["spec"]["rules"][0]["http"]["paths"]
+    check(path["backend"]["service"]["port"]["name"] == public["name"], "the Ingress serves the admin API")
+    (backend,) = objects[f"HTTPRoute/{name}"]["spec"]["rules"][0]["backendRefs"]
+    check(backend["port"] == public["port"], "the HTTPRoute serves the admin API")
+    ports = {port["name"]: port["containerPort"] for port in container(objects, name)["ports"]}
+    check(env(objects, name)["ORAMA_PUBLIC_ADDR"] == f":{ports[public['targetPort']]}", "nothing listens on the port")
+    allowed = objects[f"NetworkPolicy/{name}"]["spec"]["ingress"][0]["ports"]
+    check({"port": public["targetPort"]} in allowed, "the network policy closes the port")
+    check(objects[f"Pod/{name}-test"] == render()[f"Pod/{name}-test"], "the test has lost the admin API")
+    check(container(objects, name) == container(render("service.publicPort=6002"), name), "the second step restarts pods")
+    refused(*sets, "tls.existingSecret=tls", "tls.apiUrl=https://a.example", saying="need the admin API")
+
+
 def tls() -> None:
     name, secret = "test-orama", "tls.existingSecret=cert"
     check("ORAMA_TLS_CERT" not in env(render(), name), "TLS is on by default")
@@ -812,6 +830,7 @@ open_telemetry()
 extras()
 ingress_and_route()
 commands()
+blocked_admin_api()
 tls()
 refusals()
 keys_are_kept()

@@ -142,6 +142,8 @@ extraContainers: []
 service:
   type: ClusterIP
   port: 6001
+  # A second port, without the admin API. 0 means none, or 6002 if `blockAdminApi` needs it.
+  publicPort: 0
   # SingleStack, PreferDualStack or RequireDualStack. Uses the cluster's default when empty.
   ipFamilyPolicy: ""
   # For the types NodePort and LoadBalancer: Cluster, or Local, which keeps the client's address.
@@ -154,6 +156,8 @@ ingress:
   enabled: false
   className: ""
   hosts: []
+  # Returns 403 for /v1/admin/ on these hosts. See docs/operations/kubernetes.md.
+  blockAdminApi: false
   # TLS configuration, as in an Ingress.
   tls: []
   # Configure the controller to allow large uploads (modules, files) and to wait as long as a function may run.
@@ -165,6 +169,7 @@ httpRoute:
   parentRefs: []
   # When empty, matches every host that the Gateway accepts.
   hosts: []
+  blockAdminApi: false
   # 0s disables the timeout, since the nodes enforce their own. Uses the Gateway's default when empty.
   requestTimeout: 0s
   annotations: {}

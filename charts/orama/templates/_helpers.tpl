@@ -97,3 +97,10 @@ http{{ if (.Values.tls).existingSecret }}s{{ end }}
 {{- end -}}
 {{- if and .Release.IsUpgrade .Values.replicas (not $anyReady) -}}{{ join " " $pods }}{{- end -}}
 {{- end -}}
+
+{{- /* The Service's port without the admin API, if it has one. */}}
+{{- define "orama.publicPort" -}}
+{{- if or .Values.service.publicPort .Values.ingress.blockAdminApi .Values.httpRoute.blockAdminApi -}}
+{{- .Values.service.publicPort | default 6002 -}}
+{{- end -}}
+{{- end -}}

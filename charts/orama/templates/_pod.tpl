@@ -56,6 +56,10 @@ spec:
         # Listens on all addresses of the pod: IPv4, IPv6 or both.
         - name: ORAMA_HTTP_ADDR
           value: ":6001"
+        {{- if include "orama.publicPort" . }}
+        - name: ORAMA_PUBLIC_ADDR
+          value: ":6002"
+        {{- end }}
         - name: ORAMA_METRICS_ADDR
           value: ":9090"
         - name: ORAMA_DRAIN_DELAY
@@ -165,6 +169,11 @@ spec:
         - name: http
           containerPort: 6001
           protocol: TCP
+        {{- if include "orama.publicPort" . }}
+        - name: http-public
+          containerPort: 6002
+          protocol: TCP
+        {{- end }}
         - name: metrics
           containerPort: 9090
           protocol: TCP

@@ -36,7 +36,7 @@ spec:
               service:
                 name: {{ $name | quote }}
                 port:
-                  name: http
+                  name: http{{ if $.Values.ingress.blockAdminApi }}-public{{ end }}
     {{- end }}
 {{- end }}
 {{- end }}
@@ -66,7 +66,7 @@ spec:
   rules:
     - backendRefs:
         - name: {{ $name | quote }}
-          port: {{ $.Values.service.port }}
+          port: {{ empty .blockAdminApi | ternary $.Values.service.port (include "orama.publicPort" $) }}
       {{- /* GKE's Gateway rejects this field. */}}
       {{- with and (not ($.Values.gke).enabled) .requestTimeout }}
       timeouts:

@@ -13,6 +13,9 @@ spec:
   ingress:
     - ports:
         - port: http
+        {{- if include "orama.publicPort" . }}
+        - port: http-public
+        {{- end }}
     - ports:
         - port: metrics
       {{- with .Values.networkPolicy.metricsFrom }}

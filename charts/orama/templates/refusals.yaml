@@ -24,3 +24,8 @@ no object. */}}
 {{- if and (.Values.tls).existingSecret (.Values.gke).enabled }}
 {{- fail "tls.existingSecret cannot be combined with gke.enabled, which configures Google's load balancer for plain HTTP" }}
 {{- end }}
+{{- range $route := list .Values.ingress .Values.httpRoute }}
+{{- if and $route.enabled $route.blockAdminApi (has (urlParse (($.Values.tls).apiUrl | default "")).host $route.hosts) }}
+{{- fail "tls.apiUrl names a host with blockAdminApi, but backups and `helm test` need the admin API there" }}
+{{- end }}
+{{- end }}

@@ -24,16 +24,20 @@ spec:
   selector:
     {{- include "orama.selectorLabels" . | nindent 4 }}
   ports:
-    - name: http
-      port: {{ .Values.service.port }}
-      targetPort: http
+    {{- range $name, $port := dict "http" .Values.service.port "http-public" (include "orama.publicPort" .) }}
+    {{- if $port }}
+    - name: {{ $name }}
+      port: {{ $port }}
+      targetPort: {{ $name }}
       protocol: TCP
-      {{- if (.Values.tls).existingSecret }}
-      appProtocol: {{ .Values.httpRoute.enabled | ternary "kubernetes.io/wss" "https" }}
-      {{- else if and .Values.httpRoute.enabled (not (.Values.gke).enabled) }}
+      {{- if ($.Values.tls).existingSecret }}
+      appProtocol: {{ $.Values.httpRoute.enabled | ternary "kubernetes.io/wss" "https" }}
+      {{- else if and $.Values.httpRoute.enabled (not ($.Values.gke).enabled) }}
       # HTTP/1.1 with WebSocket upgrades, which some gateways block without this hint.
       appProtocol: kubernetes.io/ws
       {{- end }}
+    {{- end }}
+    {{- end }}
 ---
 # DNS names for the individual pods. Includes pods that are not ready, because nodes must find each other to become
 # ready.

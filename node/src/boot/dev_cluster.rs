@@ -174,6 +174,9 @@ fn plan(config: &mut Config, given: &Flags, dir: &Path, count: u16) -> anyhow::R
         if let Some(console) = config.console.as_ref().filter(|it| !it.may_change_port) {
             flags.insert("console_addr", address(console.addr, index)?.to_string());
         }
+        if let Some(addr) = config.public_addr {
+            flags.insert("public_addr", address(addr, index)?.to_string());
+        }
         let site_port = if index == 0 {
             config.site_port
         } else {

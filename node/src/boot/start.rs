@@ -116,6 +116,7 @@ pub(super) async fn start(
     let gateway = gateway::start(
         GatewayOptions {
             addr: config.http_addr,
+            public_addr: config.public_addr,
             console: config.console.clone(),
             tls,
             sign_in: Arc::clone(&sign_in),

@@ -31,6 +31,7 @@ pub struct Config {
     /// The name that is shown to users.
     pub node_name: String,
     pub http_addr: SocketAddr,
+    pub public_addr: Option<SocketAddr>,
     /// The address of /metrics, /livez and /readyz.
     pub metrics_addr: SocketAddr,
     /// `None` if the web console is off.
@@ -102,6 +103,10 @@ impl Config {
             site_port: None,
             node_name: settings.node_name.clone().unwrap_or_else(host_name),
             http_addr: address(&layers, "http_addr")?,
+            public_addr: layers
+                .is_set("public_addr")
+                .then(|| address(&layers, "public_addr"))
+                .transpose()?,
             metrics_addr: address(&layers, "metrics_addr")?,
             console: console::options(&layers)?,
             trusted_proxies: trusted_proxies(&layers)?,

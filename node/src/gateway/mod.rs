@@ -67,9 +67,11 @@ const UPLOADS_MAX_BYTES: usize = 256 * MIB;
 pub struct GatewayOptions {
     /// The address to listen on.
     pub addr: SocketAddr,
-    /// The second port, if the web console is on.
+    /// An address without the admin API.
+    pub public_addr: Option<SocketAddr>,
+    /// Another port, if the web console is on.
     pub console: Option<ConsoleOptions>,
-    /// Applies to both ports.
+    /// Applies to all ports.
     pub tls: Option<Arc<Tls>>,
     pub sign_in: Arc<SignIn>,
     pub workers: usize,
@@ -135,6 +137,8 @@ pub enum GatewayError {
         addr: SocketAddr,
         source: std::io::Error,
     },
+    #[error("cannot listen on --public-addr: {0}")]
+    ListenPublic(std::io::Error),
     #[error("cannot listen for the site: {0}; choose another port with --site-port")]
     ListenSite(std::io::Error),
     /// The name of a metric is used twice.

@@ -41,6 +41,9 @@ pub(crate) struct NoSites;
 /// Marks a request on the site's own port under `orama dev`, which selects a namespace under any host name.
 pub(crate) struct SitePort(pub(crate) Namespace);
 
+/// Marks a request on `--public-addr`.
+pub(crate) struct PublicPort;
+
 /// An authorized request with its route and caller.
 pub(crate) struct Call {
     pub(crate) route: &'static Route,
@@ -261,6 +264,12 @@ impl<B: Backend> Pipeline<B> {
             route: Some(index),
             pattern: route.pattern,
         };
+        // The route decides, so that no spelling of the path matters.
+        if route.pattern.starts_with("/v1/admin/") && request.extensions().contains::<PublicPort>()
+        {
+            body::drain(&mut body).await;
+            return Err(forbidden("the admin API is not served at this address"));
+        }
         let is_upgrade =
             is_endless && route.kind.takes_upgrades() && request.method() == Method::GET;
         let admitted = self.admit(&request, route, is_upgrade).await;

@@ -22,7 +22,7 @@ use tokio::net::TcpStream;
 use super::background;
 use super::connection::{ActiveRequest, Connection, Socket};
 use super::console::Console;
-use super::pipeline::{Backend, Pipeline, SitePort, host};
+use super::pipeline::{Backend, Pipeline, PublicPort, SitePort, host};
 use super::sockets::Sockets;
 use super::{Gateway, GatewayError, GatewayOptions, Reload};
 
@@ -39,6 +39,23 @@ const KEEPALIVE_PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The port of `wrangler dev`, which projects have in their OAuth settings.
 const SITE_PORT: u16 = 8787;
+
+/// What a listener serves.
+#[derive(Clone)]
+enum Port {
+    Gateway,
+    Public,
+    Site(Namespace),
+    Console(Arc<Console>),
+}
+
+fn bind(addr: SocketAddr) -> std::io::Result<(TcpListener, SocketAddr)> {
+    let listener = TcpListener::bind(addr)?;
+    // Calling `listen` again raises the backlog above the standard library's default.
+    SockRef::from(&listener).listen(BACKLOG)?;
+    let bound = listener.local_addr()?;
+    Ok((listener, bound))
+}
 
 fn bind_site(chosen: Option<u16>) -> std::io::Result<TcpListener> {
     let bind = |port| TcpListener::bind((Ipv4Addr::LOCALHOST, port));
@@ -58,12 +75,7 @@ pub(super) fn listen<B: Backend + Send + Sync>(
         addr: options.addr,
         source,
     };
-    let listener = TcpListener::bind(options.addr).map_err(listen_error)?;
-    // Calling `listen` again raises the backlog above the standard library's default.
-    SockRef::from(&listener)
-        .listen(BACKLOG)
-        .map_err(listen_error)?;
-    let addr = listener.local_addr().map_err(listen_error)?;
+    let (listener, addr) = bind(options.addr).map_err(listen_error)?;
     let pipeline = Arc::new(pipeline);
     let server = Server::build()
         .workers(options.workers)
@@ -74,29 +86,38 @@ pub(super) fn listen<B: Backend + Send + Sync>(
     let keep_alive = options.keep_alive;
     let tls = options.tls.clone();
     let is_tls = options.tls.is_some();
-    let service = move |reload: Option<Arc<Reload>>,
-                        console: Option<Arc<Console>>,
-                        site: Option<Namespace>| {
+    let reload = options.reload.clone();
+    let service = move |port: Port| {
+        let console = match &port {
+            Port::Console(console) => Some(Arc::clone(console)),
+            Port::Gateway | Port::Public | Port::Site(_) => None,
+        };
+        let reload = reload.clone().filter(|_| console.is_none());
         let pipeline = pipeline.clone();
         let stopping = stopping.clone();
         let tls = tls.clone();
         let open = pipeline.metrics.connections.clone();
         let has_live_reload = reload.is_some();
-        let is_console = console.is_some();
         let app = App::new().wrap_fn(move |mut request, service| {
             if has_live_reload {
                 Reload::prepare(request.headers_mut());
             }
-            if let Some(namespace) = &site {
-                request.extensions_mut().insert(SitePort(namespace.clone()));
-                // Next.js claims HTTPS when it calls itself. A tunnel, which may be right, has another host name.
-                if host(request.request()).starts_with("localhost:") {
-                    request.headers_mut().remove(X_FORWARDED_PROTO);
+            match &port {
+                Port::Gateway => {}
+                Port::Public => {
+                    request.extensions_mut().insert(PublicPort);
                 }
-            }
-            if is_console {
-                // Disables compression, because the console's port strips `Content-Encoding` from responses.
-                request.headers_mut().remove(ACCEPT_ENCODING);
+                Port::Site(namespace) => {
+                    request.extensions_mut().insert(SitePort(namespace.clone()));
+                    // Next.js claims HTTPS when it calls itself. A tunnel, which may be right, has another host name.
+                    if host(request.request()).starts_with("localhost:") {
+                        request.headers_mut().remove(X_FORWARDED_PROTO);
+                    }
+                }
+                Port::Console(_) => {
+                    // Disables compression, because the console's port strips `Content-Encoding` from responses.
+                    request.headers_mut().remove(ACCEPT_ENCODING);
+                }
             }
             service.call(request)
         });
@@ -166,11 +187,16 @@ pub(super) fn listen<B: Backend + Send + Sync>(
             }
         })
     };
-    let public = service.clone();
-    let reload = options.reload.clone();
-    let mut server = server.listen("gateway", listener, move || {
-        public(reload.clone(), None, None)
-    });
+    let serve = |port: Port| {
+        let service = service.clone();
+        move || service(port.clone())
+    };
+    let mut server = server.listen("gateway", listener, serve(Port::Gateway));
+    if let Some(addr) = options.public_addr {
+        let (listener, bound) = bind(addr).map_err(GatewayError::ListenPublic)?;
+        tracing::info!("serving without the admin API on {bound}");
+        server = server.and_then(|server| server.listen("public", listener, serve(Port::Public)));
+    }
     let mut site_port = None;
     if let Some(namespace) = options.dev_namespace.clone() {
         let listener = bind_site(options.site_port).map_err(GatewayError::ListenSite)?;
@@ -180,17 +206,14 @@ pub(super) fn listen<B: Backend + Send + Sync>(
                 .map_err(GatewayError::ListenSite)?
                 .port(),
         );
-        let service = service.clone();
-        let reload = options.reload.clone();
-        let site = move || service(reload.clone(), None, Some(namespace.clone()));
+        let site = serve(Port::Site(namespace));
         server = server.and_then(|server| server.listen("site", listener, site));
     }
     let mut console_addr = None;
     if let Some(console_options) = &options.console {
         let (console, listener) = Console::bind(console_options, &options.sign_in, addr.port())?;
         console_addr = Some(console.addr);
-        let console = Arc::new(console);
-        let service = move || service(None, Some(console.clone()), None);
+        let service = serve(Port::Console(Arc::new(console)));
         server = server.and_then(|server| server.listen("console", listener, service));
     }
     let server = server.map_err(listen_error)?.run();

@@ -46,6 +46,7 @@ fn node() -> Node {
 
 fn node_at(addr: SocketAddr) -> Node {
     let options = GatewayOptions {
+        public_addr: None,
         keep_alive: Duration::from_secs(75),
         addr,
         console: None,
@@ -292,6 +293,7 @@ async fn shutdown_closes_idle_connections_and_waits_for_requests() {
 async fn bind_error_names_the_address() {
     let first = node();
     let options = GatewayOptions {
+        public_addr: None,
         keep_alive: Duration::from_secs(75),
         addr: first.gateway.addr,
         console: None,

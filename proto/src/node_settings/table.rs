@@ -74,6 +74,8 @@ settings! {
         .shown_as("{default}, dev: {dev}, in the home directory {dev}/dev") => PathBuf, non_empty;
     /// Listen address of the HTTP gateway; port 0 picks a free port
     http_addr: flag("ADDR").default("0.0.0.0:6001").dev("127.0.0.1:6001");
+    /// A second listen address of the HTTP gateway, which rejects the admin API
+    public_addr: flag("ADDR").shown_as("none");
     /// Listen address of /metrics, /livez and /readyz; port 0 picks a free port
     metrics_addr: flag("ADDR").default("0.0.0.0:9090").dev("127.0.0.1:6002");
     /// Listen address of the web console, or `off`; port 0 picks a free port

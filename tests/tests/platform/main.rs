@@ -21,6 +21,7 @@ mod opentelemetry;
 mod operations;
 mod operators;
 mod permissions;
+mod public_address;
 mod pubsub;
 mod rate_limits;
 mod shutdown;

@@ -32,6 +32,7 @@ const SET_BY_CHART: &[&str] = &[
     "mesh_listen",
     "metrics_addr",
     "node_name",
+    "public_addr",
     "replace_after",
     "statefulset",
     "tls_cert",
