@@ -89,11 +89,6 @@ impl Failure {
             if let Some(incomplete) = cause.downcast_ref::<InputError>() {
                 return Self::new(status, Problem::Request(incomplete.to_string()));
             }
-            match cause.downcast_ref() {
-                Some(Problem::Redirects) => return Self::new(0, Problem::Redirects),
-                Some(Problem::Mesh(host)) => return Self::new(0, Problem::Mesh(host.clone())),
-                _ => {}
-            }
             match cause.source() {
                 Some(inner) => cause = inner,
                 None => break,
@@ -113,7 +108,7 @@ impl Failure {
 
 /// Whether a connection ended after the request was sent and before a response began.
 pub(super) fn is_connection_lost(error: &reqwest::Error) -> bool {
-    error.is_request() && !error.is_connect() && !error.is_timeout() && !error.is_redirect()
+    error.is_request() && !error.is_connect() && !error.is_timeout()
 }
 
 impl From<BlockedAddress> for Failure {

@@ -19,13 +19,6 @@ pub const FUNCTION_HEADER: &str = "orama-function";
 /// Returns the current members of the cluster.
 pub type Members = Arc<dyn Fn() -> Arc<Topology> + Send + Sync>;
 
-/// Whether a URL literally names a member's mesh address. Redirects use this check because they cannot wait for DNS.
-/// That is safe, since the mesh does not speak HTTP.
-pub(super) fn names_mesh(members: &Members, url: &Url) -> bool {
-    let host = host(url);
-    machines(members, url).iter().any(|machine| machine == host)
-}
-
 /// Whether a URL resolves to a member's mesh address.
 pub(super) async fn is_mesh(members: &Members, lookup: Lookup, url: &Url) -> bool {
     let machines = machines(members, url);

@@ -19,6 +19,8 @@ orama_proto::metrics! {
         seconds: Histogram("orama_egress_seconds", BUCKETS),
         /// Outbound HTTP requests and TCP sockets that are open or waiting for a concurrency slot.
         running: IntGauge("orama_egress_running"),
+        /// Pools of outbound connections, one for each namespace and origin. At most 256 are kept.
+        pub(super) pools: IntGauge("orama_egress_pools"),
     }
 }
 

@@ -7,7 +7,9 @@ mod headers;
 pub(crate) mod host;
 mod members;
 mod metrics;
+mod pools;
 mod ports;
+mod redirect;
 mod resolver;
 mod slots;
 mod streaming;
@@ -17,7 +19,6 @@ pub(crate) mod tests;
 mod upload;
 mod websocket;
 
-use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -28,15 +29,16 @@ use prometheus::Registry;
 use reqwest::header::{
     ACCEPT_ENCODING, CONNECTION, CONTENT_LENGTH, HeaderMap, HeaderValue, RANGE, UPGRADE,
 };
-use reqwest::{Client, Method, Url, redirect};
-use tokio::sync::OnceCell;
+use reqwest::{Method, Url};
 use tokio::time::{Instant, timeout_at};
 
 use crate::runtime::operations::Input;
 use crate::tenant_limit::{Permit, TenantLimit};
 use gzip::Gunzip;
 use metrics::Metrics;
-use resolver::{Lookup, Resolver};
+use pools::{Connection, Pools};
+use redirect::Sent;
+use resolver::Lookup;
 use slots::Slots;
 
 pub use egress::{AllowRule, BlockedAddress, Egress};
@@ -46,9 +48,6 @@ pub use members::{FUNCTION_HEADER, Members};
 pub use ports::TcpPorts;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long an unused connection is kept for the next request to the same host.
-const IDLE_TIMEOUT: Duration = Duration::from_secs(15);
-const IDLE_PER_HOST: usize = 32;
 
 /// A request to send.
 #[derive(Debug, Default, Clone)]
@@ -83,15 +82,14 @@ enum Mode {
     WebSocket,
 }
 
-/// The redirects of one request.
-struct Redirects {
-    are_followed: bool,
-    happened: Cell<bool>,
-}
-
-tokio::task_local! {
-    /// Per-request redirect settings. They are task-local because reqwest has only one redirect policy per client.
-    static REDIRECTS: Redirects;
+impl Mode {
+    fn follows_redirects(self) -> bool {
+        match self {
+            Self::Buffered => true,
+            Self::Stream { follows_redirects } => follows_redirects,
+            Self::WebSocket => false,
+        }
+    }
 }
 
 /// A response whose head has arrived.
@@ -135,14 +133,7 @@ pub struct Outbound {
     egress: Arc<Egress>,
     members: Members,
     lookup: Lookup,
-    /// Created for the first request, because it reads the system's certificates.
-    client: OnceCell<Client>,
-    /// Speaks only HTTP/1.1. On a shared HTTP/2 connection, one tenant's unread responses would use up the flow
-    /// control window and stall those of the others.
-    client_for_streams: OnceCell<Client>,
-    /// For bodies of unknown length. It reuses no connection, because after an HTTP/1.0 response hyper speaks HTTP/1.0,
-    /// and silently drops such a body.
-    client_without_pool: OnceCell<Client>,
+    pools: Pools,
     slots: Slots,
     /// The timeout of a request.
     timeout: Duration,
@@ -166,17 +157,17 @@ impl Outbound {
         lookup: Lookup,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
+        let egress = Arc::new(egress);
+        let metrics = Metrics::register(registry)?;
         Ok(Self {
-            egress: Arc::new(egress),
+            pools: Pools::new(Arc::clone(&egress), lookup, metrics.pools.clone()),
+            egress,
             members,
             lookup,
-            client: OnceCell::new(),
-            client_for_streams: OnceCell::new(),
-            client_without_pool: OnceCell::new(),
             slots: Slots::register(registry)?,
             timeout: Duration::from_secs(FETCH_MAX_SECS),
             stall_timeout: upload::STALL_TIMEOUT,
-            metrics: Metrics::register(registry)?,
+            metrics,
         })
     }
 
@@ -264,28 +255,16 @@ impl Outbound {
                 "the body has {bytes} bytes, the limit is {FETCH_BODY_MAX_BYTES}"
             )));
         }
-        self.egress.check_url(&url)?;
         let host = url.host_str().unwrap_or_default().to_owned();
         let start_by = deadline.min(Instant::now() + self.timeout);
-        match timeout_at(start_by, members::is_mesh(&self.members, self.lookup, &url)).await {
-            Ok(false) => {}
-            Ok(true) => return Err(Failure::new(0, Problem::Mesh(host))),
-            Err(_) => return Err(Failure::new(0, Problem::Timeout)),
-        }
+        timeout_at(start_by, self.check_destination(&url))
+            .await
+            .map_err(|_| Failure::new(0, Problem::Timeout))??;
 
         let slot = acquire_slot(limit, namespace, start_by).await?;
 
-        let (client, kind, idle_per_host) = if may_use_http2(mode, &host, input.as_ref()) {
-            (&self.client, Mode::Buffered, IDLE_PER_HOST)
-        } else if input.as_ref().is_some_and(|input| input.length().is_none()) {
-            (&self.client_without_pool, mode, 0)
-        } else {
-            (&self.client_for_streams, mode, IDLE_PER_HOST)
-        };
-        let client = client
-            .get_or_try_init(|| self.make_client(kind, idle_per_host))
-            .await?;
-        let is_idempotent = [Method::GET, Method::HEAD].contains(&method);
+        let connection = connection(mode, &host, input.as_ref());
+        let client = self.pools.client(namespace, &url, connection).await?;
         let mut builder = client.request(method, url).headers(headers);
         let watcher = input.as_ref().map(Input::watcher);
         if let Some(input) = input {
@@ -293,41 +272,71 @@ impl Outbound {
         } else if has_body {
             builder = builder.body(request.body);
         }
-        // Retry idempotent requests once, because a server may close a keep-alive connection just as it is reused.
-        let retry = builder.try_clone().filter(|_| is_idempotent);
-        let redirects = Redirects {
-            are_followed: match mode {
-                Mode::Buffered => true,
-                Mode::Stream { follows_redirects } => follows_redirects,
-                Mode::WebSocket => false,
-            },
-            happened: Cell::new(false),
-        };
-        let response = REDIRECTS.scope(redirects, async {
-            let response = match (builder.send().await, retry) {
-                (Err(error), Some(retry)) if failure::is_connection_lost(&error) => {
-                    retry.send().await
-                }
-                (response, _) => response,
-            };
-            (
-                response,
-                REDIRECTS.with(|redirects| redirects.happened.get()),
-            )
-        });
+        let request = builder
+            .build()
+            .map_err(|error| Failure::from_reqwest(0, &host, &error))?;
+        let response = self.follow(namespace, client, request, mode);
         let (response, redirected) = match mode {
             Mode::Buffered => timeout_at(deadline, response)
                 .await
-                .map_err(|_| Failure::new(0, Problem::Timeout))?,
-            _ => upload::unless_stalled(response, watcher, self.stall_timeout).await?,
+                .map_err(|_| Failure::new(0, Problem::Timeout))??,
+            _ => upload::unless_stalled(response, watcher, self.stall_timeout).await??,
         };
         Ok(OpenResponse {
-            response: response.map_err(|error| Failure::from_reqwest(0, &host, &error))?,
+            response,
             host,
             redirected,
             gunzip: None,
             slot,
         })
+    }
+
+    /// Checks what the resolver of a connection cannot check.
+    async fn check_destination(&self, url: &Url) -> Result<(), Failure> {
+        self.egress.check_url(url)?;
+        if members::is_mesh(&self.members, self.lookup, url).await {
+            let host = url.host_str().unwrap_or_default().to_owned();
+            return Err(Failure::new(0, Problem::Mesh(host)));
+        }
+        Ok(())
+    }
+
+    /// Sends a checked request, and follows redirects. Returns the last response, and whether there was a redirect.
+    async fn follow(
+        &self,
+        namespace: &Namespace,
+        mut client: reqwest::Client,
+        mut request: reqwest::Request,
+        mode: Mode,
+    ) -> Result<(reqwest::Response, bool), Failure> {
+        for redirects in 0..=FETCH_REDIRECTS_MAX {
+            let host = request.url().host_str().unwrap_or_default().to_owned();
+            if redirects > 0 {
+                self.check_destination(request.url()).await?;
+                let connection = connection(mode, &host, None);
+                client = self
+                    .pools
+                    .client(namespace, request.url(), connection)
+                    .await?;
+            }
+            let sent = Sent::keep(&request);
+            let mut result = client.execute(request).await;
+            // A server may close a keep-alive connection just as it is reused.
+            if result.as_ref().is_err_and(failure::is_connection_lost)
+                && let Some(retry) = sent.repeat()
+            {
+                result = client.execute(retry).await;
+            }
+            let response = result.map_err(|error| Failure::from_reqwest(0, &host, &error))?;
+            if mode.follows_redirects()
+                && let Some(next) = sent.follow(&response)?
+            {
+                request = next;
+            } else {
+                return Ok((response, redirects > 0));
+            }
+        }
+        Err(Failure::new(0, Problem::Redirects))
     }
 
     async fn exchange(
@@ -360,20 +369,6 @@ impl Outbound {
             body,
         })
     }
-
-    async fn make_client(&self, mode: Mode, idle_per_host: usize) -> Result<Client, Failure> {
-        let egress = Arc::clone(&self.egress);
-        let lookup = self.lookup;
-        let members = Arc::clone(&self.members);
-        let built = tokio::task::spawn_blocking(move || {
-            build(&egress, &members, lookup, mode, idle_per_host)
-        });
-        let not_set_up = || Failure::new(0, Problem::NotSetUp);
-        built.await.map_err(|_| not_set_up())?.map_err(|error| {
-            tracing::error!(%error, "the outbound HTTP client cannot be created");
-            not_set_up()
-        })
-    }
 }
 
 async fn acquire_slot(
@@ -386,72 +381,13 @@ async fn acquire_slot(
         .map_err(|_| Failure::new(0, Problem::Busy))
 }
 
-/// Whether a request may share an HTTP/2 connection with other namespaces.
-fn may_use_http2(mode: Mode, host: &str, input: Option<&Input>) -> bool {
-    // Apple's push service requires HTTP/2, and its responses are too small to stall a shared connection. A streamed
-    // body, however, would occupy one of the connection's streams for as long as the guest likes.
-    mode == Mode::Buffered || (input.is_none() && host.ends_with(".push.apple.com"))
-}
-
-fn install_crypto_provider() {
-    // Ignore the error: it only means that a provider is already installed.
-    #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
-    let _ = rustls::crypto::ring::default_provider().install_default();
-}
-
-fn build(
-    egress: &Arc<Egress>,
-    members: &Members,
-    lookup: Lookup,
-    mode: Mode,
-    idle_per_host: usize,
-) -> Result<Client, reqwest::Error> {
-    install_crypto_provider();
-    let builder = || {
-        let policy = Arc::clone(egress);
-        let egress = Arc::clone(egress);
-        let members = Arc::clone(members);
-        let builder = match mode {
-            Mode::Buffered => Client::builder(),
-            _ => Client::builder().http1_only(),
-        };
-        builder
-            .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
-            // Proxy settings in the node's environment are not meant for tenants.
-            .no_proxy()
-            .no_gzip()
-            .dns_resolver(Resolver { egress, lookup })
-            .redirect(redirect::Policy::custom(move |next| {
-                let is_followed = REDIRECTS.try_with(|redirects| {
-                    redirects.happened.set(redirects.are_followed);
-                    redirects.are_followed
-                });
-                if !is_followed.unwrap_or(false) {
-                    return next.stop();
-                }
-                if next.previous().len() > FETCH_REDIRECTS_MAX {
-                    return next.error(Problem::Redirects);
-                }
-                if members::names_mesh(&members, next.url()) {
-                    let host = next.url().host_str().unwrap_or_default().to_owned();
-                    return next.error(Problem::Mesh(host));
-                }
-                match policy.check_url(next.url()) {
-                    Ok(()) => next.follow(),
-                    Err(blocked) => next.error(blocked),
-                }
-            }))
-            .referer(false)
-            .connect_timeout(CONNECT_TIMEOUT)
-            .pool_idle_timeout(IDLE_TIMEOUT)
-            .pool_max_idle_per_host(idle_per_host)
-    };
-    builder().build().or_else(|error| {
-        // A machine without certificates can still speak plain HTTP.
-        let client = builder().tls_certs_only([]).build()?;
-        tracing::warn!(%error, "no CA certificates are installed: functions cannot use https");
-        Ok(client)
-    })
+fn connection(mode: Mode, host: &str, input: Option<&Input>) -> Connection {
+    match input {
+        // Apple's push service requires HTTP/2, and its responses are too small to stall a connection.
+        None if mode == Mode::Buffered || host.ends_with(".push.apple.com") => Connection::Any,
+        Some(input) if input.length().is_none() => Connection::NewHttp1,
+        _ => Connection::Http1,
+    }
 }
 
 fn method(text: &str) -> Result<Method, Failure> {

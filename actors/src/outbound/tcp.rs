@@ -12,11 +12,9 @@ use orama_cluster::Cluster;
 use orama_proto::Namespace;
 use orama_proto::limits::KIB;
 use orama_proto::topology::Release;
-use rustls::ClientConfig;
-use rustls_platform_verifier::ConfigVerifierExt;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::sync::{OnceCell, mpsc};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tokio_rustls::TlsConnector;
 use wasmtime::Caller;
@@ -62,8 +60,6 @@ type AnyResult<T> = Result<T, Box<dyn Error>>;
 pub struct Tcp {
     outbound: Arc<Outbound>,
     ports: Arc<PortPolicy>,
-    /// Created on first use, because it reads the system's certificates.
-    tls: OnceCell<TlsConnector>,
 }
 
 impl Tcp {
@@ -71,7 +67,6 @@ impl Tcp {
         Self {
             outbound,
             ports: PortPolicy::serve(ports, cluster),
-            tls: OnceCell::new(),
         }
     }
 
@@ -102,7 +97,7 @@ impl Tcp {
         tcp.set_nodelay(true)?;
         out.send(CONNECTED, tcp.peer_addr()?.to_string()).await?;
         let name = exchange(&mut tcp, &mut commands, out).await?;
-        let connector = self.tls.get_or_try_init(tls_connector).await?;
+        let connector = TlsConnector::from(Arc::new(self.outbound.pools.tls().await?));
         let tls = connector.connect(name.try_into()?, tcp).await?;
         // Drop a read that was meant for the plain connection.
         let _ = commands.0.try_recv();
@@ -110,14 +105,6 @@ impl Tcp {
         exchange(tls, &mut commands, out).await?;
         Err("the socket already uses TLS".into())
     }
-}
-
-async fn tls_connector() -> AnyResult<TlsConnector> {
-    super::install_crypto_provider();
-    let mut config = tokio::task::spawn_blocking(ClientConfig::with_platform_verifier).await??;
-    // Tenants share this configuration, and must not resume each other's sessions.
-    config.resumption = rustls::client::Resumption::disabled();
-    Ok(Arc::new(config).into())
 }
 
 /// Executes commands until the guest starts TLS. Returns the name that the server's certificate must have.

@@ -73,6 +73,10 @@ impl Upstream {
         format!("http://{}{path}", self.address)
     }
 
+    pub(super) fn connections(&self) -> usize {
+        *self.connections.lock()
+    }
+
     pub(crate) fn requests(&self) -> Vec<String> {
         self.requests.lock().clone()
     }
@@ -162,14 +166,14 @@ fn fake_lookup(
     })
 }
 
-fn get(url: String) -> Request {
+pub(super) fn get(url: String) -> Request {
     Request {
         url,
         ..Request::default()
     }
 }
 
-async fn send(client: &Outbound, request: Request) -> Result<Response, Failure> {
+pub(super) async fn send(client: &Outbound, request: Request) -> Result<Response, Failure> {
     client
         .send(&Namespace::parse("tenant").unwrap(), request)
         .await

@@ -10,7 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::Instant;
 
 use crate::outbound::tests::client;
-use crate::outbound::{Failure, Mode, Outbound, Problem, Request, may_use_http2};
+use crate::outbound::{Connection, Failure, Mode, Outbound, Problem, Request, connection};
 use crate::runtime::operations::{Input, test_input};
 
 const SHORT: Duration = Duration::from_millis(100);
@@ -188,6 +188,7 @@ fn streamed_body_never_shares_a_connection() {
         follows_redirects: true,
     };
     let (_writer, input) = test_input(None);
-    assert!(may_use_http2(mode, "api.push.apple.com", None));
-    assert!(!may_use_http2(mode, "api.push.apple.com", Some(&input)));
+    let apple = "api.push.apple.com";
+    assert_eq!(connection(mode, apple, None), Connection::Any);
+    assert_eq!(connection(mode, apple, Some(&input)), Connection::NewHttp1);
 }
