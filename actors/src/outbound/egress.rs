@@ -8,6 +8,8 @@ use std::str::FromStr;
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use reqwest::Url;
 
+use super::Proxy;
+
 const fn v4(a: u8, b: u8, c: u8, d: u8, prefix: u8) -> IpNet {
     IpNet::V4(Ipv4Net::new_assert(Ipv4Addr::new(a, b, c, d), prefix))
 }
@@ -131,7 +133,7 @@ impl FromStr for AllowRule {
 }
 
 /// Normalises a name for comparison: neither case nor a dot at the end matters.
-fn normalize_name(name: &str) -> String {
+pub(super) fn normalize_name(name: &str) -> String {
     name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase()
 }
 
@@ -151,12 +153,27 @@ pub struct BlockedAddress {
 #[derive(Debug, Default)]
 pub struct Egress {
     allowlist: Vec<AllowRule>,
+    pub(super) proxy: Option<Proxy>,
 }
 
 impl Egress {
     /// Allows these destinations in addition to the public Internet.
     pub fn new(allowlist: Vec<AllowRule>) -> Self {
-        Self { allowlist }
+        Self {
+            allowlist,
+            proxy: None,
+        }
+    }
+
+    /// Sends HTTP requests through a proxy.
+    #[must_use]
+    pub fn with_proxy(self, proxy: Option<Proxy>) -> Self {
+        Self { proxy, ..self }
+    }
+
+    /// The proxy for a URL, or `None` for a direct connection.
+    pub(super) fn proxy_for(&self, url: &Url) -> Option<&Proxy> {
+        self.proxy.as_ref().filter(|proxy| proxy.carries(url))
     }
 
     /// Checks a URL whose host is an IP literal, which bypasses the resolver's check. [`Url`] has already normalised

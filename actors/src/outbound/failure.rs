@@ -30,6 +30,8 @@ pub enum Problem {
         "{0} is closed to functions at this port: the cluster's nodes talk to each other there"
     )]
     Mesh(String),
+    #[error("{0} is closed to functions at this port: it is the egress proxy")]
+    Proxy(String),
     #[error("port {0} is closed to TCP sockets: {1}")]
     Port(u16, &'static str),
     /// There were too many redirects, usually because of a loop.
@@ -60,7 +62,7 @@ impl Problem {
     pub(super) fn error_type(&self) -> &'static str {
         match self {
             Self::Request(_) => "invalid_request",
-            Self::Blocked(_) | Self::Mesh(_) | Self::Port(..) => "blocked_address",
+            Self::Blocked(_) | Self::Mesh(_) | Self::Proxy(_) | Self::Port(..) => "blocked_address",
             Self::Redirects => "too_many_redirects",
             Self::Busy | Self::Timeout | Self::Stalled => "timeout",
             Self::TooLarge => "response_too_large",

@@ -47,7 +47,9 @@ impl Running<'_> {
     pub(super) fn record<T>(&mut self, result: &Result<T, Failure>) {
         let result = match result.as_ref().map_err(|failure| &failure.problem) {
             Ok(_) => "answered",
-            Err(Problem::Blocked(_) | Problem::Mesh(_) | Problem::Port(..)) => "closed",
+            Err(Problem::Blocked(_) | Problem::Mesh(_) | Problem::Proxy(_) | Problem::Port(..)) => {
+                "closed"
+            }
             Err(Problem::Request(_)) => "refused",
             Err(Problem::Timeout | Problem::Busy | Problem::Stalled) => "late",
             Err(_) => "failed",

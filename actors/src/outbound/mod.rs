@@ -9,6 +9,7 @@ mod members;
 mod metrics;
 mod pools;
 mod ports;
+mod proxy;
 mod redirect;
 mod resolver;
 mod slots;
@@ -46,6 +47,7 @@ pub use failure::{Failure, Problem};
 pub use headers::{check as check_headers, is_hop_by_hop};
 pub use members::{FUNCTION_HEADER, Members};
 pub use ports::TcpPorts;
+pub use proxy::{InvalidProxy, Proxy, ProxyException};
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -257,7 +259,7 @@ impl Outbound {
         }
         let host = url.host_str().unwrap_or_default().to_owned();
         let start_by = deadline.min(Instant::now() + self.timeout);
-        timeout_at(start_by, self.check_destination(&url))
+        timeout_at(start_by, self.check_destination(&method, &url))
             .await
             .map_err(|_| Failure::new(0, Problem::Timeout))??;
 
@@ -292,11 +294,14 @@ impl Outbound {
     }
 
     /// Checks what the resolver of a connection cannot check.
-    async fn check_destination(&self, url: &Url) -> Result<(), Failure> {
+    async fn check_destination(&self, method: &Method, url: &Url) -> Result<(), Failure> {
         self.egress.check_url(url)?;
         if members::is_mesh(&self.members, self.lookup, url).await {
             let host = url.host_str().unwrap_or_default().to_owned();
             return Err(Failure::new(0, Problem::Mesh(host)));
+        }
+        if let Some(proxy) = &self.egress.proxy {
+            proxy.check(&self.egress, self.lookup, method, url).await?;
         }
         Ok(())
     }
@@ -310,14 +315,18 @@ impl Outbound {
         mode: Mode,
     ) -> Result<(reqwest::Response, bool), Failure> {
         for redirects in 0..=FETCH_REDIRECTS_MAX {
-            let host = request.url().host_str().unwrap_or_default().to_owned();
+            let mut host = request.url().host_str().unwrap_or_default().to_owned();
             if redirects > 0 {
-                self.check_destination(request.url()).await?;
+                self.check_destination(request.method(), request.url())
+                    .await?;
                 let connection = connection(mode, &host, None);
                 client = self
                     .pools
                     .client(namespace, request.url(), connection)
                     .await?;
+            }
+            if self.egress.proxy_for(request.url()).is_some() {
+                host.push_str(" through the egress proxy");
             }
             let sent = Sent::keep(&request);
             let mut result = client.execute(request).await;
@@ -328,6 +337,9 @@ impl Outbound {
                 result = client.execute(retry).await;
             }
             let response = result.map_err(|error| Failure::from_reqwest(0, &host, &error))?;
+            if let Some(proxy) = &self.egress.proxy {
+                proxy.check_response(&response)?;
+            }
             if mode.follows_redirects()
                 && let Some(next) = sent.follow(&response)?
             {

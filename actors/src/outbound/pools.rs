@@ -90,7 +90,7 @@ impl Pools {
         if let Some(client) = self.clients.lock().get(&key) {
             return Ok(client.clone());
         }
-        let client = self.build(self.tls().await?, connection)?;
+        let client = self.build(self.tls().await?, url, connection)?;
         let mut clients = self.clients.lock();
         if let Some(earlier) = clients.get(&key) {
             return Ok(earlier.clone());
@@ -100,7 +100,12 @@ impl Pools {
         Ok(client)
     }
 
-    fn build(&self, mut tls: ClientConfig, connection: Connection) -> Result<Client, Failure> {
+    fn build(
+        &self,
+        mut tls: ClientConfig,
+        url: &Url,
+        connection: Connection,
+    ) -> Result<Client, Failure> {
         tls.alpn_protocols = match connection {
             Connection::Any => vec!["h2".into(), "http/1.1".into()],
             Connection::Http1 | Connection::NewHttp1 => vec!["http/1.1".into()],
@@ -119,6 +124,11 @@ impl Pools {
             .connect_timeout(CONNECT_TIMEOUT)
             .pool_idle_timeout(IDLE_TIMEOUT)
             .pool_max_idle_per_host(idle);
+        if let Some(proxy) = self.egress.proxy_for(url) {
+            // This client connects only to the proxy, whose address may be private.
+            let proxy = proxy.for_client().map_err(not_set_up)?;
+            return builder.proxy(proxy).build().map_err(not_set_up);
+        }
         let resolver = Resolver {
             egress: Arc::clone(&self.egress),
             lookup: self.lookup,

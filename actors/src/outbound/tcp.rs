@@ -79,6 +79,11 @@ impl Tcp {
         let deadline = Instant::now() + outbound.timeout;
         let slot = super::acquire_slot(&outbound.slots.requests, tenant, deadline).await?;
         let resolved = members::resolve_host(outbound.lookup, host).await;
+        if let Some(proxy) = &outbound.egress.proxy {
+            proxy
+                .reject_own_address(outbound.lookup, &url, &resolved)
+                .await?;
+        }
         let mut cause = "its name cannot be resolved".to_owned();
         for address in outbound.egress.allowed_addresses(host, resolved)? {
             let connecting = TcpStream::connect(SocketAddr::new(address, port));

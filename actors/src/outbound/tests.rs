@@ -154,7 +154,7 @@ fn client_with_mesh(mesh: &[String]) -> Outbound {
 }
 
 /// A resolver that knows only a few names.
-fn fake_lookup(
+pub(super) fn fake_lookup(
     name: String,
 ) -> futures::future::BoxFuture<'static, std::io::Result<Vec<std::net::IpAddr>>> {
     Box::pin(async move {

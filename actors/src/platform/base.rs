@@ -86,7 +86,8 @@ impl Base {
         let quotas = Quotas::new(cluster.meta().clone(), registry)?;
         let cpu = Cpu::new(options.cpu, metering.clone(), registry)?;
         let router = Router::new(&cluster, &cpu, registry)?;
-        let egress = Egress::new(options.egress_allow.clone());
+        let egress =
+            Egress::new(options.egress_allow.clone()).with_proxy(options.egress_proxy.clone());
         let members = cluster.meta().clone();
         let outbound = Outbound::new(egress, Arc::new(move || members.topology()), registry)?;
         let outbound = Arc::new(outbound);

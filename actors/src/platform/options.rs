@@ -42,6 +42,7 @@ pub struct PlatformOptions {
     pub storage_max_bytes: u64,
     /// Addresses that functions may reach besides the public Internet.
     pub egress_allow: Vec<crate::outbound::AllowRule>,
+    pub egress_proxy: Option<crate::outbound::Proxy>,
     pub tcp_ports: crate::outbound::TcpPorts,
     /// Push services for namespaces that have none of their own.
     pub push: crate::push::PushDefaults,

@@ -136,6 +136,7 @@ impl Node {
             database_max_bytes: orama_proto::limits::DATABASE_MAX_BYTES as u64,
             storage_max_bytes: 10 << 30,
             egress_allow: AllowRule::loopback().into(),
+            egress_proxy: None,
             tcp_ports: Default::default(),
             push: settings.push.clone(),
             telemetry: Default::default(),

@@ -94,6 +94,7 @@ pub(super) fn platform_options(
         database_max_bytes: config.settings.database_max_bytes,
         storage_max_bytes: config.settings.storage_max_bytes,
         egress_allow: std::mem::take(&mut config.egress_allow),
+        egress_proxy: config.egress_proxy.take(),
         tcp_ports,
         push: std::mem::take(&mut config.push),
         log_retention: config.settings.logs_max_age,

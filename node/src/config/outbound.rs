@@ -1,7 +1,9 @@
-//! Settings for outgoing requests: addresses that functions may reach besides the public Internet, and push
-//! services for namespaces that have none of their own.
+//! Settings for outgoing requests: addresses that functions may reach besides the public Internet, the proxy, and
+//! push services for namespaces that have none of their own.
 
-use orama_actors::outbound::AllowRule;
+use std::str::FromStr;
+
+use orama_actors::outbound::{AllowRule, Proxy};
 use orama_actors::push::{Credential, PushDefaults};
 
 use super::layers::Layers;
@@ -14,16 +16,47 @@ pub(super) fn egress_allow(layers: &Layers<'_>, mode: Mode) -> Result<Vec<AllowR
         Mode::Dev => AllowRule::loopback().into(),
         Mode::Node => Vec::new(),
     };
-    if let Some((found, values)) = cluster::list(layers, "egress_allow")? {
-        for value in values {
-            let rule = value.parse::<AllowRule>();
-            rules.push(rule.map_err(|problem| ConfigError::Value {
-                origin: found.origin.clone(),
-                problem: format!("{value:?} {problem}"),
-            })?);
-        }
-    }
+    rules.extend(destinations::<AllowRule>(layers, "egress_allow")?);
     Ok(rules)
+}
+
+fn destinations<T: FromStr<Err = &'static str>>(
+    layers: &Layers<'_>,
+    name: &str,
+) -> Result<Vec<T>, ConfigError> {
+    let Some((found, values)) = cluster::list(layers, name)? else {
+        return Ok(Vec::new());
+    };
+    let parse = |value: &String| {
+        value.parse().map_err(|problem| ConfigError::Value {
+            origin: found.origin.clone(),
+            problem: format!("{value:?} {problem}"),
+        })
+    };
+    values.iter().map(parse).collect()
+}
+
+pub(super) fn proxy(
+    layers: &Layers<'_>,
+    environment: Environment<'_>,
+) -> Result<Option<Proxy>, ConfigError> {
+    let exceptions = destinations(layers, "egress_no_proxy")?;
+    let Some(found) = layers.find("egress_proxy") else {
+        return Ok(None);
+    };
+    let secret = secrets::find(
+        layers,
+        environment,
+        "ORAMA_EGRESS_PROXY_AUTH",
+        "egress_proxy_auth_file",
+    )?;
+    let credentials = secret.as_ref().map(|secret| secret.expose().trim());
+    Proxy::new(&found.text, credentials, exceptions)
+        .map(Some)
+        .map_err(|problem| ConfigError::Value {
+            origin: found.origin,
+            problem: problem.to_string(),
+        })
 }
 
 pub(super) fn tcp_ports(layers: &Layers<'_>) -> Result<Vec<u16>, ConfigError> {

@@ -3,7 +3,7 @@
 use std::net::{SocketAddr, ToSocketAddrs};
 use std::path::PathBuf;
 
-use orama_actors::outbound::AllowRule;
+use orama_actors::outbound::{AllowRule, Proxy};
 use orama_actors::push::PushDefaults;
 use orama_cluster::LinkOptions;
 use orama_proto::node_settings::{
@@ -48,6 +48,7 @@ pub struct Config {
     pub has_data_groups: bool,
     /// Addresses that functions may reach besides the public Internet.
     pub egress_allow: Vec<AllowRule>,
+    pub egress_proxy: Option<Proxy>,
     pub egress_tcp_ports: Vec<u16>,
     /// Push services for namespaces that have none of their own.
     pub push: PushDefaults,
@@ -116,6 +117,7 @@ impl Config {
             links: cluster::links(&layers, environment, settings.bootstrap_expect)?,
             has_data_groups: layers.is_set("data_groups"),
             egress_allow: outbound::egress_allow(&layers, mode)?,
+            egress_proxy: outbound::proxy(&layers, environment)?,
             egress_tcp_ports: outbound::tcp_ports(&layers)?,
             push: outbound::push(&layers, environment)?,
             master_key: secrets::find(&layers, environment, MASTER_KEY, "master_key_file")?,

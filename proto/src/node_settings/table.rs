@@ -212,6 +212,13 @@ settings! {
     join: flag("ADDRESS").arity(CommaSeparated);
     /// A network such as 10.1.0.0/16, or a host, that functions may reach besides the public Internet; may be repeated
     egress_allow: flag("NETWORK|HOST").arity(CommaSeparated).shown_as("none, dev: this machine");
+    /// An HTTP proxy for the requests of functions, OIDC and push. It must block private addresses, because it resolves
+    /// host names itself
+    egress_proxy: flag("URL");
+    /// File with USER:PASSWORD for the egress proxy, instead of ORAMA_EGRESS_PROXY_AUTH
+    egress_proxy_auth_file: flag("FILE");
+    /// A domain or a network that is reached without the egress proxy; may be repeated
+    egress_no_proxy: flag("NETWORK|DOMAIN").arity(CommaSeparated).shown_as("none");
     /// A port, such as 5432, that TCP sockets of functions may connect to; may be repeated
     egress_tcp_ports: flag("PORT").arity(CommaSeparated).shown_as("none");
     /// The address or network of a reverse proxy whose X-Forwarded-For and X-Forwarded-Proto are believed; may be

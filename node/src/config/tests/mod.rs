@@ -131,6 +131,23 @@ fn egress_allow_accepts_networks_and_hosts() {
 }
 
 #[test]
+fn a_wrong_proxy_is_rejected_without_showing_its_password() {
+    for (url, words) in [
+        ("http://node:hunter2@proxy:3128", "ORAMA_EGRESS_PROXY_AUTH"),
+        ("node:hunter2@proxy", "ORAMA_EGRESS_PROXY_AUTH"),
+        ("proxy:3128", "must be a URL"),
+        ("socks5://proxy:1080", "must be a URL"),
+        ("http://proxy/proxy.pac", "without a path"),
+    ] {
+        let error = Config::for_node(&with(&[("egress_proxy", url)]), &environment)
+            .unwrap_err()
+            .to_string();
+        assert!(error.contains(words), "{error}");
+        assert!(!error.contains("hunter2"), "{error}");
+    }
+}
+
+#[test]
 fn no_tcp_port_is_open_unless_it_is_listed() {
     let parse = |value: &str| Config::for_node(&with(&[("egress_tcp_ports", value)]), &environment);
     assert_eq!(parse("5432, 6379").unwrap().egress_tcp_ports, [5432, 6379]);
