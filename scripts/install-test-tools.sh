@@ -132,6 +132,7 @@ unpack() {
 }
 scripts/has-version 2.6 caddy version || [ -x .build/caddy/usr/bin/caddy ] || unpack caddy
 command -v nginx >/dev/null || [ -x .build/nginx/usr/sbin/nginx ] || unpack nginx
+[ -x .build/tinyproxy-bin/usr/bin/tinyproxy ] || unpack tinyproxy-bin
 # PostgreSQL for the tests of TCP sockets in the full check. Not from Debian, whose package starts a server.
 [ "$mode" != --full ] || compgen -G "/usr/lib/postgresql/*/bin/initdb" >/dev/null || [ -x .build/postgresql/bin/initdb ] ||
     from_conda postgresql postgresql

@@ -156,7 +156,8 @@ impl Sender {
                 let delivery_error = error(failure.status, "unreachable", failure.to_string());
                 match failure.problem {
                     Problem::Blocked(_)
-                    | Problem::Mesh(_) | Problem::Proxy(_)
+                    | Problem::Mesh(_)
+                    | Problem::Proxy(_)
                     | Problem::Request(_)
                     | Problem::TooLarge
                     | Problem::Redirects => Attempt::Rejected(delivery_error),

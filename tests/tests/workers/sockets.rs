@@ -1,4 +1,4 @@
-//! Outbound TCP sockets and Hyperdrive.
+//! Outbound TCP sockets, Hyperdrive and the egress proxy.
 
 use std::fs;
 use std::io::{BufRead, BufReader};
@@ -99,6 +99,12 @@ async fn sockets_carry_tcp_and_tls_and_end_with_the_invocation() {
         assert!(Instant::now() < deadline, "a socket has kept its slot");
         tokio::time::sleep(Duration::from_millis(50)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn requests_go_through_the_egress_proxy() {
+    let (_servers, _node, tenant, ports) = start("proxy").await;
+    run(&tenant, "all", &ports).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

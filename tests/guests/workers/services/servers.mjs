@@ -1,7 +1,9 @@
-// Starts the servers for sockets.js or postgres.js, and prints their ports and the node's settings as a line of JSON.
+// Starts the servers for one Worker of this directory, and prints their ports and the node's settings as JSON.
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import fs from "node:fs";
+import http from "node:http";
+import https from "node:https";
 import net from "node:net";
 import { tmpdir } from "node:os";
 import tls from "node:tls";
@@ -22,7 +24,9 @@ function certificate(name) {
 }
 
 const trusted = certificate("server");
-const [ports, secrets] = [{}, {}];
+const ports = {};
+const secrets = {};
+const settings = {};
 const quiet = (socket) => socket.on("error", () => {});
 const echo = (socket) => socket.pipe(socket);
 const secure = (socket, keys) => echo(quiet(new tls.TLSSocket(socket, { isServer: true, ...keys })));
@@ -55,6 +59,32 @@ if (process.argv[2] === "postgres") {
     server.stderr.on("data", (text) => (log += text).includes("ready to accept") && ready()),
   );
   secrets.HYPERDRIVE = `postgres://app:p%40ss%2Fword@127.0.0.1:${ports.postgres}/postgres`;
+} else if (process.argv[2] === "proxy") {
+  const respond = (request, response) => {
+    response.write(request.socket.remoteAddress);
+    request.pipe(response);
+  };
+  const servers = { http: http.createServer(respond), https: https.createServer(trusted, respond) };
+  for (const [name, server] of Object.entries(servers)) {
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    ports[name] = server.address().port;
+  }
+  await listen("address", (socket) => socket.end(socket.remoteAddress));
+  await once((await listen("proxy")).close(), "close");
+  fs.writeFileSync(`${cwd}/config`, `Port ${ports.proxy}\nListen 127.0.0.1\nBind 127.0.0.3\nBasicAuth node secret\n`);
+  const program = fileURLToPath(new URL("../../../../.build/tinyproxy-bin/usr/bin/tinyproxy", import.meta.url));
+  const proxy = spawn(program, ["-d", "-c", "config"], { cwd }).on("exit", stop);
+  stop = () => proxy.kill("SIGKILL");
+  let log = "";
+  await new Promise((ready) =>
+    proxy.stdout.on("data", (text) => (log += text).includes("Accepting connections") && ready()),
+  );
+  settings.ORAMA_EGRESS_PROXY = `http://127.0.0.1:${ports.proxy}`;
+  settings.ORAMA_EGRESS_PROXY_AUTH = "node:secret";
+  settings.ORAMA_EGRESS_NO_PROXY = "localhost";
+  // The node must ignore these.
+  settings.HTTPS_PROXY = settings.ORAMA_EGRESS_PROXY;
+  settings.NO_PROXY = "127.0.0.1";
 } else {
   const untrusted = certificate("other");
   let received = "";
@@ -73,6 +103,7 @@ const env = {
   ORAMA_EGRESS_ALLOW: "127.0.0.1/32",
   ORAMA_EGRESS_TCP_PORTS: Object.values(listed).join(),
   SSL_CERT_FILE: `${cwd}/server.crt`,
+  ...settings,
 };
 console.log(JSON.stringify({ ports, secrets, env }));
 process.stdin.on("end", stop).resume();
