@@ -419,6 +419,21 @@ def open_telemetry() -> None:
     refused("openTelemetry.sampleRatio=1.5", saying="sampleRatio")
 
 
+def egress_proxy() -> None:
+    sets = ["url=http://proxy:3128", "existingSecret=proxy", "noProxy={svc,10.0.0.0/8}"]
+    objects = render("workers.enabled=true", *(f"egressProxy.{item}" for item in sets))
+    for name in ["StatefulSet/test-orama", "Deployment/test-orama-workers"]:
+        variables = objects[name]["spec"]["template"]["spec"]["containers"][0]["env"]
+        found = {v["name"]: v.get("value") or v["valueFrom"] for v in variables if "PROXY" in v["name"]}
+        expected = {
+            "ORAMA_EGRESS_PROXY": "http://proxy:3128",
+            "ORAMA_EGRESS_PROXY_AUTH": {"secretKeyRef": {"name": "proxy", "key": "auth"}},
+            "ORAMA_EGRESS_NO_PROXY": "svc,10.0.0.0/8",
+        }
+        check(found == expected, f"{name}: {found}")
+    refused("egressProxy.url=http://node:secret@proxy:3128", saying="url")
+
+
 def extras() -> None:
     """Optional objects, and settings that depend on the Kubernetes cluster."""
     name = "test-orama"
@@ -827,6 +842,7 @@ three_nodes()
 workers()
 ordinary_values()
 open_telemetry()
+egress_proxy()
 extras()
 ingress_and_route()
 commands()

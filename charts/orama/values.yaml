@@ -126,6 +126,16 @@ tls:
 console:
   enabled: false
 
+# An HTTP proxy for the requests of functions, OIDC and push. It must block private addresses. See
+# docs/reference/configuration.md.
+egressProxy:
+  # For example http://proxy.example:3128, without credentials.
+  url: ""
+  # An existing Secret whose key `auth` holds USER:PASSWORD.
+  existingSecret: ""
+  # Domains and networks that are reached directly, such as svc.cluster.local.
+  noProxy: []
+
 # Other node settings, by their snake_case name. Examples are `max_running: 512`, `database_max_bytes: 4GiB` and
 # `egress_allow: "10.96.0.0/12,db.example"` (destinations that functions may reach besides the public Internet). See
 # docs/reference/configuration.md.

@@ -127,6 +127,23 @@ spec:
         - name: ORAMA_CONSOLE_ADDR
           value: 127.0.0.1:6100
         {{- end }}
+        {{- with .Values.egressProxy }}
+        {{- if .url }}
+        - name: ORAMA_EGRESS_PROXY
+          value: {{ .url | quote }}
+        {{- with .existingSecret }}
+        - name: ORAMA_EGRESS_PROXY_AUTH
+          valueFrom:
+            secretKeyRef:
+              name: {{ . | quote }}
+              key: auth
+        {{- end }}
+        {{- with .noProxy }}
+        - name: ORAMA_EGRESS_NO_PROXY
+          value: {{ join "," . | quote }}
+        {{- end }}
+        {{- end }}
+        {{- end }}
         {{- with .Values.baseDomain }}
         - name: ORAMA_BASE_DOMAIN
           value: {{ . | quote }}
