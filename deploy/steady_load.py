@@ -6,6 +6,8 @@ Usage: ORAMA_ADMIN_TOKEN=... steady_load.py http://HOST:PORT [PERCENT of the loa
 Each line on stdin names the next operation and ends the previous one. The script then prints the counts and checks
 that every acknowledged row exists. An empty line pauses the load. Requests are never retried, so the counts show the
 failures that a naive client sees. Half of the clients use keep-alive connections. Standard library only.
+
+The exit status is 1 if a request failed, a row was lost, or the rows could not be read.
 """
 
 import asyncio
@@ -150,7 +152,8 @@ class Load:
             node.close()
         return lost
 
-    async def report(self, operation: str, seconds: float) -> None:
+    async def report(self, operation: str, seconds: float) -> bool:
+        """Prints the counts of an operation, and returns whether it passed."""
         sent, failed, slowest = self.sent, self.failed, self.slowest
         self.sent, self.failed, self.slowest = collections.Counter(), collections.Counter(), 0.0
         of_kind = lambda wanted: sum(count for (kind, _), count in failed.items() if kind == wanted)
@@ -163,9 +166,10 @@ class Load:
         print(f"{operation} ({seconds:.0f} s): failed {counts}; slowest {slowest:.1f} s; lost {lost} of {rows} rows")
         for (kind, why), count in failed.most_common(8):
             print(f"    {count} {kind}: {why}")
+        return lost == 0 and not failed
 
 
-async def main() -> None:
+async def main() -> int:
     sys.stdout.reconfigure(line_buffering=True)
     load = Load()
     await load.prepare()
@@ -174,17 +178,18 @@ async def main() -> None:
     tasks = [asyncio.create_task(load.client(*client)) for client in clients]
     print("Ready. Enter the name of an operation.")
     operation, began = "", 0.0
+    passed = True
     while True:
         line = await asyncio.to_thread(sys.stdin.readline)
         now = time.monotonic()
         load.running.set() if line.strip() else load.running.clear()
-        await load.report(operation or "a pause", now - (began or now))
+        passed &= await load.report(operation or "a pause", now - (began or now))
         operation, began = line.strip(), now
         for task in tasks:
             if task.done():
                 task.result()
         if not line:
-            return
+            return 0 if passed and not load.failed else 1
 
 
-asyncio.run(main())
+sys.exit(asyncio.run(main()))
