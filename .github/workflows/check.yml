@@ -1,4 +1,4 @@
-# Runs ./check --all on pushes and pull requests, and ./check --full every night, on demand and before a release.
+# Runs ./check --all on pushes and pull requests, and ./check --full every night and on demand.
 # This workflow has been checked with actionlint, but has not yet run on GitHub.
 name: Check
 
@@ -14,11 +14,6 @@ on:
         description: Run ./check --full
         type: boolean
         default: true
-  workflow_call:
-    inputs:
-      full:
-        type: boolean
-        default: false
 
 permissions:
   contents: read

@@ -1,10 +1,10 @@
-# For a tag such as v1.2.3: runs the full check, then publishes the container image, the Helm chart and the packages.
+# For a tag such as v1.2.3: runs ./check, then publishes the container image, the Helm chart and the packages.
+# ./check --full does not fit a standard runner, so run it before you tag.
 # This workflow has been checked with actionlint, but has not yet run on GitHub.
 #
-# Repository settings:
-#   variable REGISTRY         where the image and the chart go, as HOST/OWNER in lower case
-#   variable REGISTRY_LOGIN   `github-token` to log in with the workflow's token. Only for GitHub's own registry.
-#   variable REGISTRY_USER, secret REGISTRY_PASSWORD   the login for any other registry
+# The image and the chart go to GitHub's container registry. For another one, set in the repository:
+#   variable REGISTRY                                  HOST/OWNER
+#   variable REGISTRY_USER, secret REGISTRY_PASSWORD   its login
 name: Release
 
 on:
@@ -15,7 +15,7 @@ permissions:
   contents: read
 
 env:
-  REGISTRY: ${{ vars.REGISTRY }}
+  REGISTRY: ${{ vars.REGISTRY || format('ghcr.io/{0}', github.repository_owner) }}
   REGISTRY_USER: ${{ vars.REGISTRY_USER || github.actor }}
 
 jobs:
@@ -30,9 +30,18 @@ jobs:
 
   check:
     needs: version
-    uses: ./.github/workflows/check.yml
-    with:
-      full: true
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    container:
+      image: rust:1.95-bookworm
+      options: --init
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Let root use the checkout, which the runner's user owns
+        run: git config --system --add safe.directory '*'
+      - run: ./check
 
   packages:
     needs: version
@@ -42,7 +51,9 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     # Built on Debian 12, so that the packages do not need the runner's newer glibc.
-    container: rust:1.95-bookworm
+    container:
+      image: rust:1.95-bookworm
+      options: --init
     env:
       ORAMA_BUILD_COMMIT: ${{ github.sha }}
     steps:
@@ -51,6 +62,10 @@ jobs:
           persist-credentials: false
       - run: scripts/install-packages.sh clang lld wasi-libc libclang-rt-dev-wasm32
       - run: scripts/package
+      - name: Run a function on three nodes with the packaged binary
+        run: |
+          dpkg-deb --extract dist/*.deb /tmp/package
+          ORAMA_BIN=/tmp/package/usr/bin/orama deploy/three-nodes
       - uses: actions/upload-artifact@v7
         with:
           name: packages-${{ runner.arch }}
@@ -73,7 +88,7 @@ jobs:
           persist-credentials: false
       - run: scripts/publish-image "$GITHUB_REF_NAME"
         env:
-          REGISTRY_PASSWORD: ${{ vars.REGISTRY_LOGIN == 'github-token' && github.token || secrets.REGISTRY_PASSWORD }}
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD || (startsWith(env.REGISTRY, 'ghcr.io/') && github.token) || '' }}
 
   manifest-and-chart:
     needs: [image, packages]
@@ -90,10 +105,11 @@ jobs:
           scripts/publish-image "$GITHUB_REF_NAME" --manifest
           scripts/publish-chart "$GITHUB_REF_NAME"
         env:
-          REGISTRY_PASSWORD: ${{ vars.REGISTRY_LOGIN == 'github-token' && github.token || secrets.REGISTRY_PASSWORD }}
+          DOCS_URL: ${{ github.server_url }}/${{ github.repository }}/blob/${{ github.ref_name }}/docs
+          REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD || (startsWith(env.REGISTRY, 'ghcr.io/') && github.token) || '' }}
 
   github-release:
-    needs: manifest-and-chart
+    needs: [check, packages]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions:
