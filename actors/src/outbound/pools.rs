@@ -142,7 +142,10 @@ fn not_set_up(error: impl Error) -> Failure {
     Failure::new(0, Problem::NotSetUp)
 }
 
-#[expect(deprecated, reason = "ring lacks post-quantum algorithms, and its provider is installed here")]
+#[expect(
+    deprecated,
+    reason = "ring lacks post-quantum algorithms, and its provider is installed here"
+)]
 fn load_tls() -> ClientConfig {
     // Ignore the error: it only means that a provider is already installed.
     let _ = rustls::crypto::ring::default_provider().install_default();
