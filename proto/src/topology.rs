@@ -107,6 +107,8 @@ gates! {
     CHECKED_COPIES = (0, 3, 13);
     /// Requests that are bound to a namespace's creation, and machine code from members.
     SHARED_CODE = (0, 3, 14);
+    /// `ws_events`, `ws_ping`, commands for a user's sockets, and request heads in the event queue.
+    SOCKET_EVENTS = (0, 3, 15);
 }
 
 impl Release {
