@@ -34,7 +34,7 @@ pub(crate) struct Publisher<'a> {
     pub(crate) request_id: &'a RequestId,
     /// The publishing function, or `None` for a client.
     pub(crate) function: Option<&'a FunctionName>,
-    /// The end user who publishes directly, with their own token.
+    /// The end user who publishes, directly or through the function.
     pub(crate) end_user: Option<&'a str>,
     /// How many messages led to this one: 0 when it comes from outside.
     pub(crate) trigger_depth: u8,
@@ -206,13 +206,17 @@ impl Topics {
         let max_bytes = self.queue.max_bytes(publisher.namespace);
         let event = |input| {
             let event = publisher.request_id.cause(publisher.function);
+            let caller = match publisher.function {
+                Some(_) => EventCaller::of_message(None, &event).on_behalf_of(publisher.end_user),
+                None => EventCaller::of_message(publisher.end_user, &event),
+            };
             let new = NewEvent {
                 event: event.as_str(),
                 subject: Subject::Topic(topic.as_str()),
                 version: None,
                 depth: publisher.trigger_depth + 1,
                 calls: 0,
-                caller: EventCaller::of_message(publisher.end_user, &event),
+                caller,
                 at: Timestamp::now(),
                 input,
                 functions: &functions,

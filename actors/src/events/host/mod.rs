@@ -24,7 +24,7 @@ fn publisher(context: &CallerContext) -> Publisher<'_> {
         namespace: context.namespace(),
         request_id: &context.request_id,
         function: Some(&context.function.name),
-        end_user: None,
+        end_user: context.principal.end_user(),
         trigger_depth: context.lineage.trigger_depth,
     }
 }

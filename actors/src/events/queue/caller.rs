@@ -1,8 +1,7 @@
 //! Who caused an event, and how the column `caller` stores that.
 //!
-//! The column has up to four lines: the principal as JSON, the `traceparent`, the sender as a JSON string, and the
-//! WebSocket client. An absent value is an empty line, and empty lines at the end are left out. JSON escapes the
-//! newlines in a value.
+//! The column has a line for each field of [`EventCaller`], in order. The principal and the users are JSON, which escapes
+//! newlines. An absent value is an empty line, and empty lines at the end are left out.
 
 use std::borrow::Cow;
 use std::fmt::Write;
@@ -26,6 +25,10 @@ pub(crate) struct EventCaller<'a> {
     pub(super) sender: Option<Cow<'a, str>>,
     /// The WebSocket client whose frame led to the invocation. Releases before 0.3.7 ignore it.
     pub(super) client: Option<ClientId>,
+    /// The end user for whom a function published the message. Only the circuit breaker sees it.
+    pub(super) on_behalf_of: Option<Cow<'a, str>>,
+    /// The length of the encrypted request head at the start of the event's input.
+    pub(super) head_bytes: usize,
 }
 
 impl<'a> EventCaller<'a> {
@@ -36,6 +39,8 @@ impl<'a> EventCaller<'a> {
             parent: event.parent(),
             sender: None,
             client: None,
+            on_behalf_of: None,
+            head_bytes: 0,
         }
     }
 
@@ -46,11 +51,24 @@ impl<'a> EventCaller<'a> {
             parent: event.parent(),
             sender: sender.map(Cow::Borrowed),
             client: None,
+            on_behalf_of: None,
+            head_bytes: 0,
         }
     }
 
     pub(crate) fn with_client(self, client: Option<ClientId>) -> Self {
         Self { client, ..self }
+    }
+
+    pub(crate) fn on_behalf_of(self, user: Option<&'a str>) -> Self {
+        Self {
+            on_behalf_of: user.map(Cow::Borrowed),
+            ..self
+        }
+    }
+
+    pub(crate) fn with_head(self, head_bytes: usize) -> Self {
+        Self { head_bytes, ..self }
     }
 
     fn encode(&self) -> String {
@@ -68,8 +86,16 @@ impl<'a> EventCaller<'a> {
         if let Some(sender) = self.sender.as_deref() {
             let _ = write!(text, "{}", Value::from(sender));
         }
+        text.push('\n');
         if let Some(client) = self.client {
-            let _ = write!(text, "\n{client}");
+            let _ = write!(text, "{client}");
+        }
+        text.push('\n');
+        if let Some(user) = self.on_behalf_of.as_deref() {
+            let _ = write!(text, "{}", Value::from(user));
+        }
+        if self.head_bytes > 0 {
+            let _ = write!(text, "\n{}", self.head_bytes);
         }
         text.truncate(text.trim_end_matches('\n').len());
         text
@@ -88,6 +114,10 @@ impl<'a> EventCaller<'a> {
             parent,
             sender,
             client: next_line().and_then(|id| id.parse().ok()),
+            on_behalf_of: next_line().and_then(json_string),
+            head_bytes: next_line()
+                .and_then(|length| length.parse().ok())
+                .unwrap_or(0),
         }
     }
 }
@@ -149,6 +179,8 @@ mod tests {
             parent,
             sender: sender.map(Cow::Owned),
             client: None,
+            on_behalf_of: None,
+            head_bytes: 0,
         })
     }
 
@@ -177,6 +209,14 @@ mod tests {
             let caller = caller.with_client(Some(format!("ws-{:016x}-2-{number:x}", 1).parse().unwrap()));
             let text = caller.encode();
             prop_assert!(text.starts_with(&(stored_text(&caller) + "\n")));
+            prop_assert_eq!(EventCaller::decode(&text), caller);
+        }
+
+        #[test]
+        fn later_lines_round_trip(caller in callers(), user in prop::option::of(TEXT), head_bytes in 0..3_usize) {
+            let caller = caller.on_behalf_of(user.as_deref()).with_head(head_bytes);
+            let text = caller.encode();
+            prop_assert!(text.starts_with(&stored_text(&caller)));
             prop_assert_eq!(EventCaller::decode(&text), caller);
         }
 

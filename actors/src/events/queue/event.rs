@@ -75,7 +75,8 @@ impl Event {
         let principal = caller.principal.as_deref();
         let end_user = principal
             .and_then(Principal::end_user)
-            .or(caller.sender.as_deref());
+            .or(caller.sender.as_deref())
+            .or(caller.on_behalf_of.as_deref());
         match end_user {
             Some(user) => Origin::EndUser(user.to_owned()),
             None if principal == Some(&Principal::Anonymous) && self.calls == 0 => {
@@ -350,6 +351,15 @@ pub(crate) mod tests {
                 .input
                 .ends_with(br#""event_id":"e-1","sender":"ada\n"}"#)
         );
+    }
+
+    #[test]
+    fn the_user_of_a_publishing_function_is_the_origin_but_not_the_sender() {
+        let mut event = event(Trigger::Pubsub, b"1");
+        event.caller = "\n\n\n\n\"ada\"".into();
+        assert!(event.origin() == Origin::EndUser("ada".into()));
+        let input = event.function_input(&Namespace::parse("tenant").unwrap());
+        assert!(input.ends_with(br#""event_id":"e-1"}"#));
     }
 
     #[test]
