@@ -371,6 +371,12 @@ impl Principal {
             _ => None,
         }
     }
+    /// Whether the caller has no key of this namespace, and is neither an operator nor the platform.
+    pub fn is_outsider_of(&self, namespace: &Namespace) -> bool {
+        *self == Self::Anonymous
+            || self.end_user().is_some()
+            || self.namespace().is_some_and(|own| own != namespace)
+    }
     /// The scopes and expiry of an API key, or of the key that a token represents. `None` for all other callers.
     pub fn key_limits(&self) -> Option<KeyLimits> {
         match self {

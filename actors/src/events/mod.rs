@@ -26,6 +26,7 @@ use crate::instrumentation::metering::Metering;
 use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::Router;
 use crate::metadata::Metadata;
+use crate::secrets::vault::MasterKeys;
 use dispatcher::{Dispatcher, Sources};
 use metrics::Metrics;
 use schedules::Schedules;
@@ -67,6 +68,7 @@ impl Events {
         router: &Router,
         quotas: &Quotas,
         telemetry: &Telemetry,
+        masters: &MasterKeys,
         slots: usize,
         registry: &Registry,
     ) -> Result<Self, prometheus::Error> {
@@ -90,6 +92,8 @@ impl Events {
                 metrics: Arc::clone(&metrics),
             },
             invocations: AsyncInvocations {
+                cluster: cluster.clone(),
+                masters: masters.clone(),
                 queue: queue.clone(),
                 metrics: Arc::clone(&metrics),
             },

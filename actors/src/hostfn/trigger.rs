@@ -13,7 +13,15 @@ pub(crate) const FAMILY: &[Import] = &[
 ];
 
 fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {
-    match caller.data().trigger {
+    let guest = caller.data();
+    match guest.trigger {
+        // An outsider's asynchronous invocation must not pass for a function's.
+        Trigger::Function
+            if guest.lineage.call_depth == 0
+                && guest.principal.is_outsider_of(&guest.function.namespace) =>
+        {
+            0
+        }
         Trigger::Http => 0,
         Trigger::Websocket => 1,
         Trigger::Pubsub => 2,

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use orama_proto::http::{HEADERS_MAX, HttpHead};
+use orama_proto::invocation::Trigger;
 use orama_proto::limits::{KIB, OUTPUT_MAX_BYTES};
 use serde::Deserialize;
 use wasmtime::Caller;
@@ -55,8 +56,9 @@ enum Values {
 /// Returns 1 if the response was accepted. Otherwise logs the reason and returns 0.
 fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice) -> u32 {
     let guest = caller.data();
-    // A function that reads the HTTP request may also set the response.
-    let allowed = guest.function.spec.options.raw_http_response || guest.http_request.is_some();
+    // A function that reads the HTTP request may also set the response. A handshake has already had its own.
+    let allowed = guest.function.spec.options.raw_http_response
+        || (guest.http_request.is_some() && guest.trigger != Trigger::Websocket);
     match read_response(caller, allowed, status, headers, body) {
         Ok(response) => {
             caller.data().check_body_fits();

@@ -46,6 +46,7 @@ impl Features {
             &base.router,
             &base.quotas,
             &base.telemetry,
+            base.vaults.masters(),
             options.namespace_slots(),
             registry,
         )?;

@@ -195,6 +195,10 @@ impl Dispatcher {
         sender: &mpsc::UnboundedSender<HandledEvent>,
     ) {
         let mut invoke = event.invoke(&database.namespace);
+        invoke.http_request = self
+            .sources
+            .invocations
+            .request_of(&event, &database.namespace);
         let id = invoke.request_id;
         let due = Timestamp(event.due.max(event.at));
         let topic = event.subject().destination().unwrap_or_default();

@@ -61,6 +61,7 @@ impl Events {
             principal: &context.principal,
             lineage: callee_lineage(context),
             input,
+            sealed_head: Vec::new(),
             options,
         });
         call.await

@@ -7,9 +7,11 @@ pub(super) mod results;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use orama_cluster::Cluster;
 use orama_proto::api::events::{InvocationAccepted, InvocationState, InvokeOptions};
 use orama_proto::invocation::{Lineage, Principal};
 use orama_proto::limits::{ASYNC_CALL_KEPT_HOURS, ASYNC_CALL_MAX_BYTES};
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 
@@ -17,13 +19,15 @@ use super::metrics::Metrics;
 use super::options::{check_name, due_time};
 use super::queue::caller::EventCaller;
 use super::queue::capacity::check_durable_bytes;
-use super::queue::event::text_or_base64;
+use super::queue::event::{Event, text_or_base64};
 use super::queue::guard::{Guard, Transaction};
 use super::queue::statements::{self, NewEvent, Receiver};
 use super::queue::subject::Subject;
-use super::queue::{Queue, timers};
+use super::queue::{Queue, request_head, timers};
 use crate::database::tables::{IntoSqlValue, optional_blob, params, platform_op};
 use crate::invoke::{Invoke, Invoker};
+use crate::runtime::HttpExchange;
+use crate::secrets::vault::MasterKeys;
 use dedup::reserve_id;
 use results::expiry_cutoff;
 
@@ -41,6 +45,8 @@ pub(crate) struct AsyncCall<'a> {
     pub(crate) principal: &'a Principal,
     pub(crate) lineage: Lineage,
     pub(crate) input: Bytes,
+    /// The encrypted head of an outsider's request, or empty.
+    pub(crate) sealed_head: Vec<u8>,
     pub(crate) options: &'a InvokeOptions,
 }
 
@@ -69,6 +75,8 @@ struct CallRow {
 pub struct AsyncInvocations {
     pub(super) queue: Queue,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) cluster: Cluster,
+    pub(super) masters: MasterKeys,
 }
 
 impl AsyncInvocations {
@@ -96,6 +104,15 @@ impl AsyncInvocations {
             let message = "delay, at, id and key need an API key of the namespace; end users go through a function";
             return Err(ApiError::new(ErrorCode::Forbidden, message));
         }
+        // An older member would take the head for a part of the input.
+        let keeps_head = !is_developer
+            && self
+                .cluster
+                .topology()
+                .members_support(Release::SOCKET_EVENTS);
+        let sealed_head = invoke.http_request.filter(|_| keeps_head).and_then(|http| {
+            request_head::seal(&self.masters, &namespace, http.request.as_deref()?)
+        });
         let call = self.enqueue(AsyncCall {
             id: invoke.request_id.cause(None),
             namespace: &namespace,
@@ -108,9 +125,19 @@ impl AsyncInvocations {
             },
             lineage: Lineage::ROOT,
             input: invoke.input,
+            sealed_head: sealed_head.unwrap_or_default(),
             options,
         });
         call.await
+    }
+
+    /// The request with which an outsider has queued this event.
+    pub(super) fn request_of(
+        &self,
+        event: &Event,
+        namespace: &Namespace,
+    ) -> Option<Arc<HttpExchange>> {
+        request_head::open(&self.masters, namespace, event.sealed_head()?).map(HttpExchange::new)
     }
 
     /// Queues an invocation, or sets its timer.
@@ -144,6 +171,10 @@ impl AsyncInvocations {
         self.queue.expect_events(call.namespace).await?;
         let id = call.id.to_string();
         let receiver = Receiver::called(call.function);
+        let input = match &call.sealed_head[..] {
+            [] => call.input.clone(),
+            head => [head, &call.input].concat().into(),
+        };
         let new = NewEvent {
             event: &id,
             subject: Subject::Call {
@@ -152,9 +183,11 @@ impl AsyncInvocations {
             version: call.version,
             depth: call.lineage.trigger_depth,
             calls: call.lineage.call_depth,
-            caller: EventCaller::of_call(call.principal, &call.id).with_client(call.lineage.client),
+            caller: EventCaller::of_call(call.principal, &call.id)
+                .with_client(call.lineage.client)
+                .with_head(call.sealed_head.len()),
             at: now,
-            input: (&call.input).into_sql_value(),
+            input: (&input).into_sql_value(),
             functions: std::slice::from_ref(&receiver),
         };
         let mut transaction = Transaction::default();

@@ -195,6 +195,15 @@ impl Event {
         }
     }
 
+    /// The encrypted head of the request, if an outsider has queued the invocation.
+    pub(crate) fn sealed_head(&self) -> Option<&[u8]> {
+        if self.kind != Trigger::Function || self.calls > 0 {
+            return None;
+        }
+        let length = EventCaller::decode(&self.caller).head_bytes;
+        self.input.get(..length).filter(|head| !head.is_empty())
+    }
+
     /// The input of the function.
     pub(crate) fn function_input(&self, namespace: &Namespace) -> Bytes {
         self.input_for(&EventCaller::decode(&self.caller), namespace)
@@ -222,7 +231,7 @@ impl Event {
                 let batch = json!({"queue": queue, "messages": messages});
                 batch.to_string().into()
             }
-            Subject::Call { .. } | Subject::Run(_) | Subject::CancelledRun => self.input.clone(),
+            Subject::Call { .. } | Subject::Run(_) | Subject::CancelledRun => self.input.slice(caller.head_bytes.min(self.input.len())..),
         }
     }
 

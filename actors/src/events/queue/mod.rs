@@ -8,6 +8,7 @@ pub(super) mod due;
 pub(super) mod event;
 pub(super) mod guard;
 mod list;
+pub(super) mod request_head;
 pub(super) mod statements;
 pub(super) mod subject;
 pub(super) mod timers;

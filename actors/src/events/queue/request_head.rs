@@ -34,7 +34,10 @@ mod tests {
         let shop = "shop".parse().unwrap();
         let sealed = seal(&keys, &shop, "session=secret").unwrap();
         assert!(!String::from_utf8_lossy(&sealed).contains("secret"));
-        assert_eq!(open(&keys, &shop, &sealed).as_deref(), Some("session=secret"));
+        assert_eq!(
+            open(&keys, &shop, &sealed).as_deref(),
+            Some("session=secret")
+        );
         assert_eq!(open(&new_keys(), &shop, &sealed), None);
         assert_eq!(open(&keys, &"blog".parse().unwrap(), &sealed), None);
     }

@@ -6,17 +6,19 @@
 use orama_proto::error::ErrorEnvelope;
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Principal, Trigger};
-use orama_proto::invocation_kind::{Recipient, Retries};
+use orama_proto::invocation_kind::{InvocationKind, Recipient, Retries};
 use orama_proto::{ApiError, ErrorCode, Scope};
 
 use super::request::Request;
 use crate::errors;
-use crate::runtime::{GuestError, Outcome};
+use crate::runtime::{GuestError, Outcome, PreparedModule};
 
 /// The exit code of a guest whose handler threw an exception or returned an error.
 const EXIT_EXCEPTION: i32 = 1;
 /// The exit code with which a scheduled invocation fails without being retried.
 const EXIT_NO_RETRY: i32 = 1000;
+/// How much of a response's body an error quotes.
+const EXCERPT_BYTES: usize = 1024;
 /// The `retry_after` of a failure that gives no reason to hold the function's other events. Older nodes ignore it.
 const NO_PAUSE: Option<f64> = Some(0.0);
 
@@ -95,6 +97,23 @@ pub(super) fn respond_to_expected(outcome: &mut Outcome, request: &Request) {
         status,
         headers: vec![("Content-Type".into(), "application/json".into())],
     });
+}
+
+/// Fails an asynchronous invocation whose response has an error status, because no client reads that status.
+pub(super) fn fail_by_status(outcome: &mut Outcome, request: &Request, module: &PreparedModule) {
+    // A compiled function with this setting could always set a response, whose body is its result.
+    let is_raw = request.function.spec.options.raw_http_response && module.script.is_none();
+    if request.kind == InvocationKind::Event
+        && !is_raw
+        && let Some(head) = outcome.http.take_if(|head| head.status >= 400)
+        && let Ok(body) = &outcome.result
+    {
+        let excerpt = &body[..body.len().min(EXCERPT_BYTES)];
+        outcome.result = Err(GuestError::Exit {
+            code: head.status.into(),
+            detail: String::from_utf8_lossy(excerpt).into_owned(),
+        });
+    }
 }
 
 /// Removes the function's own output from an error, unless the caller may read its log.

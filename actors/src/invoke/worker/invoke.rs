@@ -293,10 +293,7 @@ impl Invoker {
                 kind: request.kind,
                 trigger: request.trigger,
                 lineage: request.lineage,
-                http_request: request
-                    .http_request
-                    .clone()
-                    .filter(|http| module.reads_request || http.streams() || http.body().is_some()),
+                http_request: request.exchange_for(&module),
                 input: input.clone(),
                 memory,
                 slow_lane: Arc::clone(&worker.slow_lane),
@@ -319,6 +316,7 @@ impl Invoker {
                     .await?
             };
             failures::respond_to_expected(&mut outcome, request);
+            failures::fail_by_status(&mut outcome, request, &module);
             worker.took(outcome.duration);
             Ok(outcome)
         };

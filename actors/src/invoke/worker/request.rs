@@ -13,10 +13,14 @@ use orama_proto::{RequestId, Timestamp};
 
 use crate::errors;
 use crate::invoke::stream_length;
-use crate::runtime::{HttpExchange, Outcome, StreamEnd};
+use crate::runtime::{HttpExchange, Outcome, PreparedModule, StreamEnd};
 
 /// The longest error in a record.
 const ERROR_MAX_BYTES: usize = 8 * 1024;
+
+/// The head of an outsider's request whose own head is not available.
+const UNKNOWN_HEAD: &str =
+    r#"{"method":"POST","host":"unknown.invalid","path":"/","query":"","headers":{},"client":""}"#;
 
 /// The parts of an invocation that are the same for all its attempts.
 pub(crate) struct Request {
@@ -39,6 +43,29 @@ pub(crate) struct Request {
 }
 
 impl Request {
+    /// The HTTP exchange that the guest sees. An outsider's input always has one, because functions take an invocation
+    /// without a request for an event.
+    pub(super) fn exchange_for(&self, module: &PreparedModule) -> Option<Arc<HttpExchange>> {
+        // A script has a handler for each trigger. With a head, its `fetch` would reply differently to a frame.
+        let reads_head = module.reads_request
+            && !(self.kind == InvocationKind::SocketFrame && module.script.is_some());
+        match &self.http_request {
+            Some(http) => {
+                (reads_head || http.streams() || http.body().is_some()).then(|| Arc::clone(http))
+            }
+            None => (reads_head && self.is_from_outsider())
+                .then(|| HttpExchange::new(UNKNOWN_HEAD.into())),
+        }
+    }
+
+    fn is_from_outsider(&self) -> bool {
+        matches!(
+            self.trigger,
+            Trigger::Http | Trigger::Websocket | Trigger::Function
+        ) && self.lineage.call_depth == 0
+            && self.principal.is_outsider_of(&self.function.namespace)
+    }
+
     /// The HTTP exchange, if the response can be streamed.
     pub(crate) fn streaming_client(&self) -> Option<&Arc<HttpExchange>> {
         self.http_request.as_ref().filter(|http| http.streams())

@@ -28,6 +28,7 @@ pub(super) fn new_data_key() -> DataKey {
 pub(crate) enum Purpose<'a> {
     DataKey(&'a Namespace),
     Platform,
+    RequestHead(&'a Namespace),
 }
 
 impl Purpose<'_> {
@@ -35,6 +36,9 @@ impl Purpose<'_> {
         match self {
             Self::DataKey(namespace) => encode_aad(&[b"data-key", namespace.as_str().as_bytes()]),
             Self::Platform => encode_aad(&[b"platform-keys", b""]),
+            Self::RequestHead(namespace) => {
+                encode_aad(&[b"request-head", namespace.as_str().as_bytes()])
+            }
         }
     }
     /// The key's description for the operator.
@@ -42,6 +46,7 @@ impl Purpose<'_> {
         match self {
             Self::DataKey(namespace) => format!("the data key of namespace {namespace:?}"),
             Self::Platform => "the cluster's own key record".to_owned(),
+            Self::RequestHead(namespace) => format!("a queued request of namespace {namespace:?}"),
         }
     }
 }

@@ -60,6 +60,12 @@ fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
             None => Ok(None),
         };
     }
+    let path = request_head::own_path(call.request.uri().path(), call.route.kind);
+    if call.request.method() != Method::POST || path != "/" {
+        return Err(ApiError::validation(
+            "?async=1 needs a POST request without a path after the function's name",
+        ));
+    }
     let text = |name: HeaderName| {
         let value = headers.get(&name).map(|value| value.as_bytes().to_vec());
         let text = value.map(String::from_utf8).transpose();
@@ -215,6 +221,7 @@ impl Api {
             repeatable: is_repeatable(call.request.headers()),
         };
         if let Some(options) = queue_options {
+            invoke.http_request = request.map(HttpExchange::new);
             let events = self.platform.events();
             let invoker = self.platform.invoker();
             let accepted = Box::pin(events.invocations().invoke(invoker, invoke, &options)).await?;
