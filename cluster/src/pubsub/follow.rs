@@ -14,6 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::frame::Frame;
+use super::liveness::Liveness;
 use super::network::{Network, REQUEST_TIMEOUT};
 use super::sequence::Sequence;
 use super::wire::{Request, Response};
@@ -28,7 +29,7 @@ const FETCH_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// How long one fetch may take.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long missing messages are awaited from an unreachable origin before they count as lost.
-const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(5);
+pub(super) const UNREACHABLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a new subscription waits for the positions of all nodes.
 const FOLLOW_TIMEOUT: Duration = Duration::from_secs(3);
 /// How long a bucket is still followed after its last subscriber leaves, in case another subscribes.
@@ -44,6 +45,8 @@ pub(super) enum Command {
         from: NodeId,
         epoch: u64,
         ends: Vec<(u32, u64)>,
+        /// Whether the node is stopping.
+        is_last: bool,
     },
 }
 
@@ -66,6 +69,7 @@ struct Publisher {
     /// Whether a different epoch was seen, so that the node may have restarted.
     may_have_restarted: bool,
     removed_at: Option<Instant>,
+    liveness: Liveness,
 }
 
 struct BucketStream {
@@ -144,10 +148,18 @@ impl Follower {
                 followed.waiting.push(done);
                 self.sync_positions();
             }
-            Command::Ends { from, epoch, ends } => {
+            Command::Ends {
+                from,
+                epoch,
+                ends,
+                is_last,
+            } => {
                 let Some(publisher) = self.publishers.get_mut(&from) else {
                     return;
                 };
+                if is_last {
+                    publisher.liveness.stopped(epoch);
+                }
                 if publisher.epoch != epoch {
                     publisher.may_have_restarted = true;
                     return self.sync_positions();
@@ -331,6 +343,7 @@ impl Follower {
         self.begin_epoch(node, epoch);
         let publisher = self.publishers.entry(node).or_default();
         publisher.may_have_restarted = false;
+        publisher.liveness.responded();
         for position in positions {
             let streams = &mut publisher.buckets;
             let stream = streams
@@ -351,6 +364,11 @@ impl Follower {
         if publisher.epoch == epoch {
             return;
         }
+        if publisher.liveness.ended(publisher.epoch) {
+            self.network
+                .subscribers
+                .may_have_lost(publisher.buckets.keys());
+        }
         publisher.epoch = epoch;
         for (bucket, stream) in std::mem::take(&mut publisher.buckets) {
             if let Some(missing) = stream.sequence.missing() {
@@ -369,6 +387,20 @@ impl Follower {
             publisher.removed_at = (!topology.knows(*node)).then_some(since);
             topology.knows(*node) || since.elapsed() < REMOVED_PUBLISHER_KEPT
         });
+        for (node, publisher) in &mut self.publishers {
+            if members.contains(node) {
+                publisher.may_have_restarted |= publisher.liveness.linked();
+            } else if publisher
+                .liveness
+                .unlinked(publisher.epoch, Instant::now(), || {
+                    self.network.announces_stop(*node)
+                })
+            {
+                self.network
+                    .subscribers
+                    .may_have_lost(publisher.buckets.keys());
+            }
+        }
         for node in &members {
             let publisher = self.publishers.entry(*node).or_default();
             let has_position =

@@ -38,6 +38,13 @@ fn golden_pubsub_messages() {
             },
         ),
         ("topics", Request::Topics(Namespace::parse("shop").unwrap())),
+        (
+            "stopping",
+            Request::Stopping {
+                epoch: 5,
+                ends: vec![(3, 9)],
+            },
+        ),
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {

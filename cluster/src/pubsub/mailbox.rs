@@ -28,7 +28,7 @@ struct Queue {
     events: VecDeque<Event>,
     bytes: usize,
     /// Messages that were dropped after the last event.
-    dropped: u64,
+    dropped: Option<u64>,
 }
 
 impl Mailbox {
@@ -56,7 +56,7 @@ impl Mailbox {
                         queue.push(Arc::clone(delivery));
                         queued += 1;
                     }
-                    _ => queue.dropped += 1,
+                    _ => queue.widen_gap(1),
                 }
             }
             queued
@@ -65,7 +65,7 @@ impl Mailbox {
 
     /// Records that messages were lost at this point.
     pub(super) fn lost(&self, count: u64) {
-        self.fill(|queue| queue.dropped = queue.dropped.saturating_add(count));
+        self.fill(|queue| queue.widen_gap(count));
     }
 
     /// The next event, if there is one.
@@ -116,10 +116,13 @@ impl Queue {
         self.events.push_back(Event::Message(delivery));
     }
 
+    fn widen_gap(&mut self, count: u64) {
+        self.dropped = Some(self.dropped.unwrap_or(0).saturating_add(count));
+    }
+
     /// Queues the count of the messages dropped since the last event.
     fn close_gap(&mut self) {
-        let dropped = std::mem::take(&mut self.dropped);
-        if dropped > 0 {
+        if let Some(dropped) = self.dropped.take() {
             self.events.push_back(Event::Dropped(dropped));
         }
     }

@@ -6,6 +6,7 @@ mod follow;
 mod frame;
 #[cfg(test)]
 mod golden_tests;
+mod liveness;
 mod mailbox;
 mod metrics;
 mod network;
@@ -109,7 +110,7 @@ pub enum Event {
     /// The next message.
     Message(Arc<Delivery>),
     /// About this many messages are missing here, because the subscriber was slow or they were lost between nodes.
-    /// Losses between nodes may include other topics.
+    /// Losses between nodes may include other topics. 0 means an unknown number, after the loss of a node.
     Dropped(u64),
 }
 
@@ -181,15 +182,26 @@ impl PubSub {
         if self.0.meta.is_deleted(namespace) {
             return Err(PublishError::NamespaceDeleted);
         }
+        // This is the only wait, so a cancelled call delivers on no node.
+        if let Some(network) = &self.0.network {
+            network.origin.wait_for_capacity().await;
+        }
         let at = Timestamp::now();
         for run in messages.chunk_by(|one, next| one.topic == next.topic) {
             self.0.subscribers.deliver_local(namespace, run, at);
         }
         self.0.metrics.published.inc_by(messages.len() as u64);
         if let Some(network) = &self.0.network {
-            network.publish(namespace, &messages, at).await;
+            network.publish(namespace, &messages, at);
         }
         Ok(())
+    }
+
+    /// Tells the other nodes that this one has published everything, so that its end causes no gap notice.
+    pub async fn announce_stop(&self) {
+        if let Some(network) = &self.0.network {
+            network.announce_stop().await;
+        }
     }
 
     /// Subscribes to a topic. Messages published on any node after this returns are delivered.

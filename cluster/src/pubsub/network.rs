@@ -41,7 +41,7 @@ pub(super) struct Network {
     pub(super) meta: MetaStore,
     pub(super) subscribers: Arc<Subscribers>,
     pub(super) metrics: Metrics,
-    origin: Origin,
+    pub(super) origin: Origin,
     /// Whether all nodes read the creation time of a message's namespace.
     sends_bindings: AtomicBool,
     follower: mpsc::Sender<Command>,
@@ -102,11 +102,10 @@ impl Network {
         }
     }
 
-    pub(super) async fn publish(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
+    pub(super) fn publish(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
         let unbound = (!self.sends_bindings.load(Ordering::Relaxed)).then(|| namespace.unbound());
         self.origin
-            .publish(unbound.as_ref().unwrap_or(namespace), messages, at)
-            .await;
+            .publish(unbound.as_ref().unwrap_or(namespace), messages, at);
     }
 
     /// Follows a bucket. Returns once the position of every reachable node in it is known.
@@ -198,9 +197,34 @@ impl Network {
         }
     }
 
+    pub(super) async fn announce_stop(&self) {
+        let calls = self
+            .members()
+            .into_iter()
+            .filter(|node| self.announces_stop(*node))
+            .map(|node| {
+                let request = Request::Stopping {
+                    epoch: self.origin.epoch(),
+                    ends: self.origin.ends(),
+                };
+                self.call(node, request, REQUEST_TIMEOUT)
+            });
+        // A node that misses this only sends a needless gap notice.
+        join_all(calls).await;
+    }
+
+    /// False for a node that is too old for it, or has left the cluster.
+    pub(super) fn announces_stop(&self, node: NodeId) -> bool {
+        self.meta
+            .topology()
+            .all_nodes()
+            .any(|it| it.id == node && it.release() >= Release::SOCKET_EVENTS)
+    }
+
     fn handle(&self, from: NodeId, request: Request) -> Result<Response, String> {
         let origin = &self.origin;
         let epoch = self.origin.epoch();
+        let is_last = matches!(request, Request::Stopping { .. });
         match request {
             Request::Positions(buckets) => {
                 let position = |(bucket, ago)| origin.position(bucket, Duration::from_millis(ago));
@@ -216,8 +240,13 @@ impl Network {
                 let frames = frames.iter().map(|f| ByteBuf::from(f.to_vec())).collect();
                 Ok(Response::Frames { epoch, frames })
             }
-            Request::Ends { epoch, ends } => {
-                let command = Command::Ends { from, epoch, ends };
+            Request::Ends { epoch, ends } | Request::Stopping { epoch, ends } => {
+                let command = Command::Ends {
+                    from,
+                    epoch,
+                    ends,
+                    is_last,
+                };
                 let sent = self.follower.try_send(command);
                 sent.map(|()| Response::Done)
                     .map_err(|_| "this node is busy".to_owned())

@@ -96,16 +96,16 @@ impl Origin {
         self.source.1
     }
 
-    /// Numbers messages and queues them for gossip. Waits while the queue is full.
-    pub(super) async fn publish(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
+    /// Numbers messages and queues them for gossip.
+    pub(super) fn publish(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
         for message in messages {
-            self.wait_for_capacity().await;
             self.state.lock().push(self.source, namespace, message, at);
         }
         self.work.notify_one();
     }
 
-    async fn wait_for_capacity(&self) {
+    /// Call this before [`Self::publish`]. The queue then exceeds its limit by one batch at most.
+    pub(super) async fn wait_for_capacity(&self) {
         loop {
             // Register before the check, so that no wakeup is missed.
             let freed = self.capacity.notified();
@@ -114,7 +114,9 @@ impl Origin {
             }
             self.work.notify_one();
             if timeout(CAPACITY_TIMEOUT, freed).await.is_err() {
-                self.state.lock().unsent.pop_front();
+                let unsent = &mut self.state.lock().unsent;
+                let excess = (unsent.len() + 1).saturating_sub(UNSENT_FRAMES);
+                unsent.drain(..excess);
             }
         }
     }
@@ -270,7 +272,8 @@ mod tests {
         let origin = origin();
         let namespace = Namespace::parse("ns").unwrap();
         let long: Vec<Message> = (0..UNSENT_FRAMES + 2).map(|_| message(50_000)).collect();
-        origin.publish(&namespace, &long, Timestamp(1)).await;
+        origin.publish(&namespace, &long, Timestamp(1));
+        origin.wait_for_capacity().await;
         assert!(origin.state.lock().unsent.len() <= UNSENT_FRAMES);
     }
 
@@ -286,7 +289,7 @@ mod tests {
     async fn publish(origin: &Origin, sizes: &[usize]) -> Vec<Frame> {
         let messages: Vec<Message> = sizes.iter().copied().map(message).collect();
         let namespace = Namespace::parse("ns").unwrap();
-        origin.publish(&namespace, &messages, Timestamp(1)).await;
+        origin.publish(&namespace, &messages, Timestamp(1));
         let frames = origin.unsent().await;
         frames
             .into_iter()

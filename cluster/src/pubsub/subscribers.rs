@@ -161,6 +161,18 @@ impl Subscribers {
         mailboxes.for_each(|mailbox| mailbox.lost(count));
     }
 
+    /// Tells each subscriber of these buckets once that it may have missed messages.
+    pub(super) fn may_have_lost<'a>(&self, buckets: impl Iterator<Item = &'a u32>) {
+        let mut notified = HashMap::new();
+        for bucket in buckets {
+            let bucket = self.buckets[*bucket as usize].lock();
+            for mailbox in bucket.topics.values().flat_map(HashMap::values).flatten() {
+                notified.insert(Arc::as_ptr(mailbox), Arc::clone(mailbox));
+            }
+        }
+        notified.values().for_each(|mailbox| mailbox.lost(0));
+    }
+
     /// Up to `max` topics of a namespace that have subscribers on this node.
     pub(super) fn topics(&self, namespace: &Namespace, max: usize) -> Vec<Topic> {
         let mut topics = Vec::new();
