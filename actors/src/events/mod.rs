@@ -1,6 +1,7 @@
 //! The durable event queue and the features built on it: triggers, cron schedules, asynchronous invocations and
 //! workflows. See `OVERVIEW.md`.
 
+mod detached;
 mod dispatcher;
 pub(crate) mod host;
 mod invocations;
@@ -27,6 +28,7 @@ use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::Router;
 use crate::metadata::Metadata;
 use crate::secrets::vault::MasterKeys;
+use detached::Detached;
 use dispatcher::{Dispatcher, Sources};
 use metrics::Metrics;
 use schedules::Schedules;
@@ -85,6 +87,7 @@ impl Events {
                 metrics: Arc::clone(&metrics),
                 pubsub: cluster.pubsub().clone(),
                 metering: metering.clone(),
+                detached: Detached::register(registry)?,
             },
             schedules: Schedules {
                 meta: meta.clone(),
@@ -155,6 +158,11 @@ impl Events {
     /// ended.
     pub(crate) async fn stop(&self, timeout: Duration) {
         self.0.dispatcher.stop(timeout).await;
+        let topics = self.topics();
+        // Otherwise the other nodes tell their subscribers of a possible gap.
+        if topics.detached.drain(timeout).await {
+            topics.pubsub.announce_stop().await;
+        }
     }
 
     /// Deletes expired results and runs at this interval, in addition to the sweep that a started node runs.

@@ -1,16 +1,19 @@
 //! Publishes messages: stores an event for each triggered function, then delivers to current subscribers.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_cluster::Written;
-use orama_cluster::pubsub::{Message, PubSub};
+use orama_cluster::pubsub::{Message, MessageKind, PubSub};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::{MESSAGE_MAX_BYTES, SQL_OPS_MAX, TRIGGER_DEPTH_MAX};
 use orama_proto::sql::{SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, Topic};
 use serde::Deserialize;
+use serde_json::json;
 
+use super::detached::Detached;
 use super::metrics::Metrics;
 use super::queue::Queue;
 use super::queue::caller::EventCaller;
@@ -57,6 +60,7 @@ pub struct Topics {
     pub(super) metrics: Arc<Metrics>,
     pub(super) pubsub: PubSub,
     pub(super) metering: Metering,
+    pub(super) detached: Detached,
 }
 
 impl Topics {
@@ -103,17 +107,63 @@ impl Topics {
             let inputs = batch.iter().map(|message| (&message.data).into_sql_value());
             self.queue_events(publisher, &batch[0].topic, inputs)
         });
-        for transaction in split_transactions(ops.collect()) {
-            let added =
-                self.queue
-                    .add_events(publisher.namespace, publisher.request_id, transaction);
-            added.await.map_err(|error| self.queue.rejected(&error))?;
+        let transactions = split_transactions(ops.collect());
+        if transactions.is_empty() {
+            return self.deliver(publisher.namespace, messages).await;
         }
-        self.deliver(publisher.namespace, messages).await
+        let work = self.clone().store_and_deliver(
+            publisher.namespace.clone(),
+            publisher.request_id.clone(),
+            transactions,
+            messages,
+        );
+        self.detached
+            .run(publisher.namespace, Box::pin(work))
+            .await
+            .map_err(|error| errors::unexpected(&format!("publishing was aborted: {error}")))?
+    }
+
+    async fn store_and_deliver(
+        self,
+        namespace: Namespace,
+        request_id: RequestId,
+        transactions: Vec<Vec<SqlOp>>,
+        messages: Vec<Message>,
+    ) -> Result<(), ApiError> {
+        for (stored, transaction) in transactions.into_iter().enumerate() {
+            if let Err(failure) = self
+                .queue
+                .add_events(&namespace, &request_id, transaction)
+                .await
+            {
+                if stored > 0 || failure.error.code == SqlCode::OutcomeUnknown {
+                    let topics = messages.into_iter().map(|message| message.topic).collect();
+                    self.report_gaps(&namespace, topics).await;
+                }
+                return Err(self.queue.rejected(&failure));
+            }
+        }
+        self.deliver(&namespace, messages).await
+    }
+
+    /// Tells subscribers that they may have missed messages that are stored.
+    async fn report_gaps(&self, namespace: &Namespace, topics: BTreeSet<Topic>) {
+        let notice = |topic| Message {
+            data: json!({"_orama": "pubsub.dropped", "topic": topic, "count": 0})
+                .to_string()
+                .into(),
+            topic,
+            kind: MessageKind::Event,
+        };
+        // This fails only for a deleted namespace.
+        let _ = self
+            .pubsub
+            .publish(namespace, topics.into_iter().map(notice).collect())
+            .await;
     }
 
     /// Commits a transaction and publishes a message, or does neither. In the message, `{{seq}}` becomes a number
-    /// that grows with each such transaction of the namespace.
+    /// that grows with each such transaction of the namespace. It must not be cancelled: see [`Detached`].
     ///
     /// # Errors
     /// As `Sql::execute`, and `UNAVAILABLE` when too many events wait.
@@ -152,7 +202,14 @@ impl Topics {
             .queue
             .sql
             .execute_internal(caller, ops, Headroom::None, deadline)
-            .await?;
+            .await;
+        let written = match written {
+            Err(error) if error.code == SqlCode::OutcomeUnknown => {
+                self.report_gaps(publisher.namespace, [topic].into()).await;
+                return Err(error);
+            }
+            written => written?,
+        };
         let index = written.index;
         // After the caller's statements and the sequence number, only a full queue violates a constraint.
         if violating_statement(&written.outcome).is_some_and(|failed| failed > caller_ops) {

@@ -109,10 +109,19 @@ impl Events {
     ) -> Result<Published, SqlError> {
         let admitted = self.await_messages(context, 1).await;
         admitted.map_err(|error| SqlError::new(SqlCode::Unavailable, error.message))?;
-        let sender = publisher(context);
-        let sql = (context.deadline, context.sql_caller());
+        let topics = self.topics().clone();
+        let caller = context.clone();
+        let template = template.to_owned();
+        let work = Box::pin(async move {
+            let sql = (caller.deadline, caller.sql_caller());
+            topics
+                .execute_and_publish(publisher(&caller), ops, topic, &template, sql)
+                .await
+        });
         self.topics()
-            .execute_and_publish(sender, ops, topic, template, sql)
+            .detached
+            .run(context.namespace(), work)
             .await
+            .map_err(|error| SqlError::new(SqlCode::OutcomeUnknown, error.to_string()))?
     }
 }
