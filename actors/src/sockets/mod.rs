@@ -20,7 +20,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_cluster::Cluster;
 use orama_cluster::live::DisconnectedClients;
-use orama_cluster::pubsub::{Delivery, Event, Topics};
+use orama_cluster::pubsub::{Delivery, Topics};
 use orama_proto::limits::SOCKET_TOPICS_MAX;
 use orama_proto::{ClientId, GroupId, Namespace, Timestamp, Topic};
 use parking_lot::Mutex;
@@ -213,20 +213,12 @@ impl ClientConnection {
     pub async fn next(&self) -> Outgoing {
         // The lock is uncontended, because only the socket's task calls this.
         let mut receiver = self.receiver.lock().await;
-        tokio::select! {
-            // In this order, so that busy topics do not delay the responses of functions.
-            biased;
-            Some(frame) = receiver.recv() => frame,
-            event = self.client.topics.next() => match event {
-                Event::Message(message) => Outgoing::Message(message),
-                Event::Dropped(count) => Outgoing::Dropped(count),
-            },
-        }
+        receiver.next(&self.client.topics).await
     }
 
     /// Queues a text for the client, and waits until there is room for it.
     pub async fn send(&self, text: Bytes) {
-        self.client.outbox.send(text, false).await;
+        self.client.send(text, false).await;
     }
 
     /// Records whether the frame that the function handles next is binary.
@@ -238,7 +230,7 @@ impl ClientConnection {
 
     /// Closes the connection after all queued frames.
     pub fn close(&self, code: u16, reason: &'static str) {
-        self.client.outbox.close(code, reason);
+        self.client.close(code, reason);
     }
 
     /// Removes the client's data at once, if the nodes that have it can be reached.
@@ -269,7 +261,18 @@ impl Client {
     /// Queues a frame without waiting. Returns false when the queue is full.
     fn try_send(&self, frame: ByteBuf, binary_override: Option<bool>) -> bool {
         let binary = self.is_binary(binary_override);
-        self.outbox.try_send(frame.into_vec().into(), binary)
+        self.outbox
+            .try_send(frame.into_vec().into(), binary, self.topics.position())
+    }
+
+    async fn send(&self, frame: Bytes, binary: bool) {
+        self.outbox
+            .send(frame, binary, self.topics.position())
+            .await;
+    }
+
+    fn close(&self, code: u16, reason: &'static str) {
+        self.outbox.close(code, reason, self.topics.position());
     }
 
     async fn leave(&self, cluster: &Cluster) {

@@ -29,6 +29,8 @@ struct Queue {
     bytes: usize,
     /// Messages that were dropped after the last event.
     dropped: Option<u64>,
+    /// The number of events that the reader has taken.
+    taken: u64,
 }
 
 impl Mailbox {
@@ -70,11 +72,31 @@ impl Mailbox {
 
     /// The next event, if there is one.
     pub(super) fn take(&self) -> Option<Event> {
+        self.take_before(u64::MAX)
+    }
+
+    /// The number of events that have arrived so far.
+    pub(super) fn position(&self) -> u64 {
+        let queue = self.queue.lock();
+        queue.taken + queue.events.len() as u64 + u64::from(queue.dropped.is_some())
+    }
+
+    /// Resolves when the empty queue may have been filled.
+    pub(super) async fn filled(&self) {
+        self.filled.notified().await;
+    }
+
+    /// The next event, if it had arrived at this position.
+    pub(super) fn take_before(&self, position: u64) -> Option<Event> {
         let mut queue = self.queue.lock();
+        if queue.taken >= position {
+            return None;
+        }
         if queue.events.is_empty() {
             queue.close_gap();
         }
         let event = queue.events.pop_front()?;
+        queue.taken += 1;
         if let Event::Message(message) = &event {
             queue.bytes -= message.data.len();
         }

@@ -302,6 +302,21 @@ impl Topics {
         self.len() == 0
     }
 
+    /// The number of events that have arrived so far.
+    pub fn position(&self) -> u64 {
+        self.mailbox.position()
+    }
+
+    /// The next event, if it had arrived at this [position](Self::position).
+    pub fn take_before(&self, position: u64) -> Option<Event> {
+        self.mailbox.take_before(position)
+    }
+
+    /// After all events were taken, resolves when there may be another.
+    pub async fn filled(&self) {
+        self.mailbox.filled().await;
+    }
+
     /// Waits for the next event. Nothing is lost when the future is dropped. There must be one
     /// reader only.
     pub async fn next(&self) -> Event {
