@@ -3,6 +3,8 @@
 package fn
 
 import (
+	"runtime"
+	"runtime/debug"
 	"sync"
 	"unsafe"
 )
@@ -44,4 +46,31 @@ func takeBuffer(packed uint64) []byte {
 	memory := allocations[start]
 	delete(allocations, start)
 	return memory[:uint32(packed)]
+}
+
+const (
+	defaultGCPercent = 100
+	eagerGCPercent   = 10
+	// Above this live heap, eager collection would cost more CPU than its memory is worth.
+	smallHeapBytes = 1 << 20
+)
+
+var gcPercent = defaultGCPercent
+
+// keepHeapSmall makes a persistent socket collect early. By default Go gathers 4 MB of garbage first, which an idle
+// socket cannot compress if it was encrypted. It runs again after each collection.
+func keepHeapSmall() {
+	var stats runtime.MemStats
+	runtime.ReadMemStats(&stats)
+	wanted := eagerGCPercent
+	if stats.HeapAlloc > smallHeapBytes {
+		wanted = defaultGCPercent
+	}
+	if previous := debug.SetGCPercent(wanted); previous != gcPercent {
+		// The function has its own setting.
+		debug.SetGCPercent(previous)
+		return
+	}
+	gcPercent = wanted
+	runtime.SetFinalizer(new([32]byte), func(*[32]byte) { keepHeapSmall() })
 }

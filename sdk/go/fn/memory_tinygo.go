@@ -24,3 +24,5 @@ func takeBuffer(packed uint64) []byte {
 	free(start)
 	return bytes
 }
+
+func keepHeapSmall() {}

@@ -6,6 +6,7 @@ import "unsafe"
 
 //go:wasmexport ws_open
 func wsOpen(event unsafe.Pointer, length uint32) int32 {
+	keepHeapSmall()
 	return handleOpen(takeArgument(event, length))
 }
 

@@ -87,7 +87,6 @@ pub(crate) struct Sleeper {
     waking_since: Option<Instant>,
     /// The size of the changed pages when it was last packed.
     changed_bytes: usize,
-    is_incompressible: bool,
     /// Only in tests: the memory before it was packed.
     original: Option<Vec<u8>>,
 }
@@ -117,7 +116,6 @@ impl Sleeper {
             woken: None,
             waking_since: None,
             changed_bytes: 0,
-            is_incompressible: false,
             original: None,
         }))
     }
@@ -167,17 +165,13 @@ impl Sleeper {
         let has_other_fibers =
             guest.stacks.is_nested() || matches!(guest.allocator, Allocator::Busy);
         let mut packed = None;
-        if !self.is_incompressible
-            && !has_other_fibers
-            && release_spare_stack(&mut store).await.is_ok()
-        {
+        if !has_other_fibers && release_spare_stack(&mut store).await.is_ok() {
             packed = self
                 .pack(
                     self.memory.data_mut(&mut store),
                     (awake_bytes / 2).min(PACKED_MAX_BYTES),
                 )
                 .await;
-            self.is_incompressible = packed.is_none();
         }
         let bytes = packed.map_or(awake_bytes, |packed| {
             let guest = store.data();
