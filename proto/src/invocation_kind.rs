@@ -17,6 +17,12 @@ pub enum InvocationKind {
     SocketFrame,
     /// An event of a connection with `ws_persistent`.
     PersistentSocket,
+    /// The start of a connection with `ws_events`.
+    SocketOpen,
+    /// A frame of such a connection.
+    SocketMessage,
+    /// The end of such a connection.
+    SocketClose,
     /// A WebSocket upgrade, whose function may go on to serve the socket.
     SocketPair,
     /// A published message, a cron tick or an asynchronous invocation.
@@ -71,12 +77,15 @@ pub enum Timeout {
 }
 
 impl InvocationKind {
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 17] = [
         Self::Request,
         Self::StreamedUpload,
         Self::StreamedResponse,
         Self::SocketFrame,
         Self::PersistentSocket,
+        Self::SocketOpen,
+        Self::SocketMessage,
+        Self::SocketClose,
         Self::SocketPair,
         Self::Event,
         Self::QueueBatch,
@@ -87,6 +96,15 @@ impl InvocationKind {
         Self::ObjectMessage,
         Self::Alarm,
     ];
+
+    /// Whether it is an event of a connection with `ws_events`.
+    #[inline]
+    pub const fn is_socket_event(self) -> bool {
+        matches!(
+            self,
+            Self::SocketOpen | Self::SocketMessage | Self::SocketClose
+        )
+    }
 
     /// The kind of an invocation that comes from the event queue.
     pub const fn of_queued(trigger: Trigger) -> Self {
@@ -123,6 +141,9 @@ impl InvocationKind {
             Self::ServiceCall => Recipient::ServiceCaller,
             Self::NestedCall | Self::ObjectCall => Recipient::Function,
             Self::PersistentSocket
+            | Self::SocketOpen
+            | Self::SocketMessage
+            | Self::SocketClose
             | Self::Event
             | Self::QueueBatch
             | Self::WorkflowStep
@@ -142,7 +163,12 @@ impl InvocationKind {
             | Self::NestedCall
             | Self::ServiceCall => Retries::Node,
             Self::Event | Self::QueueBatch | Self::WorkflowStep | Self::Alarm => Retries::Queue,
-            Self::PersistentSocket | Self::ObjectCall | Self::ObjectMessage => Retries::Never,
+            Self::PersistentSocket
+            | Self::SocketOpen
+            | Self::SocketMessage
+            | Self::SocketClose
+            | Self::ObjectCall
+            | Self::ObjectMessage => Retries::Never,
         }
     }
 
@@ -156,6 +182,9 @@ impl InvocationKind {
             | Self::ServiceCall => Timeout::Request,
             Self::SocketFrame
             | Self::PersistentSocket
+            | Self::SocketOpen
+            | Self::SocketMessage
+            | Self::SocketClose
             | Self::Event
             | Self::QueueBatch
             | Self::NestedCall => Timeout::Run,
@@ -175,6 +204,9 @@ impl InvocationKind {
             | Self::StreamedResponse
             | Self::SocketFrame
             | Self::PersistentSocket
+            | Self::SocketOpen
+            | Self::SocketMessage
+            | Self::SocketClose
             | Self::SocketPair
             | Self::Event
             | Self::QueueBatch
@@ -188,7 +220,12 @@ impl InvocationKind {
     /// and objects by their reply.
     pub const fn reports_failures(self) -> bool {
         match self {
-            Self::PersistentSocket | Self::SocketPair | Self::ServiceCall => true,
+            Self::PersistentSocket
+            | Self::SocketOpen
+            | Self::SocketMessage
+            | Self::SocketClose
+            | Self::SocketPair
+            | Self::ServiceCall => true,
             Self::Request
             | Self::StreamedUpload
             | Self::StreamedResponse

@@ -331,6 +331,8 @@ pub const SOCKET_IDLE_MAX_SECS: u32 = 86_400;
 pub const SOCKET_PROTOCOLS_MAX: usize = 16;
 /// The longest name of a subprotocol.
 pub const SOCKET_PROTOCOL_MAX_BYTES: usize = 128;
+/// The longest `ws_ping` or `ws_pong`.
+pub const SOCKET_PING_MAX_BYTES: usize = 256;
 /// Most topics to which functions may subscribe one client.
 pub const SOCKET_TOPICS_MAX: usize = 1_000;
 /// Most ephemeral entries of one client.

@@ -34,7 +34,7 @@ fn cannot_be_forwarded(function: &FunctionVersion) -> bool {
     let options = &function.spec.options;
     options.stream
         || options.stream_request
-        || options.ws_persistent
+        || options.has_socket_handlers()
         || options.compatibility == Compatibility::Workers
 }
 

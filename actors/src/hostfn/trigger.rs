@@ -1,6 +1,7 @@
 //! `get_trigger`: the trigger type of the invocation, for guests with one handler per type.
 
 use orama_proto::invocation::Trigger;
+use orama_proto::invocation_kind::InvocationKind;
 use wasmtime::Caller;
 
 use crate::runtime::guest::Guest;
@@ -8,7 +9,8 @@ use crate::runtime::import::{Import, import};
 
 pub(crate) const FAMILY: &[Import] = &[
     // The source of the invocation: 0 HTTP, 1 WebSocket frame, 2 message, 3 schedule, 4 another function, 5 a [workflow
-    // run](#workflow-steps), 6 a batch from a queue, 7 the start of a Durable Object.
+    // run](#workflow-steps), 6 a batch from a queue, 7 the start of a Durable Object. With `ws_events`: 8 open, 9 frame, 10
+    // close, with the inputs of `ws_open`, `ws_frame` and `ws_close`. Setting the HTTP status 101 then keeps the socket open.
     import!([no_effect: go rust js] get_trigger() -> u32 = trigger),
 ];
 
@@ -23,6 +25,9 @@ fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {
             0
         }
         Trigger::Http => 0,
+        Trigger::Websocket if guest.kind == InvocationKind::SocketOpen => 8,
+        Trigger::Websocket if guest.kind == InvocationKind::SocketMessage => 9,
+        Trigger::Websocket if guest.kind == InvocationKind::SocketClose => 10,
         Trigger::Websocket => 1,
         Trigger::Pubsub => 2,
         Trigger::Cron => 3,

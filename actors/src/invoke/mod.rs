@@ -16,7 +16,10 @@ use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{FunctionName, Namespace, RequestId};
 
 pub use response::{declared_length, stream_length};
-pub use worker::{Bodies, BodyMemory, Handled, Invoker, Share, SocketSession, UNCOUNTED_BYTES};
+pub use worker::{
+    Bodies, BodyMemory, Handled, Invoker, Share, SocketClient, SocketEvents, SocketSession,
+    UNCOUNTED_BYTES,
+};
 
 /// A request to run a function.
 pub struct Invoke {
@@ -52,6 +55,8 @@ pub struct InvokeOutput {
     pub output: Bytes,
     /// Status and headers, if the function chose them.
     pub http: Option<HttpHead>,
+    /// Whether its record shows a failure nonetheless. Only the node that ran it knows this.
+    pub has_logged_failure: bool,
     /// The duration of the last attempt.
     pub duration_ms: u64,
     /// The name of the node that ran it.

@@ -9,6 +9,7 @@ use orama_proto::limits::{KIB, OUTPUT_MAX_BYTES};
 use serde::Deserialize;
 use wasmtime::Caller;
 
+use super::worker::KEEP_OPEN;
 use crate::hostfn::bytes::{or_warn, text, warn};
 use crate::outbound::check_headers;
 use crate::runtime::guest::{Guest, GuestResponse};
@@ -57,7 +58,8 @@ enum Values {
 fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice) -> u32 {
     let guest = caller.data();
     // A function that reads the HTTP request may also set the response. A handshake has already had its own.
-    let allowed = guest.function.spec.options.raw_http_response
+    let allowed = guest.kind.is_socket_event()
+        || guest.function.spec.options.raw_http_response
         || (guest.http_request.is_some() && guest.trigger != Trigger::Websocket);
     match read_response(caller, allowed, status, headers, body) {
         Ok(response) => {
@@ -86,9 +88,10 @@ fn read_response(
     if caller.data().has_responded || http.is_some_and(|http| http.has_begun()) {
         return Err("the response has already started".into());
     }
+    let is_socket_event = caller.data().kind.is_socket_event();
     let status = u16::try_from(status)
         .ok()
-        .filter(|status| (200..600).contains(status));
+        .filter(|status| (200..600).contains(status) || (is_socket_event && *status == KEEP_OPEN));
     let status = status.ok_or("the status must be 200 to 599")?;
     let headers = read_headers(caller, headers)?;
     if body.len as usize > OUTPUT_MAX_BYTES {

@@ -89,6 +89,7 @@ pub(super) fn start_invoker(
             registry,
         )?,
         connections: Connections::register(pool.waiting, registry)?,
+        socket_closes: worker::close_limit(registry)?,
         workers: Workers::new(),
         telemetry: base.telemetry.clone(),
         journal,

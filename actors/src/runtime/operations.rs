@@ -9,7 +9,7 @@
 //! In a Durable Object, the task and each write to its input wait at the [output gate](super::gate).
 
 mod buffers;
-mod cpu_time;
+pub(super) mod cpu_time;
 mod input;
 mod metrics;
 

@@ -204,6 +204,11 @@ impl PreparedModule {
                 "`ws_persistent: true` needs a script with a handler `frame`".into(),
             ));
         }
+        if spec.options.ws_events && self.sockets.is_none() && self.script.is_some() {
+            return Err(ModuleError::Invalid(
+                "`ws_events: true` needs a script with a handler `frame`".into(),
+            ));
+        }
         if persistent && self.sockets.is_none() {
             return Err(ModuleError::Invalid(
                 "`ws_persistent: true` needs a module that exports `ws_open` and `ws_frame` with type (i32, i32) -> (i32), `ws_close` with type (i32, i32) -> (), and `orama_alloc` or `malloc`"

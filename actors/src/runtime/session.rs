@@ -10,6 +10,7 @@ use wasmtime::{AsContextMut, Instance, ModuleExport, Store};
 use super::call::{Call, Outcome};
 use super::failure::{Failure, Stop};
 use super::guest::{Deadline, Guest, Stdout};
+use super::operations::cpu_time::CpuTime;
 use super::output::LineStream;
 use super::prepared::{PreparedModule, SocketExports};
 use super::run::{INITIALIZE_TIMEOUT, call, finish, function, len32, new_store};
@@ -51,7 +52,14 @@ impl Session {
         let stdout = Stdout::Log(LineStream::new(LogLevel::Info));
         let guest = Guest::new(call, module.allocator(), stdout, module.headroom);
         let mut store = new_store(module.pre.module().engine(), guest);
-        let initialized = begin(module, &mut store).await;
+        let cpu_time = CpuTime::default();
+        let initialized = match cpu_time.measure(Box::pin(begin(module, &mut store))).await {
+            Err(_) if was_starved(store.data(), cpu_time.total()) => {
+                let cause = "the node was too busy to initialise it in time";
+                Err(Failure::Instance(wasmtime::Error::msg(cause)))
+            }
+            initialized => initialized,
+        };
         let mut session = match initialized {
             Ok((instance, exports)) => Self {
                 sleeper: connections.and_then(|it| Sleeper::new(store.data(), it)),
@@ -123,6 +131,8 @@ impl Session {
         self.store.data().lane.release();
         let code = result.as_ref().copied().unwrap_or(0);
         let outcome = finish(self.store.data_mut(), result.map(|_| None));
+        // A resting instance with a request would count as one that has yet to respond.
+        self.store.data_mut().http_request = None;
         (code, outcome)
     }
 
@@ -168,6 +178,11 @@ impl Drop for Session {
     fn drop(&mut self) {
         warm_memory::release_pages(&mut self.store);
     }
+}
+
+/// Whether a guest has passed its deadline with hardly any CPU time.
+fn was_starved(guest: &Guest, cpu_time: Duration) -> bool {
+    Instant::now() >= guest.deadline.at && cpu_time < guest.deadline.after / 20
 }
 
 /// Creates the instance and initialises it, without a caller.

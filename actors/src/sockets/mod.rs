@@ -233,6 +233,11 @@ impl ClientConnection {
         self.client.close(code, reason);
     }
 
+    /// Drops all later frames, for a client that has left. It stays known to functions until [`Self::leave`].
+    pub fn discard_frames(&self) {
+        self.client.outbox.abandon();
+    }
+
     /// Removes the client's data at once, if the nodes that have it can be reached.
     pub async fn leave(&self) {
         self.forget();

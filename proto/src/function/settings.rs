@@ -160,6 +160,7 @@ macro_rules! settings {
                 let routing = self.asset_routing.iter().try_for_each(AssetRouting::validate);
                 routing.map_err(InvalidSetting::at("asset_routing"))?;
                 self.validate_protocols().map_err(InvalidSetting::at("ws_protocols"))?;
+                self.validate_sockets()?;
                 self.validate_callers().map_err(InvalidSetting::at("invocable_by"))?;
                 validate_classes(&self.durable_objects).map_err(InvalidSetting::at("durable_objects"))?;
                 self.validate_dlq_topic().map_err(InvalidSetting::at("dlq_topic"))
@@ -268,6 +269,13 @@ settings! {
     /// How many seconds the function's completed and cancelled workflow runs are kept, whichever version ran them. If
     /// absent: seven days, as for failed runs.
     run_retention: Option<u32>, range Range(0, limits::RUN_RETENTION_MAX_SECS, " seconds"), since RUN_RETENTION;
+    /// Whether the opening, each frame and the closing of a WebSocket invoke a handler, without an instance for the
+    /// connection. The client gets only the frames that the function sends.
+    ws_events: bool, since SOCKET_EVENTS;
+    /// A WebSocket frame that the node answers with `ws_pong`, without invoking the function.
+    ws_ping: Option<String>, since SOCKET_EVENTS;
+    /// The reply to `ws_ping`.
+    ws_pong: Option<String>, since SOCKET_EVENTS;
 }
 
 /// The default consistency of a function's SQL reads.
@@ -321,6 +329,37 @@ impl KnownOptions {
             0 => limits::SOCKET_QUEUE,
             frames => frames as usize,
         }
+    }
+
+    /// Whether a WebSocket has open and close handlers.
+    pub fn has_socket_handlers(&self) -> bool {
+        self.ws_persistent || self.ws_events
+    }
+
+    fn validate_sockets(&self) -> Result<(), InvalidSetting> {
+        let invalid = |key, text: String| Err(InvalidSetting::at(key)(ApiError::validation(text)));
+        if self.ws_events && self.ws_persistent {
+            return invalid(
+                "ws_events",
+                "ws_events and ws_persistent exclude each other".into(),
+            );
+        }
+        let max = limits::SOCKET_PING_MAX_BYTES;
+        for (key, own, other) in [
+            ("ws_ping", &self.ws_ping, &self.ws_pong),
+            ("ws_pong", &self.ws_pong, &self.ws_ping),
+        ] {
+            if own
+                .as_ref()
+                .is_some_and(|text| other.is_none() || !(1..=max).contains(&text.len()))
+            {
+                return invalid(
+                    key,
+                    format!("ws_ping and ws_pong must both be set, each to 1 to {max} bytes"),
+                );
+            }
+        }
+        Ok(())
     }
 
     fn validate_protocols(&self) -> Result<(), ApiError> {

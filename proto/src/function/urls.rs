@@ -30,9 +30,9 @@ impl FunctionInfo {
         let name = &self.name;
         let namespace = &self.namespace;
         // A request without a credential must name the namespace.
-        let path = if self.options.ws_persistent && self.is_public {
+        let path = if self.options.has_socket_handlers() && self.is_public {
             format!("functions/{name}/ws?namespace={namespace}")
-        } else if self.options.ws_persistent {
+        } else if self.options.has_socket_handlers() {
             format!("functions/{name}/ws")
         } else if self.pages_cid.is_some() {
             // Relative links in static assets need the slash.

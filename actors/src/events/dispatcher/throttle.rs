@@ -205,6 +205,7 @@ mod tests {
     fn success() -> Result<InvokeOutput, ApiError> {
         Ok(InvokeOutput {
             output: bytes::Bytes::new(),
+            has_logged_failure: false,
             http: None,
             duration_ms: 1,
             node: "n".into(),

@@ -312,6 +312,7 @@ fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
     let success = |http, duration_ms| {
         let output = InvokeOutput {
             output: reply.slice(output_offset..),
+            has_logged_failure: false,
             http,
             duration_ms,
             node: Arc::clone(&peer.name),

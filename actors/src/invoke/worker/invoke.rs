@@ -9,9 +9,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::{InvocationRecord, Principal};
-use orama_proto::invocation_kind::Retries;
+use orama_proto::invocation_kind::{InvocationKind, Retries};
 use orama_proto::load::LoadReport;
-use orama_proto::{ApiError, FunctionName, Namespace};
+use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
 
 use super::actor::Undelivered;
 use super::admission::{Admission, Slot};
@@ -25,6 +25,7 @@ use super::modules::Modules;
 use super::rejection::Rejection;
 use super::request::Request;
 use super::resolve::{self, Catalog};
+use super::socket_events;
 use super::thread::Workers;
 use crate::admission::cpu::{Cpu, FunctionCost, billed};
 use crate::admission::quotas::Quotas;
@@ -35,6 +36,7 @@ use crate::instrumentation::telemetry::Telemetry;
 use crate::invoke::router::{OfferResult, Reason, Router};
 use crate::invoke::{Invoke, InvokeOutput};
 use crate::runtime::{Call, Connections, LongRequests, PartialOutcome, Runtime};
+use crate::tenant_limit::TenantLimit;
 
 /// Everything that invocations use. All threads share it, and nothing in it is locked while a guest runs.
 pub struct Invoker {
@@ -48,6 +50,7 @@ pub struct Invoker {
     pub(crate) quotas: Quotas,
     pub(crate) long_requests: Arc<LongRequests>,
     pub(crate) connections: Arc<Connections>,
+    pub(crate) socket_closes: Arc<TenantLimit>,
     pub(crate) workers: Workers,
     pub(crate) journal: Journal,
     pub(crate) telemetry: Telemetry,
@@ -60,6 +63,11 @@ impl Invoker {
     /// a peer. It is true for a bounded number of calls a second.
     pub fn sheds_connection(&self) -> bool {
         self.router.sheds_connection()
+    }
+
+    /// Whether invocations wait for a concurrency slot.
+    pub fn has_queue(&self) -> bool {
+        self.admission.load().1 > 0
     }
 
     /// The name of this node.
@@ -142,6 +150,14 @@ impl Invoker {
             Retries::Queue => self.find_version(namespace, name, version).await?,
         };
         let function = invoke.canary.unwrap_or(function);
+        // The socket was opened before this version, whose open handler has not accepted it.
+        if invoke.kind == InvocationKind::SocketFrame && function.spec.options.has_socket_handlers()
+        {
+            return Err(ApiError::new(
+                ErrorCode::ServiceUnavailable,
+                "the function has a new version; reconnect",
+            ));
+        }
         // This node counts the invocation against the concurrency quota, even if a peer runs it.
         let _running = match **principal {
             Principal::Admin => None,
@@ -317,6 +333,7 @@ impl Invoker {
             };
             failures::respond_to_expected(&mut outcome, request);
             failures::fail_by_status(&mut outcome, request, &module);
+            socket_events::require_status(&mut outcome, request);
             worker.took(outcome.duration);
             Ok(outcome)
         };
@@ -334,6 +351,7 @@ impl Invoker {
             Ok(response) => Ok(InvokeOutput {
                 output: response.output,
                 http: response.http,
+                has_logged_failure: response.has_logged_failure,
                 duration_ms: u64::try_from(response.took.as_millis()).unwrap_or(u64::MAX),
                 node: Arc::clone(self.router.name()),
             }),

@@ -17,6 +17,7 @@ mod rejection;
 mod request;
 mod resolve;
 mod retry;
+mod socket_events;
 mod socket_session;
 mod thread;
 
@@ -39,5 +40,7 @@ pub(crate) use request::Request;
 pub(crate) use resolve::Catalog;
 pub(crate) use resolve::check_invocable_by;
 pub(crate) use retry::{backoff_before, random as random_share};
-pub use socket_session::{Handled, SocketSession};
+pub use socket_events::SocketEvents;
+pub(crate) use socket_events::{KEEP_OPEN, close_limit};
+pub use socket_session::{Handled, SocketClient, SocketSession};
 pub(crate) use thread::Workers;

@@ -47,7 +47,7 @@ impl Request {
     /// without a request for an event.
     pub(super) fn exchange_for(&self, module: &PreparedModule) -> Option<Arc<HttpExchange>> {
         // A script has a handler for each trigger. With a head, its `fetch` would reply differently to a frame.
-        let reads_head = module.reads_request
+        let reads_head = (module.reads_request || self.kind.is_socket_event())
             && !(self.kind == InvocationKind::SocketFrame && module.script.is_some());
         match &self.http_request {
             Some(http) => {
@@ -144,6 +144,16 @@ impl Request {
         }
     }
 
+    fn socket_event(&self) -> SocketEvent {
+        if self.kind == InvocationKind::SocketOpen {
+            SocketEvent::Open
+        } else if self.kind == InvocationKind::SocketClose {
+            SocketEvent::Close
+        } else {
+            SocketEvent::Frame
+        }
+    }
+
     /// The record of a first attempt that failed without logs or output. All other records start from this one.
     pub(super) fn record(
         &self,
@@ -182,7 +192,7 @@ impl Request {
             key_id: self.principal.key_id().map(str::to_owned),
             timing: None,
             node: None,
-            socket_event: (self.trigger == Trigger::Websocket).then_some(SocketEvent::Frame),
+            socket_event: (self.trigger == Trigger::Websocket).then(|| self.socket_event()),
         }
     }
 }

@@ -23,7 +23,9 @@ use crate::admission::queue::Waiter;
 use crate::budget::Reservation;
 use crate::errors;
 use crate::instrumentation::metering::FunctionAccount;
-use crate::runtime::{Call, ClientEvent, ConnectionLimit, Outcome, PartialOutcome, Session};
+use crate::runtime::{
+    Call, ClientEvent, ConnectionLimit, HttpExchange, Outcome, PartialOutcome, Session,
+};
 use crate::tenant_limit::Permit;
 
 /// The result of a handler after which the instance is intact.
@@ -33,12 +35,69 @@ pub struct Handled<T> {
     pub has_failed: bool,
 }
 
+impl<T> Handled<T> {
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Handled<U> {
+        Handled {
+            value: convert(self.value),
+            has_failed: self.has_failed,
+        }
+    }
+}
+
+/// What a function learns about a connection.
+pub struct SocketClient {
+    pub id: ClientId,
+    /// The negotiated subprotocol.
+    pub protocol: Option<String>,
+    /// The head of the upgrade request, as JSON.
+    pub handshake: Option<Arc<str>>,
+}
+
+impl SocketClient {
+    /// The input of the open handler.
+    pub(super) fn hello(&self, function: &FunctionVersion, principal: &Arc<Principal>) -> Bytes {
+        let hello = json!({
+            "client_id": self.id.to_string(),
+            "wallet": seen_by_guest(principal, &function.namespace).wallet(),
+            "namespace": function.namespace,
+            "protocol": self.protocol,
+        });
+        hello.to_string().into()
+    }
+
+    pub(super) fn request(
+        &self,
+        invoker: &Invoker,
+        function: &Arc<FunctionVersion>,
+        principal: &Arc<Principal>,
+        input_size: usize,
+    ) -> Request {
+        Request {
+            id: invoker.telemetry.resume(RequestId::random()),
+            function: Arc::clone(function),
+            principal: seen_by_guest(principal, &function.namespace),
+            kind: InvocationKind::PersistentSocket,
+            trigger: Trigger::Websocket,
+            lineage: Lineage {
+                client: Some(self.id),
+                ..Lineage::ROOT
+            },
+            http_request: self.handshake.clone().map(HttpExchange::new),
+            http_summary: None,
+            input_size: input_size as u64,
+            in_callers_slot: false,
+            memory: 0,
+            queued_since: OnceLock::new(),
+        }
+    }
+}
+
 /// An instance with its client.
 pub struct SocketSession {
     invoker: Arc<Invoker>,
     function: Arc<FunctionVersion>,
     account: FunctionAccount,
-    client: ClientId,
+    client: SocketClient,
     session: Mutex<Session>,
     /// Keeps the namespace's admission entry alive between calls.
     _ticket: Option<Ticket>,
@@ -68,18 +127,10 @@ impl SocketSession {
         invoker: &Arc<Invoker>,
         function: Arc<FunctionVersion>,
         principal: &Arc<Principal>,
-        client: ClientId,
-        protocol: Option<&str>,
+        client: SocketClient,
     ) -> Result<Handled<Option<Self>>, ApiError> {
-        let guest_principal = seen_by_guest(principal, &function.namespace);
-        let hello = json!({
-            "client_id": client.to_string(),
-            "wallet": guest_principal.wallet(),
-            "namespace": function.namespace,
-            "protocol": protocol,
-        });
-        let hello = Bytes::from(hello.to_string());
-        let mut request = request(invoker, &function, principal, client, hello.len(), false);
+        let hello = client.hello(&function, principal);
+        let mut request = client.request(invoker, &function, principal, hello.len());
         request.memory = invoker.runtime.memory_needed(&function.wasm_cid);
         let ticket = invoker.admission.pin_namespace(&function.namespace);
         let account = invoker.cpu.costs.for_function(&function).account.clone();
@@ -145,12 +196,11 @@ impl SocketSession {
     ) -> Result<Handled<bool>, ApiError> {
         // This comes before the concurrency slot, which other invocations can use meanwhile.
         self.session.lock().await.reserve().await?;
-        let without_slot = event == ClientEvent::Close;
         let invoker = &self.invoker;
-        let function = &self.function;
-        let client = self.client;
-        let size = input.len();
-        let request = request(invoker, function, principal, client, size, without_slot);
+        let mut request = self
+            .client
+            .request(invoker, &self.function, principal, input.len());
+        request.in_callers_slot = event == ClientEvent::Close;
         let return_code = AtomicI32::new(0);
         // The instance already has its memory.
         let deliver = |id, _| async {
@@ -174,33 +224,6 @@ impl SocketSession {
     }
 }
 
-fn request(
-    invoker: &Invoker,
-    function: &Arc<FunctionVersion>,
-    principal: &Arc<Principal>,
-    client: ClientId,
-    input_size: usize,
-    without_slot: bool,
-) -> Request {
-    Request {
-        id: invoker.telemetry.resume(RequestId::random()),
-        function: Arc::clone(function),
-        principal: seen_by_guest(principal, &function.namespace),
-        kind: InvocationKind::PersistentSocket,
-        trigger: Trigger::Websocket,
-        lineage: Lineage {
-            client: Some(client),
-            ..Lineage::ROOT
-        },
-        http_request: None,
-        http_summary: None,
-        input_size: input_size as u64,
-        in_callers_slot: without_slot,
-        memory: 0,
-        queued_since: OnceLock::new(),
-    }
-}
-
 fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Bytes) -> Call {
     Call {
         request_id,
@@ -209,7 +232,7 @@ fn call(invoker: &Invoker, request_id: RequestId, request: &Request, input: &Byt
         kind: request.kind,
         trigger: request.trigger,
         lineage: request.lineage,
-        http_request: None,
+        http_request: request.http_request.clone(),
         input: input.clone(),
         memory: None,
         slow_lane: Arc::clone(&invoker.workers.here().slow_lane),

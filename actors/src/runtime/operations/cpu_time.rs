@@ -20,10 +20,14 @@ pub(crate) fn take_unbilled() -> Duration {
 
 /// The time that one invocation's operations have used and that is not billed yet.
 #[derive(Default)]
-pub(super) struct CpuTime(Mutex<Duration>);
+pub(crate) struct CpuTime(Mutex<Duration>);
 
 impl CpuTime {
-    pub(super) async fn measure<F: Future>(&self, mut task: Pin<Box<F>>) -> F::Output {
+    pub(crate) fn total(&self) -> Duration {
+        *self.0.lock()
+    }
+
+    pub(crate) async fn measure<F: Future>(&self, mut task: Pin<Box<F>>) -> F::Output {
         let now = || Duration::try_from(clock_gettime(ClockId::ThreadCPUTime)).unwrap_or_default();
         poll_fn(|cx| {
             let before = now();

@@ -156,7 +156,7 @@ fn print_deployed(
     if is_static {
         return Ok(());
     }
-    if function.options.ws_persistent {
+    if function.options.has_socket_handlers() {
         return out.line(format!("  Connect: {orama} function connect {name}"));
     }
     let is_web_app = function.options.site || function.pages_cid.is_some();

@@ -35,7 +35,7 @@ fn lines(function: &FunctionInfo, gateway: &str) -> Vec<String> {
     if urls.is_empty() {
         return vec!["  URL:     none; triggers and other functions invoke it".into()];
     }
-    let remark = match (function.options.ws_persistent, function.is_public) {
+    let remark = match (function.options.has_socket_handlers(), function.is_public) {
         (true, true) => " (a WebSocket)",
         (true, false) => " (a WebSocket; needs an API key or a token)",
         (false, true) => "",

@@ -225,6 +225,7 @@ impl Api {
             } => {
                 let output = InvokeOutput {
                     output: body,
+                    has_logged_failure: false,
                     http: head,
                     duration_ms,
                     node,

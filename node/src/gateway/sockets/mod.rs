@@ -75,7 +75,7 @@ pub(crate) struct Socket {
     drain_timeout: Duration,
     /// How long frames are still sent when the node stops.
     flush_timeout: Duration,
-    _permit: Permit,
+    _permit: Arc<Permit>,
     /// Marks the connection as being in use.
     _active_request: ActiveRequest,
 }
@@ -114,7 +114,7 @@ pub(crate) struct EndedSocket {
     /// Whether the client has sent its close frame.
     client_closed: bool,
     stopping: bool,
-    _permit: Permit,
+    _permit: Arc<Permit>,
     active_request: ActiveRequest,
 }
 
@@ -217,7 +217,7 @@ impl Sockets {
             stopping: self.stopping.subscribe(),
             drain_timeout: self.drain_timeout,
             flush_timeout: Duration::ZERO,
-            _permit: self.slots.try_acquire(namespace).map_err(at_limit)?,
+            _permit: Arc::new(self.slots.try_acquire(namespace).map_err(at_limit)?),
             _active_request: ActiveRequest::begin(request),
         };
         Ok((response, socket))
@@ -230,6 +230,11 @@ impl Sockets {
 }
 
 impl Socket {
+    /// The socket's place in the limit of WebSockets, for work that outlasts it.
+    pub(crate) fn slot(&self) -> Arc<Permit> {
+        Arc::clone(&self._permit)
+    }
+
     /// Keeps sending frames during shutdown, within the drain timeout, because they are responses to the client's
     /// earlier messages.
     pub(crate) fn flush_on_shutdown(mut self) -> Self {

@@ -116,6 +116,7 @@ impl Node {
             long_requests: LongRequests::new(Duration::from_secs(3600), |_| Some(1), &registry)
                 .unwrap(),
             connections: Connections::register(16, &registry).unwrap(),
+            socket_closes: crate::invoke::worker::close_limit(&registry).unwrap(),
             workers: Workers::new(),
             telemetry: crate::instrumentation::telemetry::Telemetry::default(),
             journal,

@@ -320,11 +320,11 @@ fn is_unlisted_in_workspace(module: &Path) -> bool {
     })
 }
 
-/// Warns if a function registers WebSocket handlers without `ws_persistent`. It would silently return nothing.
+/// Warns if a function registers WebSocket handlers without `ws_persistent` or `ws_events`. It would silently return nothing.
 ///
 /// This searches the sources, because every module contains the SDK's WebSocket exports.
 pub fn warn_of_unused_socket_handlers(project: &Project, out: &mut Output) {
-    if project.manifest.spec.options.ws_persistent {
+    if project.manifest.spec.options.has_socket_handlers() {
         return;
     }
     for name in project.go_files().unwrap_or_default() {
@@ -332,7 +332,7 @@ pub fn warn_of_unused_socket_handlers(project: &Project, out: &mut Output) {
         let mut lines = text.lines().map(str::trim_start);
         if lines.any(|line| !line.starts_with("//") && line.contains("fn.OnFrame(")) {
             out.warn(format_args!(
-                "{name} gives fn.OnFrame a handler, which is called only with `ws_persistent: true` in function.yaml"
+                "{name} gives fn.OnFrame a handler, which is called only with `ws_persistent: true` or `ws_events: true` in function.yaml"
             ));
             return;
         }

@@ -103,6 +103,7 @@ mod tests {
     fn frame_for(output: &'static [u8]) -> Value {
         let completed = InvokeOutput {
             output: Bytes::from_static(output),
+            has_logged_failure: false,
             http: None,
             duration_ms: 3,
             node: "n".into(),

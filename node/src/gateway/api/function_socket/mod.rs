@@ -1,10 +1,12 @@
 //! `/v1/functions/{function}/ws`: a function behind a WebSocket. Each frame is an invocation whose output is
-//! sent back as a frame. With `ws_persistent`, the client gets an instance of its own instead.
+//! sent back as a frame. With `ws_events` or `ws_persistent`, the function has open, frame and close handlers instead.
 
 mod frames;
+mod handlers;
 mod session;
 
 use std::pin::pin;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -15,7 +17,8 @@ use futures::{FutureExt, StreamExt, stream};
 use orama_actors::Platform;
 use orama_actors::invoke::{Share, SocketSession};
 use orama_proto::Namespace;
-use tokio::sync::mpsc;
+use orama_proto::function::KnownOptions;
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{sleep, timeout};
 
 use super::invoke::target;
@@ -54,7 +57,14 @@ impl Api {
             _ => (false, None),
         };
         let function = canary.filter(|_| is_chosen).unwrap_or(function);
-        let options = function.spec.options.clone();
+        let options = &function.spec.options;
+        // Functions take input without a request for an event, so an outsider's frames have that of the handshake.
+        let handshake =
+            if options.has_socket_handlers() || call.principal.is_outsider_of(&namespace) {
+                self.request_head(&call, Some(&function), true)
+            } else {
+                None
+            };
         let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
         let is_stamped = delivery.as_deref() == Some("stamped");
         let instance = if options.ws_persistent {
@@ -75,11 +85,14 @@ impl Api {
         let protocol = response.headers().get(SEC_WEBSOCKET_PROTOCOL);
         let protocol = protocol.and_then(|name| name.to_str().ok().map(str::to_owned));
         let client = Arc::new(platform.clients().connect(&namespace));
+        let pinged = Rc::new(Notify::new());
         let session = Session {
+            pinged: Rc::clone(&pinged),
+            handshake,
             platform,
             namespace,
             requested,
-            function,
+            function: Arc::clone(&function),
             credential: Arc::clone(&credential),
             client: Arc::clone(&client),
             address: call.client,
@@ -88,13 +101,20 @@ impl Api {
         };
         let health = self.health.clone();
         actix_web::rt::spawn(async move {
+            let options = &function.spec.options;
+            let (opening, opened) = oneshot::channel();
+            let slot = socket.slot();
             let (queue, frames) = mpsc::channel(options.queue());
             let platform = session.platform.clone();
             let namespace = session.namespace.clone();
             let requested = session.requested.clone();
             let frame_task = actix_web::rt::spawn(async move {
                 let _instance = instance;
-                session.handle_frames(frames, || health.is_draining()).await;
+                // This bounds the close handlers that wait.
+                let _slot = session.function.spec.options.ws_events.then_some(slot);
+                session
+                    .handle_frames(frames, opening, || health.is_draining())
+                    .await;
             });
             let outgoing = stream::unfold((), |()| async { Some((client.next().await, ())) });
             let outgoing = pin!(outgoing.map(|outgoing| to_frame(outgoing, is_stamped)));
@@ -111,6 +131,11 @@ impl Api {
             let on_messages = async move |messages: Vec<Received>| {
                 let mut result = MessageResult::default();
                 for frame in messages.into_iter().filter_map(data_frame) {
+                    if let Some(pong) = reply_to_ping(options, &frame.data) {
+                        result.replies.push(pong);
+                        pinged.notify_one();
+                        continue;
+                    }
                     match credential.handle_renewal(&frame.data).await {
                         Some(reply) => result.replies.push(reply),
                         None => result.close = enqueue(&queue, frame).await.err(),
@@ -126,6 +151,9 @@ impl Api {
                 .run(bodies, outgoing, on_messages, revoked);
             let ended = running.await;
             let cleanup = async {
+                // The open handler must still find its client. Otherwise it would fail halfway, and get no close event.
+                client.discard_frames();
+                let _ = opened.await;
                 // A join error means that the function's task has already ended.
                 let _ = tokio::join!(Box::pin(client.leave()), frame_task);
             };
@@ -161,6 +189,14 @@ pub(super) async fn until_access_revoked(
             return std::future::pending().await;
         }
     }
+}
+
+fn reply_to_ping(options: &KnownOptions, frame: &[u8]) -> Option<Bytes> {
+    options
+        .ws_ping
+        .as_ref()
+        .filter(|ping| ping.as_bytes() == frame)?;
+    options.ws_pong.clone().map(Bytes::from)
 }
 
 fn data_frame((message, share): Received) -> Option<ClientFrame> {
