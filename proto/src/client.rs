@@ -6,7 +6,7 @@ use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::{Namespace, NodeId, Topic};
+use crate::{Namespace, NodeId, Timestamp, Topic};
 
 /// The version of [`ClientRequest`] and [`ClientResponse`] on the wire.
 pub const CLIENT_VERSION: u8 = 1;
@@ -92,6 +92,23 @@ pub enum ClientResponse {
     Full,
     /// Nothing was done. The text is for the function's log.
     Rejected(String),
+}
+
+/// A request to every node, for the clients of one end user.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UserRequest {
+    pub namespace: Namespace,
+    /// When the namespace was created, since its name may be reused.
+    pub created_at: Option<Timestamp>,
+    /// The subject of the user's tokens.
+    pub user: String,
+    pub command: UserCommand,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum UserCommand {
+    Unbridge(Topic),
+    Disconnect,
 }
 
 #[cfg(test)]

@@ -6,9 +6,9 @@ use std::time::Instant;
 use bytes::Bytes;
 use orama_cluster::live::MapKind;
 use orama_cluster::pubsub::{Message, MessageKind};
-use orama_proto::client::{ClientCommand, ClientRequest};
+use orama_proto::client::{ClientCommand, ClientRequest, UserCommand, UserRequest};
 use orama_proto::limits::{
-    EPHEMERAL_PAYLOAD_MAX_BYTES, LISTED_MAX, MESSAGE_MAX_BYTES, SOCKET_FRAME_MAX_BYTES,
+    EPHEMERAL_PAYLOAD_MAX_BYTES, KIB, LISTED_MAX, MESSAGE_MAX_BYTES, SOCKET_FRAME_MAX_BYTES,
 };
 use orama_proto::{ClientId, Namespace, Timestamp, Topic};
 use serde_bytes::ByteBuf;
@@ -25,18 +25,25 @@ use crate::runtime::slices;
 
 type Store = Arc<Clients>;
 
+/// In place of a client's id, this and a subject address all clients of an end user. New host functions would keep every
+/// script off older nodes, because the JavaScript engine imports them all.
+const USER_PREFIX: &str = "user:";
+/// The opcode of a WebSocket's close frame.
+const CLOSE_FRAME: u32 = 8;
+
 pub(crate) const FAMILY: &[Import<Store>] = &[
     // The ID of the [WebSocket client](../guides/websockets.md) that sent the current frame.
     import!([no_effect: go rust js] bytes get_ws_client_id() = client_id),
     // Sends a frame to a client. An empty ID means the current client. 1 on success.
     import!([waits: go rust] async ws_send(client: Slice, data: Slice) -> u32 = send(clients)),
-    // Sends a text frame (`binary` is 0) or a binary frame (`binary` is 1). 1 on success.
+    // Sends a text frame (`binary` is 0) or a binary frame (`binary` is 1). With 8 and the client `user:SUBJECT`, closes
+    // all sockets of that end user. 1 on success.
     import!([waits: go rust js] async ws_send_as(client: Slice, data: Slice, binary: u32) -> u32 = send_as(clients)),
     // Sends a frame to the clients that are subscribed to the topic. 1 on success.
     import!([waits: go rust js] async ws_broadcast(topic: Slice, data: Slice) -> u32 = broadcast(clients)),
     // Subscribes a client to a topic. 1 on success.
     import!([waits: go rust js] async ws_pubsub_bridge(client: Slice, topic: Slice) -> u32 = bridge(clients)),
-    // Unsubscribes a client from a topic. 1 on success.
+    // Unsubscribes a client, or all clients of `user:SUBJECT`, from a topic. 1 on success.
     import!([waits: go rust js] async ws_pubsub_unbridge(client: Slice, topic: Slice) -> u32 = unbridge(clients)),
     // Sets presence state that other clients can see. A TTL of 0 means one minute. 1 on success.
     import!([waits: go rust js] async ephemeral_state_set(topic: Slice, key: Slice, payload: Slice, ttl_ms: i64) -> u32 = set(clients)),
@@ -66,6 +73,39 @@ fn parse_client(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<ClientId
     let id = crate::hostfn::bytes::text(caller, "the client's id", slice, 128)?;
     id.parse()
         .map_err(|_| format!("{id:?} is not a valid client ID"))
+}
+
+fn parse_user(caller: &mut Caller<'_, Guest>, client: Slice) -> Option<String> {
+    let address = crate::hostfn::bytes::text(caller, "the user", client, 4 * KIB).ok()?;
+    address.strip_prefix(USER_PREFIX).map(str::to_owned)
+}
+
+/// Returns 1 if all nodes have confirmed the command.
+async fn run_for_user(
+    mut caller: Caller<'_, Guest>,
+    clients: Store,
+    function: &str,
+    user: String,
+    command: Result<UserCommand, String>,
+) -> HostResult<u32> {
+    if !caller.data().in_call {
+        return Ok(0);
+    }
+    let namespace = caller.data().function.namespace.clone();
+    let result = match command {
+        Ok(_) if user.is_empty() => Err("the user is empty".into()),
+        Ok(command) => {
+            let request = UserRequest {
+                created_at: namespace.binding(),
+                namespace,
+                user,
+                command,
+            };
+            slices::wait(&mut caller, Box::pin(clients.0.request_for_user(request))).await
+        }
+        Err(error) => Err(error),
+    };
+    Ok(or_warn(&mut caller, function, result).map_or(0, |()| 1))
 }
 
 fn read_topic(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<Topic, String> {
@@ -119,6 +159,18 @@ async fn send_as(
     data: Slice,
     binary: u32,
 ) -> HostResult<u32> {
+    if binary == CLOSE_FRAME
+        && let Some(user) = parse_user(&mut caller, client)
+    {
+        return run_for_user(
+            caller,
+            clients,
+            "ws_send_as",
+            user,
+            Ok(UserCommand::Disconnect),
+        )
+        .await;
+    }
     let binary = binary != 0;
     let parsed = parse_client(&mut caller, client).and_then(|client| {
         let frame = bytes(&mut caller, data, SOCKET_FRAME_MAX_BYTES)?;
@@ -174,6 +226,10 @@ async fn unbridge(
     client: Slice,
     topic: Slice,
 ) -> HostResult<u32> {
+    if let Some(user) = parse_user(&mut caller, client) {
+        let command = read_topic(&mut caller, topic).map(UserCommand::Unbridge);
+        return run_for_user(caller, clients, "ws_pubsub_unbridge", user, command).await;
+    }
     let parsed = parse_client(&mut caller, client).and_then(|client| {
         let topic = read_topic(&mut caller, topic)?;
         Ok((client, ClientCommand::Unbridge(topic)))

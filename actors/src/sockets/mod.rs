@@ -11,6 +11,7 @@ mod metrics;
 mod outbox;
 mod presence;
 mod requests;
+mod users;
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
@@ -26,6 +27,7 @@ use orama_proto::{ClientId, GroupId, Namespace, Timestamp, Topic};
 use parking_lot::Mutex;
 use prometheus::Registry;
 use serde_bytes::ByteBuf;
+use tokio::sync::Semaphore;
 use tokio::task::AbortHandle;
 
 use client_entries::ClientEntries;
@@ -35,6 +37,8 @@ use crate::database::Sql;
 use crate::instrumentation::metering::Metering;
 use metrics::Metrics;
 use outbox::{Outbox, OutboxReceiver};
+
+pub use users::DISCONNECTED;
 
 /// The timeout of one call to live state.
 const LIVE_STATE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -61,12 +65,16 @@ struct Inner {
     start: u64,
     next: AtomicU64,
     local_clients: Mutex<HashMap<ClientId, Arc<Client>>>,
+    by_user: Mutex<HashMap<(Namespace, String), BTreeSet<ClientId>>>,
     metrics: Metrics,
 }
 
 struct Client {
     id: ClientId,
     namespace: Namespace,
+    user: Option<String>,
+    /// Closed when a function has disconnected the user.
+    disconnected: Semaphore,
     outbox: Outbox,
     /// Whether the last received frame was binary. Responses default to the same type.
     last_frame_binary: AtomicBool,
@@ -115,9 +123,11 @@ impl Clients {
             start: Timestamp::now().0,
             next: AtomicU64::new(1),
             local_clients: Mutex::default(),
+            by_user: Mutex::default(),
             metrics: Metrics::register(registry)?,
         }));
         requests::serve(&clients.0);
+        users::serve(&clients.0);
         Ok(clients)
     }
 
@@ -140,8 +150,8 @@ impl Clients {
         ]
     }
 
-    /// Registers a client, which has no topics yet.
-    pub fn connect(&self, namespace: &Namespace) -> ClientConnection {
+    /// Registers a client, which has no topics yet. Functions can also address it as the end user `user`.
+    pub fn connect(&self, namespace: &Namespace, user: Option<&str>) -> ClientConnection {
         let id = ClientId {
             node: self.0.cluster.node_id(),
             start: self.0.start,
@@ -151,12 +161,15 @@ impl Clients {
         let client = Arc::new(Client {
             id,
             namespace: namespace.clone(),
+            user: user.map(str::to_owned),
+            disconnected: Semaphore::new(0),
             outbox,
             last_frame_binary: AtomicBool::new(false),
             topics: self.0.cluster.pubsub().topics_of(namespace),
             owned: tokio::sync::Mutex::default(),
         });
         self.0.local_clients.lock().insert(id, Arc::clone(&client));
+        self.0.add_to_user(&client);
         self.0.metrics.clients.inc();
         ClientConnection {
             clients: self.clone(),
@@ -188,6 +201,12 @@ impl Inner {
     fn client(&self, namespace: &Namespace, id: ClientId) -> Option<Arc<Client>> {
         let client = self.local_clients.lock().get(&id).cloned();
         client.filter(|client| client.namespace == *namespace)
+    }
+
+    fn unbridge(&self, client: &Client, topic: &Topic) {
+        if client.topics.remove(topic) {
+            self.metrics.bridged.dec();
+        }
     }
 
     async fn bridge(&self, client: &Client, topic: &Topic) -> Result<(), String> {
@@ -233,6 +252,11 @@ impl ClientConnection {
         self.client.close(code, reason);
     }
 
+    /// Resolves once a function has disconnected the client's user. The close frame is already queued.
+    pub async fn disconnected(&self) {
+        let _ = self.client.disconnected.acquire().await;
+    }
+
     /// Drops all later frames, for a client that has left. It stays known to functions until [`Self::leave`].
     pub fn discard_frames(&self) {
         self.client.outbox.abandon();
@@ -250,6 +274,7 @@ impl ClientConnection {
         let inner = &self.clients.0;
         if inner.local_clients.lock().remove(&self.client.id).is_some() {
             self.client.outbox.abandon();
+            inner.remove_from_user(&self.client);
             inner.metrics.clients.dec();
             let topics = i64::try_from(self.client.topics.clear()).unwrap_or(0);
             inner.metrics.bridged.sub(topics);

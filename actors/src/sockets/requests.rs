@@ -104,9 +104,7 @@ impl Inner {
             }
             ClientCommand::Bridge(topic) => self.bridge(&client, &topic).await,
             ClientCommand::Unbridge(topic) => {
-                if client.topics.remove(&topic) {
-                    self.metrics.bridged.dec();
-                }
+                self.unbridge(&client, &topic);
                 Ok(())
             }
             ClientCommand::Set {

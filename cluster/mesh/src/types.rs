@@ -132,10 +132,12 @@ pub enum Service {
     MasterKeys = 24,
     /// Compiled modules and snapshots, from a member of the same release.
     MachineCode = 25,
+    /// Commands for the WebSocket clients of an end user.
+    UserSockets = 26,
 }
 
 impl Service {
-    pub(super) const ALL: [Self; 25] = [
+    pub(super) const ALL: [Self; 26] = [
         Self::Hello,
         Self::Raft,
         Self::Group,
@@ -161,6 +163,7 @@ impl Service {
         Self::Channel,
         Self::MasterKeys,
         Self::MachineCode,
+        Self::UserSockets,
     ];
     /// The service with this number on the wire.
     pub(super) fn from_wire(number: u8) -> Option<Self> {
@@ -194,6 +197,7 @@ impl Service {
             Self::Channel => "channel",
             Self::MasterKeys => "master_keys",
             Self::MachineCode => "machine_code",
+            Self::UserSockets => "user_sockets",
         }
     }
 }

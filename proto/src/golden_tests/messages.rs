@@ -4,7 +4,9 @@ use serde_bytes::ByteBuf;
 
 use super::{check_record, client, function, namespace};
 use crate::blob::{BLOB_VERSION, BlobChunk, BlobRequest, BlobResponse};
-use crate::client::{CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse};
+use crate::client::{
+    CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse, UserCommand, UserRequest,
+};
 use crate::frame::{self, Head, Outcome};
 use crate::gather::{
     GATHER_VERSION, GatherRequest, GatherResponse, PrepareRequest, Program, SNAPSHOT_VERSION,
@@ -103,6 +105,23 @@ fn golden_messages_between_nodes() {
             namespace: namespace(),
             client: client(),
             command: order,
+        };
+        check_record(golden, sample, CLIENT_VERSION, &request);
+    }
+    let commands = [
+        (
+            "user-unbridge",
+            UserCommand::Unbridge(Topic::parse("room").unwrap()),
+        ),
+        ("user-disconnect", UserCommand::Disconnect),
+    ];
+    has_every_variant(commands.iter().map(|(_, it)| it));
+    for (sample, command) in commands {
+        let request = UserRequest {
+            namespace: namespace(),
+            created_at: Some(crate::Timestamp(3)),
+            user: "ada".into(),
+            command,
         };
         check_record(golden, sample, CLIENT_VERSION, &request);
     }

@@ -62,7 +62,7 @@ impl Api {
         // Joins the presence list after subscribing, so that the client receives its own join event.
         let presence_client = match member {
             Some(member) => {
-                let client = self.platform.clients().connect(&namespace);
+                let client = self.platform.clients().connect(&namespace, None);
                 client
                     .announce_presence(&topic, &member.id, member.meta)
                     .await?;

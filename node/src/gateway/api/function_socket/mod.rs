@@ -16,6 +16,7 @@ use bytes::Bytes;
 use futures::{FutureExt, StreamExt, stream};
 use orama_actors::Platform;
 use orama_actors::invoke::{Share, SocketSession};
+use orama_actors::sockets::{ClientConnection, DISCONNECTED};
 use orama_proto::Namespace;
 use orama_proto::function::KnownOptions;
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -31,6 +32,7 @@ use session::Session;
 
 /// A client is disconnected when its frame queue stays full for this long.
 const QUEUE_FULL_TIMEOUT: Duration = Duration::from_secs(30);
+const DISCONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The minimum time between two checks of the function while the metadata changes.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -84,7 +86,11 @@ impl Api {
         let (response, socket) = opened.await?;
         let protocol = response.headers().get(SEC_WEBSOCKET_PROTOCOL);
         let protocol = protocol.and_then(|name| name.to_str().ok().map(str::to_owned));
-        let client = Arc::new(platform.clients().connect(&namespace));
+        let user = call
+            .principal
+            .end_user()
+            .filter(|_| call.principal.namespace() == Some(&namespace));
+        let client = Arc::new(platform.clients().connect(&namespace, user));
         let pinged = Rc::new(Notify::new());
         let session = Session {
             pinged: Rc::clone(&pinged),
@@ -121,6 +127,7 @@ impl Api {
             let revoked = pin!(async {
                 tokio::select! {
                     reason = credential.until_invalid() => reason,
+                    reason = until_disconnected(&client) => reason,
                     reason = until_access_revoked(&platform, &namespace, &requested, &credential) => reason,
                 }
             });
@@ -189,6 +196,13 @@ pub(super) async fn until_access_revoked(
             return std::future::pending().await;
         }
     }
+}
+
+/// Ends the connection of a disconnected user who does not read up to the close frame.
+async fn until_disconnected(client: &ClientConnection) -> CloseReason {
+    client.disconnected().await;
+    sleep(DISCONNECT_TIMEOUT).await;
+    close_reason(CloseCode::Policy, DISCONNECTED)
 }
 
 fn reply_to_ping(options: &KnownOptions, frame: &[u8]) -> Option<Bytes> {

@@ -65,6 +65,7 @@ enum CloseCause {
     Shutdown,
     Idle,
     Replaced,
+    Disconnected,
 }
 
 impl CloseCause {
@@ -74,6 +75,7 @@ impl CloseCause {
             Self::Shutdown => "server_shutdown",
             Self::Idle => "idle_timeout",
             Self::Replaced => "new_version",
+            Self::Disconnected => "handler_closed",
         }
     }
 }
@@ -122,6 +124,7 @@ impl Session {
         let next = loop {
             tokio::select! {
                 biased;
+                () = self.client.disconnected() => return Err(CloseCause::Disconnected),
                 // Frames that are already queued are still handled.
                 () = &mut replaced => frames.close(),
                 next = frames.recv() => break next,
@@ -336,7 +339,7 @@ impl Session {
             CloseCause::Idle => self.client.close(NORMAL, "idle_timeout"),
             CloseCause::Shutdown => self.client.close(RESTART, "the node is shutting down"),
             CloseCause::Replaced => self.client.close(RESTART, "the function has a new version"),
-            CloseCause::ClientLeft => {}
+            CloseCause::ClientLeft | CloseCause::Disconnected => {}
         }
     }
 

@@ -1,0 +1,105 @@
+//! Commands for all function sockets of an end user. No node knows where those are, so every node gets the command.
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use futures::future::join_all;
+use orama_cluster::{Callers, Rpc, Service};
+use orama_proto::client::{CLIENT_VERSION, UserCommand, UserRequest};
+use orama_proto::topology::Release;
+
+use super::{Client, Inner};
+
+const USERS: Rpc<UserRequest, ()> = Rpc::new(Service::UserSockets, CLIENT_VERSION);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
+const POLICY_VIOLATION: u16 = 1008;
+/// The close reason of a disconnected user's sockets.
+pub const DISCONNECTED: &str = "a function has disconnected this user";
+
+impl Inner {
+    /// Executes a request on all nodes. An error names those that have not confirmed it, for the function's log.
+    pub(super) async fn request_for_user(&self, request: UserRequest) -> Result<(), String> {
+        self.execute_for_user(&request);
+        let Some(mesh) = self.cluster.mesh() else {
+            return Ok(());
+        };
+        let topology = self.cluster.topology();
+        let deadline = Instant::now() + REQUEST_TIMEOUT;
+        let request = &request;
+        let mut calls = Vec::new();
+        for node in topology
+            .all_nodes()
+            .filter(|node| node.id != self.cluster.node_id())
+        {
+            calls.push(async move {
+                if node.release() < Release::SOCKET_EVENTS {
+                    return Some(format!("{} needs an upgrade", node.name));
+                }
+                let error = USERS.call(mesh, node.id, request, deadline).await.err()?;
+                Some(format!("{}: {error}", node.name))
+            });
+        }
+        let failures: Vec<String> = join_all(calls).await.into_iter().flatten().collect();
+        if failures.is_empty() {
+            Ok(())
+        } else {
+            Err(format!(
+                "not confirmed by every node: {}",
+                failures.join("; ")
+            ))
+        }
+    }
+
+    fn execute_for_user(&self, request: &UserRequest) {
+        let key = (request.namespace.clone(), request.user.clone());
+        let ids = self.by_user.lock().get(&key).cloned().unwrap_or_default();
+        let clients = ids
+            .into_iter()
+            .filter_map(|id| self.client(&request.namespace, id))
+            .filter(|client| client.namespace.binding() == request.created_at);
+        for client in clients {
+            match &request.command {
+                UserCommand::Unbridge(topic) => self.unbridge(&client, topic),
+                UserCommand::Disconnect => {
+                    client.close(POLICY_VIOLATION, DISCONNECTED);
+                    client.disconnected.close();
+                }
+            }
+        }
+    }
+
+    pub(super) fn add_to_user(&self, client: &Client) {
+        if let Some(user) = &client.user {
+            let key = (client.namespace.clone(), user.clone());
+            self.by_user
+                .lock()
+                .entry(key)
+                .or_default()
+                .insert(client.id);
+        }
+    }
+
+    pub(super) fn remove_from_user(&self, client: &Client) {
+        let Some(user) = &client.user else {
+            return;
+        };
+        let key = (client.namespace.clone(), user.clone());
+        let mut by_user = self.by_user.lock();
+        if let Some(ids) = by_user.get_mut(&key) {
+            ids.remove(&client.id);
+            if ids.is_empty() {
+                by_user.remove(&key);
+            }
+        }
+    }
+}
+
+pub(super) fn serve(inner: &Arc<Inner>) {
+    if let Some(mesh) = inner.cluster.mesh() {
+        let callers = Callers::Members(|inner: &Inner| inner.cluster.topology());
+        USERS.serve(mesh, inner, callers, |inner, call| async move {
+            inner.execute_for_user(&call.body);
+            Ok(())
+        });
+    }
+}
