@@ -15,11 +15,11 @@ declare module "orama" {
     queue?(batch: MessageBatch<Data>, env: E, context: Context): unknown;
     /** Runs a workflow. It starts from the top after every pause, and finished steps return their stored results. */
     workflow?(input: Data, step: Step, env: E, context: Context): unknown;
-    /** With `ws_persistent: true`: a client connects. Throw or call `socket.close()` to reject it. */
+    /** With `ws_events` or `ws_persistent`: a client connects. Throw or call `socket.close()` to reject it. */
     open?(socket: Socket): unknown;
     /** Handles a WebSocket frame, which is a string if it is valid UTF-8. The return value is sent to the client. */
     frame?(socket: Socket, data: string | Uint8Array): unknown;
-    /** With `ws_persistent: true`: the connection has closed. */
+    /** With `ws_events` or `ws_persistent`: the connection has closed. */
     close?(
       socket: Socket,
       reason:
@@ -105,10 +105,12 @@ declare module "orama" {
   /** A WebSocket connection. */
   export interface Socket {
     readonly id: string;
-    /** The subprotocol negotiated from `ws_protocols`, or "". */
+    /** The subprotocol negotiated from `ws_protocols`, or "". With `ws_events`, only `open` gets it. */
     readonly protocol: string;
+    /** With `ws_events` or `ws_persistent`: the handshake. */
+    readonly request: Request | undefined;
     send(data: Payload): Promise<void>;
-    /** With `ws_persistent: true`: closes the connection after the handler returns. */
+    /** With `ws_events` or `ws_persistent`: closes the connection after the handler returns. */
     close(): void;
   }
 
@@ -140,6 +142,8 @@ declare module "orama" {
   export function secret(name: string): string | undefined;
   /** Returns the request ID, which also appears in `X-Request-ID` and in the log. */
   export function requestId(): string;
+  /** Returns what started the invocation. An asynchronous request without a key of the namespace is `http`. */
+  export function trigger(): "http" | "websocket" | "topic" | "cron" | "function" | "workflow" | "queue" | "object";
   /** Returns the identity of the authenticated caller. */
   export function caller(): {
     /** The JWT's subject, or the namespace if the caller used an API key. */
@@ -601,6 +605,10 @@ declare module "orama" {
   export function bridge(client: string, topic: string): Promise<void>;
   /** Unsubscribes a WebSocket client from a topic. */
   export function unbridge(client: string, topic: string): Promise<void>;
+  /** Unsubscribes all clients of an end user, on all nodes. Throws if a node has not confirmed it. */
+  export function unbridgeUser(subject: string, topic: string): Promise<void>;
+  /** Closes all function sockets of an end user with 1008, on all nodes. Throws if a node has not confirmed it. */
+  export function disconnectUser(subject: string): Promise<void>;
   /**
    * Shares ephemeral state of the current client, such as presence or typing, with a topic's subscribers. The state
    * expires after `ttl` (a minute by default), or when the client disconnects.

@@ -26,6 +26,39 @@ func (Identity) Claim(name string) string {
 	return string(takeResult(lockHost(), getCallerClaim(text(name))))
 }
 
+// TriggerKind is what started an invocation.
+type TriggerKind uint32
+
+const (
+	// TriggerHTTP is a request, including an asynchronous one without a key of the namespace.
+	TriggerHTTP TriggerKind = iota
+	TriggerWebSocket
+	// TriggerTopic is a published message.
+	TriggerTopic
+	TriggerCron
+	// TriggerFunction is another function, or an asynchronous request with a key of the namespace.
+	TriggerFunction
+	TriggerWorkflow
+	TriggerQueue
+	TriggerObject
+)
+
+// The results of get_trigger with `ws_events`.
+const (
+	triggerSocketOpen = 8 + iota
+	triggerSocketFrame
+	triggerSocketClose
+)
+
+// Trigger returns what started the invocation. Unlike the input, a caller cannot forge it.
+func Trigger() TriggerKind {
+	kind := getTrigger()
+	if kind >= triggerSocketOpen && kind <= triggerSocketClose {
+		return TriggerWebSocket
+	}
+	return TriggerKind(kind)
+}
+
 // RequestID returns the request ID, as shown in the X-Request-ID response header and in the logs.
 func RequestID() string { return string(takeResult(lockHost(), getRequestID())) }
 

@@ -8,8 +8,6 @@ import (
 	"orama/fn/internal/turn"
 )
 
-const triggerObject = 7
-
 // The outcomes of durableReply, besides 0.
 const (
 	handlerFailed  = 1
@@ -34,7 +32,7 @@ type objectReply struct {
 //		fn.Handle(route)
 //	}
 func ServeObjects(classes ...AnyClass) {
-	if getTrigger() != triggerObject {
+	if Trigger() != TriggerObject {
 		return
 	}
 	class, object := parseSelf(takeResult(lockHost(), durableSelf()))

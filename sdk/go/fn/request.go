@@ -24,7 +24,7 @@ type IncomingRequest struct {
 }
 
 // Incoming returns the HTTP request that invoked the function. It returns false for an invocation by a pub/sub
-// trigger, a cron trigger or another function.
+// trigger, a cron trigger or another function. The frame of an end user or an anonymous client has its handshake.
 //
 //	request, _ := fn.Incoming()
 //	if request.Path == "/items" && request.Method == "GET" { … }

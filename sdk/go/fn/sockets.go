@@ -9,8 +9,8 @@ import (
 // ErrClose closes the WebSocket connection when a handler returns it.
 var ErrClose = errors.New("the function closes the connection")
 
-// The handlers of a function with `ws_persistent: true`. Each connection has its own instance, so package variables
-// are per connection.
+// The handlers of a function with `ws_events` or `ws_persistent`. Only with the latter are package variables per
+// connection.
 var (
 	onOpen          func(client string) error
 	onFrame         func(client string, frame []byte) error
@@ -22,7 +22,7 @@ var (
 // OnOpen registers the handler for a new WebSocket connection. Returning an error rejects the connection.
 // It also counts as a failure, unless it is ErrClose or a Fail with a 4xx status.
 //
-// Register handlers in `func init()`: main does not run.
+// Register handlers in `func init()`: with `ws_persistent`, main does not run.
 func OnOpen(handler func(client string) error) { onOpen = handler }
 
 // OnFrame registers the handler for incoming frames. An error is logged and counted as a failure, unless it is a Fail
@@ -34,9 +34,35 @@ func OnOpen(handler func(client string) error) { onOpen = handler }
 func OnFrame(handler func(client string, frame []byte) error) { onFrame = handler }
 
 // OnClose registers the handler for a closed connection. The reason is client_disconnect, server_shutdown,
-// new_version, idle_timeout, rate_limited or handler_closed. It is not called after a panic or a timeout; state from
-// SetState is cleared in those cases too.
+// new_version, idle_timeout, rate_limited, handler_closed or handler_error. It is not called if the node dies, or after a
+// persistent instance's panic or timeout. State from SetState is cleared in those cases too.
 func OnClose(handler func(client, reason string)) { onClose = handler }
+
+// ServeSockets calls the handlers of OnOpen, OnFrame and OnClose in a function with `ws_events: true`. Call it from main.
+// Each event is an invocation, and Incoming returns the connection's handshake. Other invocations get 400.
+func ServeSockets() {
+	Run(func(input []byte) ([]byte, error) {
+		// A reused instance serves many connections.
+		currentClient = SocketClient()
+		currentProtocol = ""
+		keepsOpen := false
+		switch getTrigger() {
+		case triggerSocketOpen:
+			keepsOpen = handleOpen(input) == 0
+		case triggerSocketFrame:
+			keepsOpen = handleFrame(input) == 0
+		case triggerSocketClose:
+			handleClose(input)
+		default:
+			return nil, Fail(400, "this function serves only WebSockets, and needs `ws_events: true` for that")
+		}
+		status := 204
+		if keepsOpen {
+			status = 101
+		}
+		return nil, SetResponse(status, nil, nil)
+	})
+}
 
 func handleOpen(eventJSON []byte) int32 {
 	var event struct {
@@ -104,8 +130,8 @@ func logFailure(err error) {
 // SocketClient returns the ID of the WebSocket client whose frame is being handled, or "".
 func SocketClient() string { return string(takeResult(lockHost(), getWSClientID())) }
 
-// SocketProtocol returns the subprotocol negotiated from `ws_protocols` in function.yaml, or "". It requires
-// `ws_persistent: true`.
+// SocketProtocol returns the subprotocol negotiated from `ws_protocols` in function.yaml, or "". With `ws_events`, only
+// the open handler gets it.
 func SocketProtocol() string { return currentProtocol }
 
 // Send sends a frame to a WebSocket client on any node. A []byte or a string is sent as is, other types as JSON.
@@ -159,6 +185,17 @@ func Unbridge(client, topic string) error {
 	clientPtr, clientLen := text(client)
 	topicPtr, topicLen := text(topic)
 	return checkSuccess("unbridge", wsPubsubUnbridge(clientPtr, clientLen, topicPtr, topicLen))
+}
+
+// UnbridgeUser unsubscribes all clients of an end user from a topic, on all nodes. An error means that a node has not
+// confirmed it; the others have done it.
+func UnbridgeUser(subject, topic string) error { return Unbridge("user:"+subject, topic) }
+
+// DisconnectUser closes all function sockets of an end user with 1008, on all nodes. It fails like UnbridgeUser.
+func DisconnectUser(subject string) error {
+	const closeFrame = 8
+	user, userLen := text("user:" + subject)
+	return checkSuccess("disconnect", wsSendAs(user, userLen, nil, 0, closeFrame))
 }
 
 // State is ephemeral state, such as presence, that a client shares on a topic.

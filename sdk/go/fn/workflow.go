@@ -8,8 +8,6 @@ import (
 	"time"
 )
 
-const triggerWorkflow = 5
-
 // Workflow is like Handle for a function that runs as a workflow. After each sleep, wait or retry, handler runs
 // again from the top, and finished steps return their stored results. So everything that has an effect, or that may
 // give another result next time, belongs in a step. All values are converted with encoding/json, also strings.
@@ -20,7 +18,7 @@ func Workflow[In, Out any](handler func(In, Step) (Out, error)) {
 	prepare[stepRequest]()
 	prepare[stepResponse]()
 	Run(func([]byte) ([]byte, error) {
-		if getTrigger() != triggerWorkflow {
+		if Trigger() != TriggerWorkflow {
 			return nil, Fail(400, "this function is a workflow; `orama workflow start` starts it")
 		}
 		output, err := runWorkflow(handler)

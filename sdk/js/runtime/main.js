@@ -39,6 +39,9 @@ export { rejected } from "./loop.js";
 const [STDOUT, STDERR] = [1, 2];
 /** Return values of `get_trigger`. */
 const [HTTP, WEBSOCKET, TOPIC, SCHEDULE, FUNCTION, WORKFLOW, QUEUE, OBJECT] = [0, 1, 2, 3, 4, 5, 6, 7];
+const SOCKET_OPEN = 8;
+const SOCKET_FRAME = 9;
+const SOCKET_CLOSE = 10;
 /** Flags in the return value of `load`. */
 const [READS_REQUEST, SERVES_SOCKETS, SERVES_ENTRYPOINTS, REWRITES_HTML] = [1, 2, 4, 8];
 const [LACKS_MESSAGE_HANDLER, LACKS_SCHEDULE_HANDLER, LACKS_QUEUE_HANDLER] = [256, 512, 1024];
@@ -52,7 +55,7 @@ const NO_RETRY = 1000;
 let handlers;
 /** @type {Record<string, unknown>} */
 let scriptExports;
-/** The connection, if this instance serves a persistent WebSocket. */
+/** The connection, with `ws_persistent` or `ws_events`. */
 let socket;
 let isRetryable = true;
 
@@ -152,6 +155,7 @@ function dispatch(trigger, input = new Uint8Array()) {
   else if (trigger === QUEUE) system.write(STDOUT, handleBatch(input));
   else if (trigger === WEBSOCKET && handlers.frame)
     finish(handlers.frame(new Socket(socketClient()), textOrBytes(input)), output);
+  else if (trigger >= SOCKET_OPEN && trigger <= SOCKET_CLOSE) serveSocketEvent(trigger, input);
   else if (trigger === OBJECT && runObject) runObject(scriptExports);
   else if (trigger === FUNCTION) serveFunction(input);
   else if (handlers.fetch) serve(input, handlers.fetch, host.get_http_request());
@@ -248,6 +252,20 @@ function callSocketHandler(name, ...args) {
     reset();
     return false;
   }
+}
+
+/**
+ * Handles an event of a function with `ws_events`. The status 101 keeps its connection open.
+ * @param {number} trigger
+ * @param {Uint8Array} input
+ */
+function serveSocketEvent(trigger, input) {
+  socket = new Socket(socketClient());
+  let code = CLOSE;
+  if (trigger === SOCKET_OPEN) code = open(input);
+  else if (trigger === SOCKET_FRAME) code = frame(input);
+  else close(input);
+  host.set_http_response(code === KEEP_OPEN ? 101 : 204, "", "");
 }
 
 export function open(event) {

@@ -15,11 +15,35 @@ export { DurableObject } from "./cloudflare/workers.js";
 export { db, sql } from "./database.js";
 export { waitUntil } from "./loop.js";
 export { NonRetryableError, OramaError, fail } from "./platform.js";
-export { bridge, broadcast, clearState, send, setState, socketClient, states, unbridge } from "./sockets.js";
+export {
+  bridge,
+  broadcast,
+  clearState,
+  disconnectUser,
+  send,
+  setState,
+  socketClient,
+  states,
+  unbridge,
+  unbridgeUser,
+} from "./sockets.js";
 
 export const env = (name) => textOf(host.get_env(name));
 export const secret = (name) => textOf(host.get_secret(name));
 export const requestId = () => /** @type {string} */ (textOf(host.get_request_id()));
+
+/** By the result of `get_trigger`. Later numbers are the events of a socket. */
+const TRIGGERS = /** @type {const} */ ([
+  "http",
+  "websocket",
+  "topic",
+  "cron",
+  "function",
+  "workflow",
+  "queue",
+  "object",
+]);
+export const trigger = () => TRIGGERS[host.get_trigger()] ?? "websocket";
 
 export const caller = () => ({
   wallet: textOf(host.get_caller_wallet()),

@@ -3,7 +3,11 @@ import { host } from "orama:native";
 import { decode, isBinary } from "./bytes.js";
 import { inObject } from "./operations.js";
 import { done, parsed, payload, textOf } from "./platform.js";
+import { incomingRequest } from "./request.js";
 import { afterWrites } from "./sql-queue.js";
+
+/** The opcode of a close frame. */
+const CLOSE_FRAME = 8;
 
 export const socketClient = () => textOf(host.get_ws_client_id());
 
@@ -26,6 +30,24 @@ export async function bridge(client, topic) {
 export async function unbridge(client, topic) {
   const result = host.ws_pubsub_unbridge(client, topic);
   done("unbridge", inObject ? await result : result);
+}
+
+/** @param {string} subject */
+function addressOf(subject) {
+  if (typeof subject !== "string") throw new TypeError("the user must be a string");
+  return `user:${subject}`;
+}
+
+/** @param {string} subject @param {string} topic */
+export async function unbridgeUser(subject, topic) {
+  const result = afterWrites().ws_pubsub_unbridge(addressOf(subject), topic);
+  done("unbridgeUser", inObject ? await result : result);
+}
+
+/** @param {string} subject */
+export async function disconnectUser(subject) {
+  const result = afterWrites().ws_send_as(addressOf(subject), "", CLOSE_FRAME);
+  done("disconnectUser", inObject ? await result : result);
 }
 
 export async function setState(topic, key, value, { ttl = 0 } = {}) {
@@ -57,6 +79,12 @@ export class Socket {
   constructor(id, protocol = "") {
     this.id = id;
     this.protocol = protocol;
+  }
+
+  /** @returns {Request | undefined} The handshake, with `ws_events` or `ws_persistent`. */
+  get request() {
+    const head = host.get_http_request();
+    return head ? incomingRequest(head) : undefined;
   }
 
   send(data) {

@@ -24,11 +24,15 @@ import (
 	"orama/fn/internal/input"
 )
 
-// Serve passes the incoming HTTP request to a handler and sends the handler's response to the caller.
+// Serve passes the incoming HTTP request to a handler and sends the handler's response to the caller. A nil handler
+// means http.DefaultServeMux.
 func Serve(handler http.Handler) {
+	if handler == nil {
+		handler = http.DefaultServeMux
+	}
 	fn.RunReader(func(body io.Reader) ([]byte, error) {
 		incoming, ok := fn.Incoming()
-		if !ok {
+		if !ok || fn.Trigger() == fn.TriggerWebSocket {
 			return nil, fmt.Errorf("this function must be invoked by an HTTP request")
 		}
 		request, err := asRequest(incoming)

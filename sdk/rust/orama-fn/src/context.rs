@@ -20,6 +20,42 @@ pub fn claim(name: &str) -> String {
     text(call!(get_caller_claim(name)))
 }
 
+/// What started an invocation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Trigger {
+    /// A request, including an asynchronous one without a key of the namespace.
+    Http,
+    /// An event of a WebSocket.
+    WebSocket,
+    /// A published message.
+    Topic,
+    /// A cron schedule.
+    Cron,
+    /// Another function, or an asynchronous request with a key of the namespace.
+    Function,
+    /// A workflow run.
+    Workflow,
+    /// A batch from a queue.
+    Queue,
+    /// The start of a Durable Object.
+    Object,
+}
+
+/// What started the invocation. Unlike the input, a caller cannot forge it.
+pub fn trigger() -> Trigger {
+    match call!(get_trigger()) {
+        1 | 8..=10 => Trigger::WebSocket,
+        2 => Trigger::Topic,
+        3 => Trigger::Cron,
+        4 => Trigger::Function,
+        5 => Trigger::Workflow,
+        6 => Trigger::Queue,
+        7 => Trigger::Object,
+        _ => Trigger::Http,
+    }
+}
+
 /// The request ID, as shown in the `X-Request-ID` response header and in the logs.
 pub fn request_id() -> String {
     text(call!(get_request_id()))

@@ -140,6 +140,63 @@ impl<S: Socket> Connection<S> {
     }
 }
 
+/// An event of a connection to a function with `ws_events: true`.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum SocketEvent {
+    /// A client connects. An error rejects it.
+    Open,
+    /// A frame. An error is logged and the connection stays open; [`Close`] closes it.
+    Frame(Vec<u8>),
+    /// The connection has closed, for one of the reasons of [`Socket::close`].
+    Close(String),
+}
+
+/// Passes each event of a function with `ws_events: true` to `handler`, with the client's ID. Each is an invocation, and
+/// [`incoming`](crate::incoming) returns the connection's handshake. Other invocations get 400.
+///
+/// ```no_run
+/// use orama_fn::{bridge, broadcast, SocketEvent};
+///
+/// orama_fn::serve_sockets(|client, event| match event {
+///     SocketEvent::Open => Ok(bridge(client, "room")?),
+///     SocketEvent::Frame(frame) => Ok(broadcast("room", frame)?),
+///     SocketEvent::Close(_) => Ok(()),
+/// });
+/// ```
+pub fn serve_sockets(
+    mut handler: impl FnMut(&str, SocketEvent) -> std::result::Result<(), Box<dyn std::error::Error>>,
+) {
+    crate::serve(|input| -> std::result::Result<Vec<u8>, String> {
+        let mut hello = Json::Null;
+        let event = match call!(get_trigger()) {
+            8 => {
+                hello = Json::parse(&input).unwrap_or(Json::Null);
+                SocketEvent::Open
+            }
+            9 => SocketEvent::Frame(input),
+            10 => SocketEvent::Close(String::from_utf8_lossy(&input).into_owned()),
+            _ => {
+                let text =
+                    "this function serves only WebSockets, and needs `ws_events: true` for that";
+                return Err(crate::fail(400, text).into());
+            }
+        };
+        PROTOCOL.set(hello["protocol"].as_str().unwrap_or_default().to_owned());
+        let is_frame = matches!(event, SocketEvent::Frame(_));
+        let keeps_open = match handler(&socket_client(), event) {
+            Ok(()) => true,
+            Err(error) if error.is::<Close>() => false,
+            Err(error) => {
+                log_failure(&error.to_string());
+                is_frame
+            }
+        };
+        let status = if keeps_open { 101 } else { 204 };
+        crate::set_response(status, &[], b"").map_err(|error| error.to_string())?;
+        Ok(Vec::new())
+    });
+}
+
 /// Logs the error of a handler. The first byte 0xFE makes the platform count it.
 fn log_failure(problem: &str) {
     if let (400..=499, _) = crate::error::exit_status(problem) {
@@ -162,7 +219,8 @@ thread_local! {
     static PROTOCOL: RefCell<String> = const { RefCell::new(String::new()) };
 }
 
-/// The subprotocol negotiated from `ws_protocols` in function.yaml, or empty. Requires `ws_persistent: true`.
+/// The subprotocol negotiated from `ws_protocols` in function.yaml, or empty. With `ws_events`, only the open event
+/// gets it.
 pub fn socket_protocol() -> String {
     PROTOCOL.with(|current| current.borrow().clone())
 }
@@ -199,6 +257,19 @@ pub fn bridge(client: &str, topic: &str) -> Result<()> {
 /// Unsubscribes a WebSocket client from a topic.
 pub fn unbridge(client: &str, topic: &str) -> Result<()> {
     check_success("unbridge", call!(ws_pubsub_unbridge(client, topic)))
+}
+
+/// Unsubscribes all clients of an end user from a topic, on all nodes. An error means that a node has not confirmed it;
+/// the others have done it.
+pub fn unbridge_user(subject: &str, topic: &str) -> Result<()> {
+    unbridge(&format!("user:{subject}"), topic)
+}
+
+/// Closes all function sockets of an end user with 1008, on all nodes. It fails like [`unbridge_user`].
+pub fn disconnect_user(subject: &str) -> Result<()> {
+    const CLOSE_FRAME: u32 = 8;
+    let user = format!("user:{subject}");
+    check_success("disconnect", call!(ws_send_as(user, ""; CLOSE_FRAME)))
 }
 
 /// Ephemeral state, such as presence, that a client shares on a topic.
