@@ -129,7 +129,7 @@ var pending = struct {
 }{results: map[uint64][]byte{}}
 
 func (result nodeResult) kept() uint64 {
-	if len(result.Bytes) == 0 {
+	if len(result.Bytes) == 0 && !result.IsPresent {
 		return 0
 	}
 	pending.Lock()

@@ -34,5 +34,27 @@ fn workflow() {
         assert_eq!(published[1].data, [255]);
         push("ada", &object! { "body": "hi" }).unwrap();
         assert_eq!(test.pushed()[0].to, "ada");
+        check_fakes(&test);
     }
+}
+
+fn check_fakes(test: &Test) {
+    assert_eq!(incoming(), None);
+    test.set_trigger(Trigger::Cron);
+    assert_eq!(trigger(), Trigger::Cron);
+    test.set_request(IncomingRequest {
+        headers: vec![("cookie".into(), "a=1".into())],
+        ..Default::default()
+    });
+    assert_eq!(incoming().unwrap().cookie("a"), Some("1"));
+    test.on_invoke(|name, input| match name {
+        "echo" => Ok(input.to_vec()),
+        _ => Err("NOT_FOUND".into()),
+    });
+    assert_eq!(invoke("echo", "").unwrap(), b"");
+    assert_eq!(invoke("other", "").unwrap_err().code, "NOT_FOUND");
+    test.on_fetch(|request| Ok(Response::new(201, request.method)));
+    let fetched = fetch(Request::default()).unwrap();
+    set_response(fetched.status, &[], &fetched.body).unwrap();
+    assert_eq!(test.response(), Some(Response::new(201, "GET")));
 }

@@ -26,5 +26,32 @@ func TestWorkflow(t *testing.T) {
 		if got != "k quiet admin true 7 false <nil> <nil> CONSTRAINT_VIOLATION\n" {
 			t.Fatal(got)
 		}
+		checkFakes(t, test)
+	}
+}
+
+func checkFakes(t *testing.T, test *fntest.Test) {
+	_, hadRequest := fn.Incoming()
+	test.SetTrigger(fn.TriggerCron)
+	test.SetRequest(fn.IncomingRequest{Query: "id=7", Headers: map[string][]string{"cookie": {"a=1"}}})
+	test.OnFetch(func(request fn.Request) (fn.Response, error) {
+		return fn.Response{Body: []byte(request.Method + " " + request.Headers["Key"])}, nil
+	})
+	test.OnInvoke(func(name string, input []byte) ([]byte, error) {
+		if name != "echo" {
+			return nil, &fn.Error{Code: "NOT_FOUND"}
+		}
+		return input, nil
+	})
+	request, _ := fn.Incoming()
+	fetched, _ := fn.Fetch(fn.Request{URL: "https://api.example", Headers: map[string]string{"Key": request.Cookie("a")}})
+	var echoed string
+	got := fmt.Sprintln(hadRequest, fn.Trigger() == fn.TriggerCron, fn.Invoke("echo", "", nil), fn.Code(fn.Invoke("other", "", nil)),
+		fn.Invoke("echo", request.Param("id"), &echoed))
+	got += fmt.Sprintln(fn.SetResponse(201, map[string]string{"id": echoed}, fetched.Body), fn.Stream([]byte("!")))
+	response := test.Response()
+	got += fmt.Sprintln(response.Status, response.Header("Id"), string(response.Body))
+	if got != "false true <nil> NOT_FOUND <nil>\n<nil> <nil>\n201 7 GET 1!\n" {
+		t.Fatal(got)
 	}
 }

@@ -134,7 +134,7 @@ const GO: Template = Template {
     ],
     sdk: sdk_files!("go/fn":
         "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "fnslog/fnslog.go"
-        "fntest/fntest.go" "fntest/host.go" "go.mod" "host_node.go" "host_other.go"
+        "fntest/fntest.go" "fntest/host.go" "fntest/http.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
         "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go"
         "internal/input/stream_wasip1.go" "internal/kinds/kinds.go" "internal/native/native.go"
@@ -167,7 +167,7 @@ const RUST: Template = Template {
         "src/messages.rs" "src/node.rs" "src/objects/class.rs" "src/objects/event_loop.rs" "src/objects/http.rs"
         "src/objects/messages.rs" "src/objects/mod.rs" "src/objects/sockets.rs" "src/objects/storage.rs"
         "src/objects/stub.rs" "src/objects/tests.rs" "src/objects/values.rs" "src/request.rs" "src/sockets.rs"
-        "src/storage.rs" "src/streaming.rs" "src/testing.rs" "src/typed.rs" "src/workflow.rs"),
+        "src/storage.rs" "src/streaming.rs" "src/testing.rs" "src/testing/fakes.rs" "src/typed.rs" "src/workflow.rs"),
     descriptions: &[
         ("src/main.rs", "the handler"),
         (RUST_TESTS.0, "its tests: cargo test"),

@@ -22,8 +22,9 @@ import (
 
 // Test controls what the SDK sees during one test.
 type Test struct {
-	t  testing.TB
-	id int64
+	t     testing.TB
+	id    int64
+	fakes fakes
 }
 
 var current atomic.Pointer[Test]
@@ -37,6 +38,9 @@ func init() {
 				return native.Result{}
 			}
 			panic(call.Function + " was called outside a test: call fntest.Start(t) first")
+		}
+		if answer := test.fakeOf(call.Function); answer != nil {
+			return answer(call)
 		}
 		result, err := send(test.id, call)
 		if err != nil {
@@ -112,6 +116,9 @@ func (test *Test) Invoked() []Outgoing { return test.effects("invoked") }
 
 // Bridged returns the subscribed clients, each with a topic as its data.
 func (test *Test) Bridged() []Outgoing { return test.effects("bridged") }
+
+// Disconnected returns the users of fn.DisconnectUser.
+func (test *Test) Disconnected() []Outgoing { return test.effects("disconnected") }
 
 func (test *Test) effects(kind string) (list []Outgoing) {
 	var all map[string][]struct {

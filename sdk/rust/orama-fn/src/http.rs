@@ -89,7 +89,7 @@ fn fields(headers: &[(&str, &str)]) -> String {
 }
 
 /// Encodes headers, keeping the values of a repeated name such as `Set-Cookie` separate.
-fn lists(headers: &[(&str, &str)]) -> String {
+pub(crate) fn lists(headers: &[(&str, &str)]) -> String {
     let mut fields: Vec<(String, Json)> = Vec::new();
     for (name, value) in headers {
         let value = Json::from(*value);

@@ -68,7 +68,8 @@ impl HostResult for u64 {
         let bytes = bytes.unwrap_or_default();
         let length = bytes.len() as u64;
         LAST_RESULT.set(bytes);
-        length
+        // A fake can return an empty result that is not a failure.
+        length.max(u64::from(response["is_present"] == Json::from(true)))
     }
 }
 

@@ -7,6 +7,8 @@
 //! assert_eq!(test.published()[0].data, b"ada");
 //! ```
 
+mod fakes;
+
 use std::cell::Cell;
 use std::io::{BufRead, BufReader, Write};
 use std::marker::PhantomData;
@@ -110,6 +112,11 @@ impl Test {
         self.effects("bridged")
     }
 
+    /// The users of [`disconnect_user`](crate::disconnect_user).
+    pub fn disconnected(&self) -> Vec<Outgoing> {
+        self.effects("disconnected")
+    }
+
     fn effects(&self, kind: &str) -> Vec<Outgoing> {
         let decode = |value: &Json| value.as_str().and_then(base64::decode).unwrap_or_default();
         let all = Json::parse(&decode(&call(self.id, "test_effects", &[])["bytes"]))
@@ -139,7 +146,8 @@ pub(crate) fn intercept(function: &str, call: &str) -> Option<Json> {
         test.is_some() || !is_isolated(),
         "{function} was called outside a test: keep a `Test::start()` on this thread"
     );
-    Some(send(test?, function, call))
+    let test = test?;
+    Some(fakes::answer(test, function, call).unwrap_or_else(|| send(test, function, call)))
 }
 
 fn call(test: i64, function: &str, arguments: &[&str]) -> Json {

@@ -44,6 +44,7 @@ struct Effects {
     invoked: Vec<Outgoing>,
     /// The current subscriptions: clients, with a topic as their data.
     bridged: Vec<Outgoing>,
+    disconnected: Vec<Outgoing>,
 }
 
 #[derive(Default)]
@@ -60,6 +61,8 @@ pub(super) struct Invocation {
     request_id: String,
     caller: Caller,
     effects: Effects,
+    /// The user of each client, who was the caller when it was first subscribed.
+    users: BTreeMap<String, String>,
     /// The entries of `ephemeral_state_list`, by topic and key.
     presence: BTreeMap<String, BTreeMap<String, Value>>,
     steps: Steps,
@@ -83,6 +86,7 @@ impl Invocation {
             request_id: uuid::Uuid::new_v4().to_string(),
             caller: Caller::default(),
             effects: Effects::default(),
+            users: BTreeMap::new(),
             presence: BTreeMap::new(),
             steps: Steps::default(),
             queued: BTreeSet::new(),
@@ -150,6 +154,7 @@ impl Invocation {
             .copied()
             .filter(|id| !id.is_empty())
             .unwrap_or(&socket);
+        let user = client.strip_prefix("user:");
         match (call.function.as_str(), args) {
             ("test_set_env", &[name, value]) => {
                 drop(self.variables.insert(name.into(), value.into()))
@@ -175,6 +180,20 @@ impl Invocation {
             }
             ("ws_broadcast", [topic, _]) => record(&mut self.effects.published, topic, data),
             (name, _) if name.starts_with("ws_") && client.is_empty() => return Ok(false),
+            (name @ ("ws_send_as" | "ws_pubsub_unbridge"), _) if user.is_some() => {
+                let topic = (name == "ws_pubsub_unbridge").then(|| BASE64.encode(data));
+                self.effects.bridged.retain(|it| {
+                    self.users.get(&it.to).map(String::as_str) != user
+                        || topic.as_ref().is_some_and(|topic| *topic != it.data)
+                });
+                if topic.is_none() {
+                    record(
+                        &mut self.effects.disconnected,
+                        user.unwrap_or_default(),
+                        b"",
+                    );
+                }
+            }
             ("ws_send" | "ws_send_as", _) => record(&mut self.effects.sent, client, data),
             (name @ ("ws_pubsub_bridge" | "ws_pubsub_unbridge"), _) => {
                 let topic = BASE64.encode(data);
@@ -182,6 +201,9 @@ impl Invocation {
                     .bridged
                     .retain(|it| it.to != client || it.data != topic);
                 if name == "ws_pubsub_bridge" {
+                    self.users
+                        .entry(client.into())
+                        .or_insert_with(|| self.caller.subject.clone());
                     record(&mut self.effects.bridged, client, data);
                 }
             }
@@ -197,6 +219,9 @@ impl Invocation {
             ("ephemeral_state_clear", &[topic, key]) => {
                 let entries = self.presence.entry(topic.into()).or_default();
                 entries.retain(|name, entry| name != key || entry["client_id"] != socket);
+            }
+            ("http_fetch" | "function_invoke", _) => {
+                bail!("it is not available in unit tests without a fake: use OnFetch or OnInvoke")
             }
             _ => bail!(
                 "it is not available in unit tests: deploy to `orama dev`, and test over HTTP"

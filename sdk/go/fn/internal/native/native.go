@@ -13,6 +13,8 @@ type Result struct {
 	Bytes   []byte
 	Number  int64
 	Warning string
+	// IsPresent distinguishes empty Bytes from none.
+	IsPresent bool
 }
 
 // Host gets every call if fntest is imported.
