@@ -576,6 +576,10 @@ declare module "orama" {
     badge?: number;
     /** Custom data for the app. */
     data?: unknown;
+    /** Seconds for which the service keeps it for an offline device. */
+    ttl?: number;
+    /** With ntfy: the URL that a tap opens. */
+    click?: string;
     /** Sends the notification only to the device with this token, which need not be registered. */
     pushToken?: string;
   }

@@ -14,8 +14,18 @@ use crate::outbound::{Request, Response};
 #[serde(rename_all = "camelCase")]
 struct Message<'a> {
     to: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
     title: &'a str,
+    #[serde(skip_serializing_if = "str::is_empty")]
     body: &'a str,
+    /// Wakes an iOS app for a notification that shows nothing.
+    #[serde(
+        rename = "_contentAvailable",
+        skip_serializing_if = "std::ops::Not::not"
+    )]
+    content_available: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ttl: Option<u32>,
     #[serde(skip_serializing_if = "Option::is_none")]
     data: Option<&'a Value>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -60,10 +70,15 @@ struct Details {
 }
 
 pub(super) fn request(service: &Service, token: &str, notification: &Notification) -> Request {
+    let is_data_only = notification.title.is_empty()
+        && notification.body.is_empty()
+        && notification.data.is_some();
     let message = Message {
         to: token,
         title: &notification.title,
         body: &notification.body,
+        content_available: is_data_only,
+        ttl: notification.ttl,
         data: notification.data.as_ref(),
         sound: notification.sound.as_deref(),
         badge: notification.badge,
@@ -71,7 +86,8 @@ pub(super) fn request(service: &Service, token: &str, notification: &Notificatio
             Some("high") => "high",
             _ => "default",
         },
-        channel_id: notification.channel.as_deref(),
+        // With a channel, Android would show an empty notification.
+        channel_id: notification.channel.as_deref().filter(|_| !is_data_only),
         collapse_id: &notification.message_id,
     };
     post(service, service.url.clone(), &message)

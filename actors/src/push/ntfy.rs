@@ -15,6 +15,9 @@ const WORD_CHARS: usize = 11;
 /// The longest text that ntfy shows. It turns a longer one into a file.
 const TEXT_MAX_BYTES: usize = 4_096;
 
+/// ntfy keeps a message for hours or not at all. A call must rather be missed than ring hours late.
+const UNCACHED_TTL_MAX_SECS: u32 = 300;
+
 /// The warning for a notification whose `data` was omitted.
 pub(super) const WITHOUT_DATA: &str =
     "ntfy cannot send data together with a body, so the data was left out";
@@ -48,6 +51,13 @@ pub(super) fn request(
     };
     header("Title", title);
     header("Tags", notification.channel.as_deref().unwrap_or_default());
+    header("Click", notification.click.as_deref().unwrap_or_default());
+    if notification
+        .ttl
+        .is_some_and(|ttl| ttl <= UNCACHED_TTL_MAX_SECS)
+    {
+        header("Cache", "no");
+    }
     let is_urgent = notification.priority.as_deref() == Some("high");
     header("Priority", if is_urgent { "high" } else { "default" });
     Ok(Request {

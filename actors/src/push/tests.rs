@@ -104,6 +104,28 @@ async fn ntfy_and_expo_get_their_request_formats() {
 }
 
 #[tokio::test]
+async fn data_alone_is_a_background_notification_with_a_ttl() {
+    let upstream = Upstream::start(|_| respond(200, "", br#"{"data":{"status":"ok"}}"#)).await;
+    for ttl in [30, 3600] {
+        let sent = async |provider| {
+            let notification =
+                json!({"data": {"a": 1}, "channel": "calls", "ttl": ttl, "click": "app://call/7"});
+            push(&upstream, vec![device(provider, "x")], notification).await;
+            upstream.requests().pop().unwrap()
+        };
+        let ntfy = sent(Provider::Ntfy).await;
+        assert!(ntfy.contains("click: app://call/7\r\n"), "{ntfy}");
+        assert_eq!(ntfy.contains("cache: no\r\n"), ttl == 30);
+        let expo = sent(Provider::Expo).await;
+        let body: serde_json::Value = expo.split_once("\r\n\r\n").unwrap().1.parse().unwrap();
+        assert_eq!(
+            body,
+            json!({"to": "x", "data": {"a": 1}, "_contentAvailable": true, "ttl": ttl, "priority": "default"})
+        );
+    }
+}
+
+#[tokio::test]
 async fn transient_delivery_errors_are_retried() {
     let attempts = AtomicU16::new(0);
     let upstream = Upstream::start(move |_| match attempts.fetch_add(1, Ordering::Relaxed) {

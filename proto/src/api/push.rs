@@ -153,6 +153,13 @@ pub struct Notification {
     /// is otherwise omitted, with a note in the response.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub data: Option<Value>,
+    /// Seconds for which the service keeps it for an offline device. ntfy has no expiry for a single message, so it does
+    /// not keep one with at most 300 seconds.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ttl: Option<u32>,
+    /// ntfy: the URL that a tap opens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub click: Option<String>,
     /// Send only to devices of this provider.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target_provider: Option<Provider>,

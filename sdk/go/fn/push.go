@@ -16,6 +16,12 @@ type Notification struct {
 	Badge    *int   `json:"badge,omitempty"`
 	// Data is a custom payload for the app.
 	Data any `json:"data,omitempty"`
+	// TTL is the number of seconds for which the service keeps it for an offline device; 0 is the service's default.
+	TTL int `json:"ttl,omitempty"`
+	// Click is the URL that a tap opens, with ntfy.
+	Click string `json:"click,omitempty"`
+	// MessageID makes Expo replace an earlier notification with the same ID.
+	MessageID string `json:"message_id,omitempty"`
 	// PushToken sends it to this device only, which need not be registered.
 	PushToken string `json:"push_token,omitempty"`
 }
