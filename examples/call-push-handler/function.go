@@ -6,10 +6,17 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"time"
 
 	"orama/fn"
 )
+
+// A call that has not rung by then is over.
+const ringTime = time.Minute
+
+var errUnregistered = errors.New("the app was removed from the device")
 
 type invite struct {
 	CalleeID   string `json:"calleeId"`
@@ -32,52 +39,46 @@ func main() { fn.Handle(ring) }
 
 func ring(event fn.Event[invite]) (response, error) {
 	call := event.Data
+	if fn.Trigger() != fn.TriggerTopic && fn.Caller().Subject != "" {
+		return response{}, fn.Fail(403, "end users cannot invoke this function")
+	}
 	var devices []device
 	err := fn.DB().Query(&devices, "SELECT push_token, device_type FROM devices WHERE user_id = ?", call.CalleeID)
 	if err != nil {
 		return response{}, err
 	}
+	var failures []error
+	reached := 0
 	for _, device := range devices {
-		request := google
-		if device.DeviceType == "ios" {
-			request = apple
+		err := ringOnce(device, call)
+		if err == nil {
+			reached++
+		} else if errors.Is(err, errUnregistered) {
+			_, err = fn.DB().Exec("DELETE FROM devices WHERE push_token = ?", device.PushToken)
 		}
-		if err := send(request, device, call); err != nil {
-			// The platform retries the event according to `retry` in function.yaml.
-			return response{}, fmt.Errorf("%s of %s: %w", device.DeviceType, call.CalleeID, err)
+		if err != nil {
+			failures = append(failures, fmt.Errorf("%s of %s: %w", device.DeviceType, call.CalleeID, err))
 		}
 	}
-	fn.Log("Push sent to", call.CalleeID, "on", len(devices), "devices")
-	return response{"sent", call.CalleeID, len(devices)}, nil
+	fn.Log("Push sent to", call.CalleeID, "on", reached, "devices")
+	// After an error, the platform retries the event according to `retry` in function.yaml.
+	return response{"sent", call.CalleeID, reached}, errors.Join(failures...)
 }
 
-func send(request func(device, invite) (fn.Request, error), to device, call invite) error {
-	push, err := request(to, call)
-	if err != nil {
+// ringOnce skips a device that an earlier attempt has reached. All attempts have the same request ID.
+func ringOnce(to device, call invite) error {
+	key := "rung:" + fn.RequestID() + ":" + fingerprint(to.PushToken)
+	if hasRung, _ := fn.CacheGet(key, new(bool)); hasRung {
+		return nil
+	}
+	send := google
+	if to.DeviceType == "ios" {
+		send = apple
+	}
+	if err := send(to, call); err != nil {
 		return err
 	}
-	reply, err := fn.Fetch(push)
-	if err != nil {
-		return err
-	}
-	if reply.Status != 200 {
-		return fmt.Errorf("the push service answered %d: %s", reply.Status, reply.Body)
-	}
+	// Without this entry, a retry would only ring twice.
+	_ = fn.CacheSet(key, true, time.Hour)
 	return nil
-}
-
-// google builds a message for Firebase Cloud Messaging.
-func google(to device, call invite) (fn.Request, error) {
-	key, err := fn.Secret("FCM_SERVER_KEY")
-	message := map[string]any{
-		"token":   to.PushToken,
-		"data":    map[string]string{"caller": call.CallerName, "type": call.CallType},
-		"android": map[string]string{"priority": "HIGH"},
-	}
-	return fn.Request{
-		Method:  "POST",
-		URL:     fn.Env("FCM_URL"),
-		Headers: map[string]string{"Authorization": "Bearer " + key},
-		Body:    map[string]any{"message": message},
-	}, err
 }

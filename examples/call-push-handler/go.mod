@@ -1,6 +1,6 @@
 module function.local/call-push-handler
 
-go 1.21
+go 1.24
 
 require orama/fn v0.0.0
 

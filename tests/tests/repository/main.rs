@@ -1,5 +1,6 @@
 //! Checks the repository's rules, and that its documents, examples, scripts and packages work.
 
+mod call_push;
 mod dashboards;
 mod dependencies;
 mod docker;
