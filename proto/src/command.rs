@@ -338,7 +338,10 @@ impl MetaCommand {
             }
             Self::DeployFunctionWith { options, .. } | Self::RestoreVersion { options, .. } => {
                 let options = FunctionOptions::read(options.clone());
-                options.private_versions || options.ws_events || options.ws_ping.is_some() || options.canary().is_some()
+                options.private_versions
+                    || options.ws_events
+                    || options.ws_ping.is_some()
+                    || options.canary().is_some()
             }
             _ => false,
         }

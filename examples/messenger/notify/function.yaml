@@ -1,7 +1,7 @@
 name: notify
 internal: true
 triggers:
-  - topic: "inbox:*"
+  - topic: "chat:*"
 retry:
   count: 5
   delay: 1

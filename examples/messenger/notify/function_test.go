@@ -9,11 +9,16 @@ import (
 	"orama/fn/fntest"
 )
 
-func TestRecipientIsNotified(t *testing.T) {
+func TestOtherMembersAreNotifiedOnce(t *testing.T) {
 	test := fntest.Start(t)
-	_, err := notify(fn.Event[chat.Message]{Data: chat.Message{Sender: "ada", Recipient: "bob", Text: "hi"}})
+	if _, err := fn.DB().Exec("INSERT INTO members VALUES ('ada+bob', 'ada'), ('ada+bob', 'bob')"); err != nil {
+		t.Fatal(err)
+	}
+	event := fn.Event[chat.Message]{ID: "1", Data: chat.Message{Conversation: "ada+bob", Sender: "ada", Text: "hi"}}
 	want := []fntest.Outgoing{{To: "bob", Data: `{"title":"ada","body":"hi"}`}}
-	if err != nil || !slices.Equal(test.Pushed(), want) {
-		t.Fatal(err, test.Pushed())
+	for range 2 {
+		if _, err := notify(event); err != nil || !slices.Equal(test.Pushed(), want) {
+			t.Fatal(err, test.Pushed())
+		}
 	}
 }

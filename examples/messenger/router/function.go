@@ -1,19 +1,43 @@
-// The router holds one connection. It hands slow work to other functions, so it is always ready for the next frame.
+// The router handles the events of all connections. It keeps no instance for a connection, so idle users cost little.
 package main
 
 import (
+	"errors"
 	"time"
 
 	"messenger/chat"
 	"orama/fn"
 )
 
+// request is a frame from a client.
+type request struct {
+	Op string `json:"op"`
+	// ID comes back in the reply. A client repeats a request that gets none.
+	ID string `json:"id"`
+	// To is a conversation. For "send" and "typing", it may be an address.
+	To    string `json:"to"`
+	Text  string `json:"text"`
+	User  string `json:"user"`
+	After int64  `json:"after"`
+}
+
+type reply struct {
+	ID     string `json:"reply"`
+	Result any    `json:"result,omitempty"`
+	Error  string `json:"error,omitempty"`
+}
+
+// rejection is an error for the user to read. Repeating the request at once would not help.
+type rejection string
+
+func (r rejection) Error() string { return string(r) }
+
 func init() {
 	fn.OnOpen(open)
 	fn.OnFrame(route)
 }
 
-func main() {}
+func main() { fn.ServeSockets() }
 
 func open(client string) error {
 	user := fn.Caller().Subject
@@ -24,19 +48,46 @@ func open(client string) error {
 }
 
 func route(client string, frame []byte) error {
-	var request chat.Request
+	var request request
 	if err := fn.ParseJSON(frame, &request); err != nil {
 		return err
 	}
-	user := fn.Caller().Subject
-	switch {
-	case request.Op == "typing" && chat.IsAddress(request.To):
-		// The platform clears it after this time, or when the connection closes.
-		return fn.SetState(chat.Inbox(request.To), user, nil, 5*time.Second)
-	case request.Op == "history", request.Op == "send" && chat.IsAddress(request.To) && request.ID != "":
-		// The key keeps each user's messages in order.
-		_, err := fn.InvokeAsyncWith("messages", request, fn.InvokeOptions{Key: user})
+	result, err := handle(client, fn.Caller().Subject, request)
+	var rejected rejection
+	if err != nil && !errors.As(err, &rejected) {
 		return err
 	}
-	return fn.Send(client, map[string]string{"rejected": request.ID})
+	// A client that has left asks again when it is back.
+	_ = fn.Send(client, reply{request.ID, result, string(rejected)})
+	return nil
+}
+
+func handle(client, user string, request request) (any, error) {
+	switch request.Op {
+	case "sync":
+		return subscribe(client, user)
+	case "history":
+		return history(user, request.To, request.After)
+	case "send":
+		return nil, send(chat.Message{Conversation: request.To, Sender: user, ID: request.ID, Text: request.Text})
+	case "add":
+		return nil, add(user, request.To, request.User)
+	case "remove":
+		return nil, remove(user, request.To, request.User)
+	case "typing":
+		return nil, typing(user, request.To)
+	}
+	return nil, rejection("There is no such operation.")
+}
+
+func typing(user, to string) error {
+	topic := chat.Inbox(to)
+	if !chat.IsAddress(to) {
+		if err := requireMember(to, user); err != nil {
+			return err
+		}
+		topic = chat.Topic(to)
+	}
+	// The platform clears it after this time, or when the connection or its node ends.
+	return fn.SetState(topic, user, nil, 5*time.Second)
 }

@@ -1,62 +1,77 @@
 // @ts-check
-import { address, signIn } from "./wallet.js";
-
-/** @typedef {{ sender: string, recipient: string, text: string }} Message */
+import { connect, request, send } from "./connection.js";
+import { Conversation } from "./conversation.js";
+import { address } from "./wallet.js";
 
 const element = (/** @type {string} */ id) => /** @type {HTMLElement} */ (document.getElementById(id));
 const say = (/** @type {string} */ text) => (element("status").textContent = text);
+/** A random pause keeps all clients of a failed node from coming back at once. @param {number} maxMs */
+const pause = (maxMs) => new Promise((done) => setTimeout(done, Math.random() * maxMs));
 const form = document.forms[0];
-/** Messages are sent again until they are stored. @type {Map<string, object>} */
-const unconfirmed = new Map();
-/** @type {WebSocket | undefined} */
-let socket;
+const groupForm = document.forms[1];
+/** @type {Map<string, Conversation>} */
+const conversations = new Map();
+/** @type {Promise<unknown>} The last of the user's changes. They are sent one at a time, which keeps their order. */
+let outbox = Promise.resolve();
 
-/** @param {object} request */
-function send(request) {
-  if (socket?.readyState === WebSocket.OPEN) socket.send(JSON.stringify(request));
+/** @param {import("./conversation.js").Message} message */
+function show({ conversation, sender, text }) {
+  const group = conversation.split("/")[1];
+  const textContent = `${sender === address ? "You" : sender}${group ? ` in ${group}` : ""}: ${text}`;
+  element("messages").append(Object.assign(document.createElement("li"), { textContent }));
 }
 
-/** @param {Message} message */
-function item({ sender, recipient, text }) {
-  const textContent = `${sender === address ? `To ${recipient}` : sender}: ${text}`;
-  return Object.assign(document.createElement("li"), { textContent });
+/** @param {string} name */
+function conversationOf(name) {
+  const conversation = conversations.get(name) ?? new Conversation(name, show);
+  conversations.set(name, conversation);
+  return conversation;
 }
 
-/** @param {MessageEvent<string>} event */
-function receive({ data }) {
-  const frame = JSON.parse(data);
-  unconfirmed.delete(frame.stored ?? frame.rejected);
-  if (frame._orama) say(frame._orama === "ephemeral.set" ? `${frame.key} is typing…` : "Connected");
-  else if (frame.history) element("messages").replaceChildren(...frame.history.reverse().map(item));
-  else if (frame.stored) send({ op: "history" });
-  else if (frame.rejected) say("That is not an address.");
-  else if (frame.sender) element("messages").append(item(frame));
+/** Subscribes to the user's conversations, and reads what this page has missed. */
+async function sync() {
+  /** @type {Record<string, number>} */
+  const lastNumbers = await request({ op: "sync" });
+  element("conversations").replaceChildren(...Object.keys(lastNumbers).map((name) => new Option(name)));
+  await Promise.all(Object.entries(lastNumbers).map(([name, last]) => conversationOf(name).catchUp(last)));
+  say("Connected");
 }
 
-/** Resolves when the connection closes. */
-async function connect() {
-  const opened = new WebSocket(`/v1/functions/router/ws?token=${await signIn()}`);
-  socket = opened;
-  opened.onmessage = receive;
-  opened.onopen = () => {
-    say("Connected");
-    send({ op: "history" });
-  };
-  await new Promise((closed) => (opened.onclose = closed));
-  say("Reconnecting…");
+/** @param {any} frame */
+function receive(frame) {
+  if (frame._orama === "pubsub.dropped") {
+    say("Catching up…");
+    pause(2000).then(sync);
+  } else if (frame._orama) {
+    if (frame.key !== address) say(frame._orama === "ephemeral.set" ? `${frame.key} is typing…` : "Connected");
+  } else if (frame.joined) {
+    sync();
+  } else {
+    conversationOf(frame.conversation).receive(frame);
+  }
+}
+
+/** @param {object} change */
+function submit(change) {
+  outbox = outbox.then(() => request(change)).catch((error) => say(error.message));
 }
 
 form.text.oninput = () => send({ op: "typing", to: form.to.value.trim() });
 form.onsubmit = (event) => {
   event.preventDefault();
-  const request = { op: "send", id: crypto.randomUUID(), to: form.to.value.trim(), text: form.text.value };
-  unconfirmed.set(request.id, request);
-  send(request);
+  submit({ op: "send", to: form.to.value.trim(), text: form.text.value });
   form.text.value = "";
 };
+groupForm.onsubmit = (event) => {
+  event.preventDefault();
+  form.to.value = `${address}/${groupForm.group.value.trim()}`;
+  submit({ op: event.submitter?.getAttribute("value"), to: form.to.value, user: groupForm.user.value.trim() });
+};
 element("address").textContent = address;
-setInterval(() => unconfirmed.forEach(send), 3000);
 for (;;) {
-  await connect().catch((error) => say(error instanceof TypeError ? "Reconnecting…" : String(error)));
-  await new Promise((done) => setTimeout(done, 2000));
+  await connect(sync, receive).then(
+    () => say("Reconnecting…"),
+    (error) => say(error instanceof TypeError ? "Reconnecting…" : String(error)),
+  );
+  await pause(4000);
 }

@@ -1,5 +1,0 @@
-name: messages
-invocable_by: [router]
-retry:
-  count: 5
-  delay: 1
