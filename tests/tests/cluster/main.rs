@@ -5,6 +5,7 @@ mod alerts;
 mod audit;
 mod backup;
 mod basics;
+mod committed_messages;
 mod credentials_upgrade;
 mod data_groups;
 mod data_keys;

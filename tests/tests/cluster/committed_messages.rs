@@ -1,0 +1,83 @@
+//! A message that is committed reaches connected subscribers, or they learn of a gap.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use orama_tests::cluster::{Cluster, Options};
+use orama_tests::{Deploy, Rng, Socket, guests, seed};
+use reqwest::Method;
+use serde_json::json;
+
+const CHAT: &str = r#"import { bridge, db } from "orama";
+export default {
+  open: (socket) => bridge(socket.id, "chat"),
+  frame: () => "ready",
+  async fetch(request) {
+    const sender = await request.text();
+    for (let n = 0; ; n++) await db.execAndPublish("chat", `${sender}${n}`, `INSERT INTO sent VALUES ('${sender}${n}')`);
+  },
+};"#;
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_sender_who_hangs_up_loses_no_message_and_only_a_crash_is_a_gap() {
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    let owner = cluster.node(0).tenant("shop").await;
+    let sql = async |path, sql: &str| {
+        owner
+            .json(Method::POST, path, &json!({"sql": sql}))
+            .await
+            .expect(200)
+            .json()
+    };
+    sql("/v1/rqlite/exec", "CREATE TABLE sent (text)").await;
+    owner
+        .deploy(Deploy::new("chat", &guests::script(CHAT)).metadata("ws_events", json!(true)))
+        .await;
+    let mut listener = Socket::open(&owner, "chat").await;
+    assert_eq!(listener.exchange("?").await, "ready");
+
+    let sender = cluster.node(1).client_for(&owner);
+    let mut received = BTreeSet::new();
+    let mut rng = Rng::new(seed());
+    for name in 'a'..='t' {
+        let listening = async {
+            while !received.contains(&format!("{name}0")) {
+                assert!(received.insert(listener.next().await.unwrap()));
+            }
+            // This varies the moment of the hang-up.
+            tokio::time::sleep(Duration::from_micros(rng.below(5_000))).await;
+        };
+        tokio::select! {
+            reply = sender.invoke("chat", name.to_string()) => panic!("{reply:?}"),
+            () = listening => {}
+        }
+    }
+    cluster.node_mut(1).stop().await;
+    cluster.node_mut(1).start_again().await;
+    let rows = sql("/v1/rqlite/query", "SELECT text FROM sent").await;
+    let stored = BTreeSet::from_iter(
+        rows["items"]
+            .as_array()
+            .unwrap()
+            .iter()
+            .map(|row| row["text"].as_str().unwrap().to_owned()),
+    );
+    while received.len() < stored.len() {
+        assert!(received.insert(listener.next().await.unwrap()));
+    }
+    assert_eq!(received, stored);
+    let message = json!({"topic": "chat", "data_base64": "YmFjaw=="});
+    cluster
+        .node(1)
+        .client_for(&owner)
+        .json(Method::POST, "/v1/pubsub/publish", &message)
+        .await
+        .expect(200);
+    assert_eq!(listener.next().await.unwrap(), "back");
+
+    cluster.kill(1);
+    assert_eq!(
+        listener.json().await,
+        json!({"_orama": "pubsub.dropped", "count": 0})
+    );
+}
