@@ -38,6 +38,7 @@ rules! {
     Disconnect: code_learns_that_its_client_has_left,
     Body: body_arrives_whole,
     Identity: code_sees_its_caller,
+    Outsider: an_outsiders_input_never_passes_for_an_event,
     Revocation: revocation_closes_sockets_and_lets_other_work_finish,
     ReusedName: work_never_reaches_a_later_namespace_of_the_same_name,
     Quota: work_counts_toward_the_concurrency_quota,
@@ -57,11 +58,18 @@ fn exemption(rule: Rule, kind: InvocationKind) -> Option<&'static str> {
         (Rule::Overload | Rule::Disconnect, Event | QueueBatch | WorkflowStep | Alarm) => {
             "it has no client"
         }
-        (Rule::Overload, SocketFrame | PersistentSocket | ObjectMessage) => {
-            "a connection's messages run in order, and its client is slowed down"
-        }
+        (
+            Rule::Overload,
+            SocketFrame | PersistentSocket | SocketOpen | SocketMessage | ObjectMessage,
+        ) => "a connection's messages run in order, and its client is slowed down",
         (Rule::Overload, NestedCall | ServiceCall) => "it runs in its caller's slot",
-        (Rule::Disconnect, SocketFrame) => "a frame that has arrived runs to its end",
+        (Rule::Disconnect, SocketFrame | SocketMessage) => {
+            "a frame that has arrived runs to its end"
+        }
+        (Rule::Overload | Rule::Disconnect | Rule::Quota, SocketClose) => {
+            "its client has left, and it runs whatever the load"
+        }
+        (Rule::Body, SocketOpen | SocketClose) => "it has no body",
         _ => return None,
     })
 }

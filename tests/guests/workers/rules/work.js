@@ -1,5 +1,5 @@
 // The job that every way to run code performs. It reports its progress to the test's server.
-import { cache, caller, db, fail, invoke, publish, secret } from "orama";
+import { cache, caller, db, fail, invoke, publish, secret, trigger } from "orama";
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 export const report = async (job, what) => (await fetch(`${job.server}/${job.id}/${what}`)).text();
@@ -33,6 +33,7 @@ async function reportUsableServices(job, moment) {
 const actions = {
   succeed() {},
   identify: (job) => report(job, `caller=${caller().subject || "none"}`),
+  nameTrigger: (job) => report(job, `trigger=${trigger()}`),
   measure: (job) => report(job, `bytes=${job.payload.split("é").length - 1}`),
   reject: () => fail(404, "no such item"),
   hang: () => sleep(1e9),

@@ -16,7 +16,9 @@ const QUEUED: &str = "orama_invocations_queued";
 fn trigger_of(kind: InvocationKind) -> Trigger {
     match kind {
         Request | StreamedUpload | StreamedResponse | SocketPair => Trigger::Http,
-        SocketFrame | PersistentSocket => Trigger::Websocket,
+        SocketFrame | PersistentSocket | SocketOpen | SocketMessage | SocketClose => {
+            Trigger::Websocket
+        }
         Event | NestedCall | ServiceCall => Trigger::Function,
         QueueBatch => Trigger::Queue,
         WorkflowStep => Trigger::Workflow,
@@ -69,7 +71,10 @@ pub(super) async fn failure_is_counted(fixture: &Fixture, kind: InvocationKind) 
         InvocationStatus::Error
     );
     assert!(total(fixture, &errors).await > before);
-    if matches!(kind, SocketFrame | PersistentSocket | ObjectMessage) {
+    if matches!(
+        kind,
+        SocketFrame | PersistentSocket | SocketMessage | ObjectMessage
+    ) {
         assert!(!job.client.is_finished(), "the socket stays open");
     }
 }
@@ -189,11 +194,11 @@ pub(super) async fn time_limit_holds(fixture: &Fixture, kind: InvocationKind) {
 }
 
 pub(super) async fn code_learns_that_its_client_has_left(fixture: &Fixture, kind: InvocationKind) {
-    // A persistent socket handles its events in order.
+    // A socket handles its events in order.
     let job = fixture
         .begin(
             kind,
-            if kind == PersistentSocket {
+            if matches!(kind, PersistentSocket | SocketOpen) {
                 "succeed"
             } else {
                 "hang"
@@ -224,12 +229,30 @@ pub(super) async fn body_arrives_whole(fixture: &Fixture, kind: InvocationKind) 
 pub(super) async fn code_sees_its_caller(fixture: &Fixture, kind: InvocationKind) {
     let expected = match kind {
         Request | StreamedUpload | StreamedResponse | SocketFrame | PersistentSocket
-        | SocketPair | Event | WorkflowStep | NestedCall | ServiceCall => "caller=ann",
+        | SocketOpen | SocketMessage | SocketClose | SocketPair | Event | WorkflowStep
+        | NestedCall | ServiceCall => "caller=ann",
         QueueBatch | ObjectCall | ObjectMessage | Alarm => "caller=none",
     };
     let job = fixture.begin(kind, "identify").await;
     fixture.await_report(&job.id, "done").await;
     assert_eq!(fixture.reports(&job.id, expected), 1);
+}
+
+/// `functions/outsiders.rs` has the requests that compiled functions see.
+pub(super) async fn an_outsiders_input_never_passes_for_an_event(
+    fixture: &Fixture,
+    kind: InvocationKind,
+) {
+    let expected = match kind {
+        Request | StreamedUpload | StreamedResponse | SocketPair | Event => "http",
+        SocketFrame | PersistentSocket | SocketOpen | SocketMessage | SocketClose => "websocket",
+        // Only the namespace's own code or keys start these.
+        QueueBatch | WorkflowStep | NestedCall | ServiceCall | ObjectCall | ObjectMessage
+        | Alarm => trigger_of(kind).as_str(),
+    };
+    let job = fixture.begin(kind, "nameTrigger").await;
+    fixture.await_report(&job.id, "done").await;
+    assert_eq!(fixture.reports(&job.id, &format!("trigger={expected}")), 1);
 }
 
 pub(super) async fn revocation_closes_sockets_and_lets_other_work_finish(

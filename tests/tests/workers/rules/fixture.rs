@@ -5,6 +5,7 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine};
 use orama_proto::invocation::InvocationRecord;
 use orama_proto::invocation_kind::InvocationKind::{self, *};
 use orama_tests::{Node, Orama, Socket, Tenant, Upstream, eventually};
@@ -56,14 +57,16 @@ pub(super) fn function_of(kind: InvocationKind) -> &'static str {
     match kind {
         Request => "plain",
         PersistentSocket => "persistent",
+        SocketOpen | SocketMessage | SocketClose => "events",
         _ => "app",
     }
 }
 
+/// Whether its client has an open socket while it runs.
 pub(super) fn is_socket(kind: InvocationKind) -> bool {
     matches!(
         kind,
-        SocketFrame | PersistentSocket | SocketPair | ObjectMessage
+        SocketFrame | PersistentSocket | SocketOpen | SocketMessage | SocketPair | ObjectMessage
     )
 }
 
@@ -178,21 +181,31 @@ impl Fixture {
 async fn act_as_client(caller: Tenant, kind: InvocationKind, mut job: String) -> Option<u16> {
     let function = function_of(kind);
     let path = match kind {
-        SocketFrame | PersistentSocket => format!("/v1/functions/{function}/ws"),
+        SocketFrame | PersistentSocket | SocketMessage => format!("/v1/functions/{function}/ws"),
+        SocketOpen | SocketClose => format!(
+            "/v1/functions/{function}/ws?job={}",
+            BASE64_URL_SAFE_NO_PAD.encode(&job)
+        ),
         Event => format!("/v1/functions/{function}/invoke?async=1"),
         Request | StreamedUpload | StreamedResponse | SocketPair | QueueBatch | WorkflowStep
         | NestedCall | ServiceCall | ObjectCall | ObjectMessage | Alarm => {
             format!("/v1/invoke/shop/{function}/{kind:?}")
         }
     };
-    if is_socket(kind) {
+    if is_socket(kind) || kind == SocketClose {
         let bearer = format!("Bearer {}", caller.credential);
         let mut socket =
             match Socket::with_headers(&caller.url(), &path, &[("authorization", &bearer)]).await {
                 Ok((socket, _)) => socket,
                 Err(status) => return Some(status),
             };
-        socket.send(job).await;
+        if kind == SocketClose {
+            socket.close().await;
+            return Some(200);
+        }
+        if kind != SocketOpen {
+            socket.send(job).await;
+        }
         return socket.until_closed().await;
     }
     if kind == StreamedUpload {
@@ -213,14 +226,19 @@ async fn deploy(owner: &Tenant, timeout: u32, flags: &[&str]) {
     let read = |file| std::fs::read_to_string(guests.join(file)).unwrap();
     let worker =
         "wrangler: true\nsite: false\npublic: false\nown_auth: false\nlong_requests: false\n";
-    let persistent = json!({"name": "persistent", "main": "function.js"}).to_string();
+    let plain = |name| Some(json!({"name": name, "main": "function.js"}).to_string());
     let orama = Orama::for_tenant(owner);
     for (name, settings, config) in [
         ("app", worker.to_owned(), Some(read("wrangler.json"))),
         (
             "persistent",
             format!("{worker}ws_persistent: true\n"),
-            Some(persistent),
+            plain("persistent"),
+        ),
+        (
+            "events",
+            format!("{worker}ws_events: true\nreuse: false\n"),
+            plain("events"),
         ),
         ("plain", String::new(), None),
     ] {
