@@ -1,0 +1,117 @@
+//! Input from a caller without the namespace's key never looks like an event.
+
+use orama_proto::ErrorCode;
+use orama_tests::{Deploy, Node, Socket, Tenant, eventually, guests};
+use reqwest::Method;
+use serde_json::{Value, json};
+
+/// Returns its request head, or nothing.
+const HEAD: &str = r#"(module
+    (import "env" "get_http_request" (func $request (result i64)))
+    (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+    (memory (export "memory") 1)
+    (func (export "orama_alloc") (param i32) (result i32) (i32.const 1024))
+    (func (export "_start")
+        (i64.store (i32.const 0) (i64.rotl (call $request) (i64.const 32)))
+        (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8)))))"#;
+const HOOK: &str = "export default { fetch: async (request) =>
+    new Response(`${request.method} ${await request.text()}`, { status: Number(request.headers.get('x-status') ?? 200) }) };";
+
+/// Queues a request with a cookie, and returns its final state.
+async fn run_async(owner: &Tenant, request: reqwest::RequestBuilder) -> Value {
+    let response = request
+        .header("cookie", "session=private")
+        .body("order")
+        .send()
+        .await
+        .unwrap();
+    assert_eq!(response.status(), 202);
+    let accepted: Value = response.json().await.unwrap();
+    let path = format!(
+        "/v1/invocations/{}",
+        accepted["invocation_id"].as_str().unwrap()
+    );
+    eventually(async || {
+        let state = owner.get(&path).await.expect(200).json();
+        if state["status"] == "pending" {
+            Err(state.to_string())
+        } else {
+            Ok(state)
+        }
+    })
+    .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outsiders_asynchronous_call_and_frame_have_their_request() {
+    let node = Node::start().await;
+    let owner = node.tenant("shop").await;
+    owner
+        .deploy(Deploy::new("head", &guests::wat(HEAD)).public())
+        .await;
+    let user = node.user(&owner, "ada", json!({})).await;
+    let stranger = node.tenant("other").await;
+    let path = "/v1/invoke/shop/head?async=1";
+    for request in [
+        node.gateway().request(Method::POST, path),
+        user.request(Method::POST, path),
+        stranger.request(Method::POST, path),
+    ] {
+        let head: Value = run_async(&owner, request).await["output"]
+            .as_str()
+            .unwrap()
+            .parse()
+            .unwrap();
+        assert_eq!(head["headers"]["Cookie"], json!(["session=private"]));
+        assert_eq!(head["headers"]["Authorization"], Value::Null);
+    }
+    let own = run_async(&owner, owner.request(Method::POST, path)).await;
+    assert_eq!(own["output"].as_str().unwrap_or_default(), "");
+    for (method, path) in [
+        (Method::DELETE, path),
+        (Method::POST, "/v1/invoke/shop/head/7?async=1"),
+    ] {
+        node.anonymous(method, path, "")
+            .await
+            .expect_error(ErrorCode::ValidationFailed, &["POST"]);
+    }
+
+    for credential in [String::new(), format!("&token={}", user.credential)] {
+        let path = format!("/v1/functions/head/ws?namespace=shop{credential}");
+        let mut socket = Socket::at(&node.url(), &path).await.unwrap();
+        socket.send("order").await;
+        assert_eq!(socket.json().await["output"]["query"], "namespace=shop");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_scripts_results_stay_as_they_were_and_its_dead_letter_shows_no_header() {
+    let node = Node::start().await;
+    let owner = node.tenant("shop").await;
+    owner
+        .deploy(Deploy::new("hook", &guests::script(HOOK)).public())
+        .await;
+    let request = || {
+        node.gateway()
+            .request(Method::POST, "/v1/invoke/shop/hook?async=1")
+    };
+    assert_eq!(run_async(&owner, request()).await["output"], "POST order");
+    assert_eq!(
+        run_async(&owner, request().header("x-status", "401")).await["status"],
+        "error"
+    );
+    let letters = owner
+        .get("/v1/functions/hook/dead-letters?input=true")
+        .await
+        .expect(200);
+    assert!(
+        letters.text().contains(r#""input":"order""#) && !letters.text().contains("private"),
+        "{letters:?}"
+    );
+
+    let mut socket = Socket::at(&node.url(), "/v1/functions/hook/ws?namespace=shop")
+        .await
+        .unwrap();
+    socket.send("order").await;
+    assert_eq!(socket.json().await["output"], "POST order");
+}
