@@ -17,6 +17,7 @@ mod languages;
 mod large_database;
 mod limits;
 mod log_engine;
+mod messenger;
 mod pages;
 mod pubsub;
 mod restore;
@@ -63,6 +64,7 @@ const PAGE: &[Benchmark] = &[
         Box::pin(durable_objects::sockets::section())
     }),
     ("idle", || Box::pin(idle::section())),
+    ("messenger", || Box::pin(messenger::section())),
     ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
     ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
     ("scaling/sql", || Box::pin(scaling::with_sql::section())),
