@@ -1,22 +1,21 @@
 //! The operator's HTTP proxy for outbound requests.
 
+mod lookups;
+
 use std::net::IpAddr;
 use std::str::FromStr;
-use std::time::Duration;
+use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use ipnet::IpNet;
 use reqwest::header::HeaderValue;
 use reqwest::{Method, Response, StatusCode, Url};
-use tokio::time::timeout;
 
 use super::egress::normalize_name;
 use super::members::{host, resolve_host};
 use super::resolver::Lookup;
 use super::{AllowRule, Egress, Failure, Problem};
-
-/// Behind a proxy, queries for public names often get no response at all.
-const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
+use lookups::Lookups;
 
 /// A destination that is reached without the proxy.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,6 +68,7 @@ pub struct Proxy {
     /// Marked as sensitive, so `Debug` hides it.
     authorization: Option<HeaderValue>,
     exceptions: Vec<ProxyException>,
+    lookups: Arc<Lookups>,
 }
 
 impl Proxy {
@@ -89,6 +89,7 @@ impl Proxy {
             url,
             authorization: credentials.map(authorization).transpose()?,
             exceptions,
+            lookups: Arc::default(),
         })
     }
 
@@ -116,9 +117,7 @@ impl Proxy {
         if !self.carries(url) && !self.has_port_of(url) {
             return Ok(());
         }
-        let resolved = timeout(LOOKUP_TIMEOUT, resolve_host(lookup, host(url)))
-            .await
-            .unwrap_or_default();
+        let resolved = self.lookups.resolve(lookup, host(url)).await?;
         self.reject_own_address(lookup, url, &resolved).await?;
         if !self.carries(url) {
             return Ok(());
