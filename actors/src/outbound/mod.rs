@@ -327,6 +327,7 @@ impl Outbound {
             }
             if self.egress.proxy_for(request.url()).is_some() {
                 host.push_str(" through the egress proxy");
+                proxy::bypass_cache(&mut request);
             }
             let sent = Sent::keep(&request);
             let mut result = client.execute(request).await;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use base64::prelude::{BASE64_STANDARD, Engine};
 use ipnet::IpNet;
-use reqwest::header::HeaderValue;
+use reqwest::header::{CACHE_CONTROL, HeaderValue};
 use reqwest::{Method, Response, StatusCode, Url};
 
 use super::egress::normalize_name;
@@ -180,6 +180,22 @@ impl Proxy {
             return Err(Failure::new(0, Problem::Failed(text)));
         }
         Ok(())
+    }
+}
+
+/// All namespaces share the proxy's cache, which would give one the response to another's API key.
+pub(super) fn bypass_cache(request: &mut reqwest::Request) {
+    if request.url().scheme() == "http" {
+        let directives = HeaderValue::from_static("no-cache, no-store");
+        let headers = request.headers_mut();
+        // A redirect keeps the headers.
+        if !headers
+            .get_all(CACHE_CONTROL)
+            .iter()
+            .any(|value| *value == directives)
+        {
+            headers.append(CACHE_CONTROL, directives);
+        }
     }
 }
 

@@ -54,6 +54,13 @@ async fn each_redirect_chooses_its_route_and_only_the_proxy_gets_credentials() {
     };
     assert_eq!(has_credentials(&proxy), [true, true]);
     assert_eq!(has_credentials(&server), [false]);
+    for request in proxy.requests() {
+        assert_eq!(
+            request.matches("no-cache, no-store").count(),
+            1,
+            "{request}"
+        );
+    }
 }
 
 #[tokio::test]
