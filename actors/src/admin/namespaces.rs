@@ -13,6 +13,7 @@ use zeroize::Zeroizing;
 
 use super::Admin;
 use crate::instrumentation::journal::FLUSH_TIMEOUT;
+use crate::instrumentation::metering::Metering;
 use crate::secrets::vault::DataKeys;
 use crate::{errors, secrets};
 
@@ -124,7 +125,7 @@ const DEBOUNCE_DELAY: Duration = Duration::from_millis(200);
 
 /// Deletes the local data of namespaces that were deleted through other nodes. If this node was offline during a
 /// deletion, `LogReader::query` hides the old records and `platform/erasure.rs` removes them.
-pub(crate) async fn clean_up_deleted(weak: Weak<Admin>) {
+pub(crate) async fn clean_up_deleted(weak: Weak<Admin>, metering: Metering) {
     let Some(mut changes) = weak.upgrade().map(|admin| admin.meta.changes()) else {
         return;
     };
@@ -142,8 +143,11 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>) {
         for deleted in previous.difference(&current) {
             admin.storage.remove_deleted(deleted).await;
             admin.journal.flush(FLUSH_TIMEOUT).await;
+            let name = deleted.namespace.unbound();
+            admin.journal.remove_calls(&name);
+            metering.remove_history(&name);
             let own_records = admin.journal.take_range_of(deleted);
-            if admin.meta.namespace(&deleted.namespace.unbound()).is_none() {
+            if admin.meta.namespace(&name).is_none() {
                 admin.remove_local_data(&deleted.namespace).await;
             } else if let Some(range) = own_records {
                 // If this node was cut off, they may be newer than the namespace that has the name now.

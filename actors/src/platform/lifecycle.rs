@@ -26,7 +26,10 @@ impl Drop for Services {
 impl Platform {
     pub(super) fn start_tasks(&self) {
         let services = &self.0;
-        let namespaces = admin::namespaces::clean_up_deleted(Arc::downgrade(&services.admin));
+        let namespaces = admin::namespaces::clean_up_deleted(
+            Arc::downgrade(&services.admin),
+            self.metering().clone(),
+        );
         let receipts = push::api::follow_receipts(Arc::clone(&services.push));
         let quotas = self.quotas().clone();
         let metering = self.metering().clone();

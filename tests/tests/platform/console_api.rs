@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use orama_proto::api::stats::{ClusterStats, Stats};
 use orama_proto::api::warnings::WarningList;
 use orama_proto::{ErrorCode, Timestamp};
-use orama_tests::{Deploy, Node, Tenant, guests};
+use orama_tests::{Deploy, Node, Tenant, eventually, guests};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -28,6 +28,18 @@ async fn tenants_see_their_own_overviews_and_the_operator_sees_all() {
     let keys = node.admin(Method::GET, "/v1/admin/namespaces/shop/keys", None);
     let keys = keys.await.expect(200).json();
     assert_eq!(own_keys, keys);
+
+    node.admin(Method::DELETE, "/v1/admin/namespaces/shop", None)
+        .await
+        .expect(200);
+    let successor = node.tenant("shop").await;
+    eventually(async || {
+        let stats: Stats = successor.get("/v1/stats").await.expect(200).parse();
+        (stats.total.invocations == 0)
+            .then_some(())
+            .ok_or(format!("{:?}", stats.total))
+    })
+    .await;
 }
 
 async fn stats(node: &Node, shop: &Tenant, other: &Tenant) {

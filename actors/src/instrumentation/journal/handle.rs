@@ -256,6 +256,10 @@ impl Journal {
         matches!(tokio::time::timeout(timeout, flushed).await, Ok(Some(())))
     }
 
+    pub(crate) fn remove_calls(&self, namespace: &Namespace) {
+        self.0.shared.stats.remove(namespace);
+    }
+
     /// The invocation statistics of a namespace's functions on this node, for the last day.
     pub(super) fn calls(&self, namespace: &Namespace) -> Vec<(FunctionName, FunctionCalls)> {
         self.0.shared.stats.for_namespace(namespace)

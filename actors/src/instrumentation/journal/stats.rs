@@ -55,6 +55,12 @@ impl InvocationStats {
         }
     }
 
+    pub(super) fn remove(&self, namespace: &Namespace) {
+        self.functions
+            .lock()
+            .retain(|(owner, _), _| owner != namespace);
+    }
+
     /// The functions of a namespace that were called in the last day.
     pub(super) fn for_namespace(
         &self,

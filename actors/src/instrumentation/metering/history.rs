@@ -217,6 +217,13 @@ impl History {
         self.0.entry(now).or_default()
     }
 
+    pub(super) fn remove(&mut self, namespace: &Namespace) {
+        for minute in self.0.values_mut() {
+            minute.namespaces.remove(namespace);
+            minute.functions.retain(|(owner, _), _| owner != namespace);
+        }
+    }
+
     pub(super) fn take(&mut self) -> Vec<MinuteRecord> {
         let to_record = |(minute, counts): (u64, Minute)| MinuteRecord {
             minute,

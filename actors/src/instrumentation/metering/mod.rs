@@ -156,6 +156,11 @@ impl Metering {
         self.0.drain_all().history.take()
     }
 
+    /// Removes a deleted namespace's traffic, except from the cluster's totals.
+    pub(crate) fn remove_history(&self, namespace: &Namespace) {
+        self.0.drain_all().history.remove(namespace);
+    }
+
     pub(crate) fn add_history(&self, record: MinuteRecord) {
         self.0.readers.lock().history.add(record, Timestamp::now());
     }
