@@ -137,6 +137,10 @@ func scan(into scanner, value any) error {
 func set(target reflect.Value, value any) error {
 	if target.Kind() != reflect.Ptr && target.CanAddr() {
 		if into, isScanner := target.Addr().Interface().(scanner); isScanner {
+			// Other kinds may hold the scanner's configuration.
+			if kind := target.Kind(); kind == reflect.Map || kind == reflect.Slice {
+				target.Set(reflect.Zero(target.Type()))
+			}
 			return scan(into, value)
 		}
 	}
@@ -221,6 +225,8 @@ func set(target reflect.Value, value any) error {
 		target.SetBytes(bytes)
 		return nil
 	}
+	// Unmarshal would merge the column into what an earlier row has left.
+	target.Set(reflect.Zero(target.Type()))
 	if err := json.Unmarshal([]byte(text), target.Addr().Interface()); err != nil {
 		return fmt.Errorf("the text does not fit into %s as JSON: %w", target.Type(), err)
 	}

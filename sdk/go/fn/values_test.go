@@ -220,3 +220,27 @@ func TestTimesRoundTrip(t *testing.T) {
 		t.Errorf("got %v, %v", got, err)
 	}
 }
+
+type scannedRights map[string]bool
+
+func (r *scannedRights) Scan(src any) error { return json.Unmarshal([]byte(src.(string)), r) }
+
+func TestAColumnReplacesItsField(t *testing.T) {
+	var user struct {
+		Rights  map[string]bool
+		Scanned scannedRights
+		Profile struct{ Admin bool }
+		Teams   []struct{ Admin bool }
+	}
+	const row = `[{"rights":"X","scanned":"X","profile":"X","teams":"[X]"}]`
+	for _, value := range []string{`{\"admin\":true}`, `{}`} {
+		if err := fill(&user, []byte(strings.ReplaceAll(row, "X", value))); err != nil {
+			t.Fatal(err)
+		}
+		for _, got := range []bool{user.Rights["admin"], user.Scanned["admin"], user.Profile.Admin, user.Teams[0].Admin} {
+			if got != (value != "{}") {
+				t.Errorf("%s: got %+v", value, user)
+			}
+		}
+	}
+}
