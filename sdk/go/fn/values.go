@@ -93,7 +93,16 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 		out = append(out, `{"blob":"`...)
 		out = append(out, base64.StdEncoding.EncodeToString(value.Bytes())...)
 		return append(out, `"}`...), nil
-	case reflect.Struct, reflect.Map:
+	case reflect.Struct:
+		// Importing database/sql for this check would enlarge every module.
+		if value.Type().String() == "sql.NamedArg" {
+			return nil, errors.New("named arguments are not supported; pass the values in order")
+		}
+		// MarshalJSON may have a pointer receiver, as that of big.Int does.
+		pointer := reflect.New(value.Type())
+		pointer.Elem().Set(value)
+		arg = pointer.Interface()
+	case reflect.Map:
 	default:
 		return nil, fmt.Errorf("a %s cannot be stored", value.Type())
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"math"
+	"math/big"
 	"reflect"
 	"strings"
 	"testing"
@@ -23,6 +24,7 @@ func TestArgumentsKeepTheirTypes(t *testing.T) {
 		{3.0, `3.0`}, {0.1, `0.1`}, {float32(0.1), `0.1`}, {1e300, `1e+300`}, {-1e-7, `-1e-07`},
 		{"a \"b\" č", `"a \"b\" č"`}, {status("new"), `"new"`},
 		{[]byte{0, 255}, `{"blob":"AP8="}`}, {[]byte{}, `{"blob":""}`},
+		{big.NewInt(4999), `"4999"`}, {*big.NewInt(4999), `"4999"`},
 		{at, `"2026-02-03 03:05:06.5"`},
 		{[]string{"x"}, `"[\"x\"]"`}, {map[string]int{"n": 1}, `"{\"n\":1}"`}, {json.RawMessage(`[1]`), `"[1]"`},
 	} {
@@ -242,5 +244,11 @@ func TestAColumnReplacesItsField(t *testing.T) {
 				t.Errorf("%s: got %+v", value, user)
 			}
 		}
+	}
+}
+
+func TestNamedArgumentsAreRejected(t *testing.T) {
+	if got, err := arguments([]any{sql.Named("id", 1)}); err == nil {
+		t.Errorf("got %s", got)
 	}
 }
