@@ -172,26 +172,37 @@ func isRecord(t reflect.Type) bool {
 	return !isScanner
 }
 
-// fieldOf finds the field of a column, also in embedded structs.
+// fieldOf finds the field of a column: by its name in JSON, or else by its db tag, or else by its name in Go.
 func fieldOf(t reflect.Type, column string) []int {
+	for _, tag := range []string{"json", "db", ""} {
+		if at := fieldByTag(t, tag, column); at != nil {
+			return at
+		}
+	}
+	return nil
+}
+
+// fieldByTag also searches embedded structs. As in Go, the shallowest field wins.
+func fieldByTag(t reflect.Type, tag, column string) (found []int) {
 	for i := 0; i < t.NumField(); i++ {
 		field := t.Field(i)
-		name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+		name, _, _ := strings.Cut(field.Tag.Get(tag), ",")
 		if field.Anonymous && name == "" && isRecord(field.Type) {
-			if inner := fieldOf(field.Type, column); inner != nil {
-				return append([]int{i}, inner...)
+			inner := fieldByTag(field.Type, tag, column)
+			if inner != nil && (found == nil || len(inner)+1 < len(found)) {
+				found = append([]int{i}, inner...)
 			}
 			continue
 		}
 		// Fields that are excluded from JSON can still receive a column.
-		if name == "" || name == "-" {
+		if tag == "json" && (name == "" || name == "-") || tag == "" && field.Tag.Get("db") == "" {
 			name = field.Name
 		}
-		if field.IsExported() && normalizeName(name) == column {
+		if field.IsExported() && name != "" && normalizeName(name) == column {
 			return []int{i}
 		}
 	}
-	return nil
+	return found
 }
 
 // normalizeName normalizes a name for matching: lower case, without underscores.

@@ -252,3 +252,21 @@ func TestNamedArgumentsAreRejected(t *testing.T) {
 		t.Errorf("got %s", got)
 	}
 }
+
+func TestColumnsMatchTagsAndFieldNames(t *testing.T) {
+	type base struct{ ID int }
+	type order struct {
+		base
+		ID         int
+		TotalCents int `json:"total"`
+		Buyer      int `db:"user_id"`
+		Count      int `json:"pieces"`
+		Lines      int `json:"count"`
+		Secret     int `json:"hidden" db:"-"`
+	}
+	var got order
+	err := fill(&got, []byte(`[{"id":1,"total_cents":2,"user_id":3,"count":4,"secret":5}]`))
+	if err != nil || got != (order{ID: 1, TotalCents: 2, Buyer: 3, Lines: 4}) {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
