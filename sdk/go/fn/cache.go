@@ -43,7 +43,7 @@ func CacheSetIfAbsent(key string, value any, ttl time.Duration) (bool, error) {
 	}
 	name, nameLen := text(key)
 	bytes, bytesLen := raw(data)
-	response := cachePutIfAbsent(name, nameLen, bytes, bytesLen, seconds(ttl))
+	response := cachePutIfAbsent(name, nameLen, bytes, bytesLen, cacheSeconds(ttl))
 	if response == 2 {
 		return false, nil
 	}
@@ -51,9 +51,25 @@ func CacheSetIfAbsent(key string, value any, ttl time.Duration) (bool, error) {
 	return err == nil, err
 }
 
-// seconds rounds up to whole seconds, so that nothing expires early.
+// seconds rounds up to whole seconds, so that nothing expires early. A negative TTL never becomes 0, which would
+// mean no expiry.
 func seconds(ttl time.Duration) int64 {
-	return int64((ttl + time.Second - 1) / time.Second)
+	whole := int64(ttl / time.Second)
+	if ttl < 0 {
+		return min(whole, -1)
+	}
+	if ttl%time.Second != 0 {
+		whole++
+	}
+	return whole
+}
+
+// cacheSeconds also accepts -1, the usual way to say "no expiry" to a cache.
+func cacheSeconds(ttl time.Duration) int64 {
+	if ttl == -1 {
+		return 0
+	}
+	return seconds(ttl)
 }
 
 // CacheDelete removes a key. A missing key is not an error.
@@ -72,5 +88,5 @@ func CacheAdd(key string, by int64) int64 {
 // fixed-window rate limits.
 func CacheAddFor(key string, by int64, ttl time.Duration) int64 {
 	name, nameLen := text(key)
-	return cacheIncrTTL(name, nameLen, by, seconds(ttl))
+	return cacheIncrTTL(name, nameLen, by, cacheSeconds(ttl))
 }
