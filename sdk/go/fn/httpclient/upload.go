@@ -2,6 +2,7 @@ package httpclient
 
 import (
 	"bytes"
+	"fmt"
 	"io"
 	"net/http"
 )
@@ -23,6 +24,17 @@ func splitBody(request *http.Request, isInputStreamed bool) (whole []byte, strea
 		return nil, body, nil
 	}
 	whole, err = io.ReadAll(io.LimitReader(body, bufferedMax+1))
+	if err == nil && len(whole) == 0 && request.ContentLength > 0 && request.GetBody != nil {
+		// An earlier attempt has read the body. On a reused connection, net/http rewinds it too.
+		body.Close()
+		if body, err = request.GetBody(); err != nil {
+			return nil, nil, err
+		}
+		whole, err = io.ReadAll(io.LimitReader(body, bufferedMax+1))
+	}
+	if err == nil && request.ContentLength > 0 && int64(len(whole)) != request.ContentLength {
+		err = fmt.Errorf("http: ContentLength=%d with Body length %d", request.ContentLength, len(whole))
+	}
 	if err != nil || len(whole) <= bufferedMax {
 		body.Close()
 		return whole, nil, err

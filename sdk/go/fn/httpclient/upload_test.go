@@ -79,3 +79,16 @@ func TestAFailingBodyIsNotEnded(t *testing.T) {
 		t.Fatalf("error %v, ended %v, closed %v", err, received.hasEnded, body.isClosed)
 	}
 }
+
+func TestARepeatedRequestNeverSendsAnEmptyBody(t *testing.T) {
+	request, _ := http.NewRequest("POST", "http://shop.test", strings.NewReader("order"))
+	for attempt := 0; attempt < 3; attempt++ {
+		if whole, _, err := splitBody(request, false); err != nil || string(whole) != "order" {
+			t.Fatalf("attempt %d: got %q, %v", attempt, whole, err)
+		}
+	}
+	request.GetBody = nil
+	if _, _, err := splitBody(request, false); err == nil {
+		t.Error("a body that cannot be read again was accepted")
+	}
+}
