@@ -12,6 +12,7 @@ package web
 
 import (
 	"bytes"
+	"context"
 	"fmt"
 	"io"
 	"net"
@@ -53,6 +54,10 @@ func Serve(handler http.Handler) {
 // The host functions, which tests replace.
 var setResponse, stream = fn.SetResponseHeaders, fn.Stream
 
+// Only under a server does httputil.ReverseProxy abort a response whose upstream broke off. Its panic fails the
+// invocation.
+var serverContext = context.WithValue(context.Background(), http.ServerContextKey, &http.Server{})
+
 func asRequest(incoming fn.IncomingRequest) (*http.Request, error) {
 	target := incoming.Path
 	if incoming.Query != "" {
@@ -69,7 +74,7 @@ func asRequest(incoming fn.IncomingRequest) (*http.Request, error) {
 	// As in net/http, these describe the request itself and are not in its headers.
 	delete(headers, "Host")
 	delete(headers, "Transfer-Encoding")
-	return &http.Request{
+	request := http.Request{
 		Method:     incoming.Method,
 		URL:        address,
 		Proto:      "HTTP/1.1",
@@ -80,7 +85,8 @@ func asRequest(incoming fn.IncomingRequest) (*http.Request, error) {
 		Host:       incoming.Host,
 		RemoteAddr: net.JoinHostPort(incoming.Client, "0"), // Functions do not learn the port.
 		RequestURI: target,
-	}, nil
+	}
+	return request.WithContext(serverContext), nil
 }
 
 func setBufferedBody(request *http.Request, body io.Reader) error {

@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"reflect"
 	"testing"
 
@@ -127,4 +129,19 @@ func TestRedirectsStayBelowTheFunction(t *testing.T) {
 			t.Errorf("%s: got %s, want %s", location, got, want)
 		}
 	}
+}
+
+func TestAReverseProxyAbortsWhenItsUpstreamBreaksOff(t *testing.T) {
+	upstream := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		w.Header().Set("Content-Length", "8")
+		fmt.Fprint(w, "half")
+	}))
+	defer upstream.Close()
+	defer func() {
+		if got := recover(); got != http.ErrAbortHandler {
+			t.Errorf("the handler ended with %v", got)
+		}
+	}()
+	target, _ := url.Parse(upstream.URL)
+	throughAdapter(t, httputil.NewSingleHostReverseProxy(target), "", "/")
 }
