@@ -1,9 +1,6 @@
 package fn
 
-import (
-	"errors"
-	"strings"
-)
+import "strings"
 
 // Error is a host call that was rejected or failed.
 type Error struct {
@@ -28,13 +25,28 @@ func (e *Error) Error() string {
 //
 //	if fn.Code(err) == "CONSTRAINT_VIOLATION" { … }
 func Code(err error) string {
-	// errors.As is avoided, because it panics with TinyGo before 0.41.
-	for ; err != nil; err = errors.Unwrap(err) {
+	for _, err := range causes(err) {
 		if hostError, ok := err.(*Error); ok {
 			return hostError.Code
 		}
 	}
 	return ""
+}
+
+// causes returns err and all errors that it wraps or joins. It replaces errors.As, which panics with TinyGo before 0.41.
+func causes(err error) []error {
+	all := []error{err}
+	switch err := err.(type) {
+	case nil:
+		return nil
+	case interface{ Unwrap() error }:
+		all = append(all, causes(err.Unwrap())...)
+	case interface{ Unwrap() []error }:
+		for _, inner := range err.Unwrap() {
+			all = append(all, causes(inner)...)
+		}
+	}
+	return all
 }
 
 // invalid returns the error for an argument that cannot be encoded.
@@ -67,7 +79,7 @@ func (f *failure) Unwrap() error { return f.cause }
 
 // exitStatus returns the exit code and the last stderr line that report an error to the platform.
 func exitStatus(err error) (code int, line string) {
-	for inner := err; inner != nil; inner = errors.Unwrap(inner) {
+	for _, inner := range causes(err) {
 		if f, ok := inner.(*failure); ok && f.status >= 400 && f.status <= 599 {
 			return f.status, strings.ReplaceAll(f.message, "\n", " ")
 		}

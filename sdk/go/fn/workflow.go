@@ -2,7 +2,7 @@ package fn
 
 import (
 	"encoding/json"
-	"errors"
+	"fmt"
 	"os"
 	"strings"
 	"time"
@@ -84,7 +84,7 @@ func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T,
 	response, err := request.send(nil)
 	if err == nil && response.State == "run" {
 		var output []byte
-		value, problem := code(Attempt{response.Attempt, response.Key})
+		value, problem := runAttempt(code, Attempt{response.Attempt, response.Key})
 		if problem == nil {
 			output, problem = JSON(value)
 			problem = NonRetryable(problem)
@@ -95,8 +95,8 @@ func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T,
 			message := problem.Error()
 			request.Op, request.Error, request.Timeout = "fail", &message, ""
 		}
-		for ; problem != nil; problem = errors.Unwrap(problem) {
-			if _, ok := problem.(*nonRetryable); ok {
+		for _, cause := range causes(problem) {
+			if _, ok := cause.(*nonRetryable); ok {
 				request.Retries = new(int)
 			}
 		}
@@ -106,6 +106,17 @@ func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T,
 		err = stored(name, response.Output, &result)
 	}
 	return result, err
+}
+
+// runAttempt turns a panic into an error. Otherwise the workflow's deferred calls, such as a refund, would run
+// although the step is tried again.
+func runAttempt[T any](code func(Attempt) (T, error), attempt Attempt) (value T, err error) {
+	defer func() {
+		if reason := recover(); reason != nil {
+			err = fmt.Errorf("panic: %v", reason)
+		}
+	}()
+	return code(attempt)
 }
 
 // NonRetryable marks an error, so that Do fails without another attempt. It returns nil for nil.
