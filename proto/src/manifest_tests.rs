@@ -262,13 +262,18 @@ fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
         r#""navigation_prefers_assets":true,"pages_project":false},"client_ip_header":true,"own_paths":true,"#,
         r#""log_paths":false,"keep_hashed_assets_sec":0,"read_consistency":"session","private_versions":true,"#,
         r#""stream_request":true,"long_requests":true,"durable_objects":["Counter"],"kv_local_reads":true,"#,
-        r#""run_retention":0}"#
+        r#""run_retention":0,"ws_ping":"ping","ws_pong":"pong"}"#
     );
     let yaml = stored.replacen('{', r#"{"name":"f","public":true,"#, 1);
     let manifest = Manifest::parse(&yaml).unwrap();
     assert_eq!(manifest.spec.options.text(), stored);
     let entries = manifest.spec.options.entries();
-    assert!(entries.iter().all(|(_, _, is_default)| !is_default));
+    // `ws_persistent` excludes `ws_events`.
+    assert!(
+        entries
+            .iter()
+            .all(|(key, _, is_default)| !is_default || *key == "ws_events")
+    );
     let sent = serde_json::to_string(&manifest.metadata()).unwrap();
     let received: DeployMetadata = serde_json::from_str(&sent).unwrap();
     assert_eq!(received.options(), *manifest.spec.options);

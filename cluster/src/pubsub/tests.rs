@@ -41,6 +41,8 @@ async fn next(subscription: &mut Subscription) -> String {
             let text = message.data.split(|byte| *byte == b'|').next().unwrap();
             String::from_utf8(text.to_vec()).unwrap()
         }
+        // A node was lost. The callers check what arrives.
+        Event::Dropped(0) => Box::pin(next(subscription)).await,
         Event::Dropped(count) => panic!("{count} messages were dropped"),
     }
 }

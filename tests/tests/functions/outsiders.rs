@@ -17,6 +17,10 @@ const HEAD: &str = r#"(module
 const HOOK: &str = "export default { fetch: async (request) =>
     new Response(`${request.method} ${await request.text()}`, { status: Number(request.headers.get('x-status') ?? 200) }) };";
 
+fn anonymous_post(node: &Node, path: &str) -> reqwest::RequestBuilder {
+    orama_tests::http_client().post(format!("{}{path}", node.url()))
+}
+
 /// Queues a request with a cookie, and returns its final state.
 async fn run_async(owner: &Tenant, request: reqwest::RequestBuilder) -> Value {
     let response = request
@@ -53,7 +57,7 @@ async fn an_outsiders_asynchronous_call_and_frame_have_their_request() {
     let stranger = node.tenant("other").await;
     let path = "/v1/invoke/shop/head?async=1";
     for request in [
-        node.gateway().request(Method::POST, path),
+        anonymous_post(&node, path),
         user.request(Method::POST, path),
         stranger.request(Method::POST, path),
     ] {
@@ -91,10 +95,7 @@ async fn a_scripts_results_stay_as_they_were_and_its_dead_letter_shows_no_header
     owner
         .deploy(Deploy::new("hook", &guests::script(HOOK)).public())
         .await;
-    let request = || {
-        node.gateway()
-            .request(Method::POST, "/v1/invoke/shop/hook?async=1")
-    };
+    let request = || anonymous_post(&node, "/v1/invoke/shop/hook?async=1");
     assert_eq!(run_async(&owner, request()).await["output"], "POST order");
     assert_eq!(
         run_async(&owner, request().header("x-status", "401")).await["status"],
