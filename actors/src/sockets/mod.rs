@@ -64,10 +64,13 @@ struct Inner {
     /// Distinguishes clients of this process from those before a restart.
     start: u64,
     next: AtomicU64,
-    local_clients: Mutex<HashMap<ClientId, Arc<Client>>>,
-    by_user: Mutex<HashMap<(Namespace, String), BTreeSet<ClientId>>>,
+    local_clients: Mutex<ClientsById>,
+    /// Includes clients that have left, while their queued frames still run.
+    by_user: Mutex<HashMap<(Namespace, String), ClientsById>>,
     metrics: Metrics,
 }
+
+type ClientsById = HashMap<ClientId, Arc<Client>>;
 
 struct Client {
     id: ClientId,
@@ -75,6 +78,8 @@ struct Client {
     user: Option<String>,
     /// Closed when a function has disconnected the user.
     disconnected: Semaphore,
+    /// Set before the close frame is queued, which the client may answer at once.
+    is_disconnected: AtomicBool,
     outbox: Outbox,
     /// Whether the last received frame was binary. Responses default to the same type.
     last_frame_binary: AtomicBool,
@@ -163,6 +168,7 @@ impl Clients {
             namespace: namespace.clone(),
             user: user.map(str::to_owned),
             disconnected: Semaphore::new(0),
+            is_disconnected: AtomicBool::new(false),
             outbox,
             last_frame_binary: AtomicBool::new(false),
             topics: self.0.cluster.pubsub().topics_of(namespace),
@@ -257,6 +263,10 @@ impl ClientConnection {
         let _ = self.client.disconnected.acquire().await;
     }
 
+    pub fn is_disconnected(&self) -> bool {
+        self.client.is_disconnected.load(Ordering::Acquire)
+    }
+
     /// Drops all later frames, for a client that has left. It stays known to functions until [`Self::leave`].
     pub fn discard_frames(&self) {
         self.client.outbox.abandon();
@@ -274,7 +284,6 @@ impl ClientConnection {
         let inner = &self.clients.0;
         if inner.local_clients.lock().remove(&self.client.id).is_some() {
             self.client.outbox.abandon();
-            inner.remove_from_user(&self.client);
             inner.metrics.clients.dec();
             let topics = i64::try_from(self.client.topics.clear()).unwrap_or(0);
             inner.metrics.bridged.sub(topics);
@@ -316,6 +325,7 @@ impl Client {
 impl Drop for ClientConnection {
     fn drop(&mut self) {
         self.forget();
+        self.clients.0.remove_from_user(&self.client);
         // Clean up in the background if `leave` did not finish, for example because the request was cancelled.
         if !self.is_cleaned_up.load(Ordering::Relaxed)
             && let Ok(runtime) = tokio::runtime::Handle::try_current()

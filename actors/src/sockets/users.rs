@@ -1,6 +1,7 @@
 //! Commands for all function sockets of an end user. No node knows where those are, so every node gets the command.
 
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -52,30 +53,35 @@ impl Inner {
 
     fn execute_for_user(&self, request: &UserRequest) {
         let key = (request.namespace.clone(), request.user.clone());
-        let ids = self.by_user.lock().get(&key).cloned().unwrap_or_default();
-        let clients = ids
-            .into_iter()
-            .filter_map(|id| self.client(&request.namespace, id))
-            .filter(|client| client.namespace.binding() == request.created_at);
-        for client in clients {
-            match &request.command {
-                UserCommand::Unbridge(topic) => self.unbridge(&client, topic),
-                UserCommand::Disconnect => {
+        let mut clients = self.by_user.lock().get(&key).cloned().unwrap_or_default();
+        clients.retain(|_, client| client.namespace.binding() == request.created_at);
+        match &request.command {
+            UserCommand::Unbridge(topic) => {
+                for client in clients.values() {
+                    self.unbridge(client, topic);
+                }
+            }
+            UserCommand::Disconnect => {
+                for client in clients.values() {
+                    client.is_disconnected.store(true, Ordering::Release);
                     client.close(POLICY_VIOLATION, DISCONNECTED);
+                }
+                // This starts the close handlers, whose broadcasts are not for the user's other devices.
+                for client in clients.values() {
                     client.disconnected.close();
                 }
             }
         }
     }
 
-    pub(super) fn add_to_user(&self, client: &Client) {
+    pub(super) fn add_to_user(&self, client: &Arc<Client>) {
         if let Some(user) = &client.user {
             let key = (client.namespace.clone(), user.clone());
             self.by_user
                 .lock()
                 .entry(key)
                 .or_default()
-                .insert(client.id);
+                .insert(client.id, Arc::clone(client));
         }
     }
 
@@ -85,9 +91,9 @@ impl Inner {
         };
         let key = (client.namespace.clone(), user.clone());
         let mut by_user = self.by_user.lock();
-        if let Some(ids) = by_user.get_mut(&key) {
-            ids.remove(&client.id);
-            if ids.is_empty() {
+        if let Some(clients) = by_user.get_mut(&key) {
+            clients.remove(&client.id);
+            if clients.is_empty() {
                 by_user.remove(&key);
             }
         }

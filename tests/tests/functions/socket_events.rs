@@ -155,6 +155,18 @@ async fn a_client_that_leaves_during_open_gets_its_close_event() {
             .await;
         status.store(200, Ordering::Relaxed);
         expect(&mut ada, &["bob client_disconnect"]).await;
+
+        // The queued frames of a user who has left end with a disconnect.
+        status.store(503, Ordering::Relaxed);
+        let mut eve = join(&node, &owner, "eve").await;
+        eve.send(&format!("wait {}", gate.url)).await;
+        eve.send("leave").await;
+        expect(&mut ada, &["waiting"]).await;
+        eve.close().await;
+        ada.send("kick eve").await;
+        assert_eq!(ada.exchange("done").await, "done");
+        status.store(200, Ordering::Relaxed);
+        expect(&mut ada, &["eve handler_closed"]).await;
     }
 }
 

@@ -133,7 +133,9 @@ impl Session {
             }
         };
         next.ok_or_else(|| {
-            if replaced.is_terminated() {
+            if self.client.is_disconnected() {
+                CloseCause::Disconnected
+            } else if replaced.is_terminated() {
                 CloseCause::Replaced
             } else if is_stopping() {
                 CloseCause::Shutdown
