@@ -108,6 +108,8 @@ pub struct ClientConnection {
     clients: Clients,
     client: Arc<Client>,
     receiver: tokio::sync::Mutex<OutboxReceiver>,
+    /// Closed once the function has accepted the client.
+    accepted: Semaphore,
     /// Whether all data of the client has been removed.
     is_cleaned_up: AtomicBool,
 }
@@ -181,6 +183,7 @@ impl Clients {
             clients: self.clone(),
             client,
             receiver: tokio::sync::Mutex::new(receiver),
+            accepted: Semaphore::new(0),
             is_cleaned_up: AtomicBool::new(false),
         }
     }
@@ -239,6 +242,23 @@ impl ClientConnection {
         // The lock is uncontended, because only the socket's task calls this.
         let mut receiver = self.receiver.lock().await;
         receiver.next(&self.client.topics).await
+    }
+
+    /// Like [`Self::next`], but holds the messages of its topics until [`Self::accept`].
+    pub async fn next_allowed(&self) -> Outgoing {
+        if !self.accepted.is_closed() {
+            let mut receiver = self.receiver.lock().await;
+            tokio::select! {
+                biased;
+                _ = self.accepted.acquire() => {}
+                Some(frame) = receiver.next_frame() => return frame,
+            }
+        }
+        self.next().await
+    }
+
+    pub fn accept(&self) {
+        self.accepted.close();
     }
 
     /// Queues a text for the client, and waits until there is room for it.

@@ -31,6 +31,11 @@ pub(super) struct OutboxReceiver {
 }
 
 impl OutboxReceiver {
+    /// The next frame, ahead of all messages. Use it only before the first call of [`Self::next`].
+    pub(super) async fn next_frame(&mut self) -> Option<Outgoing> {
+        self.frames.recv().await.map(|queued| queued.item)
+    }
+
     /// The next frame or message, in the order of their arrival. Nothing is lost when the future is dropped.
     pub(super) async fn next(&mut self, topics: &Topics) -> Outgoing {
         loop {

@@ -229,3 +229,21 @@ async fn a_deploy_keeps_only_the_sockets_that_an_open_handler_has_accepted() {
             .expect_error(ErrorCode::ValidationFailed, &[key]);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_rejected_client_gets_no_message_of_its_topics() {
+    let node = Node::start().await;
+    let code = SCRIPT.replace(
+        r#"await bridge(socket.id, "room");"#,
+        r#"await bridge(socket.id, "room"); await broadcast("room", "private"); await socket.send("no"); fail(403, "no");"#,
+    );
+    for mode in MODES {
+        let owner = node.tenant(&mode.replace('_', "-")).await;
+        owner
+            .deploy(Deploy::new("room", &guests::script(&code)).metadata(mode, json!(true)))
+            .await;
+        let mut rejected = connect(&owner, "room=1").await;
+        expect(&mut rejected, &["no"]).await;
+        assert_eq!(rejected.next().await, Err(Some(1008)));
+    }
+}

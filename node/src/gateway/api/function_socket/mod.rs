@@ -122,7 +122,8 @@ impl Api {
                     .handle_frames(frames, opening, || health.is_draining())
                     .await;
             });
-            let outgoing = stream::unfold((), |()| async { Some((client.next().await, ())) });
+            let outgoing =
+                stream::unfold((), |()| async { Some((client.next_allowed().await, ())) });
             let outgoing = pin!(outgoing.map(|outgoing| to_frame(outgoing, is_stamped)));
             let revoked = pin!(async {
                 tokio::select! {

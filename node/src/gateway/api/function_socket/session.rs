@@ -103,12 +103,14 @@ impl Session {
     ) {
         if !self.function.spec.options.has_socket_handlers() {
             drop(opening);
+            self.client.accept();
             return self.invoke_each(frames, is_stopping).await;
         }
         // Boxed, so that idle sockets do not hold memory for this large future.
         let handlers = Box::pin(self.open()).await;
         drop(opening);
         if let Some(handlers) = handlers {
+            self.client.accept();
             self.run_handlers(handlers, frames, is_stopping).await;
         }
     }
