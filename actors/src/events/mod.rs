@@ -3,6 +3,7 @@
 
 mod detached;
 mod dispatcher;
+mod gaps;
 pub(crate) mod host;
 mod invocations;
 mod messages;
@@ -87,6 +88,7 @@ impl Events {
                 metrics: Arc::clone(&metrics),
                 pubsub: cluster.pubsub().clone(),
                 metering: metering.clone(),
+                gaps: gaps::Gaps::new(cluster.pubsub().clone(), sql.clone()),
                 detached: Detached::register(registry)?,
             },
             schedules: Schedules {

@@ -1,19 +1,18 @@
 //! Publishes messages: stores an event for each triggered function, then delivers to current subscribers.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_cluster::Written;
-use orama_cluster::pubsub::{Message, MessageKind, PubSub};
+use orama_cluster::pubsub::{Message, PubSub};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::{MESSAGE_MAX_BYTES, SQL_OPS_MAX, TRIGGER_DEPTH_MAX};
 use orama_proto::sql::{SqlCode, SqlError, SqlOp, SqlOutcome, SqlValue};
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp, Topic};
 use serde::Deserialize;
-use serde_json::json;
 
 use super::detached::Detached;
+use super::gaps::Gaps;
 use super::metrics::Metrics;
 use super::queue::Queue;
 use super::queue::caller::EventCaller;
@@ -61,6 +60,7 @@ pub struct Topics {
     pub(super) pubsub: PubSub,
     pub(super) metering: Metering,
     pub(super) detached: Detached,
+    pub(super) gaps: Gaps,
 }
 
 impl Topics {
@@ -138,28 +138,12 @@ impl Topics {
             {
                 if stored > 0 || failure.error.code == SqlCode::OutcomeUnknown {
                     let topics = messages.into_iter().map(|message| message.topic).collect();
-                    self.report_gaps(&namespace, topics).await;
+                    self.gaps.report(&namespace, topics).await;
                 }
                 return Err(self.queue.rejected(&failure));
             }
         }
         self.deliver(&namespace, messages).await
-    }
-
-    /// Tells subscribers that they may have missed messages that are stored.
-    async fn report_gaps(&self, namespace: &Namespace, topics: BTreeSet<Topic>) {
-        let notice = |topic| Message {
-            data: json!({"_orama": "pubsub.dropped", "topic": topic, "count": 0})
-                .to_string()
-                .into(),
-            topic,
-            kind: MessageKind::Event,
-        };
-        // This fails only for a deleted namespace.
-        let _ = self
-            .pubsub
-            .publish(namespace, topics.into_iter().map(notice).collect())
-            .await;
     }
 
     /// Commits a transaction and publishes a message, or does neither. In the message, `{{seq}}` becomes a number
@@ -205,7 +189,7 @@ impl Topics {
             .await;
         let written = match written {
             Err(error) if error.code == SqlCode::OutcomeUnknown => {
-                self.report_gaps(publisher.namespace, [topic].into()).await;
+                self.gaps.report(publisher.namespace, [topic].into()).await;
                 return Err(error);
             }
             written => written?,

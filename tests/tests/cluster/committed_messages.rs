@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Rng, Socket, guests, seed};
+use orama_tests::{Deploy, Node, Rng, Socket, guests, seed};
 use reqwest::Method;
 use serde_json::json;
 
@@ -80,4 +80,29 @@ async fn a_sender_who_hangs_up_loses_no_message_and_only_a_crash_is_a_gap() {
         listener.json().await,
         json!({"_orama": "pubsub.dropped", "count": 0})
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_notice_of_an_unknown_outcome_is_repeated_after_the_outage() {
+    let cluster = Cluster::start(3, Options::default()).await;
+    let owner = cluster.node(0).tenant("shop").await;
+    let create = json!({"sql": "CREATE TABLE sent (text)"});
+    owner
+        .json(Method::POST, "/v1/rqlite/exec", &create)
+        .await
+        .expect(200);
+    let chat = Deploy::new("chat", &guests::script(CHAT)).timeout(5);
+    owner.deploy(chat.metadata("ws_events", json!(true))).await;
+    let mut listener = Socket::open(&owner, "chat").await;
+    assert_eq!(listener.exchange("?").await, "ready");
+    let outage = async {
+        assert_eq!(listener.next().await.unwrap(), "a0");
+        for change in [Node::pause, Node::resume] {
+            change(cluster.node(1));
+            change(cluster.node(2));
+            // The notices of lost nodes name no topic.
+            while !listener.next().await.unwrap().contains(r#""topic":"chat""#) {}
+        }
+    };
+    tokio::join!(owner.invoke("chat", "a"), outage);
 }
