@@ -39,6 +39,7 @@ async fn no_spelling_of_a_path_reaches_the_admin_api() {
         403
     );
     for target in [
+        "/v1/audit",
         "/v1/admin/namespaces/",
         "/v1/%61dmin/namespaces",
         "//v1//admin/namespaces",
