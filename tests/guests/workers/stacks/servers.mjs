@@ -59,8 +59,10 @@ if (name === "express")
   equal((await text((await open(`${ORAMA}/large`, "br, gzip")).pipe(createGunzip()))).length, 3_000_000);
 deepStrictEqual(await visit(ORAMA), await onWorkerd(dir, visit));
 if (name === "http") {
+  equal((await send(ORAMA, { path: "/logout" })).status, 204);
   let logs = "";
-  while (!logs.includes("path=/upload")) logs = orama(dir, "logs");
+  while (!logs.includes("path=/logout")) logs = orama(dir, "logs");
+  match(logs, /session destroyed/);
   match(logs, /after the end/);
   doesNotMatch(logs, /was rejected/);
 }

@@ -176,13 +176,16 @@ class ServerResponse extends OutgoingMessage {
     if (!this._header) this._implicitHeader();
     const head = this.#head;
     if (!head || this.destroyed) return;
+    const isEmpty = [204, 205, 304].includes(head.status);
+    // Such a response ends the invocation, but express-session saves or destroys its session between `write` and `end`.
+    if (isEmpty && !whole) return;
     this.#head = undefined;
     const source = {
       start: (controller) => (this.#body = controller),
       pull: () => this.#endWrite(),
       cancel: () => void this.destroy(),
     };
-    const hasBody = this.req.method !== "HEAD" && ![204, 205, 304].includes(head.status);
+    const hasBody = this.req.method !== "HEAD" && !isEmpty;
     this.socket?.[RESPOND]?.(new Response(hasBody ? (whole ?? new ReadableStream(source, QUEUE)) : null, head));
   }
 
