@@ -104,5 +104,7 @@ fn has_content_hash(path: &str) -> bool {
     };
     let name = path.rsplit('/').next().unwrap_or_default();
     let mut stems = name.match_indices('.').map(|(dot, _)| &name[..dot]);
-    !kind.contains("html") && stems.any(|stem| ends_with_hash(stem) == Some(true))
+    // Next.js has hashes of several forms, some of them in the names of folders.
+    let is_from_next = path.contains("/_next/static/");
+    !kind.contains("html") && (is_from_next || stems.any(|stem| ends_with_hash(stem) == Some(true)))
 }

@@ -27,6 +27,9 @@ const HASHED: &[&str] = &[
     "_nuxt/D2bdz7ox.js",
     "_nuxt/error-404.0VRc7TZD.css",
     "_nuxt/builds/meta/dd7ce8f9-4084-4c88-bdb8-7085f6edb202.json",
+    // Next.js
+    "_next/static/chunks/0n.k3~xq_w1zt.js",
+    "_next/static/kQzXbuild/_buildManifest.js",
     // Astro
     "_astro/index.astro_astro_type_script_index_0_lang.CddHi3Kr.js",
     "_astro/hero.bwxkqzpt.png",
