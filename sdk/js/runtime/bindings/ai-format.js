@@ -17,18 +17,37 @@ function jsonOrText(text) {
   }
 }
 
+/** @param {any} message @returns {any[]} */
+function callsOf(message) {
+  const calls = message.role === "assistant" ? (message.tool_calls ?? [jsonOrText(message.content)]) : [];
+  return calls.filter((call) => call?.name || call?.function);
+}
+
 /** Workers AI takes a tool's result without the id of a call, after the call as plain JSON. @param {any[]} messages */
 function withCallIds(messages) {
   const converted = [];
+  let calls = [];
+  let unanswered = 0;
   for (const [index, message] of messages.entries()) {
     if (message.role !== "tool" || message.tool_call_id) {
+      const own = callsOf(message);
+      if (own.length === 0 || unanswered <= 0) {
+        calls = [];
+        unanswered = 0;
+      }
+      calls.push(...own);
+      unanswered += own.length;
       converted.push(message);
       continue;
     }
-    const previous = converted.at(-1);
-    const call =
-      previous?.role === "assistant" ? (previous.tool_calls?.[0] ?? jsonOrText(previous.content)) : undefined;
-    if (call?.name || call?.function) converted.pop();
+    // Parallel calls end in any order, so only a tool's name can tell them apart.
+    const named = calls.length === 1 ? calls : calls.filter((call) => (call.function ?? call).name === message.name);
+    const call = unanswered > 0 && named.length === 1 ? named[0] : undefined;
+    unanswered--;
+    if (call && calls.length === 1) converted.pop();
+    // A server rejects calls without results of their ids, so they stay as text.
+    else if (converted.at(-1)?.tool_calls)
+      converted.push({ role: "assistant", content: JSON.stringify(converted.pop().tool_calls) });
     const id = `call_${index}`;
     const name = call?.name ?? message.name ?? "tool";
     const called = call?.function ?? { name, arguments: JSON.stringify(call?.arguments ?? {}) };

@@ -84,6 +84,13 @@ if (hasProvider) {
     ],
   });
   deepStrictEqual(received.messages[0].tool_calls, [{ ...call, id: received.messages[1].tool_call_id }]);
+  const ask = (name, city) => ({ role: "assistant", content: JSON.stringify({ name, arguments: { city } }) });
+  const results = ["weather", "time", "weather"].map((name) => ({ role: "tool", name, content: "x" }));
+  await run({ messages: [ask("time", "Bern"), ask("weather", "Oslo"), ask("weather", "Rome"), ...results] });
+  deepStrictEqual(
+    received.messages.flatMap((message) => message.tool_calls?.[0].function.arguments ?? []),
+    ["{}", '{"city":"Bern"}', "{}"],
+  );
   deepStrictEqual(await run({ text: ["a", "bc"] }, "@cf/embed"), {
     shape: [2, 2],
     data: [
