@@ -285,7 +285,9 @@ impl Applier<'_> {
             | MetaCommand::GrowDataGroups { .. }
             | MetaCommand::PlaceGroup { .. }) => {
                 let response = topology::apply(&mut self.catalog.topology, command, self.changes)?;
-                self.forget_rejoined_workers()?;
+                if !matches!(response, MetaResponse::Unchanged) {
+                    self.forget_rejoined_workers()?;
+                }
                 Ok(response)
             }
             MetaCommand::RemoveSilentWorker { node } => self.remove_silent_worker(node),
