@@ -280,7 +280,8 @@ async fn listener(tenant: &Tenant, topic: &str) -> Socket {
 async fn next_event_after(listener: &mut Socket, last: &Value) -> Value {
     loop {
         let event = listener.json().await;
-        if event != *last {
+        // A lost node also causes a gap notice.
+        if event != *last && event != json!({"_orama": "pubsub.dropped", "count": 0}) {
             return event;
         }
     }

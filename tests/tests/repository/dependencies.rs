@@ -125,7 +125,7 @@ const ACTORS: &str = "
     push: database errors hostfn metadata outbound runtime secrets
     sockets: budget admission cache database errors hostfn instrumentation runtime
     auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets storage
-    events: admission database errors hostfn instrumentation invoke metadata runtime
+    events: admission database errors hostfn instrumentation invoke metadata runtime secrets tenant_limit
     durable_objects: admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime socket_pairs tenant_limit
     services: assets errors hostfn invoke runtime socket_pairs
     reports: database instrumentation invoke metadata storage
@@ -139,7 +139,9 @@ const EVENTS: &str = "
     options: time
     queue: metrics
     messages: options queue
-    publish: metrics queue
+    detached:
+    gaps: queue
+    publish: detached gaps metrics queue
     schedules: metrics queue time
     triggers: queue schedules
     invocations: metrics options queue time

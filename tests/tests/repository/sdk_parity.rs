@@ -155,7 +155,10 @@ const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
         &["storage_put_reader", "read", "write"],
         "`storage.put` takes a stream",
     ),
-    (&["on_open", "on_frame", "on_close"], "members of it"),
+    (
+        &["on_open", "on_frame", "on_close", "serve_sockets"],
+        "members of it",
+    ),
     (&["log", "log_error"], "`console`"),
     (&["fetch", "header"], "`fetch`"),
     (&["incoming", "param", "cookie"], "the `Request`"),
