@@ -79,6 +79,8 @@ pub struct SqlCaller<'a> {
     pub fence: Option<Fence>,
     /// The SQL session state from the invocation's earlier calls.
     pub session: Option<&'a SqlSession>,
+    /// The format of the rows that the tenant's statements return.
+    pub format: RowFormat,
 }
 
 impl<'a> SqlCaller<'a> {
@@ -89,7 +91,12 @@ impl<'a> SqlCaller<'a> {
             request_id,
             fence: None,
             session: None,
+            format: RowFormat::Objects,
         }
+    }
+
+    pub(crate) fn with_format(self, format: RowFormat) -> Self {
+        Self { format, ..self }
     }
 }
 
@@ -141,17 +148,6 @@ impl Sql {
         ops: Vec<SqlOp>,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
-        self.execute_as(caller, ops, RowFormat::Objects, deadline)
-            .await
-    }
-
-    async fn execute_as(
-        &self,
-        caller: SqlCaller<'_>,
-        ops: Vec<SqlOp>,
-        format: RowFormat,
-        deadline: Instant,
-    ) -> Result<Written, SqlError> {
         let started_at = Instant::now();
         let limits = SqlLimits {
             steps: check::steps(&ops),
@@ -159,7 +155,7 @@ impl Sql {
         };
         let deadline = deadline.min(started_at + limits.time());
         let statements = ops.len();
-        let result = self.write(caller, ops, format, limits, deadline).await;
+        let result = self.write(caller, ops, limits, deadline).await;
         let outcome = match &result {
             Ok(written) => match &written.outcome {
                 SqlOutcome::Committed(_) => "committed",
@@ -180,7 +176,6 @@ impl Sql {
         &self,
         caller: SqlCaller<'_>,
         mut ops: Vec<SqlOp>,
-        format: RowFormat,
         limits: SqlLimits,
         deadline: Instant,
     ) -> Result<Written, SqlError> {
@@ -194,7 +189,8 @@ impl Sql {
             has_limit |= rewrite_limit(&mut op.sql)?;
         }
         let session_uses = self.prepare_writes(caller, &mut ops)?;
-        set_row_format(format, ops.iter_mut().map(|op| &mut op.sql));
+        let tenant_ops = ops.iter_mut().filter(|op| op.kind != OpKind::Own);
+        set_row_format(caller.format, tenant_ops.map(|op| &mut op.sql));
         let count = ops.len();
         ops.extend(caller.fence.map(fence::check_attempt));
         let transaction = SqlTransaction {
@@ -238,24 +234,12 @@ impl Sql {
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError> {
-        self.query_as(caller, queries, RowFormat::Objects, read, deadline)
-            .await
-    }
-
-    async fn query_as(
-        &self,
-        caller: SqlCaller<'_>,
-        queries: Vec<SqlQuery>,
-        format: RowFormat,
-        read: ReadOptions,
-        deadline: Instant,
-    ) -> Result<QueryResponse, SqlError> {
         let started_at = Instant::now();
         let deadline = deadline.min(started_at + Duration::from_secs(SQL_READ_MAX_SECS));
         let statements = queries.len();
         let texts = queries.iter().map(|query| &query.sql);
         let span = Span::sql(caller.request_id, caller.namespace, texts);
-        let result = self.read(caller, queries, format, read, deadline).await;
+        let result = self.read(caller, queries, read, deadline).await;
         span.end_read(&result);
         let outcome = match &result {
             Ok(response) if response.results.iter().all(Result::is_ok) => "answered",
@@ -274,7 +258,6 @@ impl Sql {
         &self,
         caller: SqlCaller<'_>,
         mut queries: Vec<SqlQuery>,
-        format: RowFormat,
         read: ReadOptions,
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError> {
@@ -285,7 +268,10 @@ impl Sql {
             rewrite_limit(&mut query.sql)?;
         }
         self.prepare_reads(caller, &mut queries)?;
-        set_row_format(format, queries.iter_mut().map(|query| &mut query.sql));
+        set_row_format(
+            caller.format,
+            queries.iter_mut().map(|query| &mut query.sql),
+        );
         let database = self.database(caller.namespace, deadline).await?;
         let read = self.0.databases.query(&database, queries, read, deadline);
         let response = until_deadline(deadline + DEADLINE_GRACE, read).await;

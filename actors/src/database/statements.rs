@@ -59,13 +59,14 @@ impl Sql {
             Ok(split) => split,
             Err(error) => return ReadOrWrite::Read(Err(error)),
         };
+        let caller = caller.with_format(RowFormat::Arrays);
         let access = statements.iter().map(Access::from_query).max();
         if access != Some(Access::Write) {
             let queries = match access {
                 Some(Access::Unknown) => statements.clone(),
                 _ => std::mem::take(&mut statements),
             };
-            let result = self.query_as(caller, queries, RowFormat::Arrays, read, deadline);
+            let result = self.query(caller, queries, read, deadline);
             let result = result.await;
             if statements.is_empty() || !result.as_ref().is_ok_and(needs_write) {
                 return ReadOrWrite::Read(result.map(|mut response| {
@@ -76,9 +77,7 @@ impl Sql {
             }
         }
         let ops = statements.into_iter().map(exec_op).collect();
-        let mut result = self
-            .execute_as(caller, ops, RowFormat::Arrays, deadline)
-            .await;
+        let mut result = self.execute(caller, ops, deadline).await;
         match result.as_mut().map(|written| &mut written.outcome) {
             Ok(SqlOutcome::Committed(done)) => {
                 *done = per_text(std::mem::take(done), &ends, |earlier, mut later| {

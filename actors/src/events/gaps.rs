@@ -73,12 +73,7 @@ impl Gaps {
     /// A read would not do, because it does not wait for entries that are still uncommitted.
     async fn write_barrier(&self, namespace: &Namespace) -> bool {
         let request_id = RequestId::random();
-        let caller = SqlCaller {
-            namespace,
-            request_id: &request_id,
-            fence: None,
-            session: None,
-        };
+        let caller = SqlCaller::new(namespace, &request_id);
         let ops = vec![statements::next_sequence()];
         let deadline = Instant::now() + WRITE_TIMEOUT;
         self.sql

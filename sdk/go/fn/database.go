@@ -38,6 +38,9 @@ func (Database) Query(rows any, sql string, args ...any) error {
 	if err != nil {
 		return invalid("query", err)
 	}
+	if needsArrays(rows) {
+		return queryArrays(rows, sql, encodedArgs)
+	}
 	query, queryLen := text(sql)
 	list, listLen := text(encodedArgs)
 	response, err := envelope("query", takeResult(lockHost(), dbQueryV2(query, queryLen, list, listLen)))
@@ -142,6 +145,7 @@ func (Database) Snapshot(freshness Freshness, queries ...Statement) error {
 // reply is the response to any database host function.
 type reply struct {
 	Rows         []byte
+	Columns      []string
 	RowsAffected int64
 	LastInsertID int64
 	RowsCut      bool
@@ -159,6 +163,10 @@ func (r *reply) read(in *jsonReader) {
 		switch in.text() {
 		case "rows":
 			r.Rows = in.raw()
+		case "columns":
+			for ok := in.enter('['); ok && in.more(); {
+				r.Columns = append(r.Columns, in.text())
+			}
 		case "rows_affected":
 			r.RowsAffected = in.integer()
 		case "last_insert_id":
@@ -219,6 +227,9 @@ func (r *reply) into(rows any) error {
 	if r.RowsCut {
 		return errors.New("the result exceeds the size limit")
 	}
+	if r.Columns != nil {
+		return fill(rows, asObjects(r.Columns, r.Rows))
+	}
 	return fill(rows, r.Rows)
 }
 
@@ -263,5 +274,12 @@ func operations(call string, statements []Statement, options []byte) (_ string, 
 		}
 		out = append(out, '}')
 	}
-	return view(append(append(append(out, ']'), options...), '}')), nil
+	out = append(append(out, ']'), options...)
+	for _, statement := range statements {
+		if needsArrays(statement.rows) {
+			out = append(out, `,"arrays":true`...)
+			break
+		}
+	}
+	return view(append(out, '}')), nil
 }

@@ -49,8 +49,9 @@ func fill(into any, rows []byte) error {
 type layout struct {
 	rowType reflect.Type
 	// record is true for a struct whose fields are columns, and for a pointer to one.
-	record  bool
-	columns []column
+	record     bool
+	hasScanner bool
+	columns    []column
 }
 
 type column struct {
@@ -69,6 +70,7 @@ func layoutOf(t reflect.Type) *layout {
 		return cached.(*layout)
 	}
 	found := &layout{rowType: t, record: isRecord(t) || t.Kind() == reflect.Ptr && isRecord(t.Elem())}
+	found.hasScanner = containsScanner(t, map[reflect.Type]bool{})
 	layouts.Store(t, found)
 	return found
 }
@@ -120,6 +122,14 @@ func (r *rowReader) value() any {
 	if r.peek() == '"' {
 		return strings.Clone(r.text())
 	}
+	if r.peek() == '{' {
+		var encoded string
+		for r.enter('{'); r.more(); {
+			r.text()
+			encoded = r.text()
+		}
+		return blob(strings.Clone(encoded))
+	}
 	if number := r.raw(); string(number) != "null" {
 		return json.Number(number)
 	}
@@ -136,7 +146,7 @@ func (r *rowReader) field(target reflect.Value, i int, name string) error {
 		}
 		if !r.changed {
 			// Copy the layout before changing it, because other goroutines may be using it.
-			r.layout, r.changed = &layout{r.rowType, true, r.columns[:i:i]}, true
+			r.layout, r.changed = &layout{r.rowType, true, r.hasScanner, r.columns[:i:i]}, true
 		}
 		r.columns = append(r.columns, found)
 	}
@@ -156,8 +166,17 @@ func (r *rowReader) field(target reflect.Value, i int, name string) error {
 	return set(field, r.value())
 }
 
+// fieldAt copies a struct that is embedded by pointer, because a copy of an earlier row may point to it too.
 func fieldAt(record reflect.Value, at []int) reflect.Value {
 	for _, index := range at {
+		if record.Kind() == reflect.Ptr {
+			own := reflect.New(record.Type().Elem())
+			if !record.IsNil() {
+				own.Elem().Set(record.Elem())
+			}
+			record.Set(own)
+			record = own.Elem()
+		}
 		record = record.Field(index)
 	}
 	return record
@@ -174,21 +193,28 @@ func isRecord(t reflect.Type) bool {
 
 // fieldOf finds the field of a column: by its name in JSON, or else by its db tag, or else by its name in Go.
 func fieldOf(t reflect.Type, column string) []int {
-	for _, tag := range []string{"json", "db", ""} {
-		if at := fieldByTag(t, tag, column); at != nil {
-			return at
+	// Structs that are embedded by pointer come last. The limit ends a cycle.
+	for _, pointers := range []int{0, 3} {
+		for _, tag := range []string{"json", "db", ""} {
+			if at := fieldByTag(t, tag, column, pointers); at != nil {
+				return at
+			}
 		}
 	}
 	return nil
 }
 
 // fieldByTag also searches embedded structs. As in Go, the shallowest field wins.
-func fieldByTag(t reflect.Type, tag, column string) (found []int) {
+func fieldByTag(t reflect.Type, tag, column string, pointers int) (found []int) {
 	for i := 0; i < t.NumField(); i++ {
 		field := t.Field(i)
 		name, _, _ := strings.Cut(field.Tag.Get(tag), ",")
-		if field.Anonymous && name == "" && isRecord(field.Type) {
-			inner := fieldByTag(field.Type, tag, column)
+		embedded, left := field.Type, pointers
+		if embedded.Kind() == reflect.Ptr && field.IsExported() && pointers > 0 {
+			embedded, left = embedded.Elem(), pointers-1
+		}
+		if field.Anonymous && name == "" && isRecord(embedded) {
+			inner := fieldByTag(embedded, tag, column, left)
 			if inner != nil && (found == nil || len(inner)+1 < len(found)) {
 				found = append([]int{i}, inner...)
 			}

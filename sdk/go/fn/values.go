@@ -127,6 +127,17 @@ type scanner interface {
 
 // scan passes a value to a scanner. If the scanner rejects a string, it is retried as a time and then as bytes.
 func scan(into scanner, value any) error {
+	if encoded, isBlob := value.(blob); isBlob {
+		bytes, err := base64.StdEncoding.DecodeString(string(encoded))
+		if err == nil {
+			err = into.Scan(bytes)
+		}
+		// The method may have been written for the base64 text that it gets from older nodes.
+		if err != nil && into.Scan(string(encoded)) == nil {
+			return nil
+		}
+		return err
+	}
 	value = plain(value)
 	err := into.Scan(value)
 	text, isText := value.(string)
@@ -142,7 +153,7 @@ func scan(into scanner, value any) error {
 	return err
 }
 
-// set puts a value of a row into a variable. The value is nil, a json.Number or a string.
+// set puts a value of a row into a variable. The value is nil, a json.Number, a string or a blob.
 func set(target reflect.Value, value any) error {
 	if target.Kind() != reflect.Ptr && target.CanAddr() {
 		if into, isScanner := target.Addr().Interface().(scanner); isScanner {
@@ -156,6 +167,9 @@ func set(target reflect.Value, value any) error {
 	if value == nil {
 		target.Set(reflect.Zero(target.Type()))
 		return nil
+	}
+	if encoded, isBlob := value.(blob); isBlob && target.Kind() != reflect.Ptr {
+		value = string(encoded)
 	}
 	number, isNumber := value.(json.Number)
 	text, isText := value.(string)
@@ -244,6 +258,9 @@ func set(target reflect.Value, value any) error {
 
 // plain converts a json.Number to an int64 or a float64, for storing in an `any`.
 func plain(value any) any {
+	if encoded, isBlob := value.(blob); isBlob {
+		return string(encoded)
+	}
 	number, isNumber := value.(json.Number)
 	if !isNumber {
 		return value

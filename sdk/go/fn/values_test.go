@@ -270,3 +270,25 @@ func TestColumnsMatchTagsAndFieldNames(t *testing.T) {
 		t.Errorf("got %+v, %v", got, err)
 	}
 }
+
+func TestStructsEmbeddedByPointerAreFilledAndNotShared(t *testing.T) {
+	type Owner struct {
+		*Owner
+		Name string
+	}
+	var row struct{ *Owner }
+	fill(&row, []byte(`[{"name":"Ada","unknown":1}]`))
+	first := row
+	if err := fill(&row, []byte(`[{"name":"Bob"}]`)); err != nil || first.Name != "Ada" || row.Name != "Bob" {
+		t.Errorf("got %v and %v, %v", first.Owner, row.Owner, err)
+	}
+}
+
+func TestArraysGiveTheRowsOfObjects(t *testing.T) {
+	var got, want []map[string]any
+	fill(&got, asObjects([]string{"a", "a", "b"}, []byte(`[[1,-1e999,{"blob":"AP8="}],["]",null,0.5]]`)))
+	fill(&want, []byte(`[{"a":1,"a:1":"-Infinity","b":"AP8="},{"a":"]","a:1":null,"b":0.5}]`))
+	if len(got) != 2 || !reflect.DeepEqual(got, want) {
+		t.Errorf("got %v", got)
+	}
+}

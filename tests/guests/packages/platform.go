@@ -3,8 +3,11 @@ package main
 
 import (
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
+	"math/rand"
+	"reflect"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -90,6 +93,10 @@ func use(secret string) (map[string]any, error) {
 		return nil, fmt.Errorf("texts that may be missing came back as %+v, %v", tags, err)
 	}
 
+	if err := roundTrips(); err != nil {
+		return nil, err
+	}
+
 	_, taken := db.Exec(insert, "Ada", nil, nil, nil, nil)
 	_, undone := db.Transaction(fn.SQL("DELETE FROM people"), fn.SQL("nonsense"))
 	missing := db.Query(new(person), "SELECT * FROM people WHERE id = 3")
@@ -113,4 +120,57 @@ func use(secret string) (map[string]any, error) {
 		"lost": lost(), "caller": fn.Caller().Wallet, "env": fn.Env("PLACE"), "request": fn.RequestID(),
 		"counted": counted, "set": set,
 	}, nil
+}
+
+// scanned keeps what its Scan method gets.
+type scanned struct{ value any }
+
+func (s *scanned) Scan(value any) error        { s.value = value; return nil }
+func (s scanned) Value() (driver.Value, error) { return s.value, nil }
+
+// roundTrips sends generated values through each call that returns rows, into one reused variable.
+func roundTrips() error {
+	type row struct {
+		Integer     int64
+		Real        float64
+		Text        string
+		Bytes       []byte
+		At          time.Time
+		Counts      map[string]int
+		Blob, Words scanned
+		Optional    *scanned
+	}
+	random := rand.New(rand.NewSource(1))
+	var got row
+	for i := 0; i < 40; i++ {
+		bytes := make([]byte, random.Intn(9))
+		random.Read(bytes)
+		text := string([]rune{random.Int31n(128), random.Int31n(0xd000), 0x10000 + random.Int31n(0xffff)})
+		at := time.Unix(0, random.Int63()).UTC()
+		want := row{int64(random.Uint64()), random.NormFloat64(), text, bytes, at, map[string]int{text: i}, scanned{bytes}, scanned{"AP8="}, nil}
+		if i%3 == 0 {
+			want.Optional = &scanned{bytes}
+		}
+		const query = "SELECT ? integer, ? real, ? text, ? bytes, ? at, ? counts, ? blob, ? words, ? optional"
+		args := []any{want.Integer, want.Real, text, bytes, at, want.Counts, want.Blob, want.Words, want.Optional}
+		statement := fn.SQL(query, args...).Into(&got)
+		var err error
+		switch i % 4 {
+		case 0:
+			err = fn.DB().Query(&got, query, args...)
+		case 1:
+			err = fn.DB().Snapshot(fn.Freshness{}, statement)
+		case 2:
+			_, err = fn.DB().Transaction(statement)
+		case 3:
+			_, err = fn.ExecAndPublish("rows", "{{seq}}", statement)
+		}
+		if err != nil || !reflect.DeepEqual(got, want) {
+			return fmt.Errorf("case %d: %#v came back as %#v, %v", i, want, got, err)
+		}
+	}
+	if err := fn.DB().Query(&got, "DELETE FROM people RETURNING photo AS blob"); fn.Code(err) != "INVALID_ARGUMENT" {
+		return fmt.Errorf("a write as a query returned %v", err)
+	}
+	return nil
 }

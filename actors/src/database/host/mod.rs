@@ -66,10 +66,9 @@ impl CallerContext {
     /// The caller of the function's SQL.
     pub(crate) fn sql_caller(&self) -> SqlCaller<'_> {
         SqlCaller {
-            namespace: self.namespace(),
-            request_id: &self.request_id,
             fence: self.lineage.fence,
             session: self.sql_session.as_deref(),
+            ..SqlCaller::new(self.namespace(), &self.request_id)
         }
     }
 }
@@ -237,10 +236,9 @@ async fn write_one(
     let deadline = guest.deadline.at;
     let fence = guest.lineage.fence;
     let sql_caller = SqlCaller {
-        namespace: &function.namespace,
-        request_id: &request_id,
         fence,
         session: Some(&session),
+        ..SqlCaller::new(&function.namespace, &request_id)
     };
     let sql = sql_summary(ops.iter().map(|op| &op.sql));
     let written = store.execute(sql_caller, ops, deadline);
@@ -431,12 +429,17 @@ pub(crate) async fn call_natively(sql: &dyn SqlStore, call: NativeCall<'_>) -> N
             let request = database::TransactionRequest::parse(request);
             let ops = request.iter().flat_map(|request| &request.ops);
             let kinds: Vec<_> = ops.map(|op| op.kind).collect();
-            let written = async { sql.execute(caller, request?.ops, deadline).await };
+            let written = async {
+                let request = request?;
+                sql.execute(caller.with_format(request.format), request.ops, deadline)
+                    .await
+            };
             database::transaction_envelope(&written.await, &kinds)
         }
         ("db_query_batch", [request]) => {
             let read = async {
                 let request = database::BatchRequest::parse(request)?;
+                let caller = caller.with_format(request.format);
                 sql.query(caller, request.queries, request.read, deadline)
                     .await
             };

@@ -105,10 +105,17 @@ impl Request {
         let sql_caller = context.sql_caller();
         let deadline = context.deadline;
         match self {
-            Self::Queries(BatchRequest { queries, read, .. }) => {
+            Self::Queries(BatchRequest {
+                queries,
+                read,
+                format,
+                ..
+            }) => {
+                let sql_caller = sql_caller.with_format(format);
                 Response::Queries(store.query(sql_caller, queries, read, deadline).await)
             }
-            Self::Transaction(TransactionRequest { ops }) => {
+            Self::Transaction(TransactionRequest { ops, format }) => {
+                let sql_caller = sql_caller.with_format(format);
                 let kinds = ops.iter().map(|op| op.kind).collect();
                 Response::Transaction(store.execute(sql_caller, ops, deadline).await, kinds)
             }

@@ -86,6 +86,9 @@ pub fn transaction_envelope(result: &Result<Written, SqlError>, kinds: &[OpKind]
         }
         OpResult::Done(done) => {
             out.kind(done.kind);
+            if let Some(rows) = &done.rows {
+                out.describe_arrays(rows);
+            }
             match (done.kind, &done.rows) {
                 (OpKind::Exec, _) => out.exec_result(done),
                 (OpKind::Query | OpKind::Own, Some(rows)) => out.rows(rows),
@@ -134,7 +137,10 @@ pub fn batch_envelope(result: &Result<QueryResponse, SqlError>) -> Vec<u8> {
             out.array("results", &response.results, |out, result| {
                 out.raw("kind", b"\"query\"");
                 match result {
-                    Ok(rows) => out.rows(rows),
+                    Ok(rows) => {
+                        out.describe_arrays(rows);
+                        out.rows(rows);
+                    }
                     Err(error) => {
                         out.raw("rows", b"[]");
                         out.error(error);
@@ -308,6 +314,13 @@ impl Object {
         const BLOB: &[u8] = b"{\"blob\":";
         if rows.json.windows(BLOB.len()).any(|bytes| bytes == BLOB) {
             self.flag("blobs", true);
+        }
+    }
+
+    /// Rows that are objects name their columns themselves.
+    fn describe_arrays(&mut self, rows: &Rows) {
+        if rows.json.starts_with(b"[[") {
+            self.describe(rows);
         }
     }
 

@@ -8,19 +8,22 @@ use std::time::Duration;
 
 use orama_cluster::SqlQuery;
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
-use orama_proto::sql::{OpKind, ReadLevel, ReadOptions, SqlCode, SqlError, SqlOp, SqlValue};
+use orama_proto::sql::{
+    OpKind, ReadLevel, ReadOptions, RowFormat, SqlCode, SqlError, SqlOp, SqlValue,
+};
 use serde_json::value::RawValue;
 
 use super::fields::{Fields, UnknownFields};
 use super::value::{elements, quote_for_error};
 
-/// `{"ops":[{"kind","sql","args"}]}`.
+/// `{"ops":[{"kind","sql","args"}],"arrays"}`.
 #[derive(Debug, Clone, PartialEq)]
 pub struct TransactionRequest {
     pub ops: Vec<SqlOp>,
+    pub format: RowFormat,
 }
 
-/// `{"ops":[{"sql","args"}],"consistency","freshness","freshness_strict"}`.
+/// `{"ops":[{"sql","args"}],"consistency","freshness","freshness_strict","arrays"}`.
 #[derive(Clone, PartialEq)]
 pub struct BatchRequest {
     pub queries: Vec<SqlQuery>,
@@ -28,21 +31,30 @@ pub struct BatchRequest {
     pub read: ReadOptions,
     /// Whether the request names a level, which overrides the function's `read_consistency`.
     pub has_level: bool,
+    pub format: RowFormat,
 }
 
 impl TransactionRequest {
     /// Reads the request of a function.
     pub fn parse(json: &[u8]) -> Result<Self, SqlError> {
-        let fields = Fields::from_request(json, &[&["ops"]], UnknownFields::Ignored)?;
-        Self::read(fields.raw("ops"), UnknownFields::Ignored)
+        let fields = Fields::from_request(json, &[&["ops", "arrays"]], UnknownFields::Ignored)?;
+        Self::read(
+            fields.raw("ops"),
+            UnknownFields::Ignored,
+            row_format(&fields)?,
+        )
     }
 
     /// Reads the `ops` of a client's request.
     pub fn from_client(ops: &RawValue) -> Result<Self, SqlError> {
-        Self::read(Some(ops), UnknownFields::Rejected)
+        Self::read(Some(ops), UnknownFields::Rejected, RowFormat::Objects)
     }
 
-    fn read(raw: Option<&RawValue>, unknown: UnknownFields) -> Result<Self, SqlError> {
+    fn read(
+        raw: Option<&RawValue>,
+        unknown: UnknownFields,
+        format: RowFormat,
+    ) -> Result<Self, SqlError> {
         let ops = ops(raw, |raw, path| {
             let fields = Fields::from_object(raw, path, &[&["kind", "sql", "args"]], unknown)?;
             let path = fields.path("kind");
@@ -64,7 +76,7 @@ impl TransactionRequest {
             let (sql, args) = statement(&fields)?;
             Ok(SqlOp { kind, sql, args })
         })?;
-        Ok(Self { ops })
+        Ok(Self { ops, format })
     }
 }
 
@@ -72,7 +84,13 @@ impl BatchRequest {
     /// # Errors
     /// An error that names the wrong op or field.
     pub fn parse(json: &[u8]) -> Result<Self, SqlError> {
-        let field_names = &["ops", "consistency", "freshness", "freshness_strict"];
+        let field_names = &[
+            "ops",
+            "consistency",
+            "freshness",
+            "freshness_strict",
+            "arrays",
+        ];
         let fields = Fields::from_request(json, &[field_names], UnknownFields::Ignored)?;
         let level = fields.text("consistency")?;
         let read = read_options(
@@ -85,8 +103,16 @@ impl BatchRequest {
             queries,
             read,
             has_level: level.is_some_and(|level| !level.is_empty()),
+            format: row_format(&fields)?,
         })
     }
+}
+
+fn row_format(fields: &Fields<'_>) -> Result<RowFormat, SqlError> {
+    Ok(match fields.flag("arrays")? {
+        Some(true) => RowFormat::Arrays,
+        _ => RowFormat::Objects,
+    })
 }
 
 /// Reads `[{"sql","args"}]`.

@@ -19,8 +19,8 @@ use std::time::Instant;
 
 use orama_cluster::{SqlErrorKind, SqlQuery, Written};
 use orama_proto::sql::{
-    DatabaseId, OpDone, OpKind, ReadOptions, RowFormat, Rows, SqlError, SqlLimits, SqlOp,
-    SqlOutcome, SqlTransaction, SqlValue,
+    DatabaseId, OpDone, OpKind, ReadOptions, Rows, SqlError, SqlLimits, SqlOp, SqlOutcome,
+    SqlTransaction, SqlValue,
 };
 use orama_proto::{Namespace, RequestId};
 use serde::de::DeserializeOwned;
@@ -126,8 +126,7 @@ impl Sql {
         deadline: Instant,
     ) -> Result<Written, SqlError> {
         let limits = self.limits_with(caller.namespace, headroom);
-        self.write(caller, ops, RowFormat::Objects, limits, deadline)
-            .await
+        self.write(caller, ops, limits, deadline).await
     }
 
     /// Like [`Self::execute_internal`], but a rollback is an error, which names the guard that has failed.

@@ -11,10 +11,11 @@ use bytes::Bytes;
 use orama_cluster::pubsub::Message;
 use orama_proto::api::events::{InvocationAccepted, InvokeOptions};
 use orama_proto::function::FunctionVersion;
-use orama_proto::sql::{SqlCode, SqlError, SqlOp};
+use orama_proto::sql::{SqlCode, SqlError};
 use orama_proto::{ApiError, FunctionName, Topic};
 
 use super::{AsyncCall, Events, Published, Publisher, SendOps};
+use crate::database::TransactionRequest;
 use crate::hostfn::CallerContext;
 use crate::invoke::nested::{CalleeId, callee_lineage};
 use crate::invoke::worker::check_invocable_by;
@@ -103,7 +104,7 @@ impl Events {
     async fn commit_for_guest(
         &self,
         context: &CallerContext,
-        ops: Vec<SqlOp>,
+        request: TransactionRequest,
         topic: Topic,
         template: &str,
     ) -> Result<Published, SqlError> {
@@ -113,9 +114,12 @@ impl Events {
         let caller = context.clone();
         let template = template.to_owned();
         let work = Box::pin(async move {
-            let sql = (caller.deadline, caller.sql_caller());
+            let sql = (
+                caller.deadline,
+                caller.sql_caller().with_format(request.format),
+            );
             topics
-                .execute_and_publish(publisher(&caller), ops, topic, &template, sql)
+                .execute_and_publish(publisher(&caller), request.ops, topic, &template, sql)
                 .await
         });
         self.topics()

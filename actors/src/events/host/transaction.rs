@@ -48,13 +48,13 @@ async fn publish(
         let template = String::from_utf8(data.to_vec())
             .map_err(|_| SqlError::invalid("the message must be UTF-8 text"))?;
         count(&mut caller, 1).map_err(SqlError::invalid)?;
-        Ok((request.ops, topic, template))
+        Ok((request, topic, template))
     });
     let result = match (parsed, CallerContext::for_sql(caller.data_mut())) {
-        (Ok((ops, topic, template)), Some(context)) => {
-            kinds.extend(ops.iter().map(|op| op.kind));
-            let sql = sql_summary(ops.iter().map(|op| &op.sql));
-            let published = Box::pin(topics.commit_for_guest(&context, ops, topic, &template));
+        (Ok((request, topic, template)), Some(context)) => {
+            kinds.extend(request.ops.iter().map(|op| op.kind));
+            let sql = sql_summary(request.ops.iter().map(|op| &op.sql));
+            let published = Box::pin(topics.commit_for_guest(&context, request, topic, &template));
             let published = wait(&mut caller, sql, published).await;
             published.map(|published| {
                 let database = caller.data_mut().host_state.get_or_default::<DatabaseUse>();
@@ -88,7 +88,7 @@ pub(crate) async fn call_natively(events: &Events, call: NativeCall<'_>) -> Nati
         let topic = native::topic(topic).map_err(SqlError::invalid)?;
         let template = native::text(template).map_err(SqlError::invalid)?;
         events
-            .commit_for_guest(call.context, request?.ops, topic, template)
+            .commit_for_guest(call.context, request?, topic, template)
             .await
     };
     let (written, message) = match published.await {

@@ -206,7 +206,7 @@ impl Stepper<'_> {
         let done = State::Done("null");
         let now = self.execution.history.next_timestamp();
         let error = match TransactionRequest::parse(payload) {
-            Ok(TransactionRequest { ops }) => {
+            Ok(TransactionRequest { ops, .. }) => {
                 let checkpoint = vec![self.checkpoint(position, done, now)];
                 match self.commit_after(ops, checkpoint, Headroom::None).await {
                     Ok(Ok(_)) => return self.recorded(position, done, now),

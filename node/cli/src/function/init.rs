@@ -133,7 +133,7 @@ const GO: Template = Template {
         GO_IGNORED,
     ],
     sdk: sdk_files!("go/fn":
-        "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "fnslog/fnslog.go"
+        "array_rows.go" "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "fnslog/fnslog.go"
         "fntest/fntest.go" "fntest/host.go" "fntest/http.go" "go.mod" "host_node.go" "host_other.go"
         "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go"
         "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go"
