@@ -4,7 +4,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"os"
+	"runtime"
 	"strings"
+	"sync/atomic"
 	"time"
 )
 
@@ -83,17 +85,15 @@ func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T,
 	request := stepRequest{Op: "begin", Name: name, Retries: step.retries, Backoff: step.backoff, Timeout: step.timeout}
 	response, err := request.send(nil)
 	if err == nil && response.State == "run" {
-		var output []byte
-		value, problem := runAttempt(code, Attempt{response.Attempt, response.Key})
-		if problem == nil {
-			output, problem = JSON(value)
-			problem = NonRetryable(problem)
-		}
+		output, problem := runAttempt(code, Attempt{response.Attempt, response.Key})
 		if problem == nil {
 			request = stepRequest{Op: "end", Name: name}
 		} else {
 			message := problem.Error()
 			request.Op, request.Error, request.Timeout = "fail", &message, ""
+			if code := Code(problem); code != "" {
+				output = append(appendQuoted([]byte(`{"code":`), code), '}')
+			}
 		}
 		for _, cause := range causes(problem) {
 			if _, ok := cause.(*nonRetryable); ok {
@@ -110,13 +110,31 @@ func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T,
 
 // runAttempt turns a panic into an error. Otherwise the workflow's deferred calls, such as a refund, would run
 // although the step is tried again.
-func runAttempt[T any](code func(Attempt) (T, error), attempt Attempt) (value T, err error) {
+func runAttempt[T any](code func(Attempt) (T, error), attempt Attempt) (output []byte, err error) {
+	runningAttempts.Add(1)
 	defer func() {
+		runningAttempts.Add(-1)
 		if reason := recover(); reason != nil {
 			err = fmt.Errorf("panic: %v", reason)
 		}
 	}()
-	return code(attempt)
+	value, err := code(attempt)
+	if err != nil {
+		return nil, err
+	}
+	output, err = JSON(value)
+	return output, NonRetryable(err)
+}
+
+var runningAttempts atomic.Int32
+
+// isInAttempt reports whether the caller is a step's code, and not merely another goroutine.
+func isInAttempt() bool {
+	if runningAttempts.Load() == 0 {
+		return false
+	}
+	stack := make([]byte, 64<<10)
+	return strings.Contains(view(stack[:runtime.Stack(stack, false)]), "fn.runAttempt[")
 }
 
 // NonRetryable marks an error, so that Do fails without another attempt. It returns nil for nil.
@@ -203,11 +221,16 @@ type stepResponse struct {
 	State, ID, Key, Error string
 	Attempt               int
 	Input, Output, Until  json.RawMessage
+	Details               struct{ Code any }
 }
 
 // send passes a step request to the host. If the run is suspended or aborted, it exits the process, because workflow
 // code could ignore a returned error.
 func (r stepRequest) send(payload []byte) (response stepResponse, err error) {
+	if isInAttempt() {
+		os.Stdout.Write(failedReport(fmt.Sprintf("step %q was started inside another step; steps cannot be nested", r.Name)))
+		os.Exit(0)
+	}
 	encoded, _ := json.Marshal(r)
 	request, requestLen := raw(encoded)
 	bytes, bytesLen := raw(payload)
@@ -216,7 +239,10 @@ func (r stepRequest) send(payload []byte) (response stepResponse, err error) {
 	}
 	switch response.State {
 	case "failed":
-		return response, &Error{Call: "step " + r.Name, Message: response.Error}
+		code, _ := response.Details.Code.(string)
+		// Error appends the code again.
+		message := strings.TrimSuffix(response.Error, " ("+code+")")
+		return response, &Error{Call: "step " + r.Name, Code: code, Message: message}
 	case "suspended":
 		os.Stdout.Write(report("suspend", response.Until))
 		os.Exit(0)

@@ -37,6 +37,14 @@ func flow(in input, step fn.Step) (any, error) {
 		})
 		return err.Error(), nil
 	}
+	if in.Do == "faults" {
+		fn.Do(step.Retry(2, time.Millisecond), "panic", func(fn.Attempt) (int, error) { panic("boom") })
+		_, err := fn.Do(step.Retry(0, time.Millisecond), "code", func(fn.Attempt) (fn.Result, error) { return fn.DB().Exec("nonsense") })
+		if fn.Code(err) != "INVALID_ARGUMENT" {
+			return nil, err
+		}
+		return fn.Do(step, "outer", func(fn.Attempt) (int, error) { return 0, step.Sleep("inner", time.Millisecond) })
+	}
 	attempt, err := fn.Do(step.Retry(1, time.Millisecond), "flaky", func(a fn.Attempt) (int, error) {
 		if a.Number == 1 || a.Key == "" {
 			return 0, errors.New("not yet")

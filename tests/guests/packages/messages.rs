@@ -28,6 +28,19 @@ fn flow(input: Json, step: &Step) -> Outcome {
         });
         return Ok(hung.unwrap_err().to_string().into());
     }
+    if input["do"].as_str() == Some("faults") {
+        let panicked = step
+            .retry(2, moment)
+            .run::<Json>("panic", |_| panic!("boom"));
+        assert!(panicked.unwrap_err().message.contains("boom"));
+        let coded = step
+            .retry(0, moment)
+            .run("code", |_| Ok(db::query("nonsense", args![])?.len()));
+        assert_eq!(coded.unwrap_err().code, "INVALID_ARGUMENT");
+        let large = step.run("large", |_| Ok(u64::MAX));
+        assert!(large.unwrap_err().message.contains("i64::MAX"));
+        return Ok(step.run("outer", |_| Ok(step.sleep("inner", moment).is_ok()))?);
+    }
     let attempt = step.retry(1, moment).run("flaky", |attempt| {
         if attempt.number == 1 || attempt.key.is_empty() {
             return Err("not yet".into());

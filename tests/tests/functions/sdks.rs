@@ -292,6 +292,14 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
         r#"{"do":"hang"}"#,
     ];
     orama.ok(&hang).await;
+    let faults = r#"workflow start flow --id faults --data {"do":"faults"}"#;
+    orama.ok(&Vec::from_iter(faults.split(' '))).await;
+    let run = finished_run(tenant, "faults").await;
+    assert!(
+        run["run"]["error"].to_string().contains("cannot be nested"),
+        "{run}"
+    );
+    assert_eq!(run["steps"][0]["attempts"], 3, "{run}");
     let reply = tenant.invoke("uses", r#"{"do":"durable"}"#).await;
     let reply = reply.expect(200).json();
     let calls = r#"[false,true,null,false,true,false,null,null,"cancelled","NOT_FOUND"]"#;

@@ -52,8 +52,8 @@ fn report(output: &[u8]) -> Report<'_> {
 }
 
 impl Workflows {
-    /// Runs on the invocation's node after its function has ended. Records the steps that timed out, and marks a failed
-    /// run as an error in logs and metrics.
+    /// Runs on the invocation's node after its function has ended. Records the steps that timed out or crashed, and
+    /// marks a failed run as an error in logs and metrics.
     pub(in crate::events) async fn after_invocation(
         &self,
         context: &CallerContext,
@@ -72,18 +72,25 @@ impl Workflows {
             _ => return,
         };
         let mut failure = (InvocationStatus::Error, error.to_string());
-        if matches!(error, GuestError::Timeout { .. }) {
-            let mut stepper = Stepper {
-                workflows: self,
-                context,
-                execution,
-                fence,
-            };
-            let first_step_error = stepper.time_out().await.into_iter().next();
-            failure = (
-                InvocationStatus::Timeout,
-                first_step_error.unwrap_or(failure.1),
-            );
+        let mut stepper = Stepper {
+            workflows: self,
+            context,
+            execution,
+            fence,
+        };
+        match error {
+            GuestError::Timeout { .. } => {
+                let first_step_error = stepper.fail_running(error).await.into_iter().next();
+                failure = (
+                    InvocationStatus::Timeout,
+                    first_step_error.unwrap_or(failure.1),
+                );
+            }
+            // A panic ends in one of these.
+            GuestError::Trap(_) | GuestError::Exit { .. } => {
+                stepper.fail_running(error).await;
+            }
+            _ => {}
         }
         // If the invocation made progress, report its failure as a suspension, so that it does not use up a retry.
         if execution.has_progressed {

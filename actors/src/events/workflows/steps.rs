@@ -15,6 +15,7 @@ use crate::database::tables::Headroom;
 use crate::events::options::{DELAY_MAX, duration};
 use crate::events::queue::attempt::truncate_error;
 use crate::events::time::after;
+use crate::runtime::GuestError;
 
 const DETAILS_MAX_BYTES: usize = KIB;
 const TIMEOUT_DETAILS: &str = r#"{"name":"TimeoutError","code":"TIMEOUT"}"#;
@@ -180,14 +181,20 @@ impl Stepper<'_> {
     }
 
     /// Records the attempts that were running when the invocation was stopped. Returns their errors.
-    pub(super) async fn time_out(&mut self) -> Vec<String> {
+    pub(super) async fn fail_running(&mut self, cause: &GuestError) -> Vec<String> {
         let mut errors = Vec::new();
         while let Some((position, running)) = self.execution.running.pop_first() {
             let step = &mut self.execution.history.steps[position];
             step.attempts += 1;
             let millis = running.timeout.as_millis();
-            let error = format!("step {:?} timed out after {millis} ms", step.name);
-            let recorded = self.fail(position, &error, Some(TIMEOUT_DETAILS), running.backoff);
+            let is_timeout = matches!(cause, GuestError::Timeout { .. });
+            let error = if is_timeout {
+                format!("step {:?} timed out after {millis} ms", step.name)
+            } else {
+                cause.to_string()
+            };
+            let details = is_timeout.then_some(TIMEOUT_DETAILS);
+            let recorded = self.fail(position, &error, details, running.backoff);
             if recorded.await.is_err() {
                 break;
             }

@@ -1,3 +1,4 @@
+use std::any::type_name;
 use std::cell::RefCell;
 use std::fmt;
 
@@ -62,8 +63,8 @@ thread_local! {
 }
 
 /// Returns an error that sends the caller an HTTP status from 400 to 599 and a message. It takes effect when a
-/// handler of [`run`](crate::run) or [`handle`](crate::handle) returns it, directly or as the source of another
-/// error.
+/// handler of [`run`](crate::run) or [`handle`](crate::handle) returns it: directly, in the message of another
+/// error, or as a source of an `anyhow::Error` or a `Box<dyn Error>`.
 ///
 /// ```
 /// fn price(item: Option<u32>) -> Result<u32, Box<dyn std::error::Error>> {
@@ -77,13 +78,55 @@ pub fn fail(status: u16, message: impl Into<String>) -> Failure {
     failure
 }
 
+type DynError = dyn std::error::Error;
+
+/// An error and its sources.
+pub(crate) fn causes(error: &DynError) -> impl Iterator<Item = &DynError> {
+    std::iter::successors(Some(error), |error| (*error).source())
+}
+
+/// The message of a handler's error, including that of a [`Failure`] among its sources.
+pub(crate) fn describe<E: fmt::Display>(error: E) -> String {
+    // `{:#}` includes the sources of an anyhow error.
+    let message = format!("{error:#}");
+    let mut sources = source_of_boxed(&error).into_iter().flat_map(causes);
+    match sources.find_map(|source| source.downcast_ref::<Failure>()) {
+        Some(failure) => format!("{message}: {}", fail(failure.status, &failure.message)),
+        None => message,
+    }
+}
+
+/// A handler's error need not be `'static`, which rules out `Any`.
+fn source_of_boxed<E>(error: &E) -> Option<&DynError> {
+    type SharedError = dyn std::error::Error + Send + Sync;
+    let pointer = std::ptr::from_ref(error);
+    if type_name::<E>() == type_name::<Box<DynError>>() {
+        // SAFETY: only this type has that name. Its lifetime does not matter, because a source is always `'static`.
+        unsafe { &*pointer.cast::<Box<DynError>>() }.source()
+    } else if type_name::<E>() == type_name::<Box<SharedError>>() {
+        // SAFETY: as above.
+        unsafe { &*pointer.cast::<Box<SharedError>>() }.source()
+    } else {
+        None
+    }
+}
+
 /// The exit code and the last stderr line that report an error to the platform.
 pub(crate) fn exit_status(problem: &str) -> (i32, String) {
     match FAILURE.take() {
         Some(failure)
-            if (400..600).contains(&failure.status) && problem.ends_with(&failure.to_string()) =>
+            if (400..600).contains(&failure.status) && problem.contains(&failure.to_string()) =>
         {
             (failure.status.into(), failure.message.replace('\n', " "))
+        }
+        Some(Failure {
+            status: status @ 400..=599,
+            ..
+        }) => {
+            crate::log_error(&format!(
+                "the handler's error does not show fail({status}); if that is its source, return it as a Box<dyn Error>"
+            ));
+            (1, format!("error: {problem}"))
         }
         _ => (1, format!("error: {problem}")),
     }
@@ -112,6 +155,33 @@ impl From<Failure> for String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[derive(Debug)]
+    struct Lookup(Failure);
+
+    impl fmt::Display for Lookup {
+        fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+            f.write_str("the lookup failed")
+        }
+    }
+
+    impl std::error::Error for Lookup {
+        fn source(&self) -> Option<&DynError> {
+            Some(&self.0)
+        }
+    }
+
+    #[test]
+    fn a_failure_counts_as_a_source_and_inside_a_message() {
+        let plain: Box<DynError> = Lookup(fail(404, "gone")).into();
+        let shared: Box<dyn std::error::Error + Send + Sync> = Lookup(fail(409, "taken")).into();
+        assert_eq!(exit_status(&describe(plain)), (404, "gone".into()));
+        assert_eq!(exit_status(&describe(shared)).0, 409);
+        assert_eq!(
+            exit_status(&format!("{} in row 7", fail(400, "bad"))).0,
+            400
+        );
+    }
 
     #[test]
     fn only_a_returned_failure_sets_the_exit_status() {

@@ -1,11 +1,17 @@
 //! JSON without a dependency.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Write};
 use std::ops::Index;
 
 /// Deeper nesting is rejected, because the parser would overflow the stack.
 const DEPTH_MAX: usize = 128;
+
+thread_local! {
+    /// Whether a `u64` has become a [`Json::Real`] in this invocation. `From` cannot report that.
+    pub(crate) static HAS_ROUNDED: Cell<bool> = const { Cell::new(false) };
+}
 
 /// A JSON value. Indexing never fails: `input["user"]["name"]` is [`Json::Null`] when there is none.
 #[derive(Debug, Clone, PartialEq, Default)]
@@ -44,6 +50,32 @@ impl Json {
         match parser.peek() {
             None => Ok(value),
             Some(_) => Err(parser.unexpected("the end")),
+        }
+    }
+
+    fn from_unsigned(number: u64) -> Self {
+        i64::try_from(number)
+            .map(Self::Integer)
+            .unwrap_or_else(|_| {
+                HAS_ROUNDED.set(true);
+                Self::Real(number as f64)
+            })
+    }
+
+    /// Rejects a result that contains a rounded `u64`.
+    pub(crate) fn exact(self) -> Result<Self, String> {
+        if HAS_ROUNDED.get() && self.has_large_real() {
+            return Err("Json would round a u64 above i64::MAX; convert it to a string".into());
+        }
+        Ok(self)
+    }
+
+    fn has_large_real(&self) -> bool {
+        match self {
+            Self::Real(number) => (i64::MAX as f64..=u64::MAX as f64).contains(number),
+            Self::Array(items) => items.iter().any(Self::has_large_real),
+            Self::Object(fields) => fields.iter().any(|(_, value)| value.has_large_real()),
+            _ => false,
         }
     }
 
@@ -134,8 +166,8 @@ from! {
     u8 => |n| Json::Integer(i64::from(n));
     u16 => |n| Json::Integer(i64::from(n));
     u32 => |n| Json::Integer(i64::from(n));
-    u64 => |n| i64::try_from(n).map_or(Json::Real(n as f64), Json::Integer);
-    usize => |n| i64::try_from(n).map_or(Json::Real(n as f64), Json::Integer);
+    u64 => Json::from_unsigned;
+    usize => |n| Json::from_unsigned(n as u64);
     // Converted through its decimal form, so that 0.1 stays 0.1.
     f32 => |n: f32| Json::Real(n.to_string().parse().unwrap_or(f64::from(n)));
     f64 => Json::Real;
@@ -323,7 +355,7 @@ impl<'a> Parser<'a> {
             _ if !is_number(word) => return Err(self.unexpected("a value")),
             _ => match (word.parse(), word.parse()) {
                 (Ok(integer), _) => Json::Integer(integer),
-                (_, Ok(real)) => Json::Real(real),
+                (_, Ok(real)) => word.parse().map_or(Json::Real(real), Json::from_unsigned),
                 _ => return Err(self.unexpected("a value")),
             },
         };
@@ -418,6 +450,17 @@ mod tests {
             object! {"name": &name, "prices": prices, "size": 0.1f32, "all": [1u64, 2]}.to_string(),
             r#"{"name":"tea","prices":{"a":1,"b":2},"size":0.1,"all":[1,2]}"#
         );
+    }
+
+    #[test]
+    fn only_a_rounded_integer_is_not_exact() {
+        assert!(Json::from(1e19).exact().is_ok());
+        assert!(Json::parse(b"[9223372036854775809]")
+            .unwrap()
+            .exact()
+            .is_err());
+        assert!(object! { "id": u64::MAX }.exact().is_err());
+        assert!(Json::from(i64::MAX as u64).exact().is_ok());
     }
 
     #[test]

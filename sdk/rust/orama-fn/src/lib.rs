@@ -106,6 +106,7 @@ fn repeat(mut invoke: impl FnMut() -> i32) {
         // Neither buffered output nor a failure that was handled may reach the next invocation.
         let _ = std::io::stdout().flush();
         error::forget();
+        json::HAS_ROUNDED.set(false);
         // SAFETY: it takes no pointer.
         if unsafe { host::next_invocation(code.unsigned_abs()) } == 0 {
             return exit_on_failure(code);
@@ -124,8 +125,7 @@ fn invocation<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<V
 
 /// Sends the result of a handler, and returns the exit code.
 fn finish<E: Display>(result: std::result::Result<Vec<u8>, E>) -> i32 {
-    // `{:#}` includes the cause chain of an anyhow error.
-    let result = result.map_err(|e| format!("{e:#}")).and_then(|output| {
+    let result = result.map_err(error::describe).and_then(|output| {
         let mut stdout = std::io::stdout().lock();
         let written = stdout.write_all(&output).and_then(|()| stdout.flush());
         written.map_err(|e| format!("writing the output: {e}"))
@@ -156,6 +156,6 @@ fn with_json<E: Display>(
     } else {
         Json::parse(input).map_err(|e| fail(400, format!("the input is no JSON: {e}")))?
     };
-    let output = handler(input).map_err(|e| format!("{e:#}"))?;
-    Ok(output.to_string().into_bytes())
+    let output = handler(input).map_err(error::describe)?;
+    Ok(output.exact()?.to_string().into_bytes())
 }

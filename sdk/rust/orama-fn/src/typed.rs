@@ -89,7 +89,7 @@ fn with_types<In: DeserializeOwned, Out: Serialize, E: Display>(
             format!("the input does not match the expected JSON: {e}"),
         )
     })?;
-    let output = handler(input).map_err(|e| format!("{e:#}"))?;
+    let output = handler(input).map_err(crate::error::describe)?;
     encoded("output", &output).map_err(|e| e.to_string())
 }
 

@@ -1,16 +1,23 @@
 //! Runs a function as a workflow.
 
+use std::cell::Cell;
 use std::fmt::{self, Display};
 use std::io::Write;
 use std::time::Duration;
 
 use crate::durable::{milliseconds, non_empty, text};
+use crate::error::causes;
 use crate::host::{call, take_result};
 use crate::{db, fail, log_error, object, Error, Json, Result};
 
 const TRIGGER_WORKFLOW: u32 = 5;
 
 type AnyError = Box<dyn std::error::Error>;
+
+thread_local! {
+    /// Whether a step's code is running.
+    static IS_IN_STEP: Cell<bool> = const { Cell::new(false) };
+}
 
 /// Like [`handle`](crate::handle), for a function that runs as a workflow. After each sleep, wait or retry, `handler`
 /// runs again from the top, and finished steps return their stored results. So everything that has an effect, or that
@@ -26,7 +33,9 @@ pub fn workflow<E: Display>(handler: impl FnOnce(Json, &Step) -> std::result::Re
         let run = send(object! { "op": "load" }, "").map_err(String::from);
         let output = run.and_then(|run| {
             let step = Step::new(text(&run["id"]));
-            handler(run["input"].clone(), &step).map_err(|e| format!("{e:#}"))
+            handler(run["input"].clone(), &step)
+                .map_err(|e| format!("{e:#}"))?
+                .exact()
         });
         let output = output.map(|output| report(object! { "output": output }));
         Ok(output.unwrap_or_else(|error| failed_report(&error)))
@@ -105,18 +114,26 @@ impl Step {
         let mut response = send(begin, "")?;
         if let Some(number) = response["attempt"].as_i64() {
             let key = text(&response["key"]);
-            response = match code(Attempt { number, key }) {
+            IS_IN_STEP.set(true);
+            let result = code(Attempt { number, key });
+            IS_IN_STEP.set(false);
+            let result = result.and_then(|value| value.into().exact().map_err(non_retryable));
+            response = match result {
                 Ok(value) => {
                     let end = object! { "op": "end", "name": name };
-                    send(end, &value.into().to_string())?
+                    send(end, &value.to_string())?
                 }
                 Err(error) => {
-                    let retries = error.is::<NonRetryable>().then_some(0).or(retries);
+                    let is_final = causes(&*error).any(|cause| cause.is::<NonRetryable>());
+                    let retries = is_final.then_some(0).or(retries);
+                    let from_host = causes(&*error).find_map(|cause| cause.downcast_ref::<Error>());
+                    let details =
+                        from_host.map(|cause| object! { "code": &cause.code }.to_string());
                     let request = object! {
                         "op": "fail", "name": name, "error": format!("{error:#}"),
                         "retries": retries, "backoff": backoff
                     };
-                    send(request, "")?
+                    send(request, &details.unwrap_or_default())?
                 }
             };
         }
@@ -181,17 +198,38 @@ impl std::error::Error for NonRetryable {}
 /// ignore a returned error.
 fn send(request: Json, payload: &str) -> Result<Json> {
     let call = format!("step {}", text(&request["name"]));
+    if IS_IN_STEP.get() {
+        exit_with(&failed_report(&format!(
+            "{call} was started inside another step; steps cannot be nested"
+        )));
+    }
     let request = request.to_string();
     let response = Json::parse(&take_result(call!(workflow_step(request, payload))))
         .map_err(|e| Error::new(&call, format!("invalid platform response: {e}")))?;
-    let report = match response["state"].as_str() {
-        Some("failed") => return Err(Error::new(&call, text(&response["error"]))),
-        Some("suspended") => report(object! { "suspend": &response["until"] }),
-        Some("aborted") => failed_report(&text(&response["error"])),
-        _ => return Ok(response),
-    };
+    match response["state"].as_str() {
+        Some("failed") => {
+            let code = text(&response["details"]["code"]);
+            let message = text(&response["error"]);
+            // `Display` appends the code again.
+            let message = message.trim_end_matches(&format!(" ({code})"));
+            Err(Error {
+                code,
+                ..Error::new(&call, message)
+            })
+        }
+        Some("suspended") => exit_with(&report(object! { "suspend": &response["until"] })),
+        Some("aborted") => exit_with(&failed_report(&text(&response["error"]))),
+        _ => Ok(response),
+    }
+}
+
+fn exit_with(report: &[u8]) -> ! {
+    // A unit test that exits with 0 would pass.
+    if cfg!(not(target_family = "wasm")) {
+        panic!("{}", String::from_utf8_lossy(&report[1..]));
+    }
     let mut stdout = std::io::stdout();
-    let written = stdout.write_all(&report).and_then(|()| stdout.flush());
+    let written = stdout.write_all(report).and_then(|()| stdout.flush());
     #[allow(clippy::disallowed_methods)]
     std::process::exit(written.is_err().into())
 }

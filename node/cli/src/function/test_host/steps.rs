@@ -61,7 +61,9 @@ impl Steps {
                 json!({"state": "run", "attempt": 1, "key": format!("test/{name}")})
             }
             Request::End => done(payload.parse()?),
-            Request::Fail { error } => failed(error),
+            Request::Fail { error } => {
+                json!({"state": "failed", "error": error, "details": payload.parse::<Value>().ok()})
+            }
             Request::Sleep => done(Value::Null),
             Request::Wait { name, signal } => {
                 let sent = self.signals.get_mut(&signal.unwrap_or(name));

@@ -8,6 +8,7 @@ use super::sockets::SocketEvent;
 use super::values::{pack, unpack};
 use super::{http, FromJson, Object, ObjectRequest, ObjectSocket, SocketMessage};
 use crate::durable::text;
+use crate::error::describe;
 use crate::frames;
 use crate::{object, Json, Response};
 
@@ -61,11 +62,6 @@ fn argument<A: FromJson>(arguments: &mut [Json], number: usize) -> Outcome<A> {
     };
     A::from_json(value.unwrap_or_default())
         .map_err(|problem| format!("argument {number} {fault}: {problem}"))
-}
-
-/// `{:#}` includes the cause chain of an anyhow error.
-fn describe(error: impl Display) -> String {
-    format!("{error:#}")
 }
 
 /// A class of Durable Objects whose instances have the type `T`. Pass it to [`serve`](super::serve).
