@@ -72,10 +72,23 @@ func serve(invoke func() error) {
 
 // Handle is like Run for typed values. Input and output are converted with encoding/json; a []byte or a string is
 // passed as is. Empty input gives the handler the zero value. Input that cannot be decoded returns 400.
+//
+// What the handler prints goes to the log, unless it returns an empty []byte or string.
 func Handle[In, Out any](handler func(In) (Out, error)) {
 	prepare[In]()
 	prepare[Out]()
-	Run(func(input []byte) ([]byte, error) { return callHandler(input, handler) })
+	Run(func(input []byte) ([]byte, error) {
+		// A handler that returns nothing may have printed its response.
+		isEmpty := false
+		defer func() {
+			if !isEmpty {
+				logStdout()
+			}
+		}()
+		output, err := callHandler(input, handler)
+		isEmpty = err == nil && len(output) == 0
+		return output, err
+	})
 }
 
 func callHandler[In, Out any](input []byte, handler func(In) (Out, error)) ([]byte, error) {

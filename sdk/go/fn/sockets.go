@@ -56,6 +56,7 @@ func ServeSockets() {
 		default:
 			return nil, Fail(400, "this function serves only WebSockets, and needs `ws_events: true` for that")
 		}
+		logStdout()
 		status := 204
 		if keepsOpen {
 			status = 101

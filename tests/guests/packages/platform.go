@@ -112,6 +112,7 @@ func use(secret string) (map[string]any, error) {
 			return nil, err
 		}
 	}
+	fmt.Print("printed")
 	fn.LogError("seen", count, "people")
 	return map[string]any{
 		"first": []int64{first.RowsAffected, first.LastInsertID}, "second": both[0].LastInsertID, "count": count,

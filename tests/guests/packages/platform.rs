@@ -45,6 +45,7 @@ fn used(input: Json) -> Result<Json, Box<dyn std::error::Error>> {
     for _ in 0..2 {
         set.push(cache_set_if_absent("once", "x", Some(hour))?);
     }
+    print!("printed");
     log_error(&format!("seen {} people", people.len()));
     Ok(object! {
         "first": first.last_insert_id,

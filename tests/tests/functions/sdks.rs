@@ -101,6 +101,7 @@ async fn run_platform_sample(language: Language, code: &str, input: &str) -> (Va
     deploy(&tenant, &cli_with_compilers(&tenant), language, code).await;
     let reply = tenant.invoke("uses", input).await.expect(200);
     assert_logged(&tenant, &reply, "seen 2 people").await;
+    assert_logged(&tenant, &reply, "printed").await;
     (reply.json(), reply.request_id())
 }
 
@@ -320,7 +321,7 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
     let hung = finished_run(tenant, "hang").await;
     assert_eq!(
         hung["output"],
-        r#"step hang: step "hang" timed out after 1 ms"#
+        r#"step hang: step "hang" timed out after 1 ms (TIMEOUT)"#
     );
     assert_eq!(hung["steps"][0]["attempts"], 2);
     let duplicate_step_run = finished_run(tenant, reply[2].as_str().unwrap()).await;

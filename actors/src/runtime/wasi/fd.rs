@@ -1,5 +1,6 @@
 //! Descriptors: the standard streams are 0, 1 and 2, and all others are operations.
 
+use orama_proto::invocation::LogLevel;
 use orama_proto::limits::MIB;
 use wasmtime::Caller;
 
@@ -9,6 +10,7 @@ use crate::runtime::guest::{Guest, Stdout};
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
 use crate::runtime::operations::{self, Closed};
+use crate::runtime::output::LineStream;
 
 pub(super) const TABLE: &[Import] = &[
     import!([no_effect] async fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = fd_read),
@@ -17,6 +19,7 @@ pub(super) const TABLE: &[Import] = &[
     import!([no_effect] fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(fdstat(c, fd, to))),
     import!([no_effect] fd_fdstat_set_flags(fd: u32, flags: u32) -> u32 = |c, fd, flags| to_errno(set_flags(c, fd, flags))),
     import!([no_effect] fd_filestat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(filestat(c, fd, to))),
+    import!([no_effect] fd_filestat_set_size(fd: u32, size: u64) -> u32 = |c, fd, size| to_errno(truncate(c, fd, size))),
     import!([no_effect] fd_prestat_get(fd: u32, prestat: u32) -> u32 = |_, _, _| to_errno(no_preopen())),
     import!([no_effect] fd_prestat_dir_name(fd: u32, path: u32, len: u32) -> u32 = |_, _, _, _| to_errno(no_preopen())),
     import!([no_effect] fd_seek(fd: u32, offset: u64, whence: u32, position: u32) -> u32 = |c, fd, _, whence, _| to_errno(seek(c, fd, whence))),
@@ -73,6 +76,19 @@ fn close(caller: &mut Caller<'_, Guest>, fd: u32) -> Result<(), Errno> {
     } else {
         guest.stdio.close(fd)
     }
+}
+
+/// Moves what a command has printed from its result to its log.
+fn truncate(caller: &mut Caller<'_, Guest>, fd: u32, size: u64) -> Result<(), Errno> {
+    let guest = caller.data_mut();
+    let (Stream::Out, Stdout::Result(output), 0) = (guest.stdio.get(fd)?, &mut guest.stdout, size)
+    else {
+        return Err(Errno::INVAL);
+    };
+    let mut lines = LineStream::new(LogLevel::Info);
+    lines.write(&std::mem::take(output).bytes, &mut guest.log);
+    lines.flush(&mut guest.log);
+    Ok(())
 }
 
 async fn fd_read(

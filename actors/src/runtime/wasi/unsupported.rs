@@ -24,7 +24,6 @@ pub(super) const TABLE: &[Import] = &[
     on!(fd_allocate(fd: u32, offset: u64, len: u64) => SPIPE),
     on!(fd_datasync(fd: u32) => INVAL),
     on!(fd_fdstat_set_rights(fd: u32, base: u64, inheriting: u64) => NOTCAPABLE),
-    on!(fd_filestat_set_size(fd: u32, size: u64) => INVAL),
     on!(fd_filestat_set_times(fd: u32, atim: u64, mtim: u64, flags: u32) => NOTCAPABLE),
     on!(fd_pread(fd: u32, iovs: u32, count: u32, offset: u64, read: u32) => SPIPE),
     on!(fd_pwrite(fd: u32, iovs: u32, count: u32, offset: u64, written: u32) => SPIPE),

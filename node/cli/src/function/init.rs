@@ -141,8 +141,8 @@ const GO: Template = Template {
         "internal/turn/turn.go" "invoke.go" "json.go" "memory.go" "memory_go.go"
         "memory_tinygo.go" "messages.go" "objects_class.go" "objects_http.go" "objects_loop.go" "objects_messages.go"
         "objects_sockets.go" "objects_storage.go" "objects_stub.go" "payload.go" "people.go" "prepare.go" "push.go"
-        "request.go" "rows.go" "sockets.go" "sockets_wasm.go" "storage.go" "storage_wasm.go" "values.go" "web/web.go"
-        "workflow.go"),
+        "request.go" "rows.go" "sockets.go" "sockets_wasm.go" "stdout_other.go" "stdout_wasm.go" "storage.go"
+        "storage_wasm.go" "values.go" "web/web.go" "workflow.go"),
     descriptions: &[
         ("function.go", "the handler"),
         (GO_TESTS.0, "its tests: go test"),

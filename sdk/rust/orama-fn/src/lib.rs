@@ -156,6 +156,33 @@ fn with_json<E: Display>(
     } else {
         Json::parse(input).map_err(|e| fail(400, format!("the input is no JSON: {e}")))?
     };
-    let output = handler(input).map_err(error::describe)?;
-    Ok(output.exact()?.to_string().into_bytes())
+    log_stdout_on_panic();
+    let result = handler(input).map_err(error::describe);
+    log_stdout();
+    Ok(result?.exact()?.to_string().into_bytes())
+}
+
+/// Moves what has been printed from the response to the log.
+fn log_stdout() {
+    #[cfg(target_family = "wasm")]
+    {
+        #[link(wasm_import_module = "wasi_snapshot_preview1")]
+        extern "C" {
+            fn fd_filestat_set_size(descriptor: u32, size: u64) -> u32;
+        }
+        let _ = std::io::stdout().flush();
+        // SAFETY: it takes no pointer.
+        unsafe { fd_filestat_set_size(1, 0) };
+    }
+}
+
+fn log_stdout_on_panic() {
+    static HOOK: std::sync::Once = std::sync::Once::new();
+    HOOK.call_once(|| {
+        let previous = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            log_stdout();
+            previous(panic);
+        }));
+    });
 }

@@ -191,6 +191,7 @@ pub fn serve_sockets(
                 is_frame
             }
         };
+        crate::log_stdout();
         let status = if keeps_open { 101 } else { 204 };
         crate::set_response(status, &[], b"").map_err(|error| error.to_string())?;
         Ok(Vec::new())

@@ -89,8 +89,14 @@ fn with_types<In: DeserializeOwned, Out: Serialize, E: Display>(
             format!("the input does not match the expected JSON: {e}"),
         )
     })?;
-    let output = handler(input).map_err(crate::error::describe)?;
-    encoded("output", &output).map_err(|e| e.to_string())
+    crate::log_stdout_on_panic();
+    let result = handler(input).map_err(crate::error::describe);
+    let result = result.and_then(|output| encoded("output", &output).map_err(String::from));
+    // A handler that returns nothing may have printed its response.
+    if !result.as_ref().is_ok_and(Vec::is_empty) {
+        crate::log_stdout();
+    }
+    result
 }
 
 /// Like [`db::query`], but deserializes each row into a struct with the columns' names, or into the type of the

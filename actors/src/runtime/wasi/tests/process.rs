@@ -105,7 +105,7 @@ async fn unsupported_calls_return_an_errno() {
     let mut h = Harness::new(b"").await;
     let errno_for_pipe = |name: &str| match name {
         "fd_advise" | "fd_allocate" | "fd_pread" | "fd_pwrite" => Errno::SPIPE,
-        "fd_datasync" | "fd_sync" | "fd_filestat_set_size" => Errno::INVAL,
+        "fd_datasync" | "fd_sync" => Errno::INVAL,
         "fd_fdstat_set_rights" | "fd_filestat_set_times" => Errno::NOTCAPABLE,
         "fd_renumber" => Errno::NOTSUP,
         "fd_readdir" => Errno::NOTDIR,
