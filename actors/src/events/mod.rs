@@ -106,6 +106,8 @@ impl Events {
                 meta: meta.clone(),
                 queue: queue.clone(),
                 metrics,
+                router: router.clone(),
+                slots,
                 runtime: tokio::runtime::Handle::current(),
             },
         };

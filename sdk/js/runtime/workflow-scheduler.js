@@ -17,6 +17,12 @@ export const CURRENT_STEP = {};
 let turns = 0;
 /** Numbers the turn in which I/O or a timer has resumed the workflow's code. It is 0 if the result of a step has. */
 export let resumingTurn = 0;
+let staysForShortWaits = false;
+
+/** Code for Cloudflare relies on not being replayed after a short wait. */
+export function stayForShortWaits() {
+  staysForShortWaits = true;
+}
 
 /**
  * @typedef {object} Task A step that the workflow has called.
@@ -61,6 +67,8 @@ export class Scheduler {
   #resumeAt = Infinity;
   #pollAt = 0;
   #yieldAt;
+  /** Until this time, the host lets the instance wait. */
+  #stayUntil = 0;
   /** @type {number | undefined} */
   #alarm;
 
@@ -126,13 +134,27 @@ export class Scheduler {
       if (this.#resumeAt < Infinity) return json({ suspend: this.#resumeAt });
       if (this.#queue.length > 0) return;
       if (outcome) return `{"output":${outcome.output}}`;
-      if (polls && (isIdle() || now >= this.#yieldAt)) return json({ suspend: this.#dueAt });
-      // The pending work may be a timer that the workflow awaits, or one that a step leaked. Suspend and replay at
-      // once, which drops leaked timers.
-      if (polls && this.#hasRunCode) return json({ suspend: 0 });
-      if (polls) wakeAt = Math.min(wakeAt, this.#yieldAt);
+      if (polls) {
+        if (now >= this.#yieldAt) return json({ suspend: this.#dueAt });
+        if (this.#mayStay(now)) wakeAt = Math.min(wakeAt, this.#stayUntil);
+        else if (isIdle()) return json({ suspend: this.#dueAt });
+        // The pending work may be a timer that the workflow awaits, or one that a step leaked. Suspend and replay at
+        // once, which drops leaked timers.
+        else if (this.#hasRunCode) return json({ suspend: 0 });
+        wakeAt = Math.min(wakeAt, this.#yieldAt);
+      }
     }
     if (wakeAt < Infinity) this.#alarm = setQuietTimeout(() => {}, Math.min(wakeAt - now + 1, 60_000));
+  }
+
+  /** @param {number} now */
+  #mayStay(now) {
+    if (staysForShortWaits && now >= this.#stayUntil) {
+      // An older node rejects the request, without any other effect.
+      const { state, poll_ms } = send({ op: "stay" });
+      if (state === "waiting") this.#stayUntil = now + poll_ms;
+    }
+    return now < this.#stayUntil;
   }
 
   #hasFailed() {
@@ -197,6 +219,7 @@ export class Scheduler {
     else if (response.state === "waiting") {
       this.#waiting.set(task.request.name, task);
       this.#pollAt = 0;
+      this.#stayUntil = 0;
     } else this.#interrupt(response);
     return true;
   }

@@ -158,7 +158,7 @@ impl Stepper<'_> {
     }
 
     /// The time until half of the function's timeout has passed.
-    fn until_yield(&self) -> Duration {
+    pub(super) fn until_yield(&self) -> Duration {
         let ends_at = self
             .execution
             .function_deadline

@@ -20,6 +20,7 @@ use serde_json::value::RawValue;
 
 use super::metrics::Metrics;
 use super::queue::Queue;
+use crate::invoke::router::Router;
 use crate::metadata::Metadata;
 
 pub(super) use execution::Execution;
@@ -33,6 +34,9 @@ pub struct Workflows {
     pub(super) meta: Metadata,
     pub(super) queue: Queue,
     pub(super) metrics: Arc<Metrics>,
+    pub(super) router: Router,
+    /// The concurrency slots of a namespace on one node.
+    pub(super) slots: usize,
     pub(super) runtime: tokio::runtime::Handle,
 }
 

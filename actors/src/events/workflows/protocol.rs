@@ -25,6 +25,8 @@ pub(super) enum Request {
         ordered: bool,
     },
     Poll {},
+    /// Asks whether the instance may wait for the next step, instead of suspending the run.
+    Stay {},
     Begin {
         name: String,
         retries: Option<u32>,

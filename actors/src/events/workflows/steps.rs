@@ -28,6 +28,7 @@ impl Stepper<'_> {
                 return Err(Interruption::Rule("the run is not loaded".into()));
             }
             Request::Poll {} => return self.poll().await,
+            Request::Stay {} => return self.stay().await,
             Request::End { name } => return self.end(name, payload).await,
             Request::Fail {
                 name,

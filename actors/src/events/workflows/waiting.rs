@@ -18,6 +18,9 @@ use crate::events::time::{after, is_ahead};
 
 /// How often an invocation looks for signals while the code of other steps runs.
 const SIGNAL_POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// The longest wait that may keep its instance, and how often it checks that it still may.
+const STAY_MAX: Duration = Duration::from_secs(10);
+const STAY_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Treats a negative duration as zero. Workflows get one when they compute the time until a past deadline.
 fn at_least_zero(text: &str) -> &str {
@@ -89,6 +92,43 @@ impl Stepper<'_> {
         }
         let name = step.name.clone();
         Ok(StepResponse::Due { name })
+    }
+
+    /// Lets a short wait keep its instance, unless that delays other work, a drain or the end of a cancelled run.
+    pub(super) async fn stay(&mut self) -> Response {
+        #[derive(Deserialize)]
+        struct DueEvents {
+            count: usize,
+        }
+        let Some(&(until, _)) = self.execution.timers.first() else {
+            return Ok(yielded());
+        };
+        let now = Timestamp::now();
+        let namespace = self.context.namespace();
+        let is_short = until <= after(now, STAY_MAX.min(self.until_yield())).0;
+        if !is_short || !self.workflows.router.has_spare_slots(namespace) {
+            return Ok(StepResponse::Suspended { until });
+        }
+        let function = &self.context.function;
+        let concurrency = function.spec.options.concurrency.unwrap_or(u32::MAX);
+        let room = (self.workflows.slots / 4).min(concurrency as usize);
+        // There is no row once the run is cancelled.
+        let sql = "SELECT (SELECT count(*) FROM (SELECT 1 FROM _orama_events WHERE function = ?4 AND due <= ?5 LIMIT ?6)) \
+            AS count FROM _orama_events WHERE id = ?1 AND due = ?2 AND topic = ?3";
+        let args = params![
+            self.fence.row,
+            self.fence.due,
+            &self.execution.run,
+            function.name.as_str(),
+            now,
+            room as u64 + 1
+        ];
+        let due: Vec<DueEvents> = self.workflows.queue.rows(namespace, sql, args).await?;
+        if due.first().is_none_or(|due| due.count > room) {
+            return Ok(StepResponse::Suspended { until });
+        }
+        let poll_ms = STAY_CHECK_INTERVAL.as_millis();
+        Ok(StepResponse::Waiting { until, poll_ms })
     }
 
     /// The step's recorded due time. Ignored if it was set by a clock that was ahead and is more than `max_delay` away.

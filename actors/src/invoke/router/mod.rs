@@ -180,6 +180,12 @@ impl Router {
         self.0.shared.send(job);
     }
 
+    /// Whether an invocation of the namespace can idle in its slot on this node without delaying anything.
+    pub(crate) fn has_spare_slots(&self, namespace: &orama_proto::Namespace) -> bool {
+        self.invoker()
+            .is_some_and(|invoker| invoker.admission.has_spare_slots(namespace))
+    }
+
     pub(crate) fn has_peers(&self) -> bool {
         self.0.shared.peers.is_some()
     }

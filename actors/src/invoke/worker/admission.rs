@@ -187,6 +187,15 @@ impl Admission {
         u32::try_from(self.node_waiting.load(Ordering::Relaxed)).unwrap_or(u32::MAX)
     }
 
+    /// Whether nothing queues or drains, and the namespace uses less than the half of its slots that events may have.
+    pub(crate) fn has_spare_slots(&self, namespace: &Namespace) -> bool {
+        let is_spare =
+            |it: &Tenant| it.queued == 0 && it.slots.taken() < self.limits.per_namespace / 2;
+        !self.is_closed()
+            && self.waiting_for_node() == 0
+            && self.tenants.lock().map.get(namespace).is_none_or(is_spare)
+    }
+
     pub(crate) fn is_closed(&self) -> bool {
         self.drain.is_closed()
     }

@@ -5,6 +5,7 @@ import { encode } from "../bytes.js";
 import { digest } from "../crypto/primitives.js";
 import { clearTimeout, setQuietTimeout } from "../loop.js";
 import { NonRetryableError } from "../platform.js";
+import { stayForShortWaits } from "../workflow-scheduler.js";
 import { restored, stored } from "./workflow-clone.js";
 import { StepOrder } from "./workflow-order.js";
 
@@ -76,6 +77,7 @@ async function runAttempt(code, timeout) {
 
 /** @param {import("orama").Step} step */
 export function adaptStep(step) {
+  stayForShortWaits();
   /** @type {Map<string, number>} */
   const counts = new Map();
   const order = new StepOrder();

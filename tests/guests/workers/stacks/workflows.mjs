@@ -16,3 +16,10 @@ const logs = () => orama(dir, "function", "logs", "app", "--limit", "500");
 while (!logs().includes('branches call step "quote"')) await setTimeout(100);
 doesNotMatch(logs(), /branches call step "invoice"/);
 throws(() => start("other", { $clone: ["Promise", ["Function", "globalThis.marker = 1"]] }), /unknown class/);
+match(start("flow", { run: "stays" }), /^3$/m);
+
+// A cancel ends the invocation of a short wait.
+orama(dir, "workflow", "start", "app", "--id=flow:naps", '--data={"workflow": "flow", "params": {"run": "naps"}}');
+while (!/nap +sleep/.test(orama(dir, "workflow", "show", "flow:naps"))) await setTimeout(100);
+orama(dir, "workflow", "cancel", "flow:naps");
+while (!logs().includes("workflow run flow:naps")) await setTimeout(100);

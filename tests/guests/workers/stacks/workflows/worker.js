@@ -80,6 +80,17 @@ const RUNS = {
       await step.waitForEvent("late", { type: "never", timeout: "1 second" }).catch(said("timed out")),
     ];
   },
+  async stays(step) {
+    let sent = 0;
+    for (const pause of [200, 1200, 200]) {
+      await step.do("send", async () => ++sent);
+      await step.sleep("pause", pause);
+    }
+    return sent;
+  },
+  async naps(step) {
+    for (;;) await step.sleep("nap", "10 seconds");
+  },
   throws: fail(new TypeError("in run")),
   sleeps: (step) => step.sleep("long", "1 week"),
   rollback: (step) => step.do("a", async () => 1, { rollback: async () => {} }),
