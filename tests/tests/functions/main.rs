@@ -27,6 +27,7 @@ mod projects;
 mod push;
 mod response_headers;
 mod responses;
+mod rust_projects;
 mod scripts;
 mod sdk_uploads;
 mod sdks;

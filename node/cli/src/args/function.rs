@@ -23,7 +23,7 @@ pub enum FunctionCommand {
         /// The project template
         #[arg(long, value_enum, default_value = "greeting")]
         template: Purpose,
-        /// Go: put go.mod and the SDK beside the function, where later functions share them
+        /// Go and Rust: put the module or workspace and the SDK beside the function, where later functions share them
         #[arg(long)]
         shared_module: bool,
     },
@@ -32,6 +32,10 @@ pub enum FunctionCommand {
     /// In Go and Rust, writes a first test, and updates an SDK that is too old for it. In other projects, writes
     /// vitest.config.mjs and package.json if they are missing, and updates orama.d.ts.
     InitTests(BuildArgs),
+    /// Replace a project's copy of the Go or Rust SDK with this release's
+    ///
+    /// The old copy is kept in .fn-old, in case you have edited it.
+    UpdateSdk(BuildArgs),
     /// Write the Vitest plugin into `node_modules`; vitest.config.mjs runs this
     #[command(hide = true)]
     VitestPlugin(BuildArgs),

@@ -35,6 +35,7 @@ use super::super::new_file::PartialFile;
 use super::super::output::{Output, seconds};
 use super::super::prompt::file_bytes;
 use super::project::{Project, WASM, check_wasm};
+use super::sdk_copy::{Sdk, SdkCopy};
 use super::toolchain::{Finder, Tool};
 
 /// The size limit of a built module. It exceeds the deploy limit, so that an oversized module is still built and
@@ -117,6 +118,16 @@ pub async fn build(
         fresh,
     };
     warn_of_unused_socket_handlers(project, out);
+    let sdk = if project.has("Cargo.toml") {
+        Sdk::Rust
+    } else {
+        Sdk::Go
+    };
+    if !matches!(tool, Tool::Script(_) | Tool::Worker)
+        && let Some(copy) = SdkCopy::find(&project.dir, sdk)
+    {
+        copy.warn_if_outdated(out);
+    }
     let record = BuildRecord::for_project(project, home);
     let mut inputs = match Compiler::for_tool(tool) {
         Some(compiler) => compiler.inputs(project).await,

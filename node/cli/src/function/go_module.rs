@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 use orama_proto::manifest::FILE_NAME;
 
 use super::discovery::nearest_with;
-use super::init::{GO_MODULE, GO_SDK, write_sdk};
+use super::init::{GO_MODULE, GO_SDK};
+use super::sdk_copy::write_sdk;
 use crate::error::{CliError, Result};
 use crate::new_file::write_with_parents;
 use crate::output::Output;

@@ -9,7 +9,8 @@ use serde_json::json;
 
 use super::super::App;
 use super::super::error::{CliError, Result};
-use super::{go_module, parse_name, vitest};
+use super::sdk_copy::{VERSION_FILE, write_sdk};
+use super::{cargo_workspace, go_module, parse_name, vitest};
 use crate::new_file::write_with_parents;
 
 /// The language of a new project.
@@ -38,7 +39,7 @@ pub enum Purpose {
 }
 
 /// A file's path in the project, and its text.
-type File = (&'static str, &'static str);
+pub(super) type File = (&'static str, &'static str);
 
 /// The files of a new project in one language.
 struct Template {
@@ -52,7 +53,7 @@ struct Template {
 /// Includes the files of an SDK in `sdk/`, which go into `fn/`.
 macro_rules! sdk_files {
     ($from:literal: $($file:literal)*) => {
-        &[$((concat!("fn/", $file), include_str!(concat!("../../../../sdk/", $from, "/", $file)))),*]
+        &[VERSION_FILE, $((concat!("fn/", $file), include_str!(concat!("../../../../sdk/", $from, "/", $file)))),*]
     };
 }
 
@@ -65,7 +66,8 @@ pub(super) const GO_TESTS: File = (
     include_str!("scaffold/go/function_test.go.txt"),
 );
 pub(super) const RUST_TESTS: File = ("src/tests.rs", include_str!("scaffold/rust/tests.rs.txt"));
-const GO_IGNORED: File = (".gitignore", "*.wasm\n");
+const RUST_MAIN: File = ("src/main.rs", include_str!("scaffold/rust/main.rs.txt"));
+const WASM_IGNORED: File = (".gitignore", "*.wasm\n");
 
 /// The `accounts` template in one language: a base template, the extension of the sources, the suffix that their names
 /// have in this repository, and further files.
@@ -113,7 +115,7 @@ const GO_ACCOUNTS: Template = accounts!(
     GO_ACCOUNTS_YAML,
     GO_TESTS,
     GO_MODULE,
-    GO_IGNORED
+    WASM_IGNORED
 );
 const TYPESCRIPT_ACCOUNTS: Template = accounts!(
     TYPESCRIPT,
@@ -130,7 +132,7 @@ const GO: Template = Template {
         YAML,
         GO_TESTS,
         GO_MODULE,
-        GO_IGNORED,
+        WASM_IGNORED,
     ],
     sdk: sdk_files!("go/fn":
         "array_rows.go" "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "fnslog/fnslog.go"
@@ -154,7 +156,7 @@ const GO: Template = Template {
 
 const RUST: Template = Template {
     project: &[
-        ("src/main.rs", include_str!("scaffold/rust/main.rs.txt")),
+        RUST_MAIN,
         RUST_TESTS,
         YAML,
         ("Cargo.toml", include_str!("scaffold/rust/Cargo.toml.txt")),
@@ -175,6 +177,18 @@ const RUST: Template = Template {
         ("Cargo.toml", "the Rust package, with no other dependencies"),
         SDK,
     ],
+};
+
+const RUST_IN_WORKSPACE: Template = Template {
+    project: &[
+        RUST_MAIN,
+        RUST_TESTS,
+        YAML,
+        ("Cargo.toml", include_str!("scaffold/rust/member.toml.txt")),
+        WASM_IGNORED,
+    ],
+    sdk: &[],
+    ..RUST
 };
 
 const SCRIPT_YAML: File = (
@@ -237,18 +251,6 @@ const TYPESCRIPT: Template = Template {
     ],
 };
 
-/// The name of the Rust package in its manifest.
-const RUST_PACKAGE: &str = "[package]\nname = \"orama-fn\"\n";
-
-/// Writes a copy of an SDK into `dir`. Packages in a Cargo workspace need distinct names, but the library is still
-/// imported as `orama_fn`.
-pub(super) fn write_sdk(dir: &Path, files: &[File], rust_package: &str) -> Result<()> {
-    let header = format!("[lib]\nname = \"orama_fn\"\n\n[package]\nname = \"{rust_package}\"\n");
-    files.iter().try_for_each(|(file, text)| {
-        write_with_parents(&dir.join(file), text.replace(RUST_PACKAGE, &header))
-    })
-}
-
 pub(super) const GO_SDK: &[File] = GO.sdk;
 pub(super) const RUST_SDK: &[File] = RUST.sdk;
 
@@ -278,16 +280,7 @@ pub fn run(
     let name = parse_name(name)?;
     let mut template = template(language, purpose)?;
     if shares_module && !Path::new(name.as_str()).exists() {
-        if language != Language::Go || Path::new(YAML.0).exists() {
-            return Err(CliError::Usage(
-                "--shared-module is for Go, in the directory above the functions".into(),
-            ));
-        }
-        go_module::add_sdk(
-            &go_module::enclosing().unwrap_or_else(|| ".".into()),
-            "app",
-            &mut app.out,
-        )?;
+        add_shared_sdk(app, language)?;
     }
     if language == Language::Go
         && let Some(module) = go_module::enclosing().filter(|it| go_module::has_sdk(it))
@@ -299,7 +292,19 @@ pub fn run(
         go_module::warn_if_vendored(&module, &mut app.out);
         template.sdk = &[];
     }
+    let workspace = cargo_workspace::enclosing()
+        .filter(|it| language == Language::Rust && cargo_workspace::has_sdk(it));
+    if workspace.is_some() {
+        template = RUST_IN_WORKSPACE;
+    }
     let files = scaffold(Path::new("."), name.as_str(), &template)?;
+    if let Some(root) = workspace {
+        cargo_workspace::add_member(&root, Path::new(name.as_str()))?;
+        app.out.progress(format_args!(
+            "It uses the workspace and the SDK in {}.",
+            root.display()
+        ));
+    }
     if app.out.json() {
         return app.out.value(&json!({"directory": name, "files": files}));
     }
@@ -331,6 +336,25 @@ pub fn run(
         app.out.line(format!("  {step}"))?;
     }
     Ok(())
+}
+
+fn add_shared_sdk(app: &mut App, language: Language) -> Result<()> {
+    let here = || ".".into();
+    let is_in_function = Path::new(YAML.0).exists();
+    match language {
+        Language::Go if !is_in_function => go_module::add_sdk(
+            &go_module::enclosing().unwrap_or_else(here),
+            "app",
+            &mut app.out,
+        ),
+        Language::Rust if !is_in_function => cargo_workspace::add_sdk(
+            &cargo_workspace::enclosing().unwrap_or_else(here),
+            &mut app.out,
+        ),
+        _ => Err(CliError::Usage(
+            "--shared-module is for Go and Rust, in the directory above the functions".into(),
+        )),
+    }
 }
 
 /// Writes the files and returns their names.
@@ -422,7 +446,9 @@ mod tests {
     fn templates_include_every_sdk_file() {
         let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk");
         for (template, package) in [(GO, "go/fn"), (RUST, "rust/orama-fn")] {
-            let included = template.sdk.iter().map(|(file, _)| &file["fn/".len()..]);
+            let included = template.sdk[1..]
+                .iter()
+                .map(|(file, _)| &file["fn/".len()..]);
             let included: Vec<&str> = included.collect();
             assert_eq!(included, files_of(&sdk.join(package), ""));
         }

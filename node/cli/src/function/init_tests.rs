@@ -3,32 +3,20 @@
 use std::fs;
 use std::path::Path;
 
-use serde::Deserialize;
 use serde_json::json;
 
-use super::init::{GO_SDK, GO_TESTS, RUST_SDK, RUST_TESTS, write_sdk};
+use super::init::{GO_TESTS, RUST_TESTS};
 use super::project::Project;
+use super::sdk_copy::{Sdk, SdkCopy};
 use super::{go_module, vitest};
 use crate::App;
 use crate::error::{CliError, Result};
 use crate::new_file::write_with_parents;
 
-/// Compilers and deploys skip a hidden directory.
-const OLD_SDK: &str = ".fn-old";
 const RUST_STEPS: &str = "\
 Add `#[cfg(test)] mod tests;` to src/main.rs
   In Cargo.toml, repeat orama-fn under [dev-dependencies], with features = [\"isolated-tests\"]
   cargo test";
-
-#[derive(Deserialize)]
-struct CargoManifest {
-    package: CargoPackage,
-}
-
-#[derive(Deserialize)]
-struct CargoPackage {
-    name: String,
-}
 
 pub fn run(app: &mut App, dir: &Path) -> Result<()> {
     let project = match Project::open_for_tests(dir) {
@@ -42,18 +30,16 @@ pub fn run(app: &mut App, dir: &Path) -> Result<()> {
     let ((file, text), steps) = if !project.go_files()?.is_empty() {
         check_builds_natively(&project)?;
         let module = project.go_module().unwrap_or_else(|| dir.clone());
-        if module.join("fn/host_wasm.go").exists() && !module.join("fn/fntest").exists() {
-            set_sdk_aside(app, &module)?;
-            write_sdk(&module, GO_SDK, "")?;
+        if let Some(copy) = SdkCopy::find(&module, Sdk::Go).filter(|it| !it.has("fn/fntest")) {
+            copy.update(&mut app.out)?;
         }
         go_module::add_sdk(&module, project.manifest.name.as_str(), &mut app.out)?;
         go_module::warn_if_vendored(&module, &mut app.out);
         (GO_TESTS, "go test")
     } else if project.has("Cargo.toml") {
-        if project.has("fn/src/host.rs") && !project.has("fn/src/testing.rs") {
-            let package = rust_package(&dir.join("fn/Cargo.toml"))?;
-            set_sdk_aside(app, dir)?;
-            write_sdk(dir, RUST_SDK, &package)?;
+        if let Some(copy) = SdkCopy::find(dir, Sdk::Rust).filter(|it| !it.has("fn/src/testing.rs"))
+        {
+            copy.update(&mut app.out)?;
         }
         (RUST_TESTS, RUST_STEPS)
     } else {
@@ -87,24 +73,5 @@ fn check_builds_natively(project: &Project) -> Result<()> {
             )));
         }
     }
-    Ok(())
-}
-
-fn rust_package(manifest: &Path) -> Result<String> {
-    let text = fs::read_to_string(manifest).map_err(CliError::file("cannot read", manifest))?;
-    match toml::from_str::<CargoManifest>(&text) {
-        Ok(parsed) => Ok(parsed.package.name),
-        Err(error) => Err(CliError::Failed(format!("{}: {error}", manifest.display()))),
-    }
-}
-
-/// The user may have changed the old copy, so it is kept.
-fn set_sdk_aside(app: &mut App, dir: &Path) -> Result<()> {
-    let old = dir.join(OLD_SDK);
-    fs::rename(dir.join("fn"), &old).map_err(CliError::file("cannot create", &old))?;
-    app.out.progress(format_args!(
-        "Updating the SDK in fn/. The old copy is in {}.",
-        old.display()
-    ));
     Ok(())
 }

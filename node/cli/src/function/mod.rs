@@ -3,6 +3,7 @@
 mod advice;
 mod build;
 mod canary;
+mod cargo_workspace;
 mod class_changes;
 mod connect;
 mod dead_letters;
@@ -19,6 +20,7 @@ mod manage;
 pub(crate) mod project;
 mod run_schedule;
 mod script_entry;
+mod sdk_copy;
 mod static_assets;
 mod test_host;
 mod toolchain;
@@ -47,6 +49,7 @@ pub async fn run(app: &mut App, command: FunctionCommand) -> Result<()> {
             shared_module,
         } => init::run(app, &name, language, template, shared_module),
         FunctionCommand::InitTests(args) => init_tests::run(app, &args.dir),
+        FunctionCommand::UpdateSdk(args) => sdk_copy::run(app, &args.dir),
         FunctionCommand::VitestPlugin(args) => vitest::write_plugin(app, &args.dir),
         FunctionCommand::TestHost => {
             Interrupt::new()?
