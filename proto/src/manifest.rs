@@ -54,6 +54,8 @@ pub struct BuildSettings {
     pub flags: Vec<String>,
     /// Whether a script gets the extended engine, whatever its code shows.
     pub has_extended_engine: bool,
+    /// Whether a Rust module keeps its function names. `orama dev` sets this, and function.yaml has no key for it.
+    pub keeps_names: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

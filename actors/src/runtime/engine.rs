@@ -4,6 +4,7 @@
 //! resident memory together with `PAGEMAP_SCAN` avoids the page faults of every call after the first, and
 //! copy-on-write images let thousands of instances share one module's data.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use orama_proto::limits::{KIB, MEMORY_MAX_MB, MIB};
@@ -23,6 +24,8 @@ pub(crate) const WASM_STACK_BYTES: usize = 512 * 1024;
 pub(super) const FIBER_STACK_BYTES: usize = 3 * WASM_STACK_BYTES;
 /// The stack with [`Tuning::FastCompilation`], whose frames are many times as large. Unused pages take no memory.
 const DEVELOPMENT_STACK_BYTES: usize = 32 * WASM_STACK_BYTES;
+/// Other engines capture no stack, because every exit of a guest would pay for it.
+const DEVELOPMENT_BACKTRACE_FRAMES: usize = 48;
 /// The limits on additional stacks for deep recursion (see `script/stacks.rs`): per instance, and per node.
 pub(super) const STACKS_PER_INSTANCE: u32 = 24;
 pub(super) const SPARE_STACKS: u32 = 2048;
@@ -49,6 +52,7 @@ pub(crate) fn engine(
         let mut config = config(max_instances, share, scan);
         if tuning == Tuning::FastCompilation {
             config
+                .wasm_backtrace_max_frames(NonZeroUsize::new(DEVELOPMENT_BACKTRACE_FRAMES))
                 .max_wasm_stack(DEVELOPMENT_STACK_BYTES)
                 .async_stack_size(DEVELOPMENT_STACK_BYTES + FIBER_STACK_BYTES);
         }

@@ -2,7 +2,7 @@
 
 use orama_proto::invocation::LogLevel;
 use orama_proto::limits::OUTPUT_MAX_BYTES;
-use wasmtime::{PoolConcurrencyLimitError, Trap};
+use wasmtime::{PoolConcurrencyLimitError, Trap, WasmBacktrace};
 
 use super::call::{EXPECTED_FAILURES, GuestError};
 use super::guest::{Guest, Stdout};
@@ -104,10 +104,30 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
             detail: if detail.is_empty() { reason } else { detail },
         });
     }
-    Err(GuestError::Trap(match failure_detail(guest) {
+    let message = match failure_detail(guest) {
         detail if detail.is_empty() => reason,
         detail => format!("{reason}: {detail}"),
-    }))
+    };
+    log_stack(&error, guest);
+    Err(GuestError::Trap(message))
+}
+
+/// Only the engine of `orama dev` captures a stack. Without names it would not help.
+fn log_stack(error: &wasmtime::Error, guest: &mut Guest) {
+    let has_names =
+        |stack: &&WasmBacktrace| stack.frames().iter().any(|it| it.func_name().is_some());
+    if let Some(stack) = error.downcast_ref().filter(has_names) {
+        // Its text has the demangled names, each after an address and the module's name.
+        for (_, name) in stack
+            .to_string()
+            .lines()
+            .filter_map(|line| line.split_once('!'))
+        {
+            guest
+                .log
+                .push_bytes(LogLevel::Error, format!("  at {name}").as_bytes());
+        }
+    }
 }
 
 /// Replaces a failure or a 5xx response that the streamed request body caused. A 4xx response is the function's choice.

@@ -455,3 +455,24 @@ func main() { fn.Handle(func(in any) ([]byte, error) { return json.Marshal(in) }
     );
     dev.stop().await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_panic_in_rust_logs_a_stack_with_names() {
+    let orama = Orama::new().with_rust();
+    orama
+        .ok(&["function", "init", "f", "--language", "rust"])
+        .await;
+    let code = "#[inline(never)] fn parse_price() { panic!() } fn main() { parse_price() }";
+    std::fs::write(orama.home().join("f/src/main.rs"), code).unwrap();
+    let mut dev = Dev::start(&orama, &["--watch", "f"]).await;
+    dev.until("Deployed f").await;
+    // `Orama::run` would take the function's panic for the CLI's.
+    let run = async |args: &[&str]| orama.command(orama.home(), args).output().await.unwrap();
+    assert!(!run(&["function", "invoke", "f"]).await.status.success());
+    let mut logs = String::new();
+    while !logs.contains("panicked") {
+        logs = String::from_utf8(run(&["logs"]).await.stdout).unwrap();
+    }
+    assert!(logs.contains("at f::parse_price"), "{logs}");
+    dev.stop().await;
+}

@@ -217,7 +217,8 @@ pub(super) fn freeze(wasm: &[u8], state: &State, additions: &Additions) -> Resul
             }
             // The image already contains the effects of these sections.
             Payload::StartSection { .. } | Payload::DataSection(_) => {}
-            Payload::CustomSection(_) => {}
+            // Stack traces need the names.
+            Payload::CustomSection(section) if section.name() != "name" => {}
             _ => copy(&mut module, &payload, wasm),
         }
     }
