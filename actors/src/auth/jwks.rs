@@ -45,7 +45,7 @@ pub(super) enum FetchError {
     NotJson(String),
     #[error("{0} names another issuer, or no jwks_uri")]
     InvalidDiscovery(String),
-    #[error("{0} has no key for RS256, ES256 or EdDSA")]
+    #[error("{0} has no key for RSA, ES256, ES384 or EdDSA")]
     NoKey(String),
 }
 

@@ -13,8 +13,8 @@ use jsonwebtoken::{
 };
 use orama_proto::{ApiError, ErrorCode, KeyLimits, Namespace, Timestamp};
 use ring::signature::{
-    ECDSA_P256_SHA256_FIXED, ED25519, Ed25519KeyPair, KeyPair, RSA_PKCS1_2048_8192_SHA256,
-    RsaPublicKeyComponents, UnparsedPublicKey,
+    self as algorithms, ED25519, Ed25519KeyPair, KeyPair, RsaParameters, RsaPublicKeyComponents,
+    UnparsedPublicKey,
 };
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -248,18 +248,36 @@ impl JwtSigner for EdSigner {
     }
 }
 
-/// Verifies RS256, ES256 and EdDSA. Any other algorithm fails, and so does a key of another family.
+fn rsa_parameters(algorithm: Algorithm) -> Option<&'static RsaParameters> {
+    Some(match algorithm {
+        Algorithm::RS256 => &algorithms::RSA_PKCS1_2048_8192_SHA256,
+        Algorithm::RS384 => &algorithms::RSA_PKCS1_2048_8192_SHA384,
+        Algorithm::RS512 => &algorithms::RSA_PKCS1_2048_8192_SHA512,
+        Algorithm::PS256 => &algorithms::RSA_PSS_2048_8192_SHA256,
+        Algorithm::PS384 => &algorithms::RSA_PSS_2048_8192_SHA384,
+        Algorithm::PS512 => &algorithms::RSA_PSS_2048_8192_SHA512,
+        _ => return None,
+    })
+}
+
+/// Verifies signatures by public keys. HMAC fails, and so does a key of another family.
 struct RingVerifier(Algorithm, DecodingKey);
 
 impl Verifier<Vec<u8>> for RingVerifier {
     fn verify(&self, message: &[u8], signature: &Vec<u8>) -> Result<(), SignatureError> {
         let verified = match (self.0, self.1.family(), self.1.kind()) {
-            (Algorithm::RS256, _, DecodingKeyKind::RsaModulusExponent { n, e }) => {
+            (algorithm, _, DecodingKeyKind::RsaModulusExponent { n, e }) => {
                 let key = RsaPublicKeyComponents { n, e };
-                key.verify(&RSA_PKCS1_2048_8192_SHA256, message, signature)
+                let parameters = rsa_parameters(algorithm).ok_or_else(SignatureError::new)?;
+                key.verify(parameters, message, signature)
             }
             (Algorithm::ES256, AlgorithmFamily::Ec, DecodingKeyKind::SecretOrDer(point)) => {
-                UnparsedPublicKey::new(&ECDSA_P256_SHA256_FIXED, point).verify(message, signature)
+                UnparsedPublicKey::new(&algorithms::ECDSA_P256_SHA256_FIXED, point)
+                    .verify(message, signature)
+            }
+            (Algorithm::ES384, AlgorithmFamily::Ec, DecodingKeyKind::SecretOrDer(point)) => {
+                UnparsedPublicKey::new(&algorithms::ECDSA_P384_SHA384_FIXED, point)
+                    .verify(message, signature)
             }
             (Algorithm::EdDSA, AlgorithmFamily::Ed, DecodingKeyKind::SecretOrDer(key)) => {
                 UnparsedPublicKey::new(&ED25519, key).verify(message, signature)

@@ -19,7 +19,15 @@ use serde_json::{Map, Value};
 use super::jwt::{ISSUER, LEEWAY_SECS, install_provider};
 use super::{CREDENTIAL_MAX_BYTES, Rejection};
 
-const ALGORITHMS: [Algorithm; 3] = [Algorithm::RS256, Algorithm::ES256, Algorithm::EdDSA];
+const RSA_ALGORITHMS: [Algorithm; 6] = [
+    Algorithm::RS256,
+    Algorithm::RS384,
+    Algorithm::RS512,
+    Algorithm::PS256,
+    Algorithm::PS384,
+    Algorithm::PS512,
+];
+const CURVE_ALGORITHMS: [Algorithm; 3] = [Algorithm::ES256, Algorithm::ES384, Algorithm::EdDSA];
 /// The maximum number of keys that are cached per issuer.
 const KEYS_MAX: usize = 32;
 /// The maximum length of an encoded number in a key.
@@ -33,7 +41,7 @@ const GOOGLE: &str = "https://accounts.google.com";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum OidcRejection {
-    #[error("tokens of OIDC providers must be signed with RS256, ES256 or EdDSA")]
+    #[error("tokens of OIDC providers must be signed with RSA, ES256, ES384 or EdDSA")]
     Algorithm,
     #[error("the token's issuer has no key with its `kid` and `alg`")]
     UnknownKey,
@@ -137,14 +145,19 @@ impl<'a> OidcToken<'a> {
         shown.collect::<Vec<_>>().join(", ")
     }
 
+    fn algorithm(&self) -> Result<Algorithm, OidcRejection> {
+        let alg = self.header.alg.parse::<Algorithm>().ok();
+        alg.filter(|alg| RSA_ALGORITHMS.contains(alg) || CURVE_ALGORITHMS.contains(alg))
+            .filter(|_| self.header.crit.is_none())
+            .ok_or(OidcRejection::Algorithm)
+    }
+
     /// The key that must have signed the token. If the provider has one key for the algorithm, the token or the key
     /// may lack a `kid`.
     pub(crate) fn key<'k>(&self, keys: &'k [IssuerKey]) -> Result<&'k IssuerKey, OidcRejection> {
-        let Header { alg, kid, crit } = &self.header;
-        let alg = alg.parse::<Algorithm>().ok();
-        let alg = alg.filter(|alg| ALGORITHMS.contains(alg) && crit.is_none());
-        let alg = alg.ok_or(OidcRejection::Algorithm)?;
-        let mut usable = keys.iter().filter(|key| key.alg == alg);
+        let kid = &self.header.kid;
+        let alg = self.algorithm()?;
+        let mut usable = keys.iter().filter(|key| key.algorithms.contains(&alg));
         let is_single = usable.clone().count() == 1;
         let key =
             usable.find(|key| key.id == *kid || (is_single && (kid.is_none() || key.id.is_none())));
@@ -158,10 +171,11 @@ impl<'a> OidcToken<'a> {
         keys: &[IssuerKey],
         now: u64,
     ) -> Result<EndUser, OidcRejection> {
-        let IssuerKey { key, alg, .. } = self.key(keys)?;
+        let IssuerKey { key, .. } = self.key(keys)?;
+        let alg = self.algorithm()?;
         install_provider();
         let signed = self.signed.as_bytes();
-        if !jsonwebtoken::crypto::verify(self.signature, signed, key, *alg).unwrap_or(false) {
+        if !jsonwebtoken::crypto::verify(self.signature, signed, key, alg).unwrap_or(false) {
             return Err(OidcRejection::Signature);
         }
         let subject = self.text("sub").filter(|subject| !subject.is_empty());
@@ -214,7 +228,8 @@ impl<'a> OidcToken<'a> {
 /// A public key of an issuer.
 pub(crate) struct IssuerKey {
     id: Option<String>,
-    alg: Algorithm,
+    /// Only an RSA key that names no `alg` has more than one.
+    algorithms: Vec<Algorithm>,
     key: DecodingKey,
     /// A hash of the JWK. A provider can publish another key under the same `kid`.
     pub(crate) fingerprint: Vec<u8>,
@@ -238,23 +253,31 @@ impl IssuerKey {
         let number = |name| -> Option<Vec<u8>> {
             Some(bytes(name)?.into_iter().skip_while(|b| *b == 0).collect())
         };
-        let (alg, public) = match (key["kty"].as_str()?, key["crv"].as_str()) {
+        let point = || {
+            Some(DecodingKey::from_ec_der(
+                &[vec![4], bytes("x")?, bytes("y")?].concat(),
+            ))
+        };
+        let (mut algorithms, public) = match (key["kty"].as_str()?, key["crv"].as_str()) {
             ("RSA", _) => {
                 let public = DecodingKey::from_rsa_raw_components(&number("n")?, &number("e")?);
-                (Algorithm::RS256, public)
+                (RSA_ALGORITHMS.to_vec(), public)
             }
-            ("EC", Some("P-256")) => {
-                let uncompressed = [vec![4], bytes("x")?, bytes("y")?].concat();
-                (Algorithm::ES256, DecodingKey::from_ec_der(&uncompressed))
-            }
-            ("OKP", Some("Ed25519")) => (Algorithm::EdDSA, DecodingKey::from_ed_der(&bytes("x")?)),
+            ("EC", Some("P-256")) => (vec![Algorithm::ES256], point()?),
+            ("EC", Some("P-384")) => (vec![Algorithm::ES384], point()?),
+            ("OKP", Some("Ed25519")) => (
+                vec![Algorithm::EdDSA],
+                DecodingKey::from_ed_der(&bytes("x")?),
+            ),
             _ => return None,
         };
         let is_for_signing = key["use"].as_str().is_none_or(|given| given == "sig");
-        let is_alg = |given: &str| given.parse::<Algorithm>().ok() == Some(alg);
-        (is_for_signing && key["alg"].as_str().is_none_or(is_alg)).then(|| Self {
+        if let Some(given) = key["alg"].as_str() {
+            algorithms.retain(|alg| given.parse().ok() == Some(*alg));
+        }
+        (is_for_signing && !algorithms.is_empty()).then(|| Self {
             id: key["kid"].as_str().map(str::to_owned),
-            alg,
+            algorithms,
             key: public,
             fingerprint: digest(&SHA256, key.to_string().as_bytes()).as_ref().into(),
         })
@@ -267,7 +290,7 @@ mod tests {
 
     use super::*;
 
-    /// A key set with a token for each of its algorithms, made by the crypto module of Node.js.
+    /// A key set with a token for each of its keys, made by the crypto module of Node.js.
     const SAMPLES: &str = include_str!("oidc_token_samples.json");
     /// A time at which those tokens are valid.
     const NOW: u64 = 1_800_000_000;
@@ -291,8 +314,8 @@ mod tests {
     }
 
     #[test]
-    fn tokens_signed_by_node_js_verify_with_each_algorithm() {
-        assert_eq!(tokens().len(), ALGORITHMS.len());
+    fn tokens_signed_by_node_js_verify_with_each_type_of_key() {
+        assert_eq!(tokens().len(), 3);
         for token in tokens() {
             let (subject, claims) = verify(&token, NOW).unwrap().unwrap();
             assert_eq!(subject, "google|f%3A7");
@@ -310,6 +333,17 @@ mod tests {
                 Some(Err(OidcRejection::NotYetValid))
             );
         }
+    }
+
+    #[test]
+    fn a_key_that_names_its_algorithm_serves_no_other() {
+        let read = |alg| {
+            IssuerKey::read(
+                &serde_json::json!({"kty": "RSA", "n": "AQAB", "e": "AQAB", "alg": alg}),
+            )
+        };
+        assert_eq!(read("PS384").unwrap().algorithms, [Algorithm::PS384]);
+        assert!(read("HS256").or(read("ES384")).is_none());
     }
 
     #[test]
