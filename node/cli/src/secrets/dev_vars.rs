@@ -42,7 +42,8 @@ pub async fn load(app: &mut App, client: &Client, dirs: &[&Path], home: &Path) -
     let mut wanted = BTreeMap::new();
     for file in files.filter(|file| file.is_file()) {
         // Wrangler skips a line that it cannot read, so the project must still be deployed.
-        let Ok(secrets) = read(&[file]).inspect_err(|error| app.out.warn(error)) else {
+        let Ok(secrets) = read(&[file], &mut app.out).inspect_err(|error| app.out.warn(error))
+        else {
             return Ok(());
         };
         for (name, value) in secrets {

@@ -14,6 +14,7 @@ use crate::environments::is_local;
 use crate::error::{CliError, Result};
 use crate::function::project::read_text;
 use crate::function::wrangler::Config;
+use crate::output::Output;
 
 const DEV_VARS: &str = ".dev.vars";
 /// In a `.env` file, names with these prefixes usually hold an operator's credentials.
@@ -38,7 +39,7 @@ pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Resul
     let from_dot_env = is_chosen_by_wrangler && files.iter().all(|it| is_dot_env(it));
     let required = settings.map(|it| &it.secrets.required);
     let required = required.filter(|names| is_chosen_by_wrangler && !names.is_empty());
-    let secrets = read(&files)?;
+    let secrets = read(&files, &mut app.out)?;
     if let Some(name) = environment.as_deref().filter(|name| !is_local(name))
         && is_chosen_by_wrangler
         && files == [Path::new(DEV_VARS)]
@@ -127,11 +128,20 @@ fn is_dot_env(file: &Path) -> bool {
 }
 
 /// The secrets of the files, of which later ones take precedence.
-pub(super) fn read(files: &[PathBuf]) -> Result<BTreeMap<String, Zeroizing<String>>> {
+pub(super) fn read(
+    files: &[PathBuf],
+    out: &mut Output,
+) -> Result<BTreeMap<String, Zeroizing<String>>> {
     let mut secrets = BTreeMap::new();
     for file in files {
         let text = Zeroizing::new(read_text(file)?);
-        let parsed = parse(&text).map_err(|line| {
+        let warn = |name: &str| {
+            out.warn(format_args!(
+                "{}: the value of {name} ends at a #; put it in quotes if the rest belongs to it",
+                file.display()
+            ))
+        };
+        let parsed = parse(&text, warn).map_err(|line| {
             CliError::Failed(format!(
                 "{}:{line}: expected NAME=VALUE, with closed quotes and at most {SECRET_VALUE_MAX_BYTES} bytes; \
                  nothing was imported",
@@ -148,14 +158,22 @@ pub(super) fn read(files: &[PathBuf]) -> Result<BTreeMap<String, Zeroizing<Strin
 }
 
 /// Parses the dialect of npm's dotenv, which Wrangler uses. Rust's dotenv crates would expand a `$` in a secret. The
-/// error is only a line number, because the line may hold a secret.
-fn parse(text: &str) -> Result<BTreeMap<&str, Zeroizing<String>>, usize> {
+/// error is only a line number, because the line may hold a secret. `on_cut` gets the names whose value
+/// touches a comment.
+fn parse(
+    text: &str,
+    mut on_cut: impl FnMut(&str),
+) -> Result<BTreeMap<&str, Zeroizing<String>>, usize> {
     let mut secrets = BTreeMap::new();
     let mut rest = text.trim_start();
     while !rest.is_empty() {
         if !rest.starts_with('#') {
             let line = || text[..text.len() - rest.len()].split('\n').count();
             let (name, value, after) = assignment(rest).ok_or_else(line)?;
+            let assigned = &rest[..rest.len() - after.len()];
+            if after.starts_with('#') && !assigned.ends_with([' ', '\t']) {
+                on_cut(name);
+            }
             secrets.insert(name, value);
             rest = after;
         }
@@ -188,7 +206,10 @@ fn assignment(text: &str) -> Option<(&str, Zeroizing<String>, &str)> {
             }
             (value, &text[end..])
         }
-        _ => (before_comment(text), text),
+        _ => (
+            before_comment(text),
+            text.trim_start_matches(|c| !matches!(c, '#' | '\r' | '\n')),
+        ),
     };
     let mut value = Zeroizing::new(value.replace("\r\n", "\n"));
     if text.starts_with('"') {
@@ -203,6 +224,18 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
+
+    fn parse(text: &str) -> Result<BTreeMap<&str, Zeroizing<String>>, usize> {
+        super::parse(text, |_| {})
+    }
+
+    #[test]
+    fn a_value_that_a_comment_cuts_is_reported() {
+        let mut cut = String::new();
+        let text = "A=pa#ss\nB=x # why\nC='a#b'#c\nD=#fff\nE= # none\nF=1\n#G=2";
+        super::parse(text, |name| cut += name).unwrap();
+        assert_eq!(cut, "AD");
+    }
 
     #[test]
     fn values_follow_the_rules_of_dotenv() {
