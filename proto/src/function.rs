@@ -4,6 +4,7 @@ mod info;
 mod queue_consumer;
 pub(crate) mod settings;
 mod urls;
+mod wrangler_rules;
 
 use std::collections::BTreeMap;
 

@@ -55,7 +55,8 @@ fn in_use(newest_first: &[Arc<FunctionVersion>]) -> impl Iterator<Item = &Functi
     for version in newest_first {
         let options = &version.spec.options;
         let canary = version.canary();
-        let default = (options.wrangler || canary.is_some()).then_some(ASSET_KEEP_DEFAULT_SECS);
+        let default = (options.keeps_hashed_assets_by_default() || canary.is_some())
+            .then_some(ASSET_KEEP_DEFAULT_SECS);
         let secs = options.keep_hashed_assets_sec.or(default).unwrap_or(0);
         let since = Timestamp::now().secs().saturating_sub(secs.into());
         let switched_at = canary.map_or(Some(version.created_at), |canary| canary.ended_at);

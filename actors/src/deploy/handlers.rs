@@ -31,7 +31,8 @@ impl Deployer {
     pub(super) fn uncalled_handlers(&self, function: &FunctionVersion) -> Vec<String> {
         let module = self.runtime.loaded(&function.wasm_cid);
         let script = module.as_ref().and_then(|module| module.script.as_ref());
-        let Some(script) = script.filter(|_| function.spec.options.wrangler) else {
+        let Some(script) = script.filter(|_| function.spec.options.reports_uncalled_handlers())
+        else {
             return Vec::new();
         };
         let name = &function.name;

@@ -19,7 +19,7 @@ impl Deployer {
             engine.is_some_and(|it| Release::from_version(it) < Release::PRIVATE_VERSIONS);
         let stable = self.meta.function(namespace, name, None);
         if is_older
-            && spec.options.wrangler
+            && spec.options.has_preview_urls()
             && stable.is_some_and(|stable| stable.spec.options.private_versions)
         {
             spec.options = spec.options.with_private_versions();
@@ -45,7 +45,7 @@ impl Deployer {
         }
         let labels = older.iter().map(|it| format!("{name}@{}", it.version));
         let labels = labels.collect::<Vec<_>>().join(", ");
-        let advice = if function.spec.options.wrangler {
+        let advice = if function.spec.options.has_preview_urls() {
             "deploy without `preview_urls = true`, with a CLI of 0.2.19 or later"
         } else {
             "deploy with `private_versions: true` in function.yaml"

@@ -34,7 +34,7 @@ impl Deployer {
             return Ok((published.into_single()?, None));
         };
         let options = &target.spec.options;
-        if options.wrangler && options.site {
+        if options.is_implicit_site() {
             self.check_site(namespace, name, None)?;
         }
         self.check_classes_exist(&target).await?;

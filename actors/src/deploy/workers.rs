@@ -17,7 +17,7 @@ impl Deployer {
         pending: Option<FunctionName>,
     ) -> Result<(), ApiError> {
         let FunctionSettings { name, spec, .. } = function;
-        if !(spec.options.wrangler && spec.options.site) {
+        if !spec.options.is_implicit_site() {
             return Ok(());
         }
         let module = match self.runtime.loaded(&module) {

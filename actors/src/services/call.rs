@@ -103,8 +103,7 @@ impl ServiceCall {
             input = buffer(upload, frames).await?;
         }
         let client = Client(self.exchange(&input, upload.is_some())?, frames);
-        // As at the gateway, only a Wrangler project's stream has a true `Content-Length`.
-        let keeps_length = function.spec.options.wrangler;
+        let keeps_length = function.spec.options.keeps_stream_length();
         let request = self.request(&invoker, function, &client.0, input.len())?;
         let exchange = async {
             let response = self.start(invoker, request, &client.0, input, frames);

@@ -118,7 +118,7 @@ impl Request {
     /// connection.
     pub(super) fn length_error(&self, outcome: &Outcome) -> Option<String> {
         let is_head = |http: &HttpSummary| &*http.method == "HEAD";
-        if !self.function.spec.options.wrangler
+        if !self.function.spec.options.keeps_stream_length()
             || !self.streaming_client()?.is_stream()
             || self.http_summary.as_ref().is_some_and(is_head)
         {

@@ -184,8 +184,7 @@ pub(crate) async fn next_invocation(
 /// Why the instance cannot be reused after it ends an invocation with this code.
 fn discard_reason(guest: &Guest, code: i32) -> Option<Discard> {
     let http = guest.http_request.as_ref();
-    // The snapshot of a large Worker alone fills half of the default memory.
-    let only_growth = guest.function.spec.options.wrangler;
+    let only_growth = guest.function.spec.options.reuse_counts_only_growth();
     if code != 0 && !EXPECTED_FAILURES.contains(&code) {
         Some(Discard::Failure)
     } else if guest.operations.any_open() || http.is_some_and(|http| http.client_has_left()) {

@@ -237,7 +237,8 @@ impl Api {
             }
         }
         if responds_early {
-            let keeps_length = resolved.is_some_and(|resolved| resolved.spec.options.wrangler);
+            let keeps_length =
+                resolved.is_some_and(|resolved| resolved.spec.options.keeps_stream_length());
             return self
                 .invoke_streaming(invoke, request, held, is_head, keeps_length, tracker)
                 .await;

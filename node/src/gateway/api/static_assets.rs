@@ -63,7 +63,9 @@ pub(super) fn come_first(call: &Call, function: Option<&FunctionVersion>) -> boo
 
 /// Whether a request is for a public Wrangler project on its own host. On the API's host, tenants share an origin.
 pub(super) fn is_worker_site(call: &Call, function: &FunctionVersion) -> bool {
-    call.route.kind == RouteKind::Site && function.spec.options.wrangler && function.spec.is_public
+    call.route.kind == RouteKind::Site
+        && function.spec.options.has_workers_site_headers()
+        && function.spec.is_public
 }
 
 fn own_path(call: &Call) -> &str {

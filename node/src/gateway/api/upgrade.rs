@@ -117,7 +117,14 @@ impl Api {
         }
         let held = Held::Memory(None);
         let response = self
-            .invoke_streaming(invoke, None, held, false, options.wrangler, tracker)
+            .invoke_streaming(
+                invoke,
+                None,
+                held,
+                false,
+                options.keeps_stream_length(),
+                tracker,
+            )
             .await?;
         let Some(end) = http.take_socket() else {
             return Ok(response);

@@ -46,6 +46,8 @@ enum Use {
     HtmlRewriter,
     RegExpStatics,
     Listener,
+    Buffer,
+    ComputedImport,
     /// A reference to a global that may be missing.
     Reads(Global),
     /// The script tests for that global, or declares its own variable of that name.
@@ -55,12 +57,14 @@ enum Use {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Global {
     Process,
+    Require,
     WebSocketPair,
 }
 
 impl Global {
     fn named(name: &str) -> Option<Self> {
         match name {
+            "require" => Some(Self::Require),
             "process" => Some(Self::Process),
             "WebSocketPair" => Some(Self::WebSocketPair),
             _ => None,
@@ -113,6 +117,18 @@ impl Features {
 
     pub(crate) fn uses_html_rewriter(&self) -> bool {
         self.has(&[Use::HtmlRewriter])
+    }
+
+    pub fn uses_buffer(&self) -> bool {
+        self.has(&[Use::Buffer])
+    }
+
+    pub fn needs_require(&self) -> bool {
+        self.needs(Global::Require)
+    }
+
+    pub fn has_computed_import(&self) -> bool {
+        self.has(&[Use::ComputedImport])
     }
 
     pub fn uses_caches(&self) -> bool {
@@ -202,6 +218,7 @@ impl Finder<'_, '_> {
         match (object, property) {
             ("process", "env") => self.note(Use::ProcessEnv, true),
             ("globalThis" | "self", "fetch") => self.note(Use::Fetch, true),
+            ("globalThis" | "self" | "global", "Buffer") => self.note(Use::Buffer, true),
             ("RegExp", _) => {
                 let is_static = REGEXP_STATICS.iter().any(|it| property.starts_with(it));
                 self.note(Use::RegExpStatics, is_static);
@@ -256,6 +273,8 @@ impl<'a> Visit<'a> for Finder<'a, '_> {
             AstKind::IdentifierReference(it) => {
                 self.name(&it.name);
                 self.note(Use::Fetch, it.name == "fetch");
+                self.note(Use::Buffer, it.name == "Buffer");
+                self.note(Use::Reads(Global::Require), it.name == "require");
                 self.note(
                     Use::Reads(Global::WebSocketPair),
                     it.name == "WebSocketPair",
@@ -268,6 +287,9 @@ impl<'a> Visit<'a> for Finder<'a, '_> {
             AstKind::UnaryExpression(it) if it.operator.is_typeof() => {
                 self.uses
                     .extend(Global::named(last_name(&it.argument)).map(Use::DoesWithout));
+            }
+            AstKind::ImportExpression(it) => {
+                self.note(Use::ComputedImport, !it.source.is_string_literal());
             }
             AstKind::NewExpression(it) => {
                 self.note(Use::Extension, last_name(&it.callee) == "WebSocketPair");

@@ -73,3 +73,19 @@ fn process_is_installed_unless_the_script_only_looks_for_node() {
         assert_eq!(features(&[source]).uses_process(), is_installed, "{source}");
     }
 }
+
+#[test]
+fn the_need_for_a_bundle_does_not_depend_on_spelling() {
+    for source in [
+        "x instanceof Buffer",
+        "Buffer\n.from(x)",
+        "const { Buffer: B } = globalThis",
+    ] {
+        assert!(features(&[source]).uses_buffer(), "{source}");
+    }
+    assert!(!features(&["x instanceof ArrayBuffer || y.Buffer"]).uses_buffer());
+    assert!(features(&["const a=require(`a`)"]).needs_require());
+    assert!(!features(&["typeof require=='function'&&require('a')"]).needs_require());
+    assert!(features(&["import (name)"]).has_computed_import());
+    assert!(!features(&["import ('a')"]).has_computed_import());
+}

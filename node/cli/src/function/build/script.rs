@@ -154,6 +154,17 @@ fn reason_to_bundle(project: &Project, script: &Script) -> Option<String> {
     }
     let has_shims = is_installed("unenv") || is_installed("wrangler");
     let module_root = project.wrangler.as_ref().and_then(bundler::module_root);
+    let features = &script.features;
+    if has_shims && features.uses_buffer() {
+        return Some("the script uses `Buffer`".into());
+    }
+    if project.wrangler.is_some() && features.needs_require() {
+        return Some("the script loads modules as Node.js does".into());
+    }
+    if module_root.is_some() && features.has_computed_import() {
+        return Some("the script calls `import()` with a computed name".into());
+    }
+    // A match in the text counts too: a script that is bundled for one may rely on the bundle's other globals.
     script.sources().find_map(|(name, source)| {
         if module_root.is_some() && has_computed_import(source) {
             return Some(format!("{name} calls `import()` with a computed name"));
