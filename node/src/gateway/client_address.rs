@@ -89,8 +89,11 @@ impl ClientAddress {
 
     /// The `X-Forwarded-Proto` to pass to a function, if the request's header disagrees with the resolved scheme.
     pub(crate) fn corrected_scheme(self, request: &HttpRequest) -> Option<&'static str> {
-        let scheme = if self.https { "https" } else { "http" };
-        (self.https != claims_https(request)).then_some(scheme)
+        (self.https != claims_https(request)).then_some(self.scheme())
+    }
+
+    pub(crate) fn scheme(self) -> &'static str {
+        if self.https { "https" } else { "http" }
     }
 }
 

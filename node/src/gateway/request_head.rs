@@ -36,7 +36,10 @@ pub(super) fn to_json(
         query,
         headers: Headers {
             all: request.headers(),
-            scheme: client.corrected_scheme(request),
+            // Without the header, libraries for Workers such as Auth.js assume HTTPS.
+            scheme: client_ip_header
+                .then(|| client.scheme())
+                .or_else(|| client.corrected_scheme(request)),
             client_ip: client_ip_header.then_some(client),
             is_shown,
         },
