@@ -31,6 +31,7 @@ const FILES: &[(&str, &str)] = embedded![
     "shims/deep-equal.js",
     "shims/errors.js",
     "shims/globals.js",
+    "shims/http/client.cjs",
     "shims/http/messages.cjs",
     "shims/http/server.cjs",
     "shims/mime.js",

@@ -245,7 +245,9 @@ function missingPackages(build) {
 /** An expression with the exports that a shim adds to a module. @param {string} name */
 function additionsTo(name) {
   if (name === "node:net") return 'require("addresses:")';
-  if (name === "node:http" && hasStreams) return 'require("http:server").http';
+  if (name === "node:http" && hasStreams)
+    return '{ ...require("http:server").http, ...require("http:client")("http:") }';
+  if (name === "node:https" && hasStreams) return 'require("http:client")("https:")';
   if (name === "node:zlib" && hasStreams) return 'require("zlib-streams:").streams';
   return "{}";
 }
@@ -396,6 +398,8 @@ async function bundle() {
     text(outfile).includes(`// shim:node:${name}`) || requested.includes(name);
   hasStreams =
     (/^\/\/ shim:node:stream$/m.test(text(outfile)) || requested.includes("stream")) && (has("http") || has("zlib"));
+  const sendsRequests = has("http") && /https?\d*(\.default)?\.(request|get)\b/.test(text(outfile));
+  hasStreams ||= sendsRequests && !!tool("readable-stream", false);
   if (requested.length > 0 || hasStreams) {
     if (wrangler) shims["globals:"] = globals + builtinLoader(requested);
     ({ outputFiles } = await build({ ...options, logLevel: "error" }));

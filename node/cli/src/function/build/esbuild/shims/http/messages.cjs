@@ -51,6 +51,21 @@ class IncomingMessage extends Readable {
   }
 }
 
+/** Gives an `IncomingMessage` its body. @param {any} message @param {ReadableStream | null} body */
+function readFrom(message, body) {
+  message.complete = !body;
+  let reader;
+  message._read = () => {
+    if (message.complete) return void message.push(null);
+    reader ??= body.getReader();
+    const push = ({ done, value }) => {
+      message.complete = done;
+      message.push(done ? null : value);
+    };
+    reader.read().then(push, (error) => message.destroy(error));
+  };
+}
+
 class OutgoingMessage extends Writable {
   /** @type {Map<string, [string, any]>} The name as it was given and the value, by the name in lower case. */
   #headers = new Map();
@@ -257,4 +272,13 @@ class ServerResponse extends OutgoingMessage {
   }
 }
 
-module.exports = { IncomingMessage, OutgoingMessage, RESPOND, ServerResponse, validateHeaderName, validateHeaderValue };
+module.exports = {
+  IncomingMessage,
+  OutgoingMessage,
+  RESPOND,
+  ServerResponse,
+  pairsOf,
+  readFrom,
+  validateHeaderName,
+  validateHeaderValue,
+};

@@ -1,7 +1,7 @@
 // The server of `node:http`. It opens no socket: a port only names it for `cloudflare:node`.
 const { env: importedEnv, waitUntil } = require("cloudflare:workers");
 const { coded } = require("errors:");
-const { RESPOND, ...messages } = require("http:messages");
+const { RESPOND, pairsOf: _, readFrom, ...messages } = require("http:messages");
 const EventEmitter = require("node:events");
 
 /** @type {Map<number, Server>} */
@@ -103,17 +103,7 @@ function fill(message, request) {
     headers,
     rawHeaders: Object.entries(headers).flat(),
   });
-  message.complete = !request.body;
-  let reader;
-  message._read = () => {
-    if (message.complete) return void message.push(null);
-    reader ??= request.body.getReader();
-    const push = ({ done, value }) => {
-      message.complete = done;
-      message.push(done ? null : value);
-    };
-    reader.read().then(push, (error) => message.destroy(error));
-  };
+  readFrom(message, request.body);
 }
 
 /** @type {(port: any, request: Request & { cf?: object }, env?: object, ctx?: object) => Promise<Response>} */
