@@ -2,17 +2,18 @@
 
 mod entry;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::{Args, Subcommand};
 use futures::{TryStreamExt, stream};
 use orama_proto::Timestamp;
-use orama_proto::api::kv_and_r2::{ObjectPage, Store, StoreKind, StoreList};
+use orama_proto::api::kv_and_r2::{ObjectInfo, ObjectPage, Store, StoreKind, StoreList};
 use serde_json::json;
 
 use self::entry::Entry;
 use crate::App;
+use crate::client::Client;
 use crate::error::{CliError, Result};
 use crate::function::project::Project;
 use crate::function::wrangler::bindings;
@@ -117,9 +118,7 @@ pub async fn run(app: &mut App, kind: StoreKind, command: ObjectCommand) -> Resu
         }
     };
     entries.iter().try_for_each(|entry| entry.check(kind))?;
-    stream::iter(entries.iter().map(Ok))
-        .try_for_each_concurrent(CONCURRENT_WRITES, |entry| entry.put(&client, &store))
-        .await?;
+    put_all(&client, &store, &entries).await?;
     let count = entries.len();
     let out = &mut app.out;
     out.value_or_line(&json!({ "stored": count }), format!("Keys stored: {count}"))
@@ -143,8 +142,33 @@ fn bound_stores(app: &mut App, kind: StoreKind) -> Result<BTreeMap<String, Strin
     Ok(BTreeMap::from_iter(stores))
 }
 
-async fn list(app: &mut App, store: &str, prefix: &str) -> Result<()> {
-    let client = app.client()?;
+/// Stores the files of a folder whose keys do not exist, and returns their number.
+pub(crate) async fn import_missing(
+    client: &Client,
+    store: &Store,
+    dir: &Path,
+    prefix: &str,
+) -> Result<usize> {
+    let mut entries = entry::read_folder(store.kind, dir, prefix)?;
+    let store = store.to_string();
+    let existing = BTreeSet::from_iter(
+        objects(client, &store, prefix)
+            .await?
+            .into_iter()
+            .map(|it| it.key),
+    );
+    entries.retain(|entry| !existing.contains(&entry.key));
+    put_all(client, &store, &entries).await?;
+    Ok(entries.len())
+}
+
+async fn put_all(client: &Client, store: &str, entries: &[Entry]) -> Result<()> {
+    stream::iter(entries.iter().map(Ok))
+        .try_for_each_concurrent(CONCURRENT_WRITES, |entry| entry.put(client, store))
+        .await
+}
+
+async fn objects(client: &Client, store: &str, prefix: &str) -> Result<Vec<ObjectInfo>> {
     let mut objects = Vec::new();
     let mut cursor = None::<String>;
     loop {
@@ -155,6 +179,11 @@ async fn list(app: &mut App, store: &str, prefix: &str) -> Result<()> {
         let Some(next) = page.cursor else { break };
         cursor = Some(next);
     }
+    Ok(objects)
+}
+
+async fn list(app: &mut App, store: &str, prefix: &str) -> Result<()> {
+    let objects = objects(&app.client()?, store, prefix).await?;
     if app.out.json() {
         return app.out.value(&json!({ "objects": objects }));
     }

@@ -64,6 +64,10 @@ pub async fn run(app: &mut App, args: &DeployArgs, interrupt: &mut Interrupt) ->
         wasm = prepare => wasm?,
     };
     d1::check_single(&client, std::slice::from_ref(&project)).await?;
+    tokio::select! {
+        () = interrupt.next() => return Err(interrupted_before_publish()),
+        () = wrangler::open_next::prepare_caches(&client, &project, &mut app.out) => {}
+    }
     for trigger in project.manifest.triggers.iter().flatten() {
         if let Some(note) = trigger.note().filter(|_| project.wrangler.is_none()) {
             app.out.warn(format_args!("{}: {note}", trigger.as_str()));

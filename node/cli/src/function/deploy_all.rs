@@ -156,6 +156,12 @@ pub(super) async fn publish(
             migrate(app, &client, source, options).await?.names
         }
     };
+    for project in projects {
+        tokio::select! {
+            () = interrupt.next() => return Err(interrupted_before_publish()),
+            () = wrangler::open_next::prepare_caches(&client, project, &mut app.out) => {}
+        }
+    }
     let response = send_confirmed(app, &client, &mut request, involves_canary, interrupt).await?;
     let mut deployment: PublishTogetherResponse = response.parse()?;
     let published = &mut deployment.published;

@@ -24,7 +24,7 @@ const KV_VALUE_MAX_BYTES: u64 = 25 << 20;
 
 #[derive(Default)]
 pub struct Entry {
-    key: String,
+    pub(super) key: String,
     value: Vec<u8>,
     /// A file that is streamed in place of `value`.
     file: Option<PathBuf>,

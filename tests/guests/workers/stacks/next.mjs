@@ -53,8 +53,6 @@ async function visit(server) {
 const dir = process.argv[3];
 writeFileSync(`${dir}/.open-next/assets/dot.gif`, "GIF89a".padEnd(300_000));
 orama(dir, "secrets", "set", "TOKEN", "set");
-orama(dir, "function", "build");
-orama(dir, "r2", "import", "NEXT_INC_CACHE_R2_BUCKET", ".wrangler/orama/next-cache");
-orama(dir, "deploy", "--no-build");
+orama(dir, "deploy");
 equal((await send(ORAMA, { path: "/cached" })).headers["x-nextjs-cache"], "HIT");
 deepStrictEqual(await visit(ORAMA), await onWorkerd(dir, visit, "--var=TOKEN:set"));

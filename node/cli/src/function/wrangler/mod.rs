@@ -14,6 +14,7 @@ pub mod findings;
 mod keys;
 #[cfg(test)]
 mod keys_tests;
+pub mod open_next;
 pub mod package_json;
 pub mod queues;
 pub mod secrets;

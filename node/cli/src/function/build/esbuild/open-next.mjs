@@ -46,7 +46,7 @@ function preloading(dir) {
   };
 }
 
-/** Copies the prerendered pages to their keys in OpenNext's R2 cache, for `orama r2 import`. @param {string} dir */
+/** Copies the prerendered pages to their keys in OpenNext's cache, from where a deploy stores them. @param {string} dir */
 function exportCache(dir) {
   rmSync(CACHE_DIR, { recursive: true, force: true });
   for (const file of readdirSync(`${dir}cache`, { recursive: true })) {
