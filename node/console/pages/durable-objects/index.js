@@ -1,5 +1,6 @@
 // Durable Objects: the classes of a namespace, and the objects of one class.
 import { ago, badge, empty, fill, format, h, header, link, table, text } from "../../ui.js";
+import { findObject } from "./find.js";
 
 /** @param {View} view */
 export default function durableObjects(view) {
@@ -42,17 +43,34 @@ function classes(view) {
 
 /** @param {View} view @param {string} functionName @param {string} className */
 function objects(view, functionName, className) {
+  const owner = { function: functionName, class: className };
+  const id = view.query.get("id");
   const list = table(view, {
     label: "Objects",
     async load(after) {
-      const params = { function: functionName, class: className, after, limit: 50 };
+      if (id) {
+        const object = await findObject(view, { ...owner, id });
+        return { rows: object ? [object] : [] };
+      }
+      const params = { ...owner, after, limit: 50 };
       const { objects, next } = await view.api.get("/v1/durable-objects/classes/{function}/{class}/objects", params);
       return { rows: objects, next };
     },
-    empty: empty("No objects yet", "An object is listed once it has stored data or set an alarm."),
+    empty: empty(
+      id ? "This object has no data" : "No objects yet",
+      "An object is listed once it has stored data or set an alarm.",
+    ),
     columns: [
       { title: "Name", class: "wide", cell: ({ name }) => name ?? h("span.muted", "No name") },
-      { title: "Id", cell: ({ id }) => h("span.mono", id) },
+      {
+        title: "Id",
+        cell: ({ id }) =>
+          h(
+            "a.mono",
+            { href: link("logs", { function: functionName, path: `${className}/${id}` }), title: "Its logs" },
+            id,
+          ),
+      },
       { title: "Size", class: "number", cell: ({ bytes }) => format.bytes(bytes) },
       { title: "Alarm", class: "number optional", cell: ({ alarm }) => ago(alarm, "–") },
       {
@@ -67,5 +85,6 @@ function objects(view, functionName, className) {
     ],
   });
   const about = ["To read, export or delete an object, use ", h("code", "orama durable-object"), "."];
-  return [header(className, { about, parent: ["Durable Objects", link("durable-objects")] }), list];
+  const actions = id && h("a.button", { href: link("durable-objects", owner) }, "All objects");
+  return [header(className, { about, actions, parent: ["Durable Objects", link("durable-objects")] }), list];
 }

@@ -16,6 +16,7 @@ import {
   text,
   toast,
 } from "../../ui.js";
+import { findObject } from "../durable-objects/find.js";
 import { existingVersions, rollBack } from "../functions/versions.js";
 import { logLine, requestLine, returned5xx, statusBadge } from "./lines.js";
 import { timeSplit } from "./timing.js";
@@ -78,6 +79,16 @@ async function remedies(view, record, last) {
   return { actions, advice: advice.some(Boolean) && notice("info", advice) };
 }
 
+/** A link to the Durable Object that ran the invocation, if one did. @param {View} view @param {Invocation} record */
+async function objectLink(view, record) {
+  const [className, id] = record.http?.path?.split("/") ?? [];
+  if (record.trigger_type !== "object" || !className || !id) return;
+  const object = { function: record.function, class: className, id };
+  // The class may be gone.
+  const found = await findObject(view, object).catch(() => undefined);
+  return h("a", { href: link("durable-objects", object) }, text(`${className} ${found?.name ?? id}`, 300));
+}
+
 /** @param {View} view */
 export default async function invocation(view) {
   const [request, id] = [view.query.get("request") ?? "", view.query.get("id")];
@@ -102,6 +113,7 @@ export default async function invocation(view) {
   const chart = waterfall(spans, record);
   const details = facts({
     Function: h("a", { href: link("function", { name: record.function }) }, `${record.function} v${record.version}`),
+    Object: await objectLink(view, record),
     Request: requestLine(record),
     Trigger: `${record.trigger_type}, attempt ${record.attempt}`,
     "Socket event": record.socket_event,

@@ -18,9 +18,11 @@ export class Room extends DurableObject {
     await this.ctx.storage.setAlarm(Date.now() + 86_400_000);
   }
   alarm() {}
+  fail() { throw new Error("the room is full"); }
 }
 export default {
   async fetch(request, { ROOM }) {
+    if ((await request.text()) === "fail") await ROOM.getByName("<b>lobby</b>").fail().catch(() => {});
     await ROOM.getByName("<b>lobby</b>").open();
     await ROOM.get(ROOM.newUniqueId()).open();
     return new Response("opened");
@@ -57,5 +59,20 @@ async fn classes_and_their_objects_are_listed() {
     page.sees("<b>lobby</b>").await;
     page.sees("No name").await;
     page.sees("in 23 h").await;
+    page.check().await;
+
+    shop.invoke("chat", "fail").await.expect(200);
+    let request = loop {
+        let failed = shop.get("/v1/logs?method=fail").await.json();
+        let record = &failed["invocations"][0];
+        if let Some((request, id)) = record["request_id"].as_str().zip(record["id"].as_str()) {
+            break format!("invocation?request={request}&id={id}");
+        }
+    };
+    page.visit(&request).await;
+    page.sees("the room is full").await;
+    page.press("Room <b>lobby</b>").await;
+    page.sees("All objects").await;
+    page.until(ROWS, json!(1)).await;
     page.check().await;
 }
