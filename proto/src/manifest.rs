@@ -54,6 +54,8 @@ pub struct BuildSettings {
     pub flags: Vec<String>,
     /// Whether a script gets the extended engine, whatever its code shows.
     pub has_extended_engine: bool,
+    /// Whether `optimize: false` leaves a Go module without the CLI's optimizations.
+    pub is_plain: bool,
     /// Whether a Rust module keeps its function names. `orama dev` sets this, and function.yaml has no key for it.
     pub keeps_names: bool,
 }
@@ -216,7 +218,7 @@ impl Manifest {
             let settings = mapping("build", value)?;
             check_keys(
                 settings.keys(),
-                &["language", "command", "flags", "engine"],
+                &["language", "command", "flags", "engine", "optimize"],
                 "build.",
             )?;
             build.language = text_of(settings, "language", "build.")?.map(str::to_owned);
@@ -231,6 +233,9 @@ impl Manifest {
                     return Err(invalid("build.engine", problem));
                 }
             };
+            if let Some(value) = present(settings, "optimize") {
+                build.is_plain = !bool::from_yaml("build.optimize", value, Range::ANY)?;
+            }
             if build.command.is_some() && !build.flags.is_empty() {
                 let problem = "is for compilers that the CLI runs; put the flags in build.command";
                 return Err(invalid("build.flags", problem.into()));

@@ -1,6 +1,7 @@
 //! Go and TinyGo: runs them, and finds the inputs of a module.
 
 use std::fs;
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
@@ -16,6 +17,7 @@ use super::super::toolchain::{Tool, go_version};
 use super::cache_dirs::set_cache_dirs;
 use super::go_overlay::Overlay;
 use super::inputs::Inputs;
+use super::process_group::ProcessGroup;
 use super::{BUILT_MAX_BYTES, run_compiler};
 
 /// The first TinyGo version that builds WASI reactors, whose exports can be called repeatedly.
@@ -70,7 +72,16 @@ impl<'a> Compiler<'a> {
             // A module that is called several times must not exit after `main`.
             command.arg("-buildmode=c-shared");
         }
-        run_compiler(project, &mut command, name).await?;
+        // Go reads only one overlay.
+        let mut flags = project.manifest.build.flags.iter();
+        let takes_overlay = !self.is_tinygo && !flags.any(|flag| flag.contains("-overlay"));
+        let mut overlay = None;
+        if takes_overlay {
+            overlay = self.build_with_warm_up(project, &command).await;
+        }
+        if overlay.is_none() {
+            run_compiler(project, &mut command, name).await?;
+        }
         let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
         let mut more_flags = Vec::new();
         // A module that exports `handle` must be built as a reactor. Otherwise it also exports `_start`, `handle` is
@@ -81,18 +92,60 @@ impl<'a> Compiler<'a> {
                 .await?;
             more_flags.push("-buildmode=c-shared".to_owned());
         }
-        // Go reads only one overlay.
-        let mut flags = project.manifest.build.flags.iter();
-        let overlay = if self.is_tinygo || flags.any(|flag| flag.contains("-overlay")) {
-            None
-        } else {
-            Overlay::for_module(&bytes)?
-        };
-        more_flags.extend(overlay.as_ref().map(Overlay::flag));
-        if more_flags.is_empty() {
-            return Ok(());
+        let is_warmed_up = overlay.is_some();
+        let mut is_incomplete = !more_flags.is_empty();
+        if takes_overlay {
+            let files = overlay.take().map_or_else(Overlay::new, Ok)?;
+            let files = overlay.insert(files);
+            let lacks_files = files.complete(&bytes)?;
+            more_flags.extend((lacks_files || is_warmed_up).then(|| files.flag()));
+            is_incomplete |= lacks_files;
         }
-        run_compiler(project, command.args(more_flags), name).await
+        if is_incomplete {
+            run_compiler(project, command.args(more_flags), name).await?;
+        }
+        Ok(())
+    }
+
+    /// Runs the build with the warm-up of `encoding/json`. Returns `None` if the program does not need it, or if that
+    /// build fails. The plain build then reports the errors, if they are the program's.
+    async fn build_with_warm_up(self, project: &Project, plain: &Command) -> Option<Overlay> {
+        let manifest = &project.manifest;
+        let has_own_overlay =
+            std::env::var("GOFLAGS").is_ok_and(|flags| flags.contains("-overlay"));
+        // A persistent instance fills its caches only once anyway.
+        if manifest.build.is_plain || manifest.spec.options.ws_persistent || has_own_overlay {
+            return None;
+        }
+        let mut list = vec!["list", "-deps"];
+        list.extend(manifest.build.flags.iter().map(String::as_str));
+        let packages =
+            String::from_utf8(self.capture_output(self.program, project, &list).await?).ok()?;
+        packages.lines().find(|path| *path == "encoding/json")?;
+        // Outside a module and GOPATH, a package has only a relative path.
+        let main = packages
+            .lines()
+            .last()
+            .filter(|path| !path.starts_with("_/"));
+        let mut overlay = Overlay::new().ok()?;
+        overlay.add_warm_up(main.unwrap_or(".")).ok()?;
+        let mut command = self.command(self.program, project).ok()?;
+        command
+            .args(plain.as_std().get_args())
+            .arg(overlay.flag())
+            .current_dir(&project.dir);
+        command
+            .stdin(Stdio::null())
+            .stdout(std::io::stderr())
+            .stderr(Stdio::piped());
+        let (child, group) = ProcessGroup::spawn(&mut command).ok()?;
+        let output = child.wait_with_output().await.ok()?;
+        group.ended();
+        if !output.status.success() {
+            return None;
+        }
+        let _ = std::io::stderr().write_all(&output.stderr);
+        Some(overlay)
     }
 
     /// Checks that the compiler can build reactors. An older TinyGo would only print its usage text.
@@ -140,6 +193,7 @@ impl<'a> Compiler<'a> {
             "program": [self.program.to_str()?, &format!("{:?}", program.modified().ok()?)],
             "environment": environment,
             "flags": flags,
+            "plain": project.manifest.build.is_plain,
             "reactor": project.manifest.spec.options.ws_persistent,
             "packages": packages,
         });
