@@ -76,3 +76,49 @@ async fn functions_share_a_module_in_a_workspace_and_log_with_slog() {
         assert!(logs.contains(line) && !logs.contains("hidden"), "{logs}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_optimized_build_starts_warm_gives_the_same_result_and_times_out() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let orama = Orama::for_tenant(&shop);
+    let dir = orama.home().join("f");
+    fs::create_dir(&dir).unwrap();
+    fs::write(
+        dir.join("function.go"),
+        include_str!("../../guests/packages/optimized.go"),
+    )
+    .unwrap();
+    let deploy = async |settings: &str| {
+        fs::write(dir.join("function.yaml"), format!("name: f\n{settings}")).unwrap();
+        orama.ok(&["function", "deploy", "f"]).await;
+        crate::snapshots::settled(&shop, "f").await;
+    };
+    let allocations = async |settings| {
+        deploy(settings).await;
+        let output = shop.invoke("f", "").await.expect(200).json();
+        assert_eq!(output["result"].to_string(), "[24,1]");
+        output["allocations"].as_u64().unwrap()
+    };
+    let warm = allocations("").await;
+    // Without a snapshot, the warm-up would run in the invocation.
+    let cold = allocations("snapshot: false").await;
+    assert!(2 * warm < cold, "{warm} and {cold}");
+    deploy("timeout: 1").await;
+    assert!(shop.invoke("f", "spin").await.text().contains("timeout"));
+
+    let has_warm_up = || {
+        String::from_utf8_lossy(&fs::read(dir.join("function.wasm")).unwrap())
+            .contains("orama_added_warmup")
+    };
+    fs::write(dir.join("go.mod"), "module example.com/f\ngo 1.16\n").unwrap();
+    for optimize in [true, false] {
+        fs::write(
+            dir.join("function.yaml"),
+            format!("name: f\nbuild: {{optimize: {optimize}}}"),
+        )
+        .unwrap();
+        orama.ok(&["function", "build", "f"]).await;
+        assert_eq!(has_warm_up(), optimize);
+    }
+}

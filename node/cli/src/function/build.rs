@@ -4,6 +4,7 @@ mod build_lock;
 pub(super) mod cache_dirs;
 mod cargo;
 mod esbuild;
+mod go_jumps;
 mod go_overlay;
 mod golang;
 mod inputs;
@@ -162,6 +163,13 @@ pub async fn build(
     }
     let mut bytes = file_bytes(part, BUILT_MAX_BYTES)?;
     check_wasm(part, &bytes)?;
+    if matches!(tool, Tool::Go(_))
+        && !project.manifest.build.is_plain
+        && let Some(rewritten) = go_jumps::rewrite(&bytes)
+    {
+        bytes = rewritten;
+        fs::write(part, &bytes).map_err(CliError::file("cannot change", part))?;
+    }
     let mut file = fs::File::options()
         .append(true)
         .open(part)
