@@ -36,6 +36,13 @@ pub struct AssetRequest<'a> {
     pub query: &'a str,
 }
 
+/// Whether a path may name OpenNext's cache of prerendered pages, which can include pages behind a login. It is below
+/// `/cdn-cgi/`, which no client can request from Cloudflare.
+pub fn is_only_for_worker(path: &str) -> bool {
+    let path = percent_decode_str(path).decode_utf8_lossy();
+    path.contains("cdn-cgi") && path.contains("_next_cache")
+}
+
 /// Whether a path goes to the function without a look at the assets.
 pub fn runs_worker_first(routing: &AssetRouting, path: &str) -> bool {
     // The decoded path counts too, so that another spelling of a file's URL cannot bypass the function.

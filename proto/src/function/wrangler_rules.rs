@@ -34,8 +34,8 @@ impl KnownOptions {
         self.wrangler
     }
 
-    /// Whether its public site responds with Cloudflare's default headers.
-    pub fn has_workers_site_headers(&self) -> bool {
+    /// Whether its public site goes without the default `X-Frame-Options` and `X-Content-Type-Options`.
+    pub fn omits_security_headers(&self) -> bool {
         self.wrangler
     }
 }

@@ -65,3 +65,8 @@ async fn koa_responds_as_on_workerd() {
 async fn fastify_responds_as_on_workerd() {
     run("servers", "fastify").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_deploy_prepares_the_caches_of_open_next_and_overwrites_nothing() {
+    run("next-caches", "").await;
+}

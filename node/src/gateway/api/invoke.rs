@@ -120,6 +120,7 @@ impl Api {
     ) -> HttpResult {
         let name = &function.name;
         let version = function.version;
+        static_assets::check_public(call, resolved.as_deref())?;
         let mut site = None;
         if static_assets::come_first(call, resolved.as_deref()) {
             let invoker = self.platform.invoker();

@@ -14,7 +14,9 @@ use actix_web::http::header::{
 use actix_web::http::{Method, StatusCode};
 use bytes::Bytes;
 use futures::{Stream, stream};
-use orama_actors::assets::routing::{AssetRequest, AssetResponse, runs_worker_first};
+use orama_actors::assets::routing::{
+    AssetRequest, AssetResponse, is_only_for_worker, runs_worker_first,
+};
 use orama_actors::assets::{Asset, AssetCache, Assets, cache_control};
 use orama_actors::media_type;
 use orama_proto::ApiError;
@@ -64,8 +66,21 @@ pub(super) fn come_first(call: &Call, function: Option<&FunctionVersion>) -> boo
 /// Whether a request is for a public Wrangler project on its own host. On the API's host, tenants share an origin.
 pub(super) fn is_worker_site(call: &Call, function: &FunctionVersion) -> bool {
     call.route.kind == RouteKind::Site
-        && function.spec.options.has_workers_site_headers()
+        && function.spec.options.omits_security_headers()
         && function.spec.is_public
+}
+
+/// Rejects a request for assets that only their Worker may read. The Worker must not get it either, as it may pass it on.
+pub(super) fn check_public(
+    call: &Call,
+    function: Option<&FunctionVersion>,
+) -> Result<(), ApiError> {
+    if function.is_none_or(|it| it.spec.options.asset_routing.is_some())
+        && is_only_for_worker(own_path(call))
+    {
+        return Err(ApiError::not_found("this path is reserved for the Worker"));
+    }
+    Ok(())
 }
 
 fn own_path(call: &Call) -> &str {
