@@ -70,3 +70,8 @@ async fn fastify_responds_as_on_workerd() {
 async fn a_deploy_prepares_the_caches_of_open_next_and_overwrites_nothing() {
     run("next-caches", "").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_client_of_node_http_gives_nodes_results() {
+    run("http-client", "").await;
+}
