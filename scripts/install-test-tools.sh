@@ -75,6 +75,8 @@ scripts/install-promtool.sh prometheus >/dev/null
 # accessibility, and Miniflare is the reference for the bindings.
 packages="axe-core@4.14.1 bcryptjs@3.0.3 esbuild@0.28.2 hono@4.13.28 itty-router@5.0.24 jose@6.3.1"
 packages+=" miniflare@4.20260426.0 pg@8.23.1 postgres@4.4.0 readable-stream@4.8.0 unenv@2.0.0-rc.24 zod@4.6.7"
+# The references for OIDC tokens, wallets and vector functions.
+packages+=" oidc-provider@9.16.1 sqlite-vec@0.1.9 viem@2.58.14"
 if [ "$(cat .build/npm/installed 2>/dev/null)" != "$packages" ]; then
     mkdir -p .build/npm
     # shellcheck disable=SC2086
@@ -113,9 +115,10 @@ if [ "$mode" = --full ] && [ "$(cat .build/object-libraries/installed 2>/dev/nul
     npm install --prefix .build/object-libraries --silent --no-audit --no-fund --ignore-scripts $libraries
     echo "$libraries" >.build/object-libraries/installed
 fi
-# Server frameworks and the AI SDK.
+# Server frameworks, their middleware, and the AI SDK.
 stacks="ai@7.1.5 compression@1.8.2 express@5.3.0 fastify@5.12.10 koa@3.3.1 readable-stream@4.8.0 workers-ai-provider@4.0.0"
-stacks+=" $wrangler zod@4.6.7"
+stacks+=" $wrangler zod@4.6.7 express-session@1.19.0 multer@2.5.0 koa-session@7.0.2 @koa/multer@4.0.0 koa-compress@5.3.0"
+stacks+=" @fastify/cookie@11.1.6 @fastify/session@11.2.2 @fastify/multipart@10.1.10 @fastify/compress@9.2.1"
 if [ "$mode" = --full ] && [ "$(cat .build/stacks/installed 2>/dev/null)" != "$stacks" ]; then
     mkdir -p .build/stacks
     # shellcheck disable=SC2086

@@ -75,3 +75,31 @@ async fn a_deploy_prepares_the_caches_of_open_next_and_overwrites_nothing() {
 async fn the_client_of_node_http_gives_nodes_results() {
     run("http-client", "").await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn tokens_of_oidc_provider_and_signatures_of_viem_sign_users_in() {
+    run("identities", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn vector_functions_give_the_results_of_sqlite_vec() {
+    run("vectors", "").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs npm packages; `./check --full` runs it"]
+async fn sessions_uploads_and_compression_work_in_express() {
+    run("middleware", "express").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs npm packages; `./check --full` runs it"]
+async fn sessions_uploads_and_compression_work_in_koa() {
+    run("middleware", "koa").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs npm packages; `./check --full` runs it"]
+async fn sessions_uploads_and_compression_work_in_fastify() {
+    run("middleware", "fastify").await;
+}

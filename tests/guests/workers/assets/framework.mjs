@@ -1,6 +1,7 @@
 // Visits a built starter of ../frameworks/ on Miniflare and on Orama. Usage: node framework.mjs ORAMA PROJECT
 import { deepStrictEqual, equal, match } from "node:assert/strict";
 import { ORAMA, onWorkerd, orama } from "../stacks/harness.mjs";
+import { checkSession } from "../stacks/session.mjs";
 import { HOST, send } from "./client.mjs";
 
 const project = process.argv[3];
@@ -26,6 +27,7 @@ async function visit(server) {
   match((await open("/robots.txt", 200)).body, /^User-agent/);
   for (const script of new Set(page.match(/(?<="\.?)\/[^"]+\.js(?=")/g))) await open(script, 200);
   for (const path of ["/missing", "/_worker.js"]) await open(path, 404);
+  await checkSession(server);
   return seen;
 }
 

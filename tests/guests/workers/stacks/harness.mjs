@@ -2,12 +2,14 @@
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cpSync, symlinkSync } from "node:fs";
+import { createRequire } from "node:module";
 import { dirname, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { send } from "../assets/client.mjs";
 
 export const ORAMA = process.env.ORAMA_API_URL;
 export const fromRoot = (path) => fileURLToPath(new URL(`../../../../${path}`, import.meta.url));
+export const requirePackage = createRequire(fromRoot(".build/npm/"));
 const WRANGLER = fromRoot(".build/wrangler/node_modules/wrangler/wrangler-dist/cli.js");
 const env = {
   ...process.env,

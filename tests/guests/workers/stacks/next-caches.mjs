@@ -18,7 +18,9 @@ const stores = [
   ["kv", "NEXT_INC_CACHE_KV", "own"],
 ];
 const onEach = (command, page, ...rest) =>
-  stores.map(([kind, binding, prefix]) => orama(dir, kind, command, binding, `${prefix}/b1/${hash("sha256", page)}.cache`, ...rest));
+  stores.map(([kind, binding, prefix]) =>
+    orama(dir, kind, command, binding, `${prefix}/b1/${hash("sha256", page)}.cache`, ...rest),
+  );
 
 onEach("put", "/blog", "revalidated");
 orama(dir, "deploy");
@@ -32,4 +34,5 @@ revalidate();
 match(orama(dir, "db", "query", "SELECT 'rows: ' || count(*) FROM revalidations"), /rows: 1/);
 
 equal((await send(ORAMA, { path: "/" })).body, "built over http");
-for (const path of [`/${PRIVATE}`, `/x/..//${PRIVATE.replaceAll("_", "%5f")}`]) equal((await send(ORAMA, { path })).status, 404);
+for (const path of [`/${PRIVATE}`, `/x/..//${PRIVATE.replaceAll("_", "%5f")}`])
+  equal((await send(ORAMA, { path })).status, 404);

@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { setTimeout } from "node:timers/promises";
 import { send } from "../assets/client.mjs";
 import { ORAMA, onWorkerd, orama } from "./harness.mjs";
+import { checkSession } from "./session.mjs";
 
 async function visit(server) {
   const heading = async (path) => /<h1>(.*?)</.exec((await send(server, { path })).body)[1];
@@ -22,6 +23,8 @@ async function visit(server) {
   const onDemand = await cached("/cached");
   equal((await send(server, { path: "/api/notes", method: "POST", body: "é" })).status, 204);
   await until(async () => (await heading("/cached")) !== onDemand);
+
+  await checkSession(server);
 
   const seen = [];
   for (const path of [
