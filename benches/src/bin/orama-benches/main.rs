@@ -19,6 +19,7 @@ mod limits;
 mod log_engine;
 mod messenger;
 mod pages;
+mod plain_go;
 mod pubsub;
 mod restore;
 mod scaling;
@@ -45,6 +46,7 @@ type Benchmark = (
 /// The benchmarks in `benches/RESULTS.md`, in order. Those with a row in its summary run twice.
 const PAGE: &[Benchmark] = &[
     ("shop", || Box::pin(shop::section())),
+    ("plain_go", || Box::pin(plain_go::section())),
     ("pages", || Box::pin(pages::section())),
     ("cold_start", || Box::pin(cold_start::section())),
     ("javascript", || Box::pin(javascript::section())),
@@ -68,6 +70,9 @@ const PAGE: &[Benchmark] = &[
     ("pubsub/fan_out", || Box::pin(pubsub::fan_out::section())),
     ("scaling/sizes", || Box::pin(scaling::throughput::sizes())),
     ("scaling/sql", || Box::pin(scaling::with_sql::section())),
+    ("scaling/new_worker", || {
+        Box::pin(scaling::new_worker::section())
+    }),
 ];
 
 /// The benchmarks that run only by name.

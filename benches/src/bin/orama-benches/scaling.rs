@@ -7,6 +7,7 @@
 pub(crate) mod connections;
 pub(crate) mod goodput;
 mod limited_cluster;
+pub(crate) mod new_worker;
 pub(crate) mod older;
 pub(crate) mod overload;
 pub(crate) mod throughput;

@@ -18,7 +18,14 @@ use tokio::task::JoinSet;
 
 use super::{VALUE_BYTES, exec, tenant_with_table};
 
-const CLIENTS: [usize; 3] = [1, 16, 256];
+/// The numbers of clients and of namespaces.
+const CASES: [(usize, usize); 5] = [
+    (1, 1),
+    (16, 1),
+    (16, NAMESPACES),
+    (256, 1),
+    (256, NAMESPACES),
+];
 /// A multiple of the three nodes, since a write through the leader is faster than one through a follower.
 const ROUNDS: usize = 6;
 /// Namespaces that the clients share, over all data groups.
@@ -73,13 +80,13 @@ pub(crate) async fn section() -> anyhow::Result<String> {
          Clients insert single rows of {VALUE_BYTES} bytes into up to {NAMESPACES} namespaces, over HTTP to three \
          nodes. The baseline is `/v3/kv/put` on three members ({}). Means of {ROUNDS} interleaved rounds of \
          {duration:?}. In each round, every client uses the next node.\n\n\
-         | Clients | Inserts/s | p50 | p99 | Inserts per fsync | etcd | p50 | p99 | Ratio |\n\
-         |---|---|---|---|---|---|---|---|---|\n",
+         | Clients | Namespaces | Inserts/s | p50 | p99 | Inserts per fsync | etcd | p50 | p99 | Ratio |\n\
+         |---|---|---|---|---|---|---|---|---|---|\n",
         etcd.version
     );
     let mut headlines = String::new();
-    for clients in CLIENTS {
-        let tenants = &tenants[..clients.min(NAMESPACES)];
+    for (clients, namespaces) in CASES {
+        let tenants = &tenants[..namespaces];
         inserts(&cluster, tenants, 0..clients, duration / 2).await?;
         etcd.puts(0..clients, VALUE_BYTES, duration / 2).await?;
         let before = raft_log_counts(&cluster).await;
@@ -100,11 +107,14 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         let ratio = own.per_second / baseline.per_second;
         writeln!(
             text,
-            "| {clients} | {} | {per_sync:.1} | {} | **{ratio:.2}** |",
+            "| {clients} | {namespaces} | {} | {per_sync:.1} | {} | **{ratio:.2}** |",
             own.columns(),
             baseline.columns()
         )?;
-        headlines += &COMPARISON.headline(&format!("SQL inserts, clients: {clients}"), ratio);
+        headlines += &COMPARISON.headline(
+            &format!("SQL inserts, clients: {clients}, namespaces: {namespaces}"),
+            ratio,
+        );
     }
     Ok(format!("{text}\n{headlines}"))
 }
