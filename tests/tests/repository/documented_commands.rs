@@ -21,20 +21,20 @@ fn script_of((page, heading): Section) -> String {
 }
 
 #[tokio::test]
-async fn the_readmes_function_stores_and_returns_a_note() {
-    const INSTRUCTION: &str = "# Replace notes/function.js with the function above.";
+async fn the_readmes_function_stores_and_returns_a_visit() {
+    const INSTRUCTION: &str = "# Replace function.go with the function above.";
     let readme = concat!(env!("CARGO_MANIFEST_DIR"), "/../README.md");
     let readme = std::fs::read_to_string(readme).unwrap();
-    let (_, rest) = readme.split_once("```js\n").unwrap();
+    let (_, rest) = readme.split_once("```go\n").unwrap();
     let (function, _) = rest.split_once("```").unwrap();
     let parts = commands("README.md");
     let script: String = parts.into_iter().map(|part| part.script).collect();
     assert!(script.contains(INSTRUCTION), "{script}");
-    let write_function = format!("cat > notes/function.js <<'JS'\n{function}JS");
+    let write_function = format!("cat > function.go <<'GO'\n{function}GO");
     let script = script.replace(INSTRUCTION, &write_function);
     if let Some(output) = run("the README", &orama_binary(), &script).await {
-        let notes = r#"[{"id":1,"text":"Buy bread"}]"#;
-        assert!(output.contains(notes), "{output}");
+        let visits = r#"[{"name":"World"}]"#;
+        assert!(output.contains(visits), "{output}");
     }
 }
 
