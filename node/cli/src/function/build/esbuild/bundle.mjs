@@ -44,7 +44,7 @@ const completed = (name) =>
 /** Shims that are too short for a file in shims/. */
 const SHORT_SHIMS = {
   "node:async_hooks": completed("async_hooks"),
-  "node:crypto": completed("crypto"),
+  "node:crypto": `${completed("crypto")} module.exports.pseudoRandomBytes = own.randomBytes;`,
   "node:process": 'import process from "node:process"; module.exports = process;',
   "node:stream/promises": 'module.exports = require("node:stream").promises;',
   "node:stream/web": "module.exports = globalThis;",
@@ -333,6 +333,17 @@ function nodeModules(unenv, aliases) {
       build.onLoad({ filter: /^/, namespace: "shim" }, ({ path }) =>
         missing.size > 0 ? { contents: "module.exports = {};" } : sources.get(path),
       );
+      // It draws a stock of random bytes at its top level, which all instances would share.
+      build.onLoad({ filter: /\/@fastify\/session\/lib\/idGenerator\.js$/ }, () => ({
+        contents: 'module.exports = () => () => require("node:crypto").randomBytes(24).toString("base64url");',
+      }));
+      // It checks an algorithm's name with a random key, and discards the result.
+      build.onLoad({ filter: /\/@fastify\/cookie\/signer\.js$/ }, ({ path }) => ({
+        contents: readFileSync(path, "utf8").replace(
+          /(?<=^ +crypto\.createHmac\(algorithm, )crypto\.randomBytes\(16\)(?=\)$)/m,
+          '"key"',
+        ),
+      }));
       build.onLoad({ filter: /\.bin$/ }, ({ path }) => dataModule(path));
     },
   };
