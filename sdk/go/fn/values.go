@@ -2,6 +2,7 @@ package fn
 
 import (
 	"database/sql/driver"
+	"encoding"
 	"encoding/base64"
 	"encoding/json"
 	"errors"
@@ -102,6 +103,9 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 		pointer := reflect.New(value.Type())
 		pointer.Elem().Set(value)
 		arg = pointer.Interface()
+		if isOpaque(value.Type(), arg) {
+			return nil, fmt.Errorf("a %s cannot be stored, because it has no exported field", value.Type())
+		}
 	case reflect.Map:
 	default:
 		return nil, fmt.Errorf("a %s cannot be stored", value.Type())
@@ -111,6 +115,20 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 		return nil, err
 	}
 	return appendText(out, string(encoded))
+}
+
+// isOpaque reports whether JSON would lose all of a struct, as it does with most errors.
+func isOpaque(t reflect.Type, pointer any) bool {
+	switch pointer.(type) {
+	case json.Marshaler, encoding.TextMarshaler:
+		return false
+	}
+	for i := 0; i < t.NumField(); i++ {
+		if field := t.Field(i); field.IsExported() || field.Anonymous {
+			return false
+		}
+	}
+	return t.NumField() > 0
 }
 
 func appendText(out []byte, text string) ([]byte, error) {
@@ -237,7 +255,10 @@ func set(target reflect.Value, value any) error {
 		*target = json.RawMessage(number.String() + text)
 		return nil
 	}
-	if !isText {
+	// A numeric column turns the JSON of a big.Int into a number.
+	if _, decodes := target.Addr().Interface().(json.Unmarshaler); decodes && isNumber && target.Kind() == reflect.Struct {
+		text = number.String()
+	} else if !isText {
 		return mismatch()
 	}
 	if target.Kind() == reflect.Slice && target.Type().Elem().Kind() == reflect.Uint8 {

@@ -292,3 +292,13 @@ func TestArraysGiveTheRowsOfObjects(t *testing.T) {
 		t.Errorf("got %v", got)
 	}
 }
+
+func TestAnErrorIsNoArgumentAndABigIntegerIsReadBack(t *testing.T) {
+	if got, err := arguments([]any{ErrNoRows}); err == nil {
+		t.Errorf("got %s", got)
+	}
+	var row struct{ Cents *big.Int }
+	if err := fill(&row, []byte(`[{"cents":4999}]`)); err != nil || row.Cents.Int64() != 4999 {
+		t.Errorf("got %v, %v", row, err)
+	}
+}
