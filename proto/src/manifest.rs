@@ -56,8 +56,6 @@ pub struct BuildSettings {
     pub has_extended_engine: bool,
     /// Whether `optimize: false` leaves a Go module without the CLI's optimizations.
     pub is_plain: bool,
-    /// Whether a Rust module keeps its function names. `orama dev` sets this, and function.yaml has no key for it.
-    pub keeps_names: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -112,21 +112,23 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
     Err(GuestError::Trap(message))
 }
 
-/// Only the engine of `orama dev` captures a stack. Without names it would not help.
+/// Only the engine of `orama dev` captures a stack.
 fn log_stack(error: &wasmtime::Error, guest: &mut Guest) {
-    let has_names =
-        |stack: &&WasmBacktrace| stack.frames().iter().any(|it| it.func_name().is_some());
-    if let Some(stack) = error.downcast_ref().filter(has_names) {
+    let Some(stack) = error.downcast_ref::<WasmBacktrace>() else {
+        return;
+    };
+    if stack.frames().iter().any(|it| it.func_name().is_some()) {
         // Its text has the demangled names, each after an address and the module's name.
-        for (_, name) in stack
-            .to_string()
-            .lines()
-            .filter_map(|line| line.split_once('!'))
-        {
+        let text = stack.to_string();
+        for (_, name) in text.lines().filter_map(|line| line.split_once('!')) {
             guest
                 .log
                 .push_bytes(LogLevel::Error, format!("  at {name}").as_bytes());
         }
+    } else if guest.stderr.tail().contains("RUST_BACKTRACE") {
+        guest
+            .log
+            .warn("for a stack with names, set strip = \"debuginfo\" in Cargo.toml");
     }
 }
 

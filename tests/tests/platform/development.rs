@@ -462,10 +462,11 @@ async fn a_panic_in_rust_logs_a_stack_with_names() {
     orama
         .ok(&["function", "init", "f", "--language", "rust"])
         .await;
-    let code = "#[inline(never)] fn parse_price() { panic!() } fn main() { parse_price() }";
+    let code = r#"#[inline(never)] fn parse_price() -> String { println!("parsing"); panic!() }
+        fn main() { orama_fn::handle(|_| Err(parse_price())) }"#;
     std::fs::write(orama.home().join("f/src/main.rs"), code).unwrap();
-    let mut dev = Dev::start(&orama, &["--watch", "f"]).await;
-    dev.until("Deployed f").await;
+    let dev = Dev::start(&orama, &[]).await;
+    orama.ok(&["function", "deploy", "f"]).await;
     // `Orama::run` would take the function's panic for the CLI's.
     let run = async |args: &[&str]| orama.command(orama.home(), args).output().await.unwrap();
     assert!(!run(&["function", "invoke", "f"]).await.status.success());
@@ -474,5 +475,6 @@ async fn a_panic_in_rust_logs_a_stack_with_names() {
         logs = String::from_utf8(run(&["logs"]).await.stdout).unwrap();
     }
     assert!(logs.contains("at f::parse_price"), "{logs}");
+    assert!(logs.contains("info: parsing"), "{logs}");
     dev.stop().await;
 }

@@ -111,9 +111,6 @@ pub(super) async fn publish(
         return Err(CliError::Usage(problem.into()));
     }
     wrangler::queues::check_single_consumers(projects)?;
-    for project in projects.iter_mut() {
-        project.manifest.build.keeps_names = args.dev;
-    }
     let target = app.target()?;
     let token = target.require_credential()?;
     let client = target.client(Some(token))?;

@@ -42,9 +42,6 @@ pub async fn build(
     }
     command.arg("--message-format=json-render-diagnostics");
     command.args(flags);
-    if project.manifest.build.keeps_names {
-        command.env("CARGO_PROFILE_RELEASE_STRIP", "debuginfo");
-    }
     if let Some(found) = metadata(project, program, &["--no-deps"]).await {
         let target = target_dir.map_or(found.target_directory.clone(), |d| project.dir.join(d));
         let root = &found.workspace_root;
