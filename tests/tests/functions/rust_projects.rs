@@ -59,6 +59,8 @@ async fn a_shared_crate_calls_the_sdk_and_its_tests_miss_the_live_database() {
     fs::create_dir(&dir).unwrap();
     run_commands(&orama, &dir, "## Workspaces").await;
     assert!(!dir.join("invoices/fn").exists());
+    // The search for migrations would end there.
+    assert!(!dir.join("store/.git").exists());
     fs::write(dir.join("store/src/lib.rs"), STORE).unwrap();
     fs::write(dir.join("orders/src/main.rs"), USES_STORE).unwrap();
     let url = shop.url();
