@@ -28,7 +28,10 @@ function argument(value, at) {
     const time = value.toISOString().replace("T", " ");
     return `"${time.replace(/\.?0*Z$/, "")}"`;
   }
-  return JSON.stringify(JSON.stringify(value));
+  const text = JSON.stringify(value);
+  const lost = text === "{}" && [Map, Set, Promise, Error].find((type) => value instanceof type);
+  if (lost) throw new OramaError(`args[${at}] has the type ${lost.name}, which cannot be stored`, "INVALID_ARGUMENT");
+  return JSON.stringify(text);
 }
 
 const argumentsOf = ({ args = [] }) => `[${joined(args, argument)}]`;

@@ -46,6 +46,7 @@ scenarios! {
     platform::scripts_can_use_every_platform_service(node, tenant),
     platform::each_websocket_client_gets_its_own_instance(tenant),
     platform::script_responses_can_stream(tenant),
+    database::an_argument_that_json_would_lose_is_an_error(tenant),
     database::the_binding_behaves_like_d1(tenant),
     sql_session::sql_calls_of_an_invocation_share_connection_state(tenant),
     sql_session::foreign_keys_are_turned_off_or_the_pragma_is_rejected(tenant),

@@ -130,3 +130,17 @@ async fn parallel_invokes_stay_within_the_limits_of_the_namespace() {
     let lost = tenant.invoke("lost", "").await.json();
     assert_eq!(lost, json!(["OramaError", "NOT_FOUND"]));
 }
+
+pub async fn an_argument_that_json_would_lose_is_an_error(tenant: &Tenant) {
+    let source = r#"import { db } from "orama";
+const stored = async (value) => (await db.query`SELECT ${value} AS text`)[0].text;
+const values = () => [{}, new Set([1]), Promise.resolve(1)];
+export default () => Promise.all(values().map((value) => stored(value).catch((error) => error.code)));"#;
+    tenant
+        .deploy(Deploy::new("f", &guests::script(source)))
+        .await;
+    assert_eq!(
+        tenant.invoke("f", "").await.json(),
+        json!(["{}", "INVALID_ARGUMENT", "INVALID_ARGUMENT"])
+    );
+}
