@@ -57,6 +57,16 @@ fn operator(node: &Node) -> Orama {
         .env("ORAMA_ADMIN_TOKEN", node.admin_token())
 }
 
+/// A node that loses a peer tells its subscribers that messages may be missing.
+async fn after_gap_notices(subscriber: &mut Subscriber) -> SubscriberEvent {
+    loop {
+        match subscriber.next().await {
+            SubscriberEvent::Dropped(0) => {}
+            event => return event,
+        }
+    }
+}
+
 #[test]
 fn calls_and_revocations_are_relayed_around_a_cut_link() {
     with_worker(&[], async |mut cluster, shop| {
@@ -162,7 +172,10 @@ fn isolated_node_stops_trusting_stale_credentials() {
                 status_with(&shop, &key).await == 503
             })
             .await;
-            assert_eq!(subscriber.next().await, SubscriberEvent::Closed(Some(1013)));
+            assert_eq!(
+                after_gap_notices(&mut subscriber).await,
+                SubscriberEvent::Closed(Some(1013))
+            );
             cluster.status(0).await;
 
             cluster.heal();
@@ -208,7 +221,7 @@ fn removed_worker_rejoins_without_losing_or_repeating_messages() {
         let id = cluster.status(0).await.workers[0].id.clone();
         let expect_message = async |subscriber: &mut Subscriber, text: &str| {
             assert_eq!(
-                subscriber.next().await,
+                after_gap_notices(subscriber).await,
                 SubscriberEvent::Message(text.into())
             );
         };
