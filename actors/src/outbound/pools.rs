@@ -110,9 +110,12 @@ impl Pools {
             Connection::Any => vec!["h2".into(), "http/1.1".into()],
             Connection::Http1 | Connection::NewHttp1 => vec!["http/1.1".into()],
         };
-        let idle = match connection {
-            Connection::Any | Connection::Http1 => IDLE_PER_POOL,
-            Connection::NewHttp1 => 0,
+        // tinyproxy closes a connection after one response, without saying so. The next request on it would fail.
+        let is_forwarded = url.scheme() == "http" && self.egress.proxy_for(url).is_some();
+        let idle = if is_forwarded || connection == Connection::NewHttp1 {
+            0
+        } else {
+            IDLE_PER_POOL
         };
         let builder = Client::builder()
             .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
