@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use orama_proto::limits::RUN_KEPT_DAYS;
-use orama_proto::sql::DatabaseId;
+use orama_proto::sql::{DatabaseId, SqlCode};
 use orama_proto::{ApiError, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
@@ -62,23 +62,30 @@ impl Workflows {
         let mut limit = BATCH_RUNS;
         loop {
             let args = params![default, by_function.as_str(), from, latest, limit];
-            let runs: Vec<ExpiredRun> = self.queue.api_rows(namespace, NEXT_BATCH, args).await?;
-            let Some(last) = runs.last().filter(|_| self.queue.exists(database)) else {
-                return Ok(());
-            };
-            let ids = json!(Vec::from_iter(runs.iter().map(|run| run.id))).to_string();
-            let ops = vec![platform_op(
-                DELETE,
-                params![default, by_function.as_str(), ids],
-            )];
-            match self.queue.commit_in(database, ops).await {
-                Ok(()) => from = last.ended_at,
+            let mut runs: Vec<ExpiredRun> =
+                self.queue.api_rows(namespace, NEXT_BATCH, args).await?;
+            from = loop {
+                let Some(last) = runs.last().filter(|_| self.queue.exists(database)) else {
+                    return Ok(());
+                };
+                let ids = json!(Vec::from_iter(runs.iter().map(|run| run.id))).to_string();
+                let ops = vec![platform_op(
+                    DELETE,
+                    params![default, by_function.as_str(), ids],
+                )];
+                let Err(error) = self.queue.commit_in(database, ops).await else {
+                    break last.ended_at;
+                };
                 // Deleting the steps of many long runs exceeds a transaction's limit on work or on memory for rollback.
-                Err(error) if database::is_too_expensive(&error) && limit > 1 => {
-                    limit = limit.div_ceil(10)
+                // On a slow node, the wait for it times out first, and so would another read.
+                let is_too_large =
+                    database::is_too_expensive(&error) || error.code == SqlCode::OutcomeUnknown;
+                if !is_too_large || limit == 1 {
+                    return Err(database::api_error(&error));
                 }
-                Err(error) => return Err(database::api_error(&error)),
-            }
+                limit = limit.div_ceil(10);
+                runs.truncate(limit as usize);
+            };
         }
     }
 }
