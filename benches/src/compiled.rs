@@ -10,11 +10,11 @@ use orama_tests::{Reply, Tenant, guests, orama_binary};
 
 /// Builds a `function.go` with the CLI and the repository's SDK. `language` is `go` or `tinygo`.
 pub fn go(source: &str, language: &str) -> anyhow::Result<Vec<u8>> {
-    go_with(source, &format!("language: {language}"))
+    go_with(&orama_binary(), source, &format!("language: {language}"))
 }
 
-/// Like [`go`], with these settings in `build` of function.yaml.
-pub fn go_with(source: &str, settings: &str) -> anyhow::Result<Vec<u8>> {
+/// Like [`go`], with this CLI and these settings in `build` of function.yaml.
+pub fn go_with(cli: &Path, source: &str, settings: &str) -> anyhow::Result<Vec<u8>> {
     let temporary = tempfile::tempdir()?;
     let dir = temporary.path().join("bench");
     std::fs::create_dir(&dir)?;
@@ -27,7 +27,7 @@ pub fn go_with(source: &str, settings: &str) -> anyhow::Result<Vec<u8>> {
     std::fs::write(dir.join("go.mod"), module)?;
     let manifest = format!("name: bench\nbuild: {{{settings}}}\n");
     std::fs::write(dir.join("function.yaml"), manifest)?;
-    let output = Command::new(orama_binary())
+    let output = Command::new(cli)
         .args(["function", "build"])
         .arg(&dir)
         .env("ORAMA_HOME", temporary.path().join("home"))

@@ -128,6 +128,7 @@ const BY_NAME: &[Benchmark] = &[
         "invocation/older",
         || Box::pin(invocation::older::section()),
     ),
+    ("plain_go/older", || Box::pin(plain_go::older())),
     ("scaling/older", || Box::pin(scaling::older::section())),
     ("sql/older", || Box::pin(sql::older::section())),
 ];
