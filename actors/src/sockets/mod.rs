@@ -76,7 +76,7 @@ struct Client {
     id: ClientId,
     namespace: Namespace,
     user: Option<String>,
-    /// Closed when a function has disconnected the user.
+    /// Closed when the user is disconnected.
     disconnected: Semaphore,
     /// Set before the close frame is queued, which the client may answer at once.
     is_disconnected: AtomicBool,
@@ -138,9 +138,8 @@ impl Clients {
         Ok(clients)
     }
 
-    /// Starts publishing notices and renewing presence, and removes the state of this node's clients from before a
-    /// restart.
-    pub(crate) fn start(&self) -> [AbortHandle; 3] {
+    /// Starts the background tasks, and removes the state of this node's clients from before a restart.
+    pub(crate) fn start(&self) -> [AbortHandle; 4] {
         let notices = self.0.cluster.live().notices();
         let publisher = events::publish_notices(self.0.cluster.pubsub().clone(), notices);
         let cluster = self.0.cluster.clone();
@@ -150,7 +149,10 @@ impl Clients {
             leave(&cluster, DisconnectedClients::Before { node, start }, None).await;
         };
         let renewal = presence::renew(Arc::downgrade(&self.0));
+        let removals = self.0.cluster.meta().resync().removals();
+        let disconnects = users::disconnect_when_removed(Arc::downgrade(&self.0), removals);
         [
+            tokio::spawn(disconnects).abort_handle(),
             tokio::spawn(publisher).abort_handle(),
             tokio::spawn(remove_stale_clients).abort_handle(),
             tokio::spawn(renewal).abort_handle(),
@@ -278,7 +280,7 @@ impl ClientConnection {
         self.client.close(code, reason);
     }
 
-    /// Resolves once a function has disconnected the client's user. The close frame is already queued.
+    /// Resolves once the client's user is disconnected. The close frame is already queued.
     pub async fn disconnected(&self) {
         let _ = self.client.disconnected.acquire().await;
     }

@@ -1,19 +1,21 @@
 //! Commands for all function sockets of an end user. No node knows where those are, so every node gets the command.
 
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use orama_cluster::{Callers, Rpc, Service};
 use orama_proto::client::{CLIENT_VERSION, UserCommand, UserRequest};
 use orama_proto::topology::Release;
+use tokio::sync::watch;
 
-use super::{Client, Inner};
+use super::{Client, ClientsById, Inner};
 
 const USERS: Rpc<UserRequest, ()> = Rpc::new(Service::UserSockets, CLIENT_VERSION);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 const POLICY_VIOLATION: u16 = 1008;
+const TRY_AGAIN_LATER: u16 = 1013;
 /// The close reason of a disconnected user's sockets.
 pub const DISCONNECTED: &str = "a function has disconnected this user";
 
@@ -61,16 +63,7 @@ impl Inner {
                     self.unbridge(client, topic);
                 }
             }
-            UserCommand::Disconnect => {
-                for client in clients.values() {
-                    client.is_disconnected.store(true, Ordering::Release);
-                    client.close(POLICY_VIOLATION, DISCONNECTED);
-                }
-                // This starts the close handlers, whose broadcasts are not for the user's other devices.
-                for client in clients.values() {
-                    client.disconnected.close();
-                }
-            }
+            UserCommand::Disconnect => disconnect(&clients, POLICY_VIOLATION, DISCONNECTED),
         }
     }
 
@@ -97,6 +90,36 @@ impl Inner {
                 by_user.remove(&key);
             }
         }
+    }
+}
+
+fn disconnect(clients: &ClientsById, code: u16, reason: &'static str) {
+    for client in clients.values() {
+        client.is_disconnected.store(true, Ordering::Release);
+        client.close(code, reason);
+    }
+    // This starts the close handlers, whose broadcasts are not for the other clients that are disconnected.
+    for client in clients.values() {
+        client.disconnected.close();
+    }
+}
+
+/// Commands succeed without a worker that was removed, so its users must pass their open handlers again.
+pub(super) async fn disconnect_when_removed(inner: Weak<Inner>, mut removals: watch::Receiver<()>) {
+    while removals.changed().await.is_ok()
+        && let Some(inner) = inner.upgrade()
+    {
+        let clients = inner
+            .by_user
+            .lock()
+            .values()
+            .flat_map(Clone::clone)
+            .collect();
+        disconnect(
+            &clients,
+            TRY_AGAIN_LATER,
+            "this node was cut off from its cluster",
+        );
     }
 }
 

@@ -400,6 +400,7 @@ impl Core {
     /// Reacts to this node's removal from the topology.
     pub(super) fn mark_removed(&self) {
         if self.options.worker {
+            self.meta.resync().announce_removal();
             self.must_rejoin.store(true, Ordering::Relaxed);
         } else {
             self.expel(REMOVED);

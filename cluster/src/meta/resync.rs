@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use orama_proto::{ApiError, ErrorCode};
 use prometheus::IntCounter;
 use rustix::time::{ClockId, clock_gettime};
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 
 use super::MetaStore;
 
@@ -45,6 +45,7 @@ pub struct Resync {
     requested: AtomicU64,
     completed: AtomicU64,
     has_request: Notify,
+    removals: watch::Sender<()>,
 }
 
 /// Unlike [`Instant`], this includes the time for which the machine was suspended.
@@ -77,7 +78,7 @@ impl Resync {
         Ok(())
     }
 
-    fn is_pending(&self) -> bool {
+    pub(crate) fn is_pending(&self) -> bool {
         // After a pause, a request may run before the ticking thread does.
         let last_tick = self.last_tick.load(Ordering::SeqCst);
         last_tick != 0
@@ -88,6 +89,15 @@ impl Resync {
     pub(crate) fn request(&self) {
         self.requested.fetch_add(1, Ordering::SeqCst);
         self.has_request.notify_one();
+    }
+
+    /// Changes whenever this worker learns that it was removed, before it joins again.
+    pub fn removals(&self) -> watch::Receiver<()> {
+        self.removals.subscribe()
+    }
+
+    pub(crate) fn announce_removal(&self) {
+        self.removals.send_replace(());
     }
 
     /// Starts the thread that notices pauses. It ends when `self` is dropped.

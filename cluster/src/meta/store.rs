@@ -142,6 +142,11 @@ impl MetaStore {
         self.group.is_cut_off()
     }
 
+    /// Whether the leader may have removed this node without its knowledge.
+    pub(crate) fn may_be_removed(&self) -> bool {
+        self.resync.is_pending() || !self.group.has_leader()
+    }
+
     pub fn resync(&self) -> &Arc<Resync> {
         &self.resync
     }

@@ -206,7 +206,14 @@ impl Follower {
             0 => Duration::ZERO,
             _ => GAP_FETCH_DELAY,
         };
-        self.accept(frame);
+        // Gossip also reaches a removed worker, whose subscribers may have lost their access. A fetch is authorized.
+        let must_fetch =
+            topology.workers.contains_key(&self.network.node) && self.network.meta.may_be_removed();
+        if !must_fetch {
+            self.accept(frame);
+        } else if let Some(stream) = self.stream(origin, bucket) {
+            stream.sequence.extend_to(frame.end());
+        }
         self.watch_for_gap(origin, bucket, delay);
     }
 

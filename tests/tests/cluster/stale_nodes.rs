@@ -5,7 +5,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use orama_proto::api::CreateKeyResponse;
 use orama_tests::cluster::{Cluster, Net, Options, in_private_network};
-use orama_tests::{Deploy, Node, Subscriber, SubscriberEvent, Tenant, eventually, guests};
+use orama_tests::{Deploy, Node, Socket, Subscriber, SubscriberEvent, Tenant, eventually, guests};
 use reqwest::Method;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -128,6 +128,17 @@ async fn a_paused_worker_is_named_and_catches_up_before_it_serves() {
         .await
         .expect(201)
         .parse();
+    let room = guests::script(include_str!("../../guests/socket_events/function.js"));
+    blog.deploy(Deploy::new("room", &room).metadata("ws_events", json!(true)))
+        .await;
+    let join = async |node: &Node, name| {
+        let user = node.client_for(&member.user(&blog, name, json!({})).await);
+        let path = format!("/v1/functions/room/ws?token={}&room=1", user.credential);
+        let mut socket = Socket::at(&user.url(), &path).await.unwrap();
+        assert_eq!(socket.exchange("hello").await, "hello");
+        socket
+    };
+    let mut eve = join(worker, "eve").await;
 
     worker.pause();
     cluster
@@ -155,6 +166,9 @@ async fn a_paused_worker_is_named_and_catches_up_before_it_serves() {
         .await;
     assert_eq!(revoked.expect(200).json()["unconfirmed_nodes"], named);
     let new = reuse_name(member).await;
+    // The command succeeds without the removed worker.
+    let mut moderator = join(member, "ada").await;
+    assert_eq!(moderator.exchange("mute eve").await, "muted");
 
     let via = worker.client_for(&blog);
     let old_key = worker.client_for(&old);
@@ -170,6 +184,12 @@ async fn a_paused_worker_is_named_and_catches_up_before_it_serves() {
         },
     );
     assert_eq!([deleted.status, listed.status], [401, 401]);
+    loop {
+        match eve.next().await {
+            Ok(frame) => assert!(frame.contains("pubsub.dropped"), "{frame}"),
+            Err(code) => break assert_eq!(code, Some(1013)),
+        }
+    }
     assert_eq!(new.functions().await.len(), 1);
     member.await_metric("orama_events_total", 20.0).await;
     assert_eq!(
