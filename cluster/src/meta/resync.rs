@@ -86,6 +86,11 @@ impl Resync {
                 || self.requested.load(Ordering::SeqCst) != self.completed.load(Ordering::SeqCst))
     }
 
+    /// How often this node had to catch up.
+    pub(crate) fn requests(&self) -> u64 {
+        self.requested.load(Ordering::SeqCst)
+    }
+
     pub(crate) fn request(&self) {
         self.requested.fetch_add(1, Ordering::SeqCst);
         self.has_request.notify_one();

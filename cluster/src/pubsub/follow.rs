@@ -14,7 +14,7 @@ use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval, sleep};
 
 use super::frame::Frame;
-use super::liveness::Liveness;
+use super::liveness::{Absence, Liveness};
 use super::network::{Network, REQUEST_TIMEOUT};
 use super::sequence::Sequence;
 use super::wire::{Request, Response};
@@ -91,6 +91,7 @@ pub(super) struct Follower {
     commands: mpsc::Receiver<Command>,
     buckets: HashMap<u32, FollowedBucket>,
     publishers: HashMap<NodeId, Publisher>,
+    absence: Absence,
     calls: JoinSet<Outcome>,
 }
 
@@ -106,6 +107,7 @@ impl Follower {
             commands,
             buckets: HashMap::new(),
             publishers: HashMap::new(),
+            absence: Absence::default(),
             calls: JoinSet::new(),
         }
     }
@@ -387,6 +389,11 @@ impl Follower {
 
     /// Requests unknown positions from the nodes, and acknowledges the subscriptions that no longer need to wait.
     fn sync_positions(&mut self) {
+        if let Some(end) = self.absence.ended(&self.network.meta) {
+            let affected = self.buckets.iter().filter(|(_, it)| it.since < end);
+            let buckets = affected.map(|(bucket, _)| bucket);
+            self.network.subscribers.may_have_lost(buckets);
+        }
         let members = self.network.members();
         let topology = self.network.meta.topology();
         self.publishers.retain(|node, publisher| {

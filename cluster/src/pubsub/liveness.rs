@@ -1,8 +1,29 @@
-//! Decides when subscribers are told that a node was lost, with messages that it had not yet published.
+//! Decides when subscribers are told that messages may be missing, because another node was lost or this one was away.
 
 use std::time::Instant;
 
 use super::follow::UNREACHABLE_TIMEOUT;
+use crate::meta::MetaStore;
+
+/// Notices the end of this node's pause or isolation. A node that has published and left meanwhile cannot be asked.
+#[derive(Default)]
+pub(super) struct Absence {
+    resyncs: u64,
+    last_seen: Option<Instant>,
+}
+
+impl Absence {
+    /// Returns when an absence has ended, once.
+    pub(super) fn ended(&mut self, meta: &MetaStore) -> Option<Instant> {
+        let resyncs = meta.resync().requests();
+        if resyncs == self.resyncs && !meta.resync().is_pending() && !meta.is_cut_off() {
+            return self.last_seen.take();
+        }
+        self.resyncs = resyncs;
+        self.last_seen = Some(Instant::now());
+        None
+    }
+}
 
 /// What is known about another node's process. An epoch is one run of it.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Node, Rng, Socket, guests, seed};
+use orama_tests::{Deploy, Node, Rng, Socket, Subscriber, SubscriberEvent, guests, seed};
 use reqwest::Method;
 use serde_json::json;
 
@@ -105,4 +105,30 @@ async fn the_notice_of_an_unknown_outcome_is_repeated_after_the_outage() {
         }
     };
     tokio::join!(owner.invoke("chat", "a"), outage);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_paused_node_reports_a_gap_although_it_never_knew_the_publisher() {
+    let mut cluster = Cluster::founder(Options::default()).await;
+    let paused = cluster.add_worker().await;
+    let owner = cluster.node(0).tenant("shop").await;
+    let mut subscriber = Subscriber::open(&cluster.node(paused).client_for(&owner), "chat").await;
+    cluster.node(paused).pause();
+    // A shorter stop does not count as a pause.
+    let pause = tokio::time::sleep(Duration::from_secs(4));
+    let publisher = cluster.add_worker().await;
+    // Gossip does not carry a message of this size, so only its origin has it.
+    let message = json!({"topic": "chat", "data_base64": "A".repeat(800_000)});
+    let sender = cluster.node(publisher).client_for(&owner);
+    sender
+        .json(Method::POST, "/v1/pubsub/publish", &message)
+        .await
+        .expect(200);
+    cluster.stop(publisher).await;
+    pause.await;
+    cluster.node(paused).resume();
+    assert!(matches!(
+        subscriber.next().await,
+        SubscriberEvent::Dropped(_)
+    ));
 }
