@@ -247,3 +247,24 @@ async fn a_rejected_client_gets_no_message_of_its_topics() {
         assert_eq!(rejected.next().await, Err(Some(1008)));
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_changed_limit_needs_a_new_connection() {
+    let node = Node::start().await;
+    let mut sockets = Vec::new();
+    for limit in [
+        "ws_max_frame_bytes",
+        "ws_max_inflight_per_conn",
+        "ws_idle_timeout_sec",
+    ] {
+        let owner = node.tenant(&limit.replace('_', "-")).await;
+        owner.deploy(script("ws_events")).await;
+        sockets.push(join(&node, &owner, "ada").await);
+        owner
+            .deploy(script("ws_events").metadata(limit, json!(50)))
+            .await;
+    }
+    for mut socket in sockets {
+        assert_eq!(socket.until_closed().await, Some(1012));
+    }
+}

@@ -381,6 +381,9 @@ fn needs_new_connection(opened_with: &FunctionVersion, current: &FunctionVersion
         && (old.ws_persistent
             || new.ws_persistent
             || old.ws_events != new.ws_events
+            || old.frame_max() != new.frame_max()
+            || old.queue() != new.queue()
+            || old.ws_idle_timeout_sec != new.ws_idle_timeout_sec
             || old.ws_ping != new.ws_ping
             || old.ws_pong != new.ws_pong)
 }
