@@ -9,6 +9,7 @@ use hashlink::LruCache;
 use orama_proto::{Namespace, Timestamp};
 use parking_lot::Mutex;
 use prometheus::IntGauge;
+use reqwest::header::{CONNECTION, HeaderMap, HeaderValue};
 use reqwest::{Client, Url, redirect};
 use rustls::client::Resumption;
 use rustls::{ClientConfig, RootCertStore};
@@ -117,7 +118,13 @@ impl Pools {
         } else {
             IDLE_PER_POOL
         };
+        let mut headers = HeaderMap::new();
+        if is_forwarded {
+            // If the node closed first, each request would keep one of its ports in TIME_WAIT.
+            headers.insert(CONNECTION, HeaderValue::from_static("close"));
+        }
         let builder = Client::builder()
+            .default_headers(headers)
             .user_agent(concat!("orama/", env!("CARGO_PKG_VERSION")))
             .tls_backend_preconfigured(tls)
             // Proxy settings in the node's environment are not meant for tenants.

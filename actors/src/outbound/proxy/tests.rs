@@ -54,7 +54,9 @@ async fn each_redirect_chooses_its_route_and_only_the_proxy_gets_credentials() {
     };
     assert_eq!(has_credentials(&proxy), [true, true]);
     assert_eq!(has_credentials(&server), [false]);
+    assert!(!server.requests()[0].contains("connection: close"));
     for request in proxy.requests() {
+        assert!(request.contains("connection: close"), "{request}");
         assert_eq!(
             request.matches("no-cache, no-store").count(),
             1,
