@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_cluster::{CallError, Lane, Service};
 use orama_proto::forward::{FORWARD_INPUT_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
+use orama_proto::invocation::Trigger;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, NodeId, Timestamp};
 
@@ -95,6 +96,13 @@ impl Router {
         // An older member that has joined since the deploy would end the request at its timeout.
         if offer.request.function.spec.options.long_requests
             && !shared.all_know(Release::STREAMING_REQUESTS)
+        {
+            return OfferResult::Here;
+        }
+        // An older node would take an asynchronous call for a function's, and a frame for an HTTP request.
+        if offer.request.trigger != Trigger::Http
+            && offer.request.is_from_outsider()
+            && !shared.all_know(Release::SOCKET_EVENTS)
         {
             return OfferResult::Here;
         }

@@ -58,7 +58,7 @@ impl Request {
         }
     }
 
-    fn is_from_outsider(&self) -> bool {
+    pub(crate) fn is_from_outsider(&self) -> bool {
         matches!(
             self.trigger,
             Trigger::Http | Trigger::Websocket | Trigger::Function
