@@ -71,7 +71,7 @@ pub struct DeployForm {
     pub timeout_seconds: Option<u32>,
     /// Whether the function can be invoked without authentication.
     pub is_public: Option<bool>,
-    /// Whether only triggers and other functions may invoke the function.
+    /// Whether only triggers, other functions and keys with the scope `admin` may invoke the function.
     pub is_internal: Option<bool>,
     /// The number of retries after a failed attempt, 0 to 5.
     pub retry_count: Option<u32>,

@@ -34,7 +34,7 @@ pub struct FunctionInfo {
     pub timeout_seconds: u32,
     /// Whether the function can be invoked without authentication.
     pub is_public: bool,
-    /// Whether only triggers and other functions may invoke the function.
+    /// Whether only triggers, other functions and keys with the scope `admin` may invoke the function.
     #[serde(default)]
     pub is_internal: bool,
     /// The number of retries after a failed attempt.

@@ -86,7 +86,7 @@ macro_rules! settings {
             /// Whether the function can be invoked without authentication.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub is_public: Option<bool>,
-            /// Whether only triggers and other functions may invoke the function.
+            /// Whether only triggers, other functions and keys with the scope `admin` may invoke the function.
             #[serde(skip_serializing_if = "Option::is_none")]
             pub is_internal: Option<bool>,
             /// The number of retries after a failed attempt.
@@ -272,7 +272,7 @@ settings! {
     /// Whether the opening, each frame and the closing of a WebSocket invoke a handler, without an instance for the
     /// connection. The client gets only the frames that the function sends.
     ws_events: bool, since SOCKET_EVENTS;
-    /// A WebSocket frame that the node answers with `ws_pong`, without invoking the function.
+    /// A WebSocket frame to which the node replies with `ws_pong`, without invoking the function.
     ws_ping: Option<String>, since SOCKET_EVENTS;
     /// The reply to `ws_ping`.
     ws_pong: Option<String>, since SOCKET_EVENTS;

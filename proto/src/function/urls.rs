@@ -12,7 +12,7 @@ pub struct FunctionUrls {
     /// Empty if it has no host name yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub site: Option<Vec<String>>,
-    /// The URL on the API's host. Absent if only triggers and other functions may invoke the function.
+    /// The URL on the API's host. Absent for an internal function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub invoke: Option<String>,
     /// Whether the scheme and port are those of the node's own listener, and so ignore any proxy. That is the case on
