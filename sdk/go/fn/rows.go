@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -60,6 +61,8 @@ type column struct {
 	at []int
 	// integer is true for a field of the type int or int64.
 	integer bool
+	// yieldsTo is the field's normalized name in JSON, if this column matched another of its names.
+	yieldsTo string
 }
 
 // layouts has the layout of each type, with the columns of its latest query.
@@ -81,6 +84,18 @@ type rowReader struct {
 	*layout
 	// changed is true if the layout is new and not yet stored in layouts.
 	changed bool
+	// names has the normalized names of all columns, once hasColumn has needed them.
+	names []string
+}
+
+func (r *rowReader) hasColumn(name string) bool {
+	if r.names == nil {
+		first := jsonReader{data: r.data}
+		for ok := first.enter('[') && first.more() && first.enter('{'); ok && first.more(); first.raw() {
+			r.names = append(r.names, normalizeName(first.text()))
+		}
+	}
+	return slices.Contains(r.names, name)
 }
 
 // row reads a row into a variable.
@@ -143,6 +158,7 @@ func (r *rowReader) field(target reflect.Value, i int, name string) error {
 		if found.at != nil {
 			t := fieldAt(target, found.at).Type()
 			found.integer = t == reflect.TypeOf(0) || t == reflect.TypeOf(int64(0))
+			found.yieldsTo = preferredColumn(target.Type(), found)
 		}
 		if !r.changed {
 			// Copy the layout before changing it, because other goroutines may be using it.
@@ -151,7 +167,7 @@ func (r *rowReader) field(target reflect.Value, i int, name string) error {
 		r.columns = append(r.columns, found)
 	}
 	column := &r.columns[i]
-	if column.at == nil {
+	if column.at == nil || column.yieldsTo != "" && r.hasColumn(column.yieldsTo) {
 		r.raw()
 		return nil
 	}
@@ -164,6 +180,23 @@ func (r *rowReader) field(target reflect.Value, i int, name string) error {
 		r.at = start
 	}
 	return set(field, r.value())
+}
+
+// preferredColumn returns the name of another column that would take this column's field, or "".
+func preferredColumn(record reflect.Type, matched column) string {
+	name := normalizeName(jsonName(record.FieldByIndex(matched.at)))
+	if name == normalizeName(matched.name) || !slices.Equal(fieldOf(record, name), matched.at) {
+		return ""
+	}
+	return name
+}
+
+// jsonName also names a field that is excluded from JSON, which can still receive a column.
+func jsonName(field reflect.StructField) string {
+	if name, _, _ := strings.Cut(field.Tag.Get("json"), ","); name != "" && name != "-" {
+		return name
+	}
+	return field.Name
 }
 
 // fieldAt copies a struct that is embedded by pointer, because a copy of an earlier row may point to it too.
@@ -220,8 +253,9 @@ func fieldByTag(t reflect.Type, tag, column string, pointers int) (found []int) 
 			}
 			continue
 		}
-		// Fields that are excluded from JSON can still receive a column.
-		if tag == "json" && (name == "" || name == "-") || tag == "" && field.Tag.Get("db") == "" {
+		if tag == "json" {
+			name = jsonName(field)
+		} else if tag == "" && field.Tag.Get("db") == "" {
 			name = field.Name
 		}
 		if field.IsExported() && name != "" && normalizeName(name) == column {

@@ -271,6 +271,29 @@ func TestColumnsMatchTagsAndFieldNames(t *testing.T) {
 	}
 }
 
+func TestAFieldTakesOnlyItsBestColumn(t *testing.T) {
+	type user struct {
+		Email  string          `json:"masked_email"`
+		Author struct{ N int } `json:"profile"`
+		Name   string          `json:"name" db:"login"`
+		Hash   string          `json:"hint" db:"-"`
+	}
+	const best = `"masked_email":"a***","profile":"{\"N\":1}","name":"Ada"`
+	const others = `"email":"ada@example.com","author":7,"login":"ada1","hash":"secret"`
+	want := user{Email: "a***", Author: struct{ N int }{1}, Name: "Ada"}
+	for _, row := range []string{best + "," + others, others + "," + best} {
+		var got []user
+		if err := fill(&got, []byte("[{"+row+"},{"+row+"}]")); err != nil || got[0] != want || got[1] != want {
+			t.Errorf("got %+v, %v", got, err)
+		}
+	}
+	// This query reuses the cached layout of the previous one.
+	var got user
+	if err := fill(&got, []byte(`[{"email":"only"}]`)); err != nil || got.Email != "only" {
+		t.Errorf("got %+v, %v", got, err)
+	}
+}
+
 func TestStructsEmbeddedByPointerAreFilledAndNotShared(t *testing.T) {
 	type Owner struct {
 		*Owner
