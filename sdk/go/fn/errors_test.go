@@ -29,3 +29,11 @@ func TestAPanicWhileAResultIsEncodedFailsTheAttempt(t *testing.T) {
 		t.Error("no error")
 	}
 }
+
+func TestJoinedErrorsCloseASocketAndKeepAnObjectsError(t *testing.T) {
+	objectError := &ObjectError{Message: "sold out"}
+	err := errors.Join(errors.New("other"), ErrClose, objectError)
+	if !isClose(err) || AsObjectError(err) != objectError {
+		t.Errorf("got %v and %v", isClose(err), AsObjectError(err))
+	}
+}

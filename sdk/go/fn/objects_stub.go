@@ -28,8 +28,8 @@ func (e *ObjectError) Error() string { return e.Message }
 
 // AsObjectError returns the ObjectError that err is or wraps, or nil. Unlike errors.As, it works with every TinyGo.
 func AsObjectError(err error) *ObjectError {
-	for ; err != nil; err = errors.Unwrap(err) {
-		if objectError, ok := err.(*ObjectError); ok {
+	for _, cause := range causes(err) {
+		if objectError, ok := cause.(*ObjectError); ok {
 			return objectError
 		}
 	}

@@ -111,7 +111,7 @@ func handleClose(reason []byte) {
 }
 
 func isClose(err error) bool {
-	for cause := err; cause != nil; cause = errors.Unwrap(cause) {
+	for _, cause := range causes(err) {
 		if cause == ErrClose {
 			return true
 		}
