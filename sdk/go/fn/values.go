@@ -176,7 +176,9 @@ func set(target reflect.Value, value any) error {
 	if target.Kind() != reflect.Ptr && target.CanAddr() {
 		if into, isScanner := target.Addr().Interface().(scanner); isScanner {
 			// Other kinds may hold the scanner's configuration.
-			if kind := target.Kind(); kind == reflect.Map || kind == reflect.Slice {
+			if target.Kind() == reflect.Map && !target.IsNil() {
+				target.Set(reflect.MakeMap(target.Type()))
+			} else if target.Kind() == reflect.Slice {
 				target.Set(reflect.Zero(target.Type()))
 			}
 			return scan(into, value)

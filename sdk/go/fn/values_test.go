@@ -325,3 +325,17 @@ func TestAnErrorIsNoArgumentAndABigIntegerIsReadBack(t *testing.T) {
 		t.Errorf("got %v, %v", row, err)
 	}
 }
+
+type scannedSet map[string]bool
+
+func (s scannedSet) Scan(value any) error {
+	s[value.(string)] = true
+	return nil
+}
+
+func TestAScannerCanWriteIntoItsMap(t *testing.T) {
+	got := scannedSet{"old": true}
+	if err := fill(&got, []byte(`[{"tag":"new"}]`)); err != nil || !reflect.DeepEqual(got, scannedSet{"new": true}) {
+		t.Errorf("got %v, %v", got, err)
+	}
+}
