@@ -88,5 +88,10 @@ func CacheAdd(key string, by int64) int64 {
 // fixed-window rate limits.
 func CacheAddFor(key string, by int64, ttl time.Duration) int64 {
 	name, nameLen := text(key)
-	return cacheIncrTTL(name, nameLen, by, cacheSeconds(ttl))
+	expiry := cacheSeconds(ttl)
+	if expiry < 0 {
+		// The node would reject a window that has just ended, and the count 0 would pass any limit.
+		expiry = 1
+	}
+	return cacheIncrTTL(name, nameLen, by, expiry)
 }

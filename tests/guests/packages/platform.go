@@ -105,7 +105,7 @@ func use(secret string) (map[string]any, error) {
 		return nil, err
 	}
 	_, unknown := fn.Secret("NOT_THERE")
-	counted := []int64{fn.CacheAddFor("calls", 5, time.Hour), fn.CacheAddFor("calls", 1, time.Hour)}
+	counted := []int64{fn.CacheAddFor("calls", 5, time.Hour), fn.CacheAddFor("calls", 1, -time.Millisecond)}
 	var set [2]bool
 	for i := range set {
 		if set[i], err = fn.CacheSetIfAbsent("once", "x", time.Hour); err != nil {
