@@ -143,11 +143,13 @@ impl CostTable {
     }
 
     pub(crate) fn for_function(&self, function: &FunctionVersion) -> Arc<FunctionCost> {
-        // The platform chooses function ids at random, so no tenant can cause a collision.
-        let key = xxh3_64_with_seed(function.function_id.as_bytes(), function.version);
-        self.entry(key, || {
-            self.metering.function(&function.namespace, &function.name)
-        })
+        // The platform chooses function ids at random, so no tenant can cause a collision. A restore keeps them,
+        // also under another name.
+        let namespace = &function.namespace;
+        let created_at = namespace.binding().map_or(0, |at| at.0);
+        let owner = xxh3_64_with_seed(namespace.as_str().as_bytes(), created_at);
+        let key = xxh3_64_with_seed(function.function_id.as_bytes(), owner ^ function.version);
+        self.entry(key, || self.metering.function(namespace, &function.name))
     }
 
     fn entry(&self, key: u64, account: impl FnOnce() -> FunctionAccount) -> Arc<FunctionCost> {

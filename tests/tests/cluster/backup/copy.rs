@@ -82,6 +82,10 @@ async fn one_table_is_recovered_from_an_offline_copy_of_the_namespace() {
     node.anonymous(Method::POST, "/v1/invoke/shop/site", "")
         .await
         .expect(200);
+    let metrics = node.metrics_text().await;
+    for function in ["\"copy/site\"", "\"shop/site\""] {
+        assert!(metrics.contains(function), "{function} is not metered");
+    }
 
     let file = node.scratch().join("before.db").display().to_string();
     Orama::for_tenant(&copy).ok(&["db", "export", &file]).await;
