@@ -145,7 +145,7 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>, metering: Metering) {
             admin.journal.flush(FLUSH_TIMEOUT).await;
             let name = deleted.namespace.unbound();
             admin.journal.remove_calls(&name);
-            metering.remove_history(&name);
+            metering.remove_history(&name, deleted.created_at);
             let own_records = admin.journal.take_range_of(deleted);
             if admin.meta.namespace(&name).is_none() {
                 admin.remove_local_data(&deleted.namespace).await;

@@ -131,7 +131,7 @@ impl Metering {
             .or_else(|| {
                 let namespace = Namespace::parse(name).ok()?;
                 (self.0.exists)(&namespace, None).then(|| Account {
-                    tally: self.0.namespaces.entry(namespace.clone()),
+                    tally: self.0.namespaces.entry(namespace.clone(), None),
                     namespace,
                 })
             })
@@ -139,10 +139,17 @@ impl Metering {
 
     /// The account of a function that the caller has found in the metadata.
     pub(crate) fn function(&self, namespace: &Namespace, name: &FunctionName) -> FunctionAccount {
-        // The tables go by name, so a later namespace may inherit an entry with its key.
+        if !(self.0.exists)(namespace, None) {
+            return FunctionAccount::default();
+        }
+        // The tables go by name, so a later namespace may inherit a key.
+        let owner = namespace.binding();
         FunctionAccount {
-            namespace: self.0.namespaces.entry(namespace.unbound()),
-            function: self.0.functions.entry((namespace.unbound(), name.clone())),
+            namespace: self.0.namespaces.entry(namespace.unbound(), owner),
+            function: self
+                .0
+                .functions
+                .entry((namespace.unbound(), name.clone()), owner),
         }
     }
 
@@ -157,8 +164,13 @@ impl Metering {
     }
 
     /// Removes a deleted namespace's traffic, except from the cluster's totals.
-    pub(crate) fn remove_history(&self, namespace: &Namespace) {
-        self.0.drain_all().history.remove(namespace);
+    pub(crate) fn remove_history(&self, namespace: &Namespace, created_at: Timestamp) {
+        let mut readers = self.0.drain_all();
+        self.0.namespaces.detach(|key| key == namespace, created_at);
+        self.0
+            .functions
+            .detach(|(key, _)| key == namespace, created_at);
+        readers.history.remove(namespace);
     }
 
     pub(crate) fn add_history(&self, record: MinuteRecord) {

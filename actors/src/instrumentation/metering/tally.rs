@@ -4,10 +4,11 @@ use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::ops::AddAssign;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 
 use hashlink::DefaultHashBuilder;
+use orama_proto::Timestamp;
 use parking_lot::RwLock;
 
 use super::{Quantity, Totals};
@@ -74,6 +75,8 @@ pub(super) struct Tally {
     responses: [AtomicU64; STATUS_CLASSES.len()],
     returned_5xx: AtomicU64,
     pub(super) is_deleted: AtomicBool,
+    /// The creation time of the namespace whose functions count here.
+    owner: OnceLock<Timestamp>,
 }
 
 impl Tally {
@@ -152,11 +155,31 @@ impl<K: Hash + Eq + Clone> Table<K> {
         Some((key.clone(), Arc::clone(tally)))
     }
 
-    /// The tally of a key that is known to exist.
-    pub(super) fn entry(&self, key: K) -> Arc<Tally> {
-        let tally = Arc::clone(self.0.write().entry(key).or_default());
+    /// The tally of a key that is known to exist. It replaces that of an earlier namespace with the same name.
+    pub(super) fn entry(&self, key: K, owner: Option<Timestamp>) -> Arc<Tally> {
+        let mut table = self.0.write();
+        let tally = table.entry(key).or_default();
+        if let Some(owner) = owner
+            && *tally.owner.get_or_init(|| owner) != owner
+        {
+            tally.is_deleted.store(true, Relaxed);
+            *tally = Arc::new(Tally {
+                owner: owner.into(),
+                ..Tally::default()
+            });
+        }
         tally.is_deleted.store(false, Relaxed);
-        tally
+        Arc::clone(tally)
+    }
+
+    /// Stops reading the tallies of a deleted namespace, whose functions may still run.
+    pub(super) fn detach(&self, has_name: impl Fn(&K) -> bool, owner: Timestamp) {
+        let mut table = self.0.write();
+        for (_, tally) in
+            table.extract_if(|key, it| has_name(key) && it.owner.get() == Some(&owner))
+        {
+            tally.is_deleted.store(true, Relaxed);
+        }
     }
 
     /// Takes the counts since the last call. Calls must not overlap.

@@ -135,6 +135,24 @@ fn deletion_removes_series_but_cursors_still_get_the_final_usage() {
 }
 
 #[test]
+fn a_running_function_does_not_count_for_the_next_namespace_of_its_name() {
+    for starts_before_cleanup in [false, true] {
+        let metering = Metering::default();
+        let mut cursor = metering.cursor();
+        let cart = FunctionName::parse("cart").unwrap();
+        let account =
+            |created_at| metering.function(&ns("shop").bound_to(Timestamp(created_at)), &cart);
+        let old = account(1);
+        let early = starts_before_cleanup.then(|| account(2));
+        metering.remove_history(&ns("shop"), Timestamp(1));
+        succeed(&old, Duration::ZERO);
+        assert!(cursor.take().is_empty());
+        succeed(&early.unwrap_or_else(|| account(2)), Duration::ZERO);
+        assert_eq!(cursor.take()[0].1[Quantity::Invocations], 1);
+    }
+}
+
+#[test]
 fn durations_are_a_cumulative_histogram() {
     let fixture = Fixture::new();
     let account = fixture.function("shop", "f");
