@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use orama_proto::limits::RUN_KEPT_DAYS;
-use orama_proto::sql::{DatabaseId, SqlCode};
+use orama_proto::sql::DatabaseId;
 use orama_proto::{ApiError, Timestamp};
 use serde::Deserialize;
 use serde_json::json;
@@ -15,6 +15,8 @@ use crate::database::tables::{params, platform_op};
 /// A client that polls for the result must still find the run.
 const KEPT_MIN_SECS: u32 = 60;
 const BATCH_RUNS: u64 = 100;
+/// A transaction deletes this many steps, or one run, so that it does not hold up the tenant's writes.
+const TRANSACTION_STEPS: u64 = 2_000;
 
 /// `?1` is the default cutoff, and `?2` has the cutoffs of functions with a `run_retention`. A failed run keeps its
 /// steps for a retry.
@@ -25,7 +27,8 @@ macro_rules! is_expired {
 }
 
 const NEXT_BATCH: &str = concat!(
-    "SELECT id, ended_at FROM _orama_runs WHERE ended_at BETWEEN ?3 AND ?4 AND ",
+    "SELECT id, ended_at, (SELECT count(*) FROM (SELECT 1 FROM _orama_steps WHERE run = r.run LIMIT ?6)) AS steps \
+     FROM _orama_runs AS r WHERE ended_at BETWEEN ?3 AND ?4 AND ",
     is_expired!(),
     " ORDER BY ended_at LIMIT ?5"
 );
@@ -39,6 +42,19 @@ const DELETE: &str = concat!(
 struct ExpiredRun {
     id: i64,
     ended_at: u64,
+    /// At most [`TRANSACTION_STEPS`].
+    steps: u64,
+}
+
+/// How many of these runs the next transaction deletes.
+fn transaction_size(runs: &[ExpiredRun]) -> usize {
+    let totals = runs.iter().scan(0, |total, run| {
+        *total += run.steps;
+        Some(*total)
+    });
+    totals
+        .take_while(|total| *total <= TRANSACTION_STEPS)
+        .count()
 }
 
 impl Workflows {
@@ -59,33 +75,58 @@ impl Workflows {
         let by_function = json!(by_function).to_string();
         // Each batch continues where the last one ended, so the runs that are kept are read only once.
         let mut from: u64 = 0;
-        let mut limit = BATCH_RUNS;
+        let mut limit = usize::MAX;
         loop {
-            let args = params![default, by_function.as_str(), from, latest, limit];
-            let mut runs: Vec<ExpiredRun> =
-                self.queue.api_rows(namespace, NEXT_BATCH, args).await?;
-            from = loop {
-                let Some(last) = runs.last().filter(|_| self.queue.exists(database)) else {
-                    return Ok(());
-                };
-                let ids = json!(Vec::from_iter(runs.iter().map(|run| run.id))).to_string();
+            let args = params![
+                default,
+                by_function.as_str(),
+                from,
+                latest,
+                BATCH_RUNS,
+                TRANSACTION_STEPS
+            ];
+            let runs: Vec<ExpiredRun> = self.queue.api_rows(namespace, NEXT_BATCH, args).await?;
+            let Some(last) = runs.last().filter(|_| self.queue.exists(database)) else {
+                return Ok(());
+            };
+            from = last.ended_at;
+            let mut remaining = runs.as_slice();
+            while !remaining.is_empty() {
+                let (part, rest) = remaining.split_at(transaction_size(remaining).min(limit));
+                let ids = json!(Vec::from_iter(part.iter().map(|run| run.id))).to_string();
                 let ops = vec![platform_op(
                     DELETE,
                     params![default, by_function.as_str(), ids],
                 )];
-                let Err(error) = self.queue.commit_in(database, ops).await else {
-                    break last.ended_at;
-                };
-                // Deleting the steps of many long runs exceeds a transaction's limit on work or on memory for rollback.
-                // On a slow node, the wait for it times out first, and so would another read.
-                let is_too_large =
-                    database::is_too_expensive(&error) || error.code == SqlCode::OutcomeUnknown;
-                if !is_too_large || limit == 1 {
-                    return Err(database::api_error(&error));
+                match self.queue.commit_in(database, ops).await {
+                    Ok(_) => remaining = rest,
+                    // Large results, or many signals, can still exceed a transaction's limits.
+                    Err(error) if database::is_too_expensive(&error) && part.len() > 1 => {
+                        limit = part.len().div_ceil(10);
+                    }
+                    Err(error) => return Err(database::api_error(&error)),
                 }
-                limit = limit.div_ceil(10);
-                runs.truncate(limit as usize);
-            };
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_transaction_takes_many_short_runs_or_one_long_run() {
+        let size = |steps: [u64; 3]| {
+            transaction_size(&steps.map(|steps| ExpiredRun {
+                id: 0,
+                ended_at: 0,
+                steps,
+            }))
+        };
+        assert_eq!(size([0, 5, 5]), 3);
+        assert_eq!(size([700; 3]), 2);
+        assert_eq!(size([1, TRANSACTION_STEPS, 1]), 1);
+        assert_eq!(size([TRANSACTION_STEPS; 3]), 1);
     }
 }
