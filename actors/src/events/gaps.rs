@@ -7,8 +7,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use orama_cluster::MetaStore;
 use orama_cluster::pubsub::{Message, MessageKind, PubSub};
-use orama_proto::{Namespace, RequestId, Topic};
+use orama_proto::{Namespace, RequestId, Timestamp, Topic};
 use parking_lot::Mutex;
 use serde_json::json;
 
@@ -22,52 +23,74 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(3_600);
 const WRITE_TIMEOUT: Duration = Duration::from_secs(10);
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
+/// A namespace with its creation time, which its own equality ignores.
+type Key = (Namespace, Option<Timestamp>);
+
+fn key(namespace: &Namespace) -> Key {
+    (namespace.clone(), namespace.binding())
+}
+
+/// The topics that wait for their second notice. A namespace has an entry while its task runs.
+#[derive(Default)]
+struct Unsettled(HashMap<Key, BTreeSet<Topic>>);
+
+impl Unsettled {
+    /// Returns whether the namespace needs a task.
+    fn add(&mut self, namespace: &Namespace, topics: BTreeSet<Topic>) -> bool {
+        let is_new = !self.0.contains_key(&key(namespace));
+        let waiting = self.0.entry(key(namespace)).or_default();
+        let room = TOPICS_MAX - waiting.len();
+        waiting.extend(topics.into_iter().take(room));
+        is_new
+    }
+
+    fn take(&mut self, namespace: &Namespace) -> Option<BTreeSet<Topic>> {
+        let topics = std::mem::take(self.0.get_mut(&key(namespace))?);
+        if topics.is_empty() {
+            self.0.remove(&key(namespace));
+            return None;
+        }
+        Some(topics)
+    }
+}
+
 #[derive(Clone)]
 pub(super) struct Gaps {
     pubsub: PubSub,
     sql: Sql,
-    /// A namespace has an entry while its task runs.
-    unsettled: Arc<Mutex<HashMap<Namespace, BTreeSet<Topic>>>>,
+    meta: MetaStore,
+    unsettled: Arc<Mutex<Unsettled>>,
 }
 
 impl Gaps {
-    pub(super) fn new(pubsub: PubSub, sql: Sql) -> Self {
+    pub(super) fn new(pubsub: PubSub, sql: Sql, meta: MetaStore) -> Self {
         Self {
             pubsub,
             sql,
+            meta,
             unsettled: Arc::default(),
         }
     }
 
     pub(super) async fn report(&self, namespace: &Namespace, topics: BTreeSet<Topic>) {
         self.notify(namespace, &topics).await;
-        let mut unsettled = self.unsettled.lock();
-        let waiting = unsettled.entry(namespace.clone()).or_insert_with(|| {
+        if self.unsettled.lock().add(namespace, topics) {
             tokio::spawn(self.clone().repeat_notices(namespace.clone()));
-            BTreeSet::new()
-        });
-        let room = TOPICS_MAX - waiting.len();
-        waiting.extend(topics.into_iter().take(room));
+        }
     }
 
     async fn repeat_notices(self, namespace: Namespace) {
-        while let Some(topics) = self.take_unsettled(&namespace) {
+        let take = || self.unsettled.lock().take(&namespace);
+        while let Some(topics) = take() {
             let deadline = Instant::now() + SETTLE_TIMEOUT;
-            while !self.write_barrier(&namespace).await && Instant::now() < deadline {
+            while !self.write_barrier(&namespace).await
+                && self.meta.namespace(&namespace).is_some()
+                && Instant::now() < deadline
+            {
                 tokio::time::sleep(RETRY_DELAY).await;
             }
             self.notify(&namespace, &topics).await;
         }
-    }
-
-    fn take_unsettled(&self, namespace: &Namespace) -> Option<BTreeSet<Topic>> {
-        let mut unsettled = self.unsettled.lock();
-        let topics = std::mem::take(unsettled.get_mut(namespace)?);
-        if topics.is_empty() {
-            unsettled.remove(namespace);
-            return None;
-        }
-        Some(topics)
     }
 
     /// A read would not do, because it does not wait for entries that are still uncommitted.
@@ -93,5 +116,23 @@ impl Gaps {
         let notices = topics.iter().map(notice).collect();
         // This fails only for a deleted namespace.
         let _ = self.pubsub.publish(namespace, notices).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reused_name_gets_its_own_task_and_topics() {
+        let [old, new] = [1, 2].map(|at| Namespace::parse("shop").unwrap().bound_to(Timestamp(at)));
+        let topics = |name| BTreeSet::from([Topic::parse(name).unwrap()]);
+        let mut unsettled = Unsettled::default();
+        assert!(unsettled.add(&old, topics("a")));
+        assert!(unsettled.add(&new, topics("b")));
+        assert!(!unsettled.add(&new, topics("b")));
+        assert_eq!(unsettled.take(&old), Some(topics("a")));
+        assert_eq!(unsettled.take(&old), None);
+        assert_eq!(unsettled.take(&new), Some(topics("b")));
     }
 }

@@ -88,7 +88,11 @@ impl Events {
                 metrics: Arc::clone(&metrics),
                 pubsub: cluster.pubsub().clone(),
                 metering: metering.clone(),
-                gaps: gaps::Gaps::new(cluster.pubsub().clone(), sql.clone()),
+                gaps: gaps::Gaps::new(
+                    cluster.pubsub().clone(),
+                    sql.clone(),
+                    cluster.meta().clone(),
+                ),
                 detached: Detached::register(registry)?,
             },
             schedules: Schedules {
