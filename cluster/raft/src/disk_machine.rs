@@ -146,8 +146,8 @@ pub trait DiskMachine: Send + Sync + 'static {
         Admission::Now(None)
     }
 
-    /// Whether a command leads to free disk space, and may therefore use the reserve. The bytes are untrusted.
-    fn frees_space(&self, _command: &[u8]) -> bool {
+    /// Whether a full disk accepts a command, because it frees space or reads need it. The bytes are untrusted.
+    fn may_use_reserve(&self, _command: &[u8]) -> bool {
         false
     }
 

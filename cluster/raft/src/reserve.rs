@@ -23,7 +23,7 @@ impl Group {
         let bytes = command.len() as u64;
         // Entries that no quorum accepts would pile up in front of a deletion.
         (disk::has_room(&self.inner.disk, bytes) && !self.is_quorum_full(false))
-            || (self.frees_space(command) && self.fits_into_reserve(bytes))
+            || (self.may_use_reserve(command) && self.fits_into_reserve(bytes))
     }
 
     /// Whether this follower has the disk space for a batch of entries. If not, the leader sends them again later.
@@ -91,15 +91,15 @@ impl Group {
         append.commit.is_none_or(|at| at.term < term)
             || append.entries.iter().any(|entry| match &entry.payload {
                 PayloadRecord::Blank => true,
-                PayloadRecord::Command(command) => self.frees_space(&command.0),
+                PayloadRecord::Command(command) => self.may_use_reserve(&command.0),
                 PayloadRecord::Members(_) => false,
             })
     }
 
-    fn frees_space(&self, command: &[u8]) -> bool {
+    fn may_use_reserve(&self, command: &[u8]) -> bool {
         match &self.inner.backend {
-            Backend::Pairs(machine) => machine.frees_space(command),
-            Backend::Files(machine) => machine.frees_space(command),
+            Backend::Pairs(machine) => machine.may_use_reserve(command),
+            Backend::Files(machine) => machine.may_use_reserve(command),
         }
     }
 

@@ -77,6 +77,7 @@ pub use history::{Histories, HistoryError, Restored};
 pub(crate) use inventory::{Inventory, RestoreCopy};
 pub use limit_cause::LimitCause;
 pub use reads::{QueryResponse, SqlQuery};
+pub(crate) use registers::LIVE_RECORD_KEY;
 pub use sql::Written;
 pub use status::DatabaseStatus;
 

@@ -10,6 +10,9 @@ use super::command::{Command, Reply};
 use super::wire::{Request, Response};
 use super::{DataError, DataGroups, Expect, KEY_MAX_BYTES, LimitCause, VALUE_MAX_BYTES};
 
+/// The register with the replica list of a group's live state.
+pub(crate) const LIVE_RECORD_KEY: &str = "_orama/live";
+
 impl DataGroups {
     /// Reads a register, linearizably.
     pub async fn register(

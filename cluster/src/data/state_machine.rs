@@ -24,6 +24,7 @@ use super::apply::Batch;
 use super::command::{self, Command, Stamper, Target};
 use super::dropped::Tombstones;
 use super::metrics::Metrics;
+use super::registers::LIVE_RECORD_KEY;
 use super::scheduler::{QueueBudget, WriteScheduler};
 use super::shape::{self, Shape};
 use floor::{floor_at, index_of, resumed};
@@ -410,8 +411,16 @@ impl DiskMachine for DataStateMachine {
         }
     }
 
-    fn frees_space(&self, command: &[u8]) -> bool {
-        matches!(command::target(command), Some(Target::Drop(_)))
+    fn may_use_reserve(&self, command: &[u8]) -> bool {
+        match command::target(command) {
+            Some(Target::Drop(_)) => true,
+            // A new leader serves the cache only after it has written this register.
+            Some(Target::Registers) => matches!(
+                Command::decode(command),
+                Ok((Command::Register { key, .. }, _)) if key == LIVE_RECORD_KEY
+            ),
+            Some(Target::Database(_)) | None => false,
+        }
     }
 
     fn close(&self) {

@@ -8,10 +8,10 @@ use orama_proto::{GroupId, Namespace, NodeId, Timestamp};
 use super::Inner;
 use super::leader::{self, Failure, LeaderEnv, LeadershipLost, Members};
 use super::notice::Notice;
-use super::record::{RECORD_KEY, Record};
+use super::record::Record;
 use super::replica::{Leadership, Replica};
 use super::wire::{self, ReplicaCommand, Request, RequestKind, Response};
-use crate::data::{DataError, Expect};
+use crate::data::{DataError, Expect, LIVE_RECORD_KEY};
 use orama_mesh::{Lane, Service};
 use orama_raft::Group;
 
@@ -42,7 +42,7 @@ pub(super) async fn lead_when_elected(inner: Arc<Inner>, id: GroupId, group: Gro
     let env = ClusterEnv { inner, id, group };
     while !env.group.is_stopped() {
         let is_leader = env.group.leader() == Some(node);
-        let has_record = || env.inner.data.known_register(id, RECORD_KEY).is_some();
+        let has_record = || env.inner.data.known_register(id, LIVE_RECORD_KEY).is_some();
         if is_leader && (has_record() || !work.is_empty()) {
             let term = env.group.term();
             let by = Leadership { term, node };
@@ -113,7 +113,7 @@ impl LeaderEnv for ClusterEnv {
 
     async fn record(&self) -> Result<Option<Record>, LeadershipLost> {
         let deadline = Instant::now() + RECORD_TIMEOUT;
-        let read = self.inner.data.register(self.id, RECORD_KEY, deadline);
+        let read = self.inner.data.register(self.id, LIVE_RECORD_KEY, deadline);
         match read.await {
             Ok(None) => Ok(None),
             Ok(Some(text)) => Record::parse(&text).map(Some).ok_or_else(|| {
@@ -135,7 +135,7 @@ impl LeaderEnv for ClusterEnv {
             let expect = before.map_or(Expect::Absent, |before| Expect::Value(before.to_string()));
             let deadline = Instant::now() + RECORD_TIMEOUT;
             let data = &self.inner.data;
-            let set = data.set_register(self.id, RECORD_KEY, &text, expect, deadline);
+            let set = data.set_register(self.id, LIVE_RECORD_KEY, &text, expect, deadline);
             match set.await {
                 Ok(()) => return Ok(true),
                 // An earlier attempt may have succeeded although its response was lost.

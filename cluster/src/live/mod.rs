@@ -29,7 +29,7 @@ use parking_lot::RwLock;
 use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinSet;
 
-use crate::data::DataGroups;
+use crate::data::{DataGroups, LIVE_RECORD_KEY};
 use crate::meta::MetaStore;
 use contents::MemoryBudget;
 use local::Local;
@@ -41,7 +41,6 @@ pub use change::{Change, ChangeResult, DisconnectedClients, RemovalReason};
 pub use contents::ListedEntry;
 pub use key::{LiveKey, LiveMap, MapKind};
 pub use notice::Notice;
-pub use record::RECORD_KEY;
 pub use value::{LiveValue, SharedBytes};
 
 /// The size limit of a node's queued changes across all groups, in KiB.
@@ -184,7 +183,7 @@ impl LiveState {
 
     /// Whether a node has a complete replica of a group that this node leads.
     pub(crate) fn can_rely_on(&self, group: GroupId, node: NodeId) -> bool {
-        if self.0.data.known_register(group, RECORD_KEY).is_none() {
+        if self.0.data.known_register(group, LIVE_RECORD_KEY).is_none() {
             return true;
         }
         let local = self.0.local(group);

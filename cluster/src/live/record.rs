@@ -8,8 +8,6 @@ use orama_proto::NodeId;
 
 use super::replica::Leadership;
 
-/// The register in which the record is stored.
-pub const RECORD_KEY: &str = "_orama/live";
 /// The format's version, which is the first word of the record.
 const VERSION: &str = "1";
 

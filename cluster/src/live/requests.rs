@@ -16,7 +16,8 @@ use super::leader::{Failure, PAUSE_MAX, Work};
 use super::local::Local;
 use super::value::LiveValue;
 use super::wire::{self, Request, RequestKind, Response};
-use super::{Inner, LiveError, LiveState, RECORD_KEY, notice};
+use super::{Inner, LiveError, LiveState, notice};
+use crate::data::LIVE_RECORD_KEY;
 use orama_mesh::{Callers, Declined, Incoming};
 
 /// The delay before the next attempt to find a group's leader.
@@ -313,7 +314,7 @@ impl Inner {
         match kind {
             // A group without live state has no entries to remove, and this request must not initialize it.
             RequestKind::Decide(LeaderRequest::Leave(_))
-                if self.data.known_register(group, RECORD_KEY).is_none() =>
+                if self.data.known_register(group, LIVE_RECORD_KEY).is_none() =>
             {
                 Response::ChangeResult(ChangeResult::Removed(false))
             }
@@ -353,7 +354,7 @@ impl Inner {
                 read_local(&local, || running.lease(), deadline, read).await
             }
             RequestKind::Settled => {
-                let is_unused = self.data.known_register(group, RECORD_KEY).is_none();
+                let is_unused = self.data.known_register(group, LIVE_RECORD_KEY).is_none();
                 Response::Settled(is_unused || (local.opened().is_some() && local.holds(from)))
             }
             // This case was handled above.
@@ -373,7 +374,7 @@ impl Inner {
     /// See [`LiveState::is_settled`].
     pub(super) async fn settled(&self, group: GroupId, deadline: Instant) -> bool {
         // After a quick restart, the leader still lists this node as a holder until its next check.
-        let is_in_use = self.data.known_register(group, RECORD_KEY).is_some();
+        let is_in_use = self.data.known_register(group, LIVE_RECORD_KEY).is_some();
         if is_in_use && self.local(group).replica.read().position().is_none() {
             return false;
         }

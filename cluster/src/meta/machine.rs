@@ -33,7 +33,7 @@ impl Machine for MetaMachine {
         Ok(Applied { reply, changes })
     }
 
-    fn frees_space(&self, command: &[u8]) -> bool {
+    fn may_use_reserve(&self, command: &[u8]) -> bool {
         record::decode::<MetaEnvelope>(COMMAND_VERSION, command)
             .is_ok_and(|it| deletes_namespace(&it.command))
     }

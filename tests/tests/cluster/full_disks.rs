@@ -111,6 +111,15 @@ async fn a_full_cluster_reads_and_frees_itself_by_deleting_a_namespace() {
         })
         .await;
         assert_eq!(rows[0]["n"], 7);
+        let via = cluster.node(i).client_for(&shop);
+        eventually(async || {
+            let counter = r#"{"dmap": "counts", "key": "visits"}"#;
+            let reply = via.call(Method::POST, "/v1/cache/incr", counter).await;
+            (reply.status == 200)
+                .then_some(())
+                .ok_or(format!("{reply:?}"))
+        })
+        .await;
         cluster
             .node(i)
             .anonymous(Method::POST, SITE, "")
