@@ -27,6 +27,7 @@ async fn the_template_works_in_typescript() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn the_template_works_in_go() {
     scenarios("go").await;
 }

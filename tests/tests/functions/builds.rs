@@ -230,6 +230,7 @@ func main() { fmt.Print(words.Word) }
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn prebuilt_module_is_rebuilt_when_a_dependency_is_newer() {
     let node = Node::start().await;
     let tenant = node.tenant("neighbours").await;

@@ -37,6 +37,7 @@ async fn allocator_and_time_zones_are_added_without_touching_the_project() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn functions_share_a_module_in_a_workspace_and_log_with_slog() {
     let node = Node::start().await;
     let shop = node.tenant("shop").await;

@@ -46,6 +46,7 @@ async fn listen(node: &Node, namespace: &str, query: String) -> Result<EventStre
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn packing_at_every_wait_changes_no_byte_in_any_language() {
     // This node fails a guest whose memory differs afterwards.
     let node = Node::builder()
@@ -112,6 +113,7 @@ async fn packing_at_every_wait_changes_no_byte_in_any_language() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn hundreds_of_streams_wake_at_once_on_a_small_node() {
     // More than the namespace's slots for outbound requests.
     const STREAMS: usize = 280;
@@ -182,6 +184,7 @@ async fn at_the_limit_only_a_new_connection_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn instances_that_fill_with_noise_end_only_their_own_namespaces_sockets() {
     let node = small_node().start().await;
     let [noisy, quiet] = [node.tenant("noisy").await, node.tenant("quiet").await];

@@ -61,6 +61,7 @@ func main() {
 "#;
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn env_values_reach_the_function_verbatim() {
     let node = Node::start().await;
     let tenant = node.tenant("values").await;
@@ -76,6 +77,7 @@ async fn env_values_reach_the_function_verbatim() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn deploy_works_from_a_subfolder_and_with_a_leading_digit_in_the_name() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;
@@ -92,6 +94,7 @@ async fn deploy_works_from_a_subfolder_and_with_a_leading_digit_in_the_name() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn deploy_picks_up_changed_embeds_and_dependencies() {
     let node = Node::start().await;
     let tenant = node.tenant("changed").await;

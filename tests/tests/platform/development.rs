@@ -437,6 +437,7 @@ async fn local_cluster_prints_failures_and_outlives_its_first_node() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn quickly_compiled_code_has_room_for_recursion() {
     const SOURCE: &str = r#"package main
 import ("encoding/json"; "orama/fn")

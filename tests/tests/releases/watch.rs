@@ -93,6 +93,7 @@ async fn visit(gateways: &[String], clients: usize) -> BTreeMap<String, usize> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn with_many_clients_a_bad_canary_is_aborted_and_a_good_one_promoted() {
     let options = Options {
         env: vec![("ORAMA_TRUSTED_PROXIES".into(), "127.0.0.0/8".into())],

@@ -138,6 +138,7 @@ fn openssl(dir: &Path, arguments: &str) -> Vec<u8> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn call_push_example_rings_every_device_once_for_each_call() {
     let node = Node::builder()
         .env("ORAMA_EGRESS_ALLOW", "127.0.0.1")

@@ -156,6 +156,7 @@ impl User {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn every_member_gets_every_message_once_and_in_order() {
     let ntfy = Upstream::start(|it| {
         (

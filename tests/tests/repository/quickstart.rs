@@ -94,6 +94,7 @@ async fn run_quickstart(orama: &Orama) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn quickstart_works_against_a_node() {
     assert_eq!(guests::go("spec_minimal")[..4], *b"\0asm");
     let node = Node::start().await;

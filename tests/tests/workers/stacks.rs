@@ -28,6 +28,7 @@ async fn a_site_is_served_by_kv_asset_handler() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn the_build_output_of_cloudflare_config_ts_deploys() {
     run("new-config", "").await;
 }

@@ -213,6 +213,7 @@ fn run_retention_applies_to_the_completed_and_cancelled_runs_of_its_function() {
 }
 
 #[test]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 fn runs_expire_although_their_steps_exceed_the_work_limit() {
     assert_long_runs_expire(5_100, 1);
 }

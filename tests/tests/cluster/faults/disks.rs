@@ -111,6 +111,7 @@ async fn await_verdict(cluster: &Cluster, via: usize, victims: &[usize], cause: 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn one_bad_disk_harms_nobody_and_a_shared_fault_sheds_nobody() {
     use Fault::*;
     use Victim::*;

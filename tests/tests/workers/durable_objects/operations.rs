@@ -18,6 +18,7 @@ const PROGRESS: usize = 30;
 
 /// All calls go through a worker. It owns no objects, and stays up while the members restart.
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn calls_through_a_worker_succeed_during_planned_changes() {
     let (mut cluster, shop) = start_cluster().await;
     let worker = cluster.add_worker().await;
