@@ -29,8 +29,12 @@ function argument(value, at) {
     return `"${time.replace(/\.?0*Z$/, "")}"`;
   }
   const text = JSON.stringify(value);
-  const lost = text === "{}" && [Map, Set, Promise, Error].find((type) => value instanceof type);
-  if (lost) throw new OramaError(`args[${at}] has the type ${lost.name}, which cannot be stored`, "INVALID_ARGUMENT");
+  if (text === "{}" && typeof value.toJSON !== "function") {
+    // JSON does not see the content of built-in types, such as a Map or a File.
+    const type = value instanceof Error ? "Error" : Object.prototype.toString.call(value).slice("[object ".length, -1);
+    if (type !== "Object")
+      throw new OramaError(`args[${at}] has the type ${type}, which cannot be stored`, "INVALID_ARGUMENT");
+  }
   return JSON.stringify(text);
 }
 

@@ -134,13 +134,19 @@ async fn parallel_invokes_stay_within_the_limits_of_the_namespace() {
 pub async fn an_argument_that_json_would_lose_is_an_error(tenant: &Tenant) {
     let source = r#"import { db } from "orama";
 const stored = async (value) => (await db.query`SELECT ${value} AS text`)[0].text;
-const values = () => [{}, new Set([1]), Promise.resolve(1)];
-export default () => Promise.all(values().map((value) => stored(value).catch((error) => error.code)));"#;
+const results = (...values) => Promise.all(values.map((value) => stored(value).catch((error) => error.code)));
+export default async () => ({
+  empty: await results({}, Object.create(null), new (class {})(), Object.assign(new Map(), { toJSON: () => ({}) })),
+  lost: await results(
+    new Set([1]), Promise.resolve(1), new Error("a"), /a/,
+    new Headers({ a: "b" }), new URLSearchParams("a=b"), new File(["a"], "a.txt"), new Response("a"),
+  ),
+});"#;
     tenant
         .deploy(Deploy::new("f", &guests::script(source)))
         .await;
     assert_eq!(
         tenant.invoke("f", "").await.json(),
-        json!(["{}", "INVALID_ARGUMENT", "INVALID_ARGUMENT"])
+        json!({"empty": vec!["{}"; 4], "lost": vec!["INVALID_ARGUMENT"; 8]})
     );
 }
