@@ -24,6 +24,8 @@ const THREE_NODES: Convergence = Convergence {
 fn options() -> Options {
     Options {
         args: vec!["--snapshot-every".into(), "1".into()],
+        // The tests name the files and metrics of group 1.
+        env: vec![("ORAMA_DATA_GROUPS".into(), "1".into())],
         allowed: ["is damaged", "is fenced"].map(String::from).into(),
         ..Options::default()
     }
