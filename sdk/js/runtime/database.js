@@ -16,8 +16,8 @@ const statementOf = (first, args) => (typeof first?.sql === "string" ? first : b
 /** Serializes an argument as JSON. */
 function argument(value, at) {
   if (Number.isFinite(value) || typeof value === "bigint") return `${value}`;
-  if (value === undefined || typeof value === "function" || typeof value === "number") {
-    const found = typeof value === "function" ? "a function" : value;
+  if (value === undefined || typeof value === "function" || typeof value === "number" || typeof value === "symbol") {
+    const found = typeof value === "function" ? "a function" : String(value);
     throw new OramaError(`args[${at}] is ${found}, which cannot be stored`, "INVALID_ARGUMENT");
   }
   if (typeof value === "string") return JSON.stringify(value.toWellFormed());
@@ -28,14 +28,23 @@ function argument(value, at) {
     const time = value.toISOString().replace("T", " ");
     return `"${time.replace(/\.?0*Z$/, "")}"`;
   }
+  return JSON.stringify(objectAsJson(value, at));
+}
+
+/**
+ * `JSON.stringify` alone would drop an error's message, and the content of built-ins such as a Map or a File.
+ * @param {any} value
+ * @param {number} at
+ * @returns {string}
+ */
+function objectAsJson(value, at) {
+  if (typeof value.toJSON === "function") return JSON.stringify(value);
+  if (value instanceof Error) return JSON.stringify({ ...value, name: value.name, message: value.message });
   const text = JSON.stringify(value);
-  if (text === "{}" && typeof value.toJSON !== "function") {
-    // JSON does not see the content of built-in types, such as a Map or a File.
-    const type = value instanceof Error ? "Error" : Object.prototype.toString.call(value).slice("[object ".length, -1);
-    if (type !== "Object")
-      throw new OramaError(`args[${at}] has the type ${type}, which cannot be stored`, "INVALID_ARGUMENT");
-  }
-  return JSON.stringify(text);
+  const type = value[Symbol.toStringTag] ?? (value instanceof RegExp ? "RegExp" : undefined);
+  if (text === "{}" && type)
+    throw new OramaError(`args[${at}] has the type ${type}, which cannot be stored`, "INVALID_ARGUMENT");
+  return text;
 }
 
 const argumentsOf = ({ args = [] }) => `[${joined(args, argument)}]`;

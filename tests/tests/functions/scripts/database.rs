@@ -137,8 +137,10 @@ const stored = async (value) => (await db.query`SELECT ${value} AS text`)[0].tex
 const results = (...values) => Promise.all(values.map((value) => stored(value).catch((error) => error.code)));
 export default async () => ({
   empty: await results({}, Object.create(null), new (class {})(), Object.assign(new Map(), { toJSON: () => ({}) })),
+  error: await stored(Object.assign(new TypeError("a"), { code: 1 })),
+  symbol: await stored(Symbol("a")).catch((error) => error.message),
   lost: await results(
-    new Set([1]), Promise.resolve(1), new Error("a"), /a/,
+    new Set([1]), Promise.resolve(1), /a/,
     new Headers({ a: "b" }), new URLSearchParams("a=b"), new File(["a"], "a.txt"), new Response("a"),
   ),
 });"#;
@@ -147,6 +149,11 @@ export default async () => ({
         .await;
     assert_eq!(
         tenant.invoke("f", "").await.json(),
-        json!({"empty": vec!["{}"; 4], "lost": vec!["INVALID_ARGUMENT"; 8]})
+        json!({
+            "empty": vec!["{}"; 4],
+            "error": r#"{"code":1,"name":"TypeError","message":"a"}"#,
+            "symbol": "args[0] is Symbol(a), which cannot be stored",
+            "lost": vec!["INVALID_ARGUMENT"; 7],
+        })
     );
 }
