@@ -7,6 +7,7 @@ use orama_tests::cluster::{Cluster, Convergence, Net, Options, SmallDisk, in_pri
 use orama_tests::prometheus::Prometheus;
 use orama_tests::sql::Database;
 use orama_tests::{Deploy, Node, guests};
+use tokio::task::JoinSet;
 
 use crate::network::until;
 
@@ -72,17 +73,29 @@ fn each_paging_alert_fires() {
         let all_are_scraped = async || prometheus.query("orama_cluster_epoch").await.len() == 4;
         until("all nodes are scraped", all_are_scraped).await;
         assert_eq!(firing_paging_alerts(&prometheus).await, BTreeSet::new());
-        // Its only slot is taken, so the platform rejects every other invocation.
-        let crowded = overloaded.tenant("crowded").await;
-        crowded
-            .deploy(Deploy::new("sleeps", &guests::sleeper(250_000)).timeout(300))
-            .await;
-        let load = tokio::spawn(async move {
-            let client = async || loop {
-                crowded.invoke_if_alive("sleeps", "").await;
-            };
-            tokio::join!(client(), client())
-        });
+        // One namespace takes the only slot, so the other gets 503. Its own invocations would get 429.
+        let tenants = [
+            overloaded.tenant("first").await,
+            overloaded.tenant("second").await,
+        ];
+        for tenant in &tenants {
+            tenant
+                .deploy(Deploy::new("sleeps", &guests::sleeper(250_000)).timeout(300))
+                .await;
+        }
+        let mut load: JoinSet<()> = JoinSet::new();
+        for tenant in tenants {
+            load.spawn(async move {
+                loop {
+                    tenant.invoke_if_alive("sleeps", "").await;
+                }
+            });
+        }
+        until("the node rejects an invocation", async || {
+            let failures = overloaded.metric("orama_http_platform_failures_total");
+            failures.await > 0.0
+        })
+        .await;
         cluster.disk(0).fill(900);
         let filled_at = Instant::now();
 
@@ -133,7 +146,7 @@ fn each_paging_alert_fires() {
         cluster.disk(0).fill(35);
         await_alert("OramaNodeFault").await;
         await_alert("OramaRequestsFailing").await;
-        load.abort();
+        load.abort_all();
         cluster.kill_all();
         await_alert("OramaDown").await;
         let rules = include_str!("../../../charts/orama/files/rules.yaml");
