@@ -56,7 +56,6 @@ export class LifeCycleProbe extends Probe {
     this.sql("DROP TABLE blobs; ALTER TABLE moved RENAME TO blobs");
   }
 
-  /** Drops `blobs` and uses its pages again, in a transaction that is rolled back. */
   /** Rolls back an inner transaction, between writes that commit. */
   undoInsert() {
     this.insertBlobs(1, 1);
@@ -66,6 +65,7 @@ export class LifeCycleProbe extends Probe {
     });
   }
 
+  /** Drops `blobs` and uses its pages again, in a transaction that is rolled back. */
   undoDrop() {
     this.ctx.storage.transactionSync(() => {
       this.sql("DROP TABLE blobs");
