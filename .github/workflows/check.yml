@@ -25,7 +25,7 @@ concurrency:
 jobs:
   check:
     runs-on: ubuntu-24.04
-    timeout-minutes: 360
+    timeout-minutes: 180
     # The check installs Debian packages. Without root and privileges it would skip the tests that need network
     # namespaces or mounts. --init reaps the orphaned processes of killed test nodes.
     container:
