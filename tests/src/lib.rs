@@ -51,8 +51,8 @@ pub use check::{await_record, await_records, expect_failure, expect_success};
 pub use cli::Orama;
 pub use client::{Deploy, Reply, Tenant, http_client};
 pub use node::{
-    COMPILER_VARIABLE, Gateway, HeldCompiler, Node, NodeBuilder, StartFailure, master_key,
-    older_release, orama_binary, quickstart_binary, shared_compiler, target_dir,
+    COMPILER_VARIABLE, Gateway, HeldCompiler, LAST_RELEASE, Node, NodeBuilder, StartFailure,
+    master_key, older_release, orama_binary, quickstart_binary, shared_compiler, target_dir,
 };
 pub use rng::Rng;
 pub use socket::Socket;

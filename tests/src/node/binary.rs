@@ -61,6 +61,9 @@ pub fn orama_binary() -> PathBuf {
         })
 }
 
+/// The release before this one. A test of a mixed cluster uses it, unless it needs a node that lacks an older gate.
+pub const LAST_RELEASE: &str = "0.3.15";
+
 /// The binary of an older release, which `scripts/build-older-release` has built.
 pub fn older_release(version: &str) -> PathBuf {
     let path = target_dir().join("older").join(version).join("bin/orama");
