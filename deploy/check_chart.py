@@ -382,13 +382,56 @@ def workers() -> None:
     refused("workers.enabled=true", "cluster.enabled=false", saying="workers.enabled needs cluster.enabled")
 
 
+def worker_requests() -> None:
+    """Workers with their own resources get the members' CPU request only if an autoscaler may need it."""
+    memory = {"requests": {"memory": "1Gi"}, "limits": {"memory": "2Gi"}}
+    with_cpu = {**memory, "requests": {"cpu": 4, "memory": "1Gi"}}
+
+    def rendered(workers: dict, members_cpu: int | None = 4) -> dict:
+        values = {
+            "resources": {"requests": {"cpu": members_cpu}},
+            "workers": {"enabled": True, "resources": memory, **workers},
+        }
+        pod = render(values=values)["Deployment/test-orama-workers"]["spec"]["template"]["spec"]
+        return pod["containers"][0]["resources"]
+
+    def only(**metrics) -> dict:
+        return {"autoscaling": {"cpuPercent": 0, **metrics}}
+
+    def resource(name: str, target: dict, container: str | None = None) -> dict:
+        source = {"name": name, "target": target}
+        if container:
+            metric = {"type": "ContainerResource", "containerResource": {**source, "container": container}}
+        else:
+            metric = {"type": "Resource", "resource": source}
+        return only(extraMetrics=[{"type": "External"}, metric])
+
+    utilization = {"type": "Utilization", "averageUtilization": 60}
+    off = {"autoscaling": {"enabled": False}}
+    for workers, expected in [
+        ({}, with_cpu),
+        ({**off, "replicas": 6}, memory),
+        ({**off, "replicas": 0}, memory),
+        ({**off, "replicas": None}, with_cpu),
+        (only(memoryPercent=80, waitingCalls=5, saturationPercent=70), memory),
+        (resource("cpu", utilization), with_cpu),
+        (resource("cpu", utilization, container="orama"), with_cpu),
+        (resource("cpu", utilization, container="sidecar"), memory),
+        (resource("cpu", {"type": "AverageValue", "averageValue": "500m"}), memory),
+        (resource("memory", utilization), memory),
+    ]:
+        resources = rendered(workers)
+        check(resources == expected, f"workers with {workers} have {resources}")
+    for own in [{"limits": {"cpu": "200m"}}, {"requests": {"cpu": 0}}]:
+        resources = rendered({**off, "replicas": None, "resources": own})
+        check(resources == own, f"the workers' {own} became {resources}")
+    check(rendered({}, members_cpu=None)["requests"]["cpu"] == "500m", "the autoscaler has no CPU request")
+
+
 def ordinary_values() -> None:
     def worker(*sets: str) -> dict:
         return render("workers.enabled=true", *sets)["Deployment/test-orama-workers"]["spec"]["template"]["spec"]
 
-    for given, requests in [("limits.memory=1Gi", {"cpu": "500m"}), ("limits.cpu=200m", None)]:
-        resources = worker(f"workers.resources.{given}")["containers"][0]["resources"]
-        check(resources.get("requests") == requests and "limits" in resources, f"{given} gives {resources}")
     check(worker("affinity.of=members")["affinity"] == {"of": "members"}, "workers do not inherit the affinity")
     check(worker("affinity.a=1", "workers.affinity.b=2")["affinity"] == {"b": 2}, "workers keep the members' affinity")
     objects = render("enabled=true", "service.type=LoadBalancer", "service.externalTrafficPolicy=Local")
@@ -840,6 +883,7 @@ choices()
 strings_stay_strings()
 three_nodes()
 workers()
+worker_requests()
 ordinary_values()
 open_telemetry()
 egress_proxy()

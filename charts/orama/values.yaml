@@ -62,7 +62,8 @@ workers:
     extraMetrics: []
     # Scaling behavior, as in a HorizontalPodAutoscaler.
     behavior: {}
-  # These four default to the values of the members when empty. If `resources` names no CPU, it gets the members' request.
+  # These four default to the values of the members when empty. If `resources` names no CPU, it gets the members' CPU
+  # request only for an autoscaler: one that scales on CPU utilization, or another one (`replicas: null`).
   resources: {}
   nodeSelector: {}
   tolerations: []

@@ -104,3 +104,19 @@ http{{ if (.Values.tls).existingSecret }}s{{ end }}
 {{- .Values.service.publicPort | default 6002 -}}
 {{- end -}}
 {{- end -}}
+
+{{- /* Not empty if an autoscaler may compare the workers' CPU use with their request. */}}
+{{- define "orama.scalesOnCpuRequest" -}}
+{{- $scaling := .Values.workers.autoscaling -}}
+{{- if $scaling.enabled -}}
+{{- if $scaling.cpuPercent -}}true{{- end -}}
+{{- range $scaling.extraMetrics -}}
+{{- $source := .resource | default .containerResource | default dict -}}
+{{- $isOrama := eq ($source.container | default "orama") "orama" -}}
+{{- if and $isOrama (eq ($source.name | default "") "cpu") ($source.target).averageUtilization -}}true{{- end -}}
+{{- end -}}
+{{- else if kindIs "invalid" .Values.workers.replicas -}}
+{{- /* The metrics of another autoscaler are unknown, and without a request it would silently stop scaling on CPU. */ -}}
+true
+{{- end -}}
+{{- end -}}

@@ -221,8 +221,9 @@ spec:
         timeoutSeconds: 2
         failureThreshold: 3
       {{- $resources := (.worker | ternary .Values.workers.resources dict) | default .Values.resources | default dict }}
-      {{- /* The autoscaler needs a CPU request, which Kubernetes otherwise derives only from a CPU limit. */}}
-      {{- if and .worker .Values.workers.resources (not (or ($resources.requests).cpu ($resources.limits).cpu)) }}
+      {{- /* Scaling on CPU needs a request, which Kubernetes otherwise derives only from a CPU limit. 0 is a request too. */}}
+      {{- $namesCpu := or (not (kindIs "invalid" ($resources.requests).cpu)) ($resources.limits).cpu }}
+      {{- if and .worker .Values.workers.resources (not $namesCpu) (include "orama.scalesOnCpuRequest" .) }}
       {{- $cpu := ((.Values.resources).requests).cpu | default "500m" }}
       {{- $resources = merge (dict "requests" (dict "cpu" $cpu)) $resources }}
       {{- end }}
