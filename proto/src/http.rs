@@ -15,6 +15,18 @@ pub fn logged_prefix(text: &str) -> &str {
     &text[..text.floor_char_boundary(LOGGED_MAX_BYTES)]
 }
 
+/// Whether a request's `Origin` names its `Host`. The port must match too, because another site may use another port.
+/// `is_https` may be false behind a proxy that does not report the scheme.
+pub fn is_same_origin(origin: &str, host: &str, is_https: bool) -> bool {
+    let (authority, default_port) = match origin.split_once("://") {
+        Some(("https", authority)) => (authority, ":443"),
+        Some(("http", authority)) if !is_https => (authority, ":80"),
+        _ => return false,
+    };
+    let authority = authority.strip_suffix(default_port).unwrap_or(authority);
+    authority.eq_ignore_ascii_case(host.strip_suffix(default_port).unwrap_or(host))
+}
+
 /// The HTTP request and response of an invocation.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct HttpSummary {
@@ -62,4 +74,29 @@ pub struct RequestHead<'a, Headers> {
     pub headers: Headers,
     /// The client's address.
     pub client: String,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_origin_is_the_same_only_with_its_host_port_and_scheme() {
+        for (origin, host, is_https, is_same) in [
+            ("https://shop.example", "Shop.example", true, true),
+            ("https://shop.example", "shop.example", false, true),
+            ("https://shop.example", "shop.example:443", true, true),
+            ("http://[::1]:6001", "[::1]:6001", false, true),
+            ("http://shop.example", "shop.example", true, false),
+            ("http://shop.example", "shop.example:443", false, false),
+            ("https://shop.example:8443", "shop.example", true, false),
+            ("https://blog.shop.example", "shop.example", true, false),
+            ("https://shop.example.org", "shop.example", true, false),
+            ("capacitor://localhost", "localhost", false, false),
+            ("null", "null", false, false),
+        ] {
+            let found = is_same_origin(origin, host, is_https);
+            assert_eq!(found, is_same, "{origin} at {host}");
+        }
+    }
 }

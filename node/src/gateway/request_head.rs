@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use actix_web::HttpRequest;
-use actix_web::http::header::{HeaderMap, HeaderName, HeaderValue, X_FORWARDED_PROTO};
-use orama_proto::http::RequestHead;
+use actix_web::http::header::{self, HeaderMap, HeaderName, HeaderValue, X_FORWARDED_PROTO};
+use orama_proto::http::{RequestHead, is_same_origin};
 use serde::ser::{Serialize, SerializeMap, Serializer};
 
 use super::client_address::ClientAddress;
@@ -17,12 +17,28 @@ const PREFIX_SLASHES: usize = 4;
 /// The initial buffer size, which fits the JSON of most request heads.
 const INITIAL_BYTES: usize = 1024;
 const CLIENT_IP: &str = "Cf-Connecting-Ip";
+/// The schemes of `Authorization` that a browser sends by itself, as it does with cookies.
+const BROWSER_SCHEMES: [&str; 4] = ["Basic", "Digest", "Negotiate", "NTLM"];
+
+/// What a function gets a request's head for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// It responds to the request.
+    Request,
+    /// It accepts or rejects a WebSocket.
+    Handshake,
+    /// It handles a plain frame of the WebSocket that the request has opened.
+    Frame,
+    /// It runs later. The request gets 202.
+    Queued,
+}
 
 /// The head as JSON. `Authorization` and `X-API-Key` are left out unless `is_shown` accepts their values, so that a
 /// function cannot read the API key of a caller from another namespace.
 pub(super) fn to_json(
     request: &HttpRequest,
     kind: RouteKind,
+    purpose: Purpose,
     query: &str,
     client: ClientAddress,
     client_ip_header: bool,
@@ -42,6 +58,7 @@ pub(super) fn to_json(
                 .or_else(|| client.corrected_scheme(request)),
             client_ip: client_ip_header.then_some(client),
             is_shown,
+            is_cross_origin_frame: purpose == Purpose::Frame && is_cross_origin(request, client),
         },
         client: client.ip.map_or_else(String::new, |ip| ip.to_string()),
     };
@@ -49,6 +66,12 @@ pub(super) fn to_json(
     let mut json = Vec::with_capacity(INITIAL_BYTES);
     serde_json::to_writer(&mut json, &head).ok()?;
     std::str::from_utf8(&json).ok().map(Arc::from)
+}
+
+fn is_cross_origin(request: &HttpRequest, client: ClientAddress) -> bool {
+    let is_same = |origin| is_same_origin(origin, host(request), client.https);
+    let mut origins = request.headers().get_all(header::ORIGIN);
+    !origins.all(|origin| origin.to_str().is_ok_and(is_same))
 }
 
 /// Serializes headers without copying them, because this runs for every invocation that reads its request.
@@ -59,6 +82,8 @@ struct Headers<'a> {
     /// Replaces `CF-Connecting-IP`.
     client_ip: Option<ClientAddress>,
     is_shown: &'a dyn Fn(&str) -> bool,
+    /// CORS does not apply to WebSockets, and a function that only handles frames does not expect to check `Origin`.
+    is_cross_origin_frame: bool,
 }
 
 impl Headers<'_> {
@@ -68,6 +93,19 @@ impl Headers<'_> {
         (name == AUTHORIZATION || name == X_API_KEY) && !self.all.get_all(name).all(is_shown)
             || self.client_ip.is_some() && name == CLIENT_IP
             || self.scheme.is_some() && name == X_FORWARDED_PROTO
+            || self.is_cross_origin_frame && self.is_browser_credential(name)
+    }
+
+    /// Whether a browser adds this credential to the requests of any page.
+    fn is_browser_credential(&self, name: &HeaderName) -> bool {
+        let has_browser_scheme = |value: &HeaderValue| {
+            let scheme = value.as_bytes().split(|byte| *byte == b' ').next();
+            BROWSER_SCHEMES
+                .iter()
+                .any(|known| scheme.is_some_and(|it| it.eq_ignore_ascii_case(known.as_bytes())))
+        };
+        name == header::COOKIE
+            || name == AUTHORIZATION && self.all.get_all(name).any(has_browser_scheme)
     }
 }
 
@@ -156,9 +194,16 @@ mod tests {
             .to_http_request();
         let client = ClientAddress::resolve(&request, &Default::default());
         let query = request.query_string();
-        let head = to_json(&request, RouteKind::InvokeIn, query, client, false, &|_| {
-            false
-        })
+        let kind = RouteKind::InvokeIn;
+        let head = to_json(
+            &request,
+            kind,
+            Purpose::Request,
+            query,
+            client,
+            false,
+            &|_| false,
+        )
         .unwrap();
         let head: Value = serde_json::from_str(&head).unwrap();
         let expected = json!({

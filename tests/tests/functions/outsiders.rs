@@ -116,3 +116,67 @@ async fn a_scripts_results_stay_as_they_were_and_its_dead_letter_shows_no_header
     socket.send("order").await;
     assert_eq!(socket.json().await["output"], "POST order");
 }
+
+/// Opens a socket with these headers, and returns the reply to a frame.
+async fn reply(
+    node: &Node,
+    function: &str,
+    headers: &[(&'static str, &str)],
+    frame: &str,
+) -> Value {
+    let path = format!("/v1/functions/{function}/ws?namespace=shop");
+    let (mut socket, _) = Socket::with_headers(&node.url(), &path, headers)
+        .await
+        .unwrap();
+    socket.send(frame).await;
+    socket.json().await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_frame_from_another_origin_has_no_cookie() {
+    let node = Node::start().await;
+    let owner = node.tenant("shop").await;
+    let head = Deploy::new("head", &guests::wat(HEAD))
+        .public()
+        .metadata("own_auth", json!(true))
+        .metadata("own_cors", json!(true));
+    owner.deploy(head).await;
+    let own = node.url();
+    for (origin, is_own) in [
+        (None, true),
+        (Some(own.as_str()), true),
+        (Some("https://other.example"), false),
+        (Some("http://127.0.0.1:1"), false),
+        (Some("null"), false),
+    ] {
+        for (authorization, is_sent_by_browser) in [("basic YTpi", true), ("Bearer own", false)] {
+            let mut headers = vec![("cookie", "session=ada"), ("authorization", authorization)];
+            headers.extend(origin.map(|origin| ("origin", origin)));
+            let seen = &reply(&node, "head", &headers, "order").await["output"]["headers"];
+            assert_eq!(seen["Cookie"].is_array(), is_own, "{seen}");
+            assert_eq!(
+                seen["Authorization"].is_array(),
+                is_own || !is_sent_by_browser,
+                "{seen}"
+            );
+            assert_eq!(seen["Origin"][0].as_str(), origin);
+        }
+    }
+
+    // An open handler can reject the client.
+    let script = "export default { open: (socket) => socket.send(socket.request.headers.get('cookie')), frame() {} };";
+    for mode in ["ws_events", "ws_persistent"] {
+        let name = mode.replace('_', "-");
+        let handler = Deploy::new(&name, &guests::script(script))
+            .public()
+            .metadata(mode, json!(true));
+        owner.deploy(handler).await;
+        let path = format!("/v1/functions/{name}/ws?namespace=shop");
+        let headers = [
+            ("cookie", "session=ada"),
+            ("origin", "https://other.example"),
+        ];
+        let (mut socket, _) = Socket::with_headers(&own, &path, &headers).await.unwrap();
+        assert_eq!(socket.next().await.unwrap(), "session=ada");
+    }
+}

@@ -26,6 +26,7 @@ use crate::gateway::headers::{
 };
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
+use crate::gateway::request_head::Purpose;
 use crate::gateway::routes::RouteKind;
 use crate::gateway::upload::Held;
 use crate::gateway::{body, request_head, respond};
@@ -194,7 +195,12 @@ impl Api {
         let request = if is_streaming
             || resolved.is_none_or(|resolved| self.platform.invoker().reads_request(resolved))
         {
-            self.request_head(call, resolved, false)
+            let purpose = if queue_options.is_some() {
+                Purpose::Queued
+            } else {
+                Purpose::Request
+            };
+            self.request_head(call, resolved, purpose)
         } else {
             None
         };
@@ -323,7 +329,7 @@ impl Api {
         &self,
         call: &Call,
         function: Option<&FunctionVersion>,
-        is_upgrade: bool,
+        purpose: Purpose,
     ) -> Option<Arc<str>> {
         let own_auth = function
             .is_some_and(|function| function.spec.options.own_auth && function.spec.is_public);
@@ -331,9 +337,18 @@ impl Api {
         let sets_ip = function.is_some_and(|function| function.spec.options.client_ip_header);
         let request = &call.request;
         let kind = call.route.kind;
+        let is_upgrade = matches!(purpose, Purpose::Handshake | Purpose::Frame);
         let stripped = is_upgrade.then(|| strip_from_query(request.query_string(), is_shown));
         let query = stripped.as_deref().unwrap_or(request.query_string());
-        request_head::to_json(request, kind, query, call.client, sets_ip, &is_shown)
+        request_head::to_json(
+            request,
+            kind,
+            purpose,
+            query,
+            call.client,
+            sets_ip,
+            &is_shown,
+        )
     }
 
     fn resolve_target(&self, call: &Call) -> Result<(Namespace, FunctionRef), ApiError> {

@@ -23,7 +23,7 @@ use super::outcome::Tracker;
 use super::{Api, HttpResult, canary};
 use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::{Call, Upgrade};
-use crate::gateway::request_head;
+use crate::gateway::request_head::{self, Purpose};
 use crate::gateway::sockets::{SocketCredential, SocketRules, close_reason};
 use crate::gateway::upload::Held;
 
@@ -90,7 +90,8 @@ impl Api {
             .open(&namespace, &call.request, frames, limit, &[]);
         let (mut handshake, socket) = opened.await?;
         let credential = SocketCredential::without_renewal(platform, &namespace, call, credential);
-        let http = HttpExchange::upgrade(self.request_head(call, Some(&function), true));
+        let http =
+            HttpExchange::upgrade(self.request_head(call, Some(&function), Purpose::Handshake));
         if requested.version.is_none() {
             http.follow_deploys();
         }

@@ -9,6 +9,7 @@ use actix_web::HttpRequest;
 use actix_web::http::header::ORIGIN;
 use orama_actors::outbound::FUNCTION_HEADER;
 use orama_proto::ApiError;
+use orama_proto::http::is_same_origin;
 
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline;
@@ -28,7 +29,7 @@ pub(super) fn check(request: &HttpRequest, hosts: &[String]) -> Result<(), ApiEr
     if !origins.all(|origin| {
         origin
             .to_str()
-            .is_ok_and(|origin| is_origin_of(host, origin))
+            .is_ok_and(|origin| is_same_origin(origin, host, false))
     }) {
         return Err(forbidden(
             "the console's port accepts no requests from other origins; a proxy must pass the Host header on",
@@ -47,14 +48,6 @@ fn is_allowed(host: &str, hosts: &[String]) -> bool {
     name.parse::<Ipv4Addr>().is_ok()
         || bracketed.is_some_and(|it| it.parse::<Ipv6Addr>().is_ok())
         || names.any(|allowed| allowed.eq_ignore_ascii_case(name))
-}
-
-/// Whether `origin` matches `host`. The port must match too, because tenants' sites use another port of the same host.
-fn is_origin_of(host: &str, origin: &str) -> bool {
-    let authority = origin
-        .strip_prefix("http://")
-        .or(origin.strip_prefix("https://"));
-    authority.is_some_and(|authority| authority.eq_ignore_ascii_case(host))
 }
 
 #[cfg(test)]

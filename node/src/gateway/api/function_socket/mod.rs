@@ -26,6 +26,7 @@ use super::invoke::target;
 use super::{Api, HttpResult, canary};
 use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::Call;
+use crate::gateway::request_head::Purpose;
 use crate::gateway::sockets::{MessageResult, Received, SocketCredential, close_reason};
 use frames::to_frame;
 use session::Session;
@@ -60,13 +61,14 @@ impl Api {
         };
         let function = canary.filter(|_| is_chosen).unwrap_or(function);
         let options = &function.spec.options;
-        // Functions take input without a request for an event, so an outsider's frames have that of the handshake.
-        let handshake =
-            if options.has_socket_handlers() || call.principal.is_outsider_of(&namespace) {
-                self.request_head(&call, Some(&function), true)
-            } else {
-                None
-            };
+        let handshake = if options.has_socket_handlers() {
+            self.request_head(&call, Some(&function), Purpose::Handshake)
+        } else if call.principal.is_outsider_of(&namespace) {
+            // Functions take input without a request for an event.
+            self.request_head(&call, Some(&function), Purpose::Frame)
+        } else {
+            None
+        };
         let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
         let is_stamped = delivery.as_deref() == Some("stamped");
         let instance = if options.ws_persistent {
