@@ -58,6 +58,7 @@ pub(super) fn to_json(
                 .or_else(|| client.corrected_scheme(request)),
             client_ip: client_ip_header.then_some(client),
             is_shown,
+            is_response_unsent: matches!(purpose, Purpose::Frame | Purpose::Queued),
             is_cross_origin_frame: purpose == Purpose::Frame && is_cross_origin(request, client),
         },
         client: client.ip.map_or_else(String::new, |ip| ip.to_string()),
@@ -82,6 +83,8 @@ struct Headers<'a> {
     /// Replaces `CF-Connecting-IP`.
     client_ip: Option<ClientAddress>,
     is_shown: &'a dyn Fn(&str) -> bool,
+    /// Whether only the body of the function's response is used, without its status and headers.
+    is_response_unsent: bool,
     /// CORS does not apply to WebSockets, and a function that only handles frames does not expect to check `Origin`.
     is_cross_origin_frame: bool,
 }
@@ -93,7 +96,19 @@ impl Headers<'_> {
         (name == AUTHORIZATION || name == X_API_KEY) && !self.all.get_all(name).all(is_shown)
             || self.client_ip.is_some() && name == CLIENT_IP
             || self.scheme.is_some() && name == X_FORWARDED_PROTO
+            || self.is_response_unsent && self.asks_for_altered_body(name)
             || self.is_cross_origin_frame && self.is_browser_credential(name)
+    }
+
+    /// Whether the header permits an encoded, partial or absent body, which only a status or header would explain.
+    fn asks_for_altered_body(&self, name: &HeaderName) -> bool {
+        match name.as_str() {
+            "accept-charset" | "accept-encoding" | "if-modified-since" | "if-range" | "range"
+            | "te" => true,
+            // `*` asks the function to overwrite nothing.
+            "if-none-match" => self.all.get_all(name).all(|tags| tags != "*"),
+            _ => false,
+        }
     }
 
     /// Whether a browser adds this credential to the requests of any page.

@@ -180,3 +180,56 @@ async fn a_frame_from_another_origin_has_no_cookie() {
         assert_eq!(socket.next().await.unwrap(), "session=ada");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_header_makes_a_result_or_a_reply_encoded_or_partial() {
+    let node = Node::start().await;
+    let owner = node.tenant("shop").await;
+    owner
+        .deploy(Deploy::new("head", &guests::wat(HEAD)).public())
+        .await;
+    let withheld = [
+        ("Accept-Charset", "iso-8859-1"),
+        ("Accept-Encoding", "gzip, deflate, br"),
+        ("If-Modified-Since", "Sat, 02 Jan 2027 08:00:00 GMT"),
+        ("If-None-Match", "\"1\""),
+        ("If-Range", "\"1\""),
+        ("Range", "bytes=0-1"),
+        ("Te", "gzip"),
+    ];
+    let shown = [
+        ("Accept", "text/csv"),
+        ("Accept-Language", "de"),
+        ("If-Match", "\"1\""),
+        ("If-None-Match", "*"),
+    ];
+    for (headers, is_shown) in [(&withheld[..], false), (&shown[..], true)] {
+        let post = |path| {
+            headers
+                .iter()
+                .fold(anonymous_post(&node, path), |request, (name, value)| {
+                    request.header(*name, *value)
+                })
+        };
+        let direct: Value = post("/v1/invoke/shop/head")
+            .send()
+            .await
+            .unwrap()
+            .json()
+            .await
+            .unwrap();
+        let state = run_async(&owner, post("/v1/invoke/shop/head?async=1")).await;
+        let queued: Value = state["output"].as_str().unwrap().parse().unwrap();
+        let frame = &reply(&node, "head", headers, "order").await["output"];
+        for (name, value) in headers {
+            assert_eq!(direct["headers"][name][0], *value);
+            for head in [&queued, frame] {
+                assert_eq!(
+                    head["headers"][name][0].as_str(),
+                    is_shown.then_some(*value),
+                    "{head}"
+                );
+            }
+        }
+    }
+}
