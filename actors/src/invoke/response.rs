@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use orama_proto::http::{HEADERS_MAX, HttpHead};
-use orama_proto::invocation::Trigger;
+use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::{KIB, OUTPUT_MAX_BYTES};
 use serde::Deserialize;
 use wasmtime::Caller;
@@ -57,13 +57,14 @@ enum Values {
 /// Returns 1 if the response was accepted. Otherwise logs the reason and returns 0.
 fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice) -> u32 {
     let guest = caller.data();
-    // A function that reads the HTTP request may also set the response. A handshake has already had its own.
+    // A function that reads the HTTP request may also set the response. A persistent socket has no use for one.
     let allowed = guest.kind.is_socket_event()
         || guest.function.spec.options.raw_http_response
-        || (guest.http_request.is_some() && guest.trigger != Trigger::Websocket);
+        || (guest.http_request.is_some() && guest.kind != InvocationKind::PersistentSocket);
     match read_response(caller, allowed, status, headers, body) {
         Ok(response) => {
             caller.data().check_body_fits();
+            keep_prints_private(caller.data_mut(), &response);
             caller.data_mut().http = Some(response);
             1
         }
@@ -71,6 +72,13 @@ fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice)
             warn(caller, &format!("set_http_response: {problem}"));
             0
         }
+    }
+}
+
+/// An HTTP handler may print anything, because a response replaces its output. That must not become a frame's reply.
+fn keep_prints_private(guest: &mut Guest, response: &GuestResponse) {
+    if guest.prefers_output() && !response.body.is_empty() {
+        guest.log_output();
     }
 }
 
@@ -247,5 +255,6 @@ fn keep(
         .map_err(|stop| stop.to_string())?;
     let data = memory.get(data).map_err(|_| NOT_IN_MEMORY)?;
     response.body.extend_from_slice(data);
+    keep_prints_private(guest, response);
     Ok(())
 }

@@ -201,6 +201,20 @@ impl Guest {
         }
     }
 
+    /// Moves what a command has printed from its result to its log.
+    pub(crate) fn log_output(&mut self) {
+        if let Stdout::Result(output) = &mut self.stdout {
+            let mut lines = LineStream::new(LogLevel::Info);
+            lines.write(&std::mem::take(output).bytes, &mut self.log);
+            lines.flush(&mut self.log);
+        }
+    }
+
+    /// Whether its output comes before its HTTP response. Such a function may set a response only because it has a request.
+    pub(crate) fn prefers_output(&self) -> bool {
+        self.kind == InvocationKind::SocketFrame && !self.function.spec.options.raw_http_response
+    }
+
     /// Counts the failure of a socket's handler, for the record and for a canary.
     pub(crate) fn report_failure(&mut self, message: &[u8]) {
         if !self.kind.reports_failures() && !self.kind.is_in_object() {

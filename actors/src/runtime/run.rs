@@ -317,7 +317,12 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
             (returned.unwrap_or_default(), guest.returned)
         }
     };
-    let (output, output_size, http) = match guest.http.take() {
+    let response = guest.http.take().filter(|response| {
+        // A typed handler has to return something after it has set a body.
+        let is_blank = output.is_empty() || output == b"null" && !response.body.is_empty();
+        is_blank || !guest.prefers_output()
+    });
+    let (output, output_size, http) = match response {
         Some(response) => {
             let size = response.sent + response.body.len() as u64;
             (response.body, size, Some(response.head))

@@ -233,3 +233,108 @@ async fn no_header_makes_a_result_or_a_reply_encoded_or_partial() {
         }
     }
 }
+
+/// A function that imports the request, prints `before`, sets a response, and prints `after`. It traps if that fails.
+fn responder(before: &str, status: u16, headers: &Value, body: &str, after: &str) -> Vec<u8> {
+    let headers = headers.to_string();
+    guests::wat(&format!(
+        r#"(module
+        (import "env" "get_http_request" (func $request (result i64)))
+        (import "env" "set_http_response" (func $respond (param i32 i32 i32 i32 i32) (result i32)))
+        (import "wasi_snapshot_preview1" "fd_write" (func $write (param i32 i32 i32 i32) (result i32)))
+        (memory (export "memory") 1)
+        (data (i32.const 100) {before:?})
+        (data (i32.const 200) {headers:?})
+        (data (i32.const 300) {body:?})
+        (data (i32.const 400) {after:?})
+        (func (export "orama_alloc") (param i32) (result i32) (i32.const 1024))
+        (func $print (param $at i32) (param $length i32)
+            (i32.store (i32.const 0) (local.get $at))
+            (i32.store (i32.const 4) (local.get $length))
+            (drop (call $write (i32.const 1) (i32.const 0) (i32.const 1) (i32.const 8))))
+        (func (export "_start")
+            (call $print (i32.const 100) (i32.const {}))
+            (if (i32.eqz (call $respond (i32.const {status}) (i32.const 200) (i32.const {}) (i32.const 300) (i32.const {})))
+                (then unreachable))
+            (call $print (i32.const 400) (i32.const {}))))"#,
+        before.len(),
+        headers.len(),
+        body.len(),
+        after.len()
+    ))
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_frames_reply_is_the_output_or_else_the_body_of_the_response() {
+    let node = Node::start().await;
+    let owner = node.tenant("shop").await;
+    for (is_raw, before, status, body, after, expected) in [
+        (false, "", 201, "", "output", Ok("output")),
+        (false, "output", 303, "", "", Ok("output")),
+        (false, "", 404, "body", "output", Ok("output")),
+        (false, "", 201, "body", "", Ok("body")),
+        (false, "", 201, "body", "null", Ok("body")),
+        (false, "a log line", 200, "body", "", Ok("body")),
+        (false, "", 404, "no such order", "", Err("no such order")),
+        (true, "", 404, "body", "output", Ok("body")),
+    ] {
+        let function = Deploy::new("order", &responder(before, status, &json!({}), body, after))
+            .public()
+            .metadata("raw_http_response", json!(is_raw));
+        owner.deploy(function).await;
+        let frame = reply(&node, "order", &[], "7").await;
+        match expected {
+            Ok(output) => assert_eq!(frame["output"], output, "{frame}"),
+            Err(message) => {
+                assert_eq!(frame["code"], "NOT_FOUND", "{frame}");
+                assert_eq!(frame["error"], message);
+            }
+        }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_frame_shows_another_origin_only_the_pages_that_cors_would() {
+    let node = Node::start().await;
+    let owner = node.tenant("shop").await;
+    let app = "https://app.example";
+    for (settings, status, allowed, is_readable) in [
+        (&[][..], 200, None, true),
+        (&[], 200, Some("https://admin.example"), false),
+        (&["site"], 200, None, false),
+        (&["site", "raw_http_response"], 200, None, false),
+        (&["site"], 200, Some("*"), true),
+        (&["own_cors"], 200, None, false),
+        (&["own_cors"], 404, None, false),
+        (&["own_cors"], 200, Some(app), true),
+    ] {
+        let headers = allowed.map_or(
+            json!({}),
+            |origin| json!({"access-control-allow-origin": origin}),
+        );
+        let mut function =
+            Deploy::new("home", &responder("", status, &headers, "welcome", "")).public();
+        for setting in settings {
+            function = function.metadata(setting, json!(true));
+        }
+        owner.deploy(function).await;
+        let own = reply(&node, "home", &[("origin", &node.url())], "").await;
+        assert!(own.to_string().contains("welcome"), "{own}");
+        let foreign = reply(&node, "home", &[("origin", app)], "").await;
+        assert_eq!(
+            foreign.to_string().contains("welcome"),
+            is_readable,
+            "{settings:?}: {foreign}"
+        );
+        assert_eq!(foreign["code"] == "FORBIDDEN", !is_readable, "{foreign}");
+    }
+
+    let status_only = Deploy::new("home", &responder("", 200, &json!({}), "", "output"))
+        .public()
+        .metadata("own_cors", json!(true));
+    owner.deploy(status_only).await;
+    assert_eq!(
+        reply(&node, "home", &[("origin", app)], "").await["output"],
+        "output"
+    );
+}

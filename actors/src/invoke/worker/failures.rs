@@ -99,12 +99,14 @@ pub(super) fn respond_to_expected(outcome: &mut Outcome, request: &Request) {
     });
 }
 
-/// Fails an asynchronous invocation whose response has an error status, because no client reads that status.
+/// Fails an asynchronous invocation or a frame whose response has an error status, because no client reads that status.
 pub(super) fn fail_by_status(outcome: &mut Outcome, request: &Request, module: &PreparedModule) {
     // A compiled function with this setting could always set a response, whose body is its result.
     let is_raw = request.function.spec.options.raw_http_response && module.script.is_none();
-    if request.kind == InvocationKind::Event
-        && !is_raw
+    if matches!(
+        request.kind,
+        InvocationKind::Event | InvocationKind::SocketFrame
+    ) && !is_raw
         && let Some(head) = outcome.http.take_if(|head| head.status >= 400)
         && let Ok(body) = &outcome.result
     {

@@ -18,6 +18,7 @@ use super::admission::{Admission, Slot};
 use super::attempt::{Attempts, Failure};
 use super::bodies::BodyMemory;
 use super::confirm::{CONFIRM_TIMEOUT, Confirmations};
+use super::cross_origin;
 use super::failures;
 use super::measure::{SUSPICIOUS_DURATION, Turn};
 use super::metrics::Metrics;
@@ -332,6 +333,7 @@ impl Invoker {
                     .await?
             };
             failures::respond_to_expected(&mut outcome, request);
+            cross_origin::withhold_body(&mut outcome, request, &module);
             failures::fail_by_status(&mut outcome, request, &module);
             socket_events::require_status(&mut outcome, request);
             worker.took(outcome.duration);

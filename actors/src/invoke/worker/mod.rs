@@ -5,6 +5,7 @@ mod admission;
 mod attempt;
 mod bodies;
 mod confirm;
+mod cross_origin;
 mod durable_objects;
 mod failures;
 mod forward;

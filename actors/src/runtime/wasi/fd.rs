@@ -1,6 +1,5 @@
 //! Descriptors: the standard streams are 0, 1 and 2, and all others are operations.
 
-use orama_proto::invocation::LogLevel;
 use orama_proto::limits::MIB;
 use wasmtime::Caller;
 
@@ -10,7 +9,6 @@ use crate::runtime::guest::{Guest, Stdout};
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Fault, GuestMemory, offset, split};
 use crate::runtime::operations::{self, Closed};
-use crate::runtime::output::LineStream;
 
 pub(super) const TABLE: &[Import] = &[
     import!([no_effect] async fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = fd_read),
@@ -81,13 +79,10 @@ fn close(caller: &mut Caller<'_, Guest>, fd: u32) -> Result<(), Errno> {
 /// Moves what a command has printed from its result to its log.
 fn truncate(caller: &mut Caller<'_, Guest>, fd: u32, size: u64) -> Result<(), Errno> {
     let guest = caller.data_mut();
-    let (Stream::Out, Stdout::Result(output), 0) = (guest.stdio.get(fd)?, &mut guest.stdout, size)
-    else {
+    let (Stream::Out, Stdout::Result(_), 0) = (guest.stdio.get(fd)?, &guest.stdout, size) else {
         return Err(Errno::INVAL);
     };
-    let mut lines = LineStream::new(LogLevel::Info);
-    lines.write(&std::mem::take(output).bytes, &mut guest.log);
-    lines.flush(&mut guest.log);
+    guest.log_output();
     Ok(())
 }
 
