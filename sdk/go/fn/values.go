@@ -143,32 +143,54 @@ type scanner interface {
 	Scan(src any) error
 }
 
-// scan passes a value to a scanner. If the scanner rejects a string, it is retried as a time and then as bytes.
+// scan passes a value to a scanner. If the scanner rejects it or panics, a BLOB is retried as text, and a string as a
+// time and then as bytes.
 func scan(into scanner, value any) error {
-	if encoded, isBlob := value.(blob); isBlob {
-		bytes, err := base64.StdEncoding.DecodeString(string(encoded))
-		if err == nil {
-			err = into.Scan(bytes)
+	attempts := scanAttempts{into: into}
+	switch value := value.(type) {
+	case blob:
+		bytes, err := base64.StdEncoding.DecodeString(string(value))
+		if err != nil {
+			return err
 		}
 		// The method may have been written for the base64 text that it gets from older nodes.
-		if err != nil && into.Scan(string(encoded)) == nil {
+		if attempts.accepts(bytes) || attempts.accepts(string(value)) {
 			return nil
 		}
-		return err
+	case string:
+		if attempts.accepts(value) {
+			return nil
+		}
+		if at, err := parseTime(value); err == nil && attempts.accepts(at) || attempts.accepts([]byte(value)) {
+			return nil
+		}
+	default:
+		return into.Scan(plain(value))
 	}
-	value = plain(value)
-	err := into.Scan(value)
-	text, isText := value.(string)
-	if err == nil || !isText {
-		return err
+	if attempts.err == nil {
+		panic(attempts.panicked)
 	}
-	if at, parseErr := parseTime(text); parseErr == nil && into.Scan(at) == nil {
-		return nil
+	return attempts.err
+}
+
+// scanAttempts keeps a scanner's first error and its first panic.
+type scanAttempts struct {
+	into     scanner
+	err      error
+	panicked any
+}
+
+func (a *scanAttempts) accepts(value any) bool {
+	defer func() {
+		if cause := recover(); a.panicked == nil {
+			a.panicked = cause
+		}
+	}()
+	err := a.into.Scan(value)
+	if a.err == nil {
+		a.err = err
 	}
-	if into.Scan([]byte(text)) == nil {
-		return nil
-	}
-	return err
+	return err == nil
 }
 
 // set puts a value of a row into a variable. The value is nil, a json.Number, a string or a blob.

@@ -7,6 +7,7 @@ import (
 	"math"
 	"math/big"
 	"reflect"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -338,4 +339,38 @@ func TestAScannerCanWriteIntoItsMap(t *testing.T) {
 	if err := fill(&got, []byte(`[{"tag":"new"}]`)); err != nil || !reflect.DeepEqual(got, scannedSet{"new": true}) {
 		t.Errorf("got %v, %v", got, err)
 	}
+}
+
+// asserted is a scanner that panics for any other type than T, and rejects the value "bad".
+type asserted[T any] struct{ value T }
+
+func (a *asserted[T]) Scan(src any) error {
+	a.value = src.(T)
+	if src == "bad" || src == "bad=" {
+		return errors.New("a bad value")
+	}
+	return nil
+}
+
+func TestAScannerThatPanicsGetsTheValueInAnotherForm(t *testing.T) {
+	var row struct {
+		Text  asserted[string]
+		Bytes asserted[[]byte]
+		At    asserted[time.Time]
+	}
+	err := fill(&row, []byte(`[{"text":{"blob":"AP8="},"bytes":"ab","at":"2026-02-03"}]`))
+	if err != nil || row.Text.value != "AP8=" || string(row.Bytes.value) != "ab" || row.At.value.Day() != 3 {
+		t.Errorf("got %+v, %v", row, err)
+	}
+	for _, rows := range []string{`[{"text":"bad"}]`, `[{"text":{"blob":"bad="}}]`} {
+		if err := fill(&row, []byte(rows)); err == nil || !strings.Contains(err.Error(), "a bad value") {
+			t.Errorf("%s: got %v", rows, err)
+		}
+	}
+	defer func() {
+		if _, isAssertion := recover().(*runtime.TypeAssertionError); !isAssertion {
+			t.Error("a scanner that takes no form of the value must still panic")
+		}
+	}()
+	fill(&row, []byte(`[{"at":"never"}]`))
 }
