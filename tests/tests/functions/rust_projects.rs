@@ -121,8 +121,15 @@ async fn an_outdated_sdk_is_reported_and_replaced_without_losing_an_edit() {
         for backup in backups {
             fs::write(dir.join("fn/VERSION"), "0.3.9\r\n").unwrap();
             fs::write(dir.join("fn/edit"), backup).unwrap();
-            orama.ok_in(&dir, &update).await;
-            orama.ok_in(&dir, &update).await;
+            let steps = orama.run_in(&dir, &update).await.expect_code(0).all();
+            assert!(
+                steps.contains("recognize an event by its trigger"),
+                "{steps}"
+            );
+            assert_eq!(steps.contains("PasswordHash"), language == "go", "{steps}");
+            assert!(!steps.contains("0.3.6"), "{steps}");
+            let again = orama.run_in(&dir, &update).await.expect_code(0).all();
+            assert!(!again.contains("With the new"), "{again}");
         }
         for backup in backups {
             assert_eq!(

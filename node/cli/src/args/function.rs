@@ -34,7 +34,7 @@ pub enum FunctionCommand {
     InitTests(BuildArgs),
     /// Replace a project's copy of the Go or Rust SDK with this release's
     ///
-    /// The old copy is kept in .fn-old, in case you have edited it.
+    /// The old copy is kept in .fn-old, in case you have edited it. The command prints what to check in your code.
     UpdateSdk(BuildArgs),
     /// Write the Vitest plugin into `node_modules`; vitest.config.mjs runs this
     #[command(hide = true)]

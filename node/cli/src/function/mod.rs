@@ -21,6 +21,7 @@ pub(crate) mod project;
 mod run_schedule;
 mod script_entry;
 mod sdk_copy;
+mod sdk_upgrade_steps;
 mod static_assets;
 mod test_host;
 mod toolchain;

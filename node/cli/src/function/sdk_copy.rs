@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::discovery::nearest_with;
 use super::init::{File, GO_SDK, RUST_SDK};
+use super::sdk_upgrade_steps::{self, UpgradeStep};
 use super::{cargo_workspace, go_module};
 use crate::App;
 use crate::error::{CliError, Result};
@@ -24,7 +25,7 @@ const OLD_COPY: &str = ".fn-old";
 /// The name of the Rust package in its manifest.
 const RUST_PACKAGE: &str = "[package]\nname = \"orama-fn\"\n";
 
-#[derive(Clone, Copy)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Sdk {
     Go,
     Rust,
@@ -59,10 +60,11 @@ pub(super) fn run(app: &mut App, dir: &Path) -> Result<()> {
             dir.display()
         )));
     };
+    let steps = copy.upgrade_steps();
     let old_copy = copy.update(&mut app.out)?;
     let path = copy.root.join("fn");
     app.out.value_or_line(
-        &json!({"path": path, "version": RELEASE, "old_copy": old_copy}),
+        &json!({"path": path, "version": RELEASE, "old_copy": old_copy, "upgrade_steps": steps}),
         format!("{} has the SDK of {RELEASE}.", path.display()),
     )
 }
@@ -88,6 +90,10 @@ impl SdkCopy {
                 .ok()?
                 .trim(),
         )
+    }
+
+    fn upgrade_steps(&self) -> Vec<UpgradeStep> {
+        sdk_upgrade_steps::since(self.release(), self.sdk)
     }
 
     /// Warns once, however many functions share the copy.
@@ -122,6 +128,7 @@ impl SdkCopy {
         if files.iter().all(is_same) {
             return Ok(None);
         }
+        let steps = self.upgrade_steps();
         // Written first, so that a full disk leaves the old copy in place.
         let staged = tempfile::tempdir_in(&self.root)
             .map_err(CliError::file("cannot write to", &self.root))?;
@@ -139,6 +146,12 @@ impl SdkCopy {
             "The old SDK is now in {}. Carry over your own edits, if any, and delete it.",
             old.display()
         ));
+        if !steps.is_empty() {
+            out.progress("Before you deploy, check your code for these changes:");
+        }
+        for step in steps {
+            out.progress(format_args!("- {}: {}", step.release, step.text));
+        }
         go_module::warn_if_vendored(&self.root, out);
         Ok(Some(old))
     }
