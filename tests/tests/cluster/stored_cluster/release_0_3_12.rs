@@ -15,7 +15,7 @@ struct Stored {
     large_file: String,
 }
 
-async fn check_large_file_and_shared_assets(shop: &Tenant, archive: &Archive) {
+pub(super) async fn check_large_file_and_shared_assets(shop: &Tenant, archive: &Archive) {
     let stored: Stored = read_description(&archive.dir);
     let large = "unchanged ".repeat(30_000);
     for path in [

@@ -113,13 +113,17 @@ async fn the_cluster_keeps_its_data_and_credentials_and_accepts_writes() {
 }
 
 pub(super) async fn check_members(cluster: &Cluster, archive: &Archive) {
-    let stored: Stored = read_description(&archive.dir);
     for i in 0..MEMBERS {
         let shop = cluster.node(i).client("shop", &archive.stored.api_key);
         check_objects_and_assets(&shop, archive).await;
-        check_urls_and_api_keys(cluster.node(i), &stored).await;
-        check_tokens_and_operators(cluster.node(i), &stored).await;
+        check_credentials(cluster.node(i), archive).await;
     }
+}
+
+pub(super) async fn check_credentials(node: &Node, archive: &Archive) {
+    let stored: Stored = read_description(&archive.dir);
+    check_urls_and_api_keys(node, &stored).await;
+    check_tokens_and_operators(node, &stored).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
