@@ -2,13 +2,13 @@
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, Node, Tenant, guests, older_release, orama_binary};
+use orama_tests::{Deploy, LAST_RELEASE, Node, Tenant, guests, older_release, orama_binary};
 use reqwest::Method;
 use serde_json::{Value, json};
 
 /// The releases that `scripts/build-older-release` lists, oldest first.
-const RELEASES: [&str; 7] = [
-    "0.1.0", "0.2.3", "0.2.9", "0.2.14", "0.2.18", "0.3.3", "0.3.12",
+const RELEASES: [&str; 8] = [
+    "0.1.0", "0.2.3", "0.2.9", "0.2.14", "0.2.18", "0.3.3", "0.3.12", "0.3.15",
 ];
 const THREE_NODES: Convergence = Convergence {
     members: 3,
@@ -90,6 +90,12 @@ async fn each_node_serves_during_a_rolling_upgrade_from_0_3_3() {
 #[ignore = "needs release 0.3.12; `./check --full` runs it"]
 async fn each_node_serves_during_a_rolling_upgrade_from_0_3_12() {
     rolling_upgrade("0.3.12").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs the last release; `./check --full` runs it"]
+async fn each_node_serves_during_a_rolling_upgrade_from_the_last_release() {
+    rolling_upgrade(LAST_RELEASE).await;
 }
 
 async fn rolling_upgrade(release: &str) {

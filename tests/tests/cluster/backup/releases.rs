@@ -42,7 +42,7 @@ async fn fill(node: &Node) -> impl AsyncFn(&Node) + use<> {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs older releases; `./check --full` runs it"]
 async fn the_backup_of_each_release_verifies_and_restores() {
-    for release in ["0.3.12", "0.3.3", "0.2.18", "0.2.14", "0.2.9"] {
+    for release in ["0.3.15", "0.3.12", "0.3.3", "0.2.18", "0.2.14", "0.2.9"] {
         let home = tempfile::tempdir().unwrap();
         let dir = home.path().to_str().unwrap();
         let source = Node::builder().binary(older_release(release)).start().await;
