@@ -1,7 +1,8 @@
-//! Black-box tests of releasing safely: error rates, canaries and HTTPS.
+//! Black-box tests of releasing safely: error rates, canaries, HTTPS, and what has changed since the last release.
 
 mod canary_api;
 mod hashed_assets;
+mod last_release;
 mod outcomes;
 mod private_versions;
 mod response_status;
