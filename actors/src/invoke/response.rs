@@ -77,7 +77,8 @@ fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice)
 
 /// An HTTP handler may print anything, because a response replaces its output. That must not become a frame's reply.
 fn keep_prints_private(guest: &mut Guest, response: &GuestResponse) {
-    if guest.prefers_output() && !response.body.is_empty() {
+    let is_only_status = response.body.is_empty() && matches!(response.head.status, 200..=202);
+    if guest.prefers_output() && (!is_only_status || guest.function.spec.options.site) {
         guest.log_output();
     }
 }

@@ -318,8 +318,9 @@ pub(super) fn finish(guest: &mut Guest, run_result: Result<Option<Vec<u8>>, Fail
         }
     };
     let response = guest.http.take().filter(|response| {
-        // A typed handler has to return something after it has set a body.
-        let is_blank = output.is_empty() || output == b"null" && !response.body.is_empty();
+        // A typed handler has to return something after it has set its result.
+        let has_result = !response.body.is_empty() || response.head.status >= 400;
+        let is_blank = output.is_empty() || output == b"null" && has_result;
         is_blank || !guest.prefers_output()
     });
     let (output, output_size, http) = match response {

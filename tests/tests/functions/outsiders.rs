@@ -270,7 +270,15 @@ async fn a_frames_reply_is_the_output_or_else_the_body_of_the_response() {
     let owner = node.tenant("shop").await;
     for (is_raw, before, status, body, after, expected) in [
         (false, "", 201, "", "output", Ok("output")),
-        (false, "output", 303, "", "", Ok("output")),
+        (false, "output", 201, "", "", Ok("output")),
+        (
+            false,
+            "a log line",
+            404,
+            "",
+            "null",
+            Err("the function returned status 404"),
+        ),
         (false, "", 404, "body", "output", Ok("output")),
         (false, "", 201, "body", "", Ok("body")),
         (false, "", 201, "body", "null", Ok("body")),
