@@ -337,6 +337,40 @@ async fn a_frame_shows_another_origin_only_the_pages_that_cors_would() {
         assert_eq!(foreign["code"] == "FORBIDDEN", !is_readable, "{foreign}");
     }
 
+    let without_request = r#"(module
+        (import "env" "set_http_response" (func $respond (param i32 i32 i32 i32 i32) (result i32)))
+        (memory (export "memory") 1)
+        (data (i32.const 0) "welcome")
+        (func (export "_start") (drop (call $respond (i32.const 200) (i32.const 0) (i32.const 0) (i32.const 0) (i32.const 7)))))"#;
+    let page = "fetch: () => new Response('welcome')";
+    for (module, is_page) in [
+        (guests::wat(without_request), true),
+        (
+            guests::script(&format!("export default {{ {page} }};")),
+            true,
+        ),
+        (
+            guests::script(&format!(
+                "export default {{ {page}, frame: () => 'welcome' }};"
+            )),
+            false,
+        ),
+    ] {
+        for is_site in [true, false] {
+            let function = Deploy::new("home", &module)
+                .public()
+                .metadata("raw_http_response", json!(true))
+                .metadata("site", json!(is_site));
+            owner.deploy(function).await;
+            let foreign = reply(&node, "home", &[("origin", app)], "").await;
+            assert_eq!(
+                foreign["output"] == "welcome",
+                !(is_page && is_site),
+                "{foreign}"
+            );
+        }
+    }
+
     let status_only = Deploy::new("home", &responder("", 200, &json!({}), "", "output"))
         .public()
         .metadata("own_cors", json!(true));

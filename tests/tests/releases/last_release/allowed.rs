@@ -30,10 +30,9 @@ const ALLOWED: &[Allowed] = &[
     },
     Allowed {
         changelog: "body is now a frame's reply only for the [origins that it allows]",
-        programs: &[Go, Rust],
+        programs: &[Go, Rust, JavaScript, Worker],
         covers: |it| {
-            let error =
-                "the function's HTTP response has no Access-Control-Allow-Origin for this page";
+            let error = "a page of another origin may not read this HTTP response through a frame";
             let reply =
                 json!({"status": "error", "code": "FORBIDDEN", "error": error, "retryable": false});
             is_outsiders(SendFrame, it)
