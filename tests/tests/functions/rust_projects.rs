@@ -127,6 +127,7 @@ async fn an_outdated_sdk_is_reported_and_replaced_without_losing_an_edit() {
                 "{steps}"
             );
             assert_eq!(steps.contains("PasswordHash"), language == "go", "{steps}");
+            assert!(steps.contains("wrong branch"), "{steps}");
             assert!(!steps.contains("0.3.6"), "{steps}");
             let again = orama.run_in(&dir, &update).await.expect_code(0).all();
             assert!(!again.contains("With the new"), "{again}");

@@ -129,6 +129,12 @@ impl SdkCopy {
             return Ok(None);
         }
         let steps = self.upgrade_steps();
+        let heading = match self.release() {
+            Some(_) => "Before you deploy, check your code for these changes:",
+            None => {
+                "The old SDK does not name its release, so it may have some of these changes. Check your code for them:"
+            }
+        };
         // Written first, so that a full disk leaves the old copy in place.
         let staged = tempfile::tempdir_in(&self.root)
             .map_err(CliError::file("cannot write to", &self.root))?;
@@ -147,7 +153,7 @@ impl SdkCopy {
             old.display()
         ));
         if !steps.is_empty() {
-            out.progress("Before you deploy, check your code for these changes:");
+            out.progress(heading);
         }
         for step in steps {
             out.progress(format_args!("- {}: {}", step.release, step.text));

@@ -7,8 +7,9 @@ use super::sdk_copy::Sdk;
 /// A release and a step on each line, oldest first. A test generates it from the changelog, so that other edits of the
 /// changelog do not rebuild the CLI.
 const STEPS: &str = include_str!("sdk_upgrade_steps.txt");
-/// How a step of the changelog begins if it concerns an SDK.
-const SUBJECTS: [(&str, &[Sdk]); 3] = [
+/// How a step of the changelog begins if it concerns a project's code.
+const SUBJECTS: [(&str, &[Sdk]); 4] = [
+    ("A Go or Rust function", &[Sdk::Go, Sdk::Rust]),
     ("With the new Go SDK, ", &[Sdk::Go]),
     ("With the new Rust SDK, ", &[Sdk::Rust]),
     ("With the new Go or Rust SDK, ", &[Sdk::Go, Sdk::Rust]),
