@@ -114,9 +114,8 @@ impl Page {
         let mut headlines = String::new();
         let mut sections = String::new();
         for name in names {
-            let section = fs::read_to_string(self.file(name, Run::First));
-            let section =
-                section.unwrap_or_else(|_| format!("## {name}\n\nThis benchmark failed."));
+            let section = fs::read_to_string(self.file(name, Run::First))
+                .unwrap_or_else(|_| format!("## {name}\n\nThis benchmark failed."));
             let second = fs::read_to_string(self.file(name, Run::Second)).unwrap_or_default();
             let mut body = Vec::new();
             for line in section.lines() {

@@ -74,8 +74,10 @@ const function :Workerd.Worker = ({worker});
 
     async fn start(command: &mut Command, addr: SocketAddr, dir: TempDir) -> anyhow::Result<Self> {
         let program = command.get_program().display().to_string();
-        let version = Command::new(&program).arg("--version").output();
-        let version = version.with_context(|| format!("no {program} on PATH; use benches/run"))?;
+        let version = Command::new(&program)
+            .arg("--version")
+            .output()
+            .with_context(|| format!("no {program} on PATH; use benches/run"))?;
         let command = command.current_dir(dir.path());
         let mut runtime = Self {
             addr,

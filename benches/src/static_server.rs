@@ -26,8 +26,11 @@ pub async fn serve(workers: usize, body: &'static [u8]) -> anyhow::Result<()> {
     })
     .workers(workers)
     .bind(("127.0.0.1", 0))?;
-    let address = server.addrs().first().copied();
-    let address = address.ok_or_else(|| anyhow::anyhow!("the server has no address"))?;
+    let address = server
+        .addrs()
+        .first()
+        .copied()
+        .ok_or_else(|| anyhow::anyhow!("the server has no address"))?;
     println!("{address}");
     std::io::stdout().flush()?;
     server.run().await?;

@@ -195,8 +195,11 @@ fn require_same_cluster(reports: &[DirectoryReport]) -> Result<(), RecoveryError
 /// [`RecoveryError::DifferentClusters`].
 pub fn best(reports: &[DirectoryReport]) -> Result<Option<&DirectoryReport>, RecoveryError> {
     require_same_cluster(reports)?;
-    let groups = reports.iter().flat_map(|report| &report.groups);
-    let groups: BTreeSet<GroupId> = groups.map(|g| g.group).collect();
+    let groups: BTreeSet<GroupId> = reports
+        .iter()
+        .flat_map(|report| &report.groups)
+        .map(|g| g.group)
+        .collect();
     let up_to_date_groups = |report: &DirectoryReport| {
         let is_most_recent = |group: &&GroupId| {
             let progress = report.progress(**group);

@@ -45,10 +45,13 @@ fn force_new_cluster(
     others: &[PathBuf],
     lost_groups: &[String],
 ) -> anyhow::Result<String> {
-    let lost_groups = lost_groups.iter().map(|name| group(name));
-    let lost_groups = lost_groups.collect::<anyhow::Result<Vec<GroupId>>>()?;
-    let report = boot::runtime()?.block_on(recovery::force_new_cluster(&dir, others, &lost_groups));
-    let report = report.map_err(without_source)?;
+    let lost_groups = lost_groups
+        .iter()
+        .map(|name| group(name))
+        .collect::<anyhow::Result<Vec<GroupId>>>()?;
+    let report = boot::runtime()?
+        .block_on(recovery::force_new_cluster(&dir, others, &lost_groups))
+        .map_err(without_source)?;
     let cluster = report
         .topology
         .cluster
@@ -64,8 +67,10 @@ Cleanup of orphaned files, modules and databases is paused. After you have check
 }
 
 fn group(name: &str) -> anyhow::Result<GroupId> {
-    let number = name.strip_prefix("data-").and_then(|n| n.parse().ok());
-    let number = number.filter(|number| *number > 0);
+    let number = name
+        .strip_prefix("data-")
+        .and_then(|n| n.parse().ok())
+        .filter(|number| *number > 0);
     let invalid = || {
         format!(
             "--accept-data-loss: {name:?} is not a data group; data groups are named data-1, data-2 and so on"

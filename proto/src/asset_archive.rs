@@ -156,8 +156,7 @@ mod tests {
             files in prop::collection::btree_map("[a-zé ]{1,80}(/[a-z]{1,80}){0,2}", any::<Vec<u8>>(), 0..5)
         ) {
             let archive = pack(&files).unwrap();
-            let found = index(&archive).unwrap().into_iter();
-            let found: BTreeMap<_, _> = found.map(|(path, at)| (path, archive[at].to_vec())).collect();
+            let found: BTreeMap<_, _> = index(&archive).unwrap().into_iter().map(|(path, at)| (path, archive[at].to_vec())).collect();
             prop_assert_eq!(found, files);
         }
 

@@ -115,8 +115,9 @@ impl AssetRules {
                 return Err(AssetArchiveError::TooManyRules(file));
             }
             let text = text.trim_start_matches('\u{feff}').replace("\r\n", "\n");
-            let lines = (1..).zip(text.split(['\n', '\r']).map(str::trim));
-            let lines = lines.filter(|(_, text)| !text.is_empty() && !text.starts_with('#'));
+            let lines = (1..)
+                .zip(text.split(['\n', '\r']).map(str::trim))
+                .filter(|(_, text)| !text.is_empty() && !text.starts_with('#'));
             for (count, (line, text)) in lines.enumerate() {
                 if count == ASSET_RULES_MAX {
                     return Err(AssetArchiveError::TooManyRules(file));
@@ -243,8 +244,10 @@ impl AssetRules {
         if name == "basic-auth" {
             return Err("password protection with Basic-Auth is not supported");
         }
-        let rule = self.headers.last_mut();
-        let rule = rule.ok_or("a path must come before the first header")?;
+        let rule = self
+            .headers
+            .last_mut()
+            .ok_or("a path must come before the first header")?;
         let uses = |text| rule.pattern.as_ref().map_or(0, |it| it.uses_in(text));
         let value = match value.map(|text| (text.to_owned(), uses(text))) {
             None => HeaderValue::Removed,
@@ -259,8 +262,10 @@ impl AssetRules {
 
 impl RedirectRule {
     fn parse(line: &str, files: &Files) -> Result<Self, Problem> {
-        let words = line.split_whitespace();
-        let words: Vec<&str> = words.take_while(|word| !word.starts_with('#')).collect();
+        let words: Vec<&str> = line
+            .split_whitespace()
+            .take_while(|word| !word.starts_with('#'))
+            .collect();
         let (source, target, status) = match words[..] {
             [source, target] => (source, target, "302"),
             [source, target, status] => (source, target, status),

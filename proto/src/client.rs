@@ -37,8 +37,12 @@ pub struct ClientIdError;
 impl FromStr for ClientId {
     type Err = ClientIdError;
     fn from_str(text: &str) -> Result<Self, ClientIdError> {
-        let parts = text.strip_prefix(PREFIX).ok_or(ClientIdError)?.split('-');
-        let parts: Result<Vec<u64>, _> = parts.map(|part| u64::from_str_radix(part, 16)).collect();
+        let parts: Result<Vec<u64>, _> = text
+            .strip_prefix(PREFIX)
+            .ok_or(ClientIdError)?
+            .split('-')
+            .map(|part| u64::from_str_radix(part, 16))
+            .collect();
         let id = match parts.as_deref() {
             Ok(&[node, start, number]) => Self {
                 node: NodeId(node),

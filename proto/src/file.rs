@@ -63,8 +63,7 @@ impl FileId {
         });
         let mut level: Vec<Node> = leaves.collect();
         loop {
-            let lists = level.chunks(LINKS_MAX).map(list);
-            let lists: Vec<([u8; 32], Node)> = lists.collect();
+            let lists: Vec<([u8; 32], Node)> = level.chunks(LINKS_MAX).map(list).collect();
             if let [(digest, _)] = lists[..] {
                 return Self { list: true, digest };
             }

@@ -52,8 +52,7 @@ impl Golden {
         if self.write && !self.lines.contains_key(sample) {
             self.lines.insert(sample.into(), hex(&make()));
         }
-        let line = self.lines.get(sample);
-        let line = line.unwrap_or_else(|| {
+        let line = self.lines.get(sample).unwrap_or_else(|| {
             panic!(
                 "{sample} is not in {}. A new sample is added by ORAMA_GOLDEN=write.",
                 self.path.display()

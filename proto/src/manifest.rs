@@ -163,8 +163,9 @@ impl Manifest {
                 return Err(invalid(key, reason.into()));
             }
         }
-        let keys = map.keys();
-        let keys = keys.filter(|key| NOT_OFFERED.iter().all(|(other, _)| other != key));
+        let keys = map
+            .keys()
+            .filter(|key| NOT_OFFERED.iter().all(|(other, _)| other != key));
         check_keys(keys, &[KEYS, KnownOptions::KEYS].concat(), "")?;
         // `reactor` is accepted for compatibility with Orama Network, but ignored: reactors are detected by their
         // exports.

@@ -81,8 +81,11 @@ impl Acknowledged {
     pub async fn upload(&mut self) -> String {
         let text = self.unique_text();
         let body = json!({ "data": STANDARD.encode(&text) });
-        let stored = self.post("/v1/storage/upload", &body).await;
-        let stored = stored.expect(200).json();
+        let stored = self
+            .post("/v1/storage/upload", &body)
+            .await
+            .expect(200)
+            .json();
         let cid = stored["cid"].as_str().expect("the file's id").to_owned();
         self.files.insert(cid.clone(), text);
         cid

@@ -109,9 +109,14 @@ impl Browser {
 
     /// Opens a page in a new tab.
     pub async fn open(&self, url: &str) -> Tab {
-        let target = http_client().put(format!("http://{}/json/new", self.address));
-        let target = target.send().await.expect("a new tab");
-        let target: Value = target.json().await.expect("the tab's description");
+        let target: Value = http_client()
+            .put(format!("http://{}/json/new", self.address))
+            .send()
+            .await
+            .expect("a new tab")
+            .json()
+            .await
+            .expect("the tab's description");
         let debugger_url = target["webSocketDebuggerUrl"]
             .as_str()
             .expect("the tab's address");
@@ -153,10 +158,12 @@ impl Tab {
         let sent = self.socket.send(Message::text(command.to_string())).await;
         sent.expect("sending a command");
         loop {
-            let frame = tokio::time::timeout(PATIENCE, self.socket.next()).await;
-            let frame = frame.expect("a response in time").expect("an open socket");
-            let response = serde_json::from_slice(&frame.expect("a frame").into_data());
-            let mut response: Value = response.unwrap_or_default();
+            let frame = tokio::time::timeout(PATIENCE, self.socket.next())
+                .await
+                .expect("a response in time")
+                .expect("an open socket");
+            let mut response: Value =
+                serde_json::from_slice(&frame.expect("a frame").into_data()).unwrap_or_default();
             if response["id"] == self.last_id {
                 return response["result"].take();
             }

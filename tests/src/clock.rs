@@ -19,8 +19,10 @@ impl Default for Clock {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/clock.c");
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-Wall", "-Werror", source, "-ldl", "-o"]);
-        let output = compiler.arg(dir.path().join("clock.so")).output();
-        let output = output.expect("a C compiler");
+        let output = compiler
+            .arg(dir.path().join("clock.so"))
+            .output()
+            .expect("a C compiler");
         assert!(output.status.success(), "{output:?}");
         let offset = File::create(dir.path().join("offset")).expect("a file");
         let clock = Self { dir, offset };

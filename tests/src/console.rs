@@ -181,8 +181,8 @@ impl Console {
     pub async fn problems(&mut self) -> Vec<String> {
         self.settled().await;
         if self.value("typeof axe").await != "object" {
-            let axe = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(AXE));
-            let axe = axe.expect("axe-core is missing; scripts/install-test-tools.sh installs it");
+            let axe = std::fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(AXE))
+                .expect("axe-core is missing; scripts/install-test-tools.sh installs it");
             self.value(&format!("{axe}; null")).await;
         }
         let run = json!({"expression": RUN_AXE, "returnByValue": true, "awaitPromise": true});

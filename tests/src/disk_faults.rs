@@ -65,8 +65,10 @@ impl Default for DiskFaults {
         let source = concat!(env!("CARGO_MANIFEST_DIR"), "/src/disk_faults.c");
         let mut compiler = Command::new("cc");
         compiler.args(["-shared", "-fPIC", "-Wall", "-Werror", source, "-o"]);
-        let output = compiler.arg(dir.path().join("faults.so")).output();
-        let output = output.expect("a C compiler");
+        let output = compiler
+            .arg(dir.path().join("faults.so"))
+            .output()
+            .expect("a C compiler");
         assert!(output.status.success(), "{output:?}");
         let table = File::create(dir.path().join("table")).expect("a file");
         let empty = vec![0; SLOTS * SLOT_BYTES];
@@ -154,7 +156,10 @@ impl DiskFaults {
 /// The data directory without symbolic links, as the kernel names open files. It need not exist yet.
 fn real_data_dir(node: &Node) -> PathBuf {
     let dir = node.data_dir();
-    let parent = dir.parent().expect("the data directory's parent");
-    let parent = parent.canonicalize().expect("an existing directory");
+    let parent = dir
+        .parent()
+        .expect("the data directory's parent")
+        .canonicalize()
+        .expect("an existing directory");
     parent.join(dir.file_name().expect("the data directory's name"))
 }

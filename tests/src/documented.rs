@@ -145,9 +145,9 @@ pub async fn run(name: &str, orama: &Path, script: &str) -> Option<String> {
     let mut transcript = String::new();
     let mut deadline = Instant::now() + BLOCK_TIMEOUT;
     loop {
-        let line = timeout_at(deadline, lines.next_segment()).await;
-        let line =
-            line.unwrap_or_else(|_| panic!("{transcript}\n{name}: the last block timed out"));
+        let line = timeout_at(deadline, lines.next_segment())
+            .await
+            .unwrap_or_else(|_| panic!("{transcript}\n{name}: the last block timed out"));
         let Some(line) = line.expect("the output of bash") else {
             break;
         };

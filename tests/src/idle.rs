@@ -69,8 +69,10 @@ impl EventStream {
                     return Some(data.trim_end().to_owned());
                 }
             }
-            let chunk = timeout(PATIENCE, self.response.chunk()).await;
-            let chunk = chunk.expect("an event in time").ok()??;
+            let chunk = timeout(PATIENCE, self.response.chunk())
+                .await
+                .expect("an event in time")
+                .ok()??;
             self.unread.push_str(&String::from_utf8_lossy(&chunk));
         }
     }

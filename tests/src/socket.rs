@@ -57,8 +57,9 @@ impl Socket {
     ) -> Result<(Self, Option<String>), u16> {
         let offer = protocols.map(|protocols| ("sec-websocket-protocol", protocols));
         let (socket, headers) = Self::with_headers(url, path, offer.as_slice()).await?;
-        let protocol = headers.get("sec-websocket-protocol");
-        let protocol = protocol.and_then(|name| name.to_str().ok().map(str::to_owned));
+        let protocol = headers
+            .get("sec-websocket-protocol")
+            .and_then(|name| name.to_str().ok().map(str::to_owned));
         Ok((socket, protocol))
     }
 

@@ -74,8 +74,9 @@ impl Subscriber {
     /// Waits for the next event.
     pub async fn next(&mut self) -> SubscriberEvent {
         loop {
-            let next = timeout(PATIENCE, self.0.next()).await;
-            let next = next.expect("a frame in time");
+            let next = timeout(PATIENCE, self.0.next())
+                .await
+                .expect("a frame in time");
             match next.expect("the socket is open").expect("a whole frame") {
                 Message::Text(frame) => return parse_frame(&frame),
                 Message::Close(reason) => {

@@ -7,8 +7,9 @@ use tokio::process::Command;
 
 /// The directory that holds Wrangler's `node_modules`, and a recent Node.js if the system has none.
 pub fn prefix() -> PathBuf {
-    let prefix = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.build/wrangler");
-    let prefix = prefix.canonicalize();
+    let prefix = Path::new(env!("CARGO_MANIFEST_DIR"))
+        .join("../.build/wrangler")
+        .canonicalize();
     prefix.expect("Wrangler is not installed: run scripts/install-test-tools.sh")
 }
 
@@ -44,8 +45,11 @@ pub fn command(dir: &Path) -> Command {
 
 /// Runs a Wrangler command that must succeed, and returns its stdout.
 pub async fn run(dir: &Path, args: &[&str]) -> String {
-    let output = command(dir).args(args).output().await;
-    let output = output.expect("Node.js must be installed");
+    let output = command(dir)
+        .args(args)
+        .output()
+        .await
+        .expect("Node.js must be installed");
     let stdout = String::from_utf8_lossy(&output.stdout);
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(

@@ -39,9 +39,10 @@ impl Admin {
         backup: &MasterKeys,
     ) -> Result<Vec<u8>, ApiError> {
         self.meta.catch_up().await?;
-        let record = self.meta.namespace_record(namespace);
-        let mut record =
-            record.ok_or_else(|| errors::not_found("namespace", namespace.as_str()))?;
+        let mut record = self
+            .meta
+            .namespace_record(namespace)
+            .ok_or_else(|| errors::not_found("namespace", namespace.as_str()))?;
         record.key_issuer = self.key_issuer();
         replace_data_key(&mut record, self.vaults.masters(), backup)
             .map_err(|error| secrets::api_error(&error))?;

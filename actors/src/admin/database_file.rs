@@ -64,8 +64,11 @@ impl Admin {
         self.meta.require_everywhere(Release::ADOPTION)?;
         self.must_be_restoring(namespace).await?;
         let deadline = Instant::now() + STATEMENT_TIMEOUT;
-        let database = self.sql.database(namespace, deadline).await;
-        let database = database.map_err(sql_error)?;
+        let database = self
+            .sql
+            .database(namespace, deadline)
+            .await
+            .map_err(sql_error)?;
         // An empty write creates the database. Replicas keep the file only for a database that exists.
         let empty = vec![exec_op("SELECT 1", Vec::new())];
         let request_id = caller.request_id;
@@ -77,11 +80,12 @@ impl Admin {
         self.must_be_restoring(namespace).await?;
         let scrub_version = self.database_state(caller).await?.scrub_version;
 
-        let upload = self
+        let mut upload = self
             .cluster
             .data()
-            .begin_adoption(database, announced_bytes);
-        let mut upload = upload.await.map_err(adoption_error)?;
+            .begin_adoption(database, announced_bytes)
+            .await
+            .map_err(adoption_error)?;
         while let Some(bytes) = file.try_next().await? {
             upload.write(bytes).await.map_err(adoption_error)?;
         }

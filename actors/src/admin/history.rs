@@ -49,10 +49,10 @@ impl Admin {
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let histories = self.cluster.data().histories();
-        let response = histories
+        let mut response = histories
             .query_at(&database, at, vec![query], deadline)
-            .await;
-        let mut response = response.map_err(|error| history_error(error, at, read_failed))?;
+            .await
+            .map_err(|error| history_error(error, at, read_failed))?;
         response.results.pop().ok_or_else(internal)
     }
 

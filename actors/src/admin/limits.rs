@@ -168,9 +168,12 @@ impl Admin {
             namespace: caller.namespace.clone(),
             created_at: self.meta.namespace(caller.namespace)?.created_at,
         };
-        let replicas = data.databases(data.group_of(&database).ok()?, RESPONSE_TIMEOUT);
-        let replicas = replicas.await.ok()?.into_iter();
-        let replicas = replicas.filter(|replica| replica.database == database);
+        let replicas = data
+            .databases(data.group_of(&database).ok()?, RESPONSE_TIMEOUT)
+            .await
+            .ok()?
+            .into_iter()
+            .filter(|replica| replica.database == database);
         Some(replicas.map(|replica| replica.bytes).max().unwrap_or(0))
     }
 

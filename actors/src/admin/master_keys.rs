@@ -55,8 +55,10 @@ impl Admin {
             let id = wrapped_by(masters, purpose, wrapped).unwrap_or(&wrapped.master_key_id);
             id.to_owned()
         };
-        let platform = self.meta.platform_keys();
-        let platform = platform.map(|wrapped| id(Purpose::Platform, &wrapped));
+        let platform = self
+            .meta
+            .platform_keys()
+            .map(|wrapped| id(Purpose::Platform, &wrapped));
         let entries = self.meta.namespace_entries();
         let data = entries
             .iter()
@@ -216,8 +218,9 @@ mod tests {
         let old = masters(&[("old", &old_key)]);
         let wrapped = rotating.wrap(&old, &namespace).unwrap();
         let both = masters(&[("new", &new_key), ("old", &old_key)]);
-        let wrapped = rewrapped(&both, Purpose::DataKey(&namespace), &wrapped);
-        let wrapped = wrapped.unwrap().unwrap();
+        let wrapped = rewrapped(&both, Purpose::DataKey(&namespace), &wrapped)
+            .unwrap()
+            .unwrap();
         let only_new = masters(&[("new", &new_key)]);
         let keys = DataKeys::unwrap(&only_new, &namespace, &wrapped).unwrap();
         assert!(keys.includes_key_of(&original));
@@ -233,14 +236,14 @@ mod tests {
         let entry = entry(&masters(&[("ignored", &first)]), "aa");
         let purpose = Purpose::DataKey(&entry.name);
         let year_1 = masters(&[("new", &second), ("old", &first)]);
-        let wrapped = rewrapped(&year_1, purpose, &entry.data_key);
-        let wrapped = wrapped.unwrap().unwrap();
+        let wrapped = rewrapped(&year_1, purpose, &entry.data_key)
+            .unwrap()
+            .unwrap();
         assert_eq!(wrapped_by(&year_1, purpose, &wrapped), Some("new"));
         // In the second rotation, the key called "new" is renamed to "old".
         let year_2 = masters(&[("new", &third), ("old", &second)]);
         assert_eq!(wrapped_by(&year_2, purpose, &wrapped), Some("old"));
-        let wrapped_again = rewrapped(&year_2, purpose, &wrapped);
-        let wrapped_again = wrapped_again.unwrap().unwrap();
+        let wrapped_again = rewrapped(&year_2, purpose, &wrapped).unwrap().unwrap();
         assert_eq!(wrapped_by(&year_2, purpose, &wrapped_again), Some("new"));
         let only_third = MasterKeys::parse(&third).unwrap();
         assert_eq!(

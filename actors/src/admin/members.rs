@@ -118,8 +118,12 @@ impl Admin {
 
     /// The namespaces' databases in a data group, on every replica that responds.
     pub async fn databases(&self, group: GroupId) -> Result<Vec<DatabaseStatus>, ApiError> {
-        let replicas = self.cluster.data().databases(group, STATUS_TIMEOUT).await;
-        let mut replicas = replicas.map_err(errors::data)?;
+        let mut replicas = self
+            .cluster
+            .data()
+            .databases(group, STATUS_TIMEOUT)
+            .await
+            .map_err(errors::data)?;
         replicas.retain(|replica| !replica.database.is_platform());
         Ok(replicas)
     }

@@ -159,8 +159,8 @@ impl Admin {
         actor: &str,
         options: RestoreOptions,
     ) -> Result<Option<Zeroizing<String>>, ApiError> {
-        let key = DataKeys::unwrap(backup, &record.name, &record.data_key);
-        let key = key.map_err(|_| wrong_backup_key())?;
+        let key = DataKeys::unwrap(backup, &record.name, &record.data_key)
+            .map_err(|_| wrong_backup_key())?;
         let is_copy = record.name != *namespace;
         let keys_are_valid = !is_copy && record.key_issuer == self.key_issuer();
         let credentials = BackupCredentials::take_from(&mut record.settings)?;
@@ -198,8 +198,9 @@ impl Admin {
         }
         let source = &record.name;
         let reseal = async |slot: SealedSlot, name: &SecretName, sealed: &SealedValue| {
-            let value = key.open(source, name, sealed);
-            let value = value.map_err(|error| secrets::api_error(&error))?;
+            let value = key
+                .open(source, name, sealed)
+                .map_err(|error| secrets::api_error(&error))?;
             let meta = &self.meta;
             let vaults = &self.vaults;
             secrets::store_sealed(meta, vaults, request_id, namespace, slot, name, &value).await
@@ -304,8 +305,8 @@ impl Admin {
         let written = self
             .sql
             .execute_internal(caller, ops, Headroom::None, deadline)
-            .await;
-        let written = written.map_err(|error| database::api_error(&error))?;
+            .await
+            .map_err(|error| database::api_error(&error))?;
         committed(written.outcome).map_err(|error| database::api_error(&error))?;
         Ok(())
     }

@@ -13,14 +13,16 @@ impl Admin {
         let records = self.gather.sizes(&self.cluster).await;
         let (records, silent) = records.map_err(|error| errors::journal(&error))?;
         let (stored, _) = self.storage_usage.measure(request_id).await;
-        let namespaces = stored.into_iter().map(|size| NamespaceUsage {
-            database_bytes: size.database_bytes,
-            file_bytes: size.file_bytes,
-            module_bytes: size.module_bytes,
-            record_bytes: records.get(&size.id.namespace).copied().unwrap_or(0),
-            name: size.id.namespace.into(),
-        });
-        let mut namespaces: Vec<NamespaceUsage> = namespaces.collect();
+        let mut namespaces: Vec<NamespaceUsage> = stored
+            .into_iter()
+            .map(|size| NamespaceUsage {
+                database_bytes: size.database_bytes,
+                file_bytes: size.file_bytes,
+                module_bytes: size.module_bytes,
+                record_bytes: records.get(&size.id.namespace).copied().unwrap_or(0),
+                name: size.id.namespace.into(),
+            })
+            .collect();
         namespaces.sort_by(|a, b| (b.total(), &a.name).cmp(&(a.total(), &b.name)));
         Ok(UsageList {
             count: namespaces.len(),

@@ -42,11 +42,13 @@ impl Content {
         let compress = async || {
             let reserved = self.memory.reserve(self.bytes.len()).ok_or(())?;
             let content = self.bytes.clone();
-            let compressed = tokio::task::spawn_blocking(move || {
+            let mut compressed = tokio::task::spawn_blocking(move || {
                 let mut encoder = GzEncoder::new(Vec::new(), Compression::default());
                 encoder.write_all(&content).and_then(|()| encoder.finish())
-            });
-            let mut compressed = compressed.await.map_err(drop)?.map_err(drop)?;
+            })
+            .await
+            .map_err(drop)?
+            .map_err(drop)?;
             compressed.shrink_to_fit();
             let memory = reserved.split(compressed.len());
             let is_smaller = compressed.len() < self.bytes.len();

@@ -55,8 +55,10 @@ fn has_pattern(routing: &AssetRouting, sign: &str, path: &str) -> bool {
     let toggled = path
         .strip_suffix('/')
         .map_or_else(|| format!("{path}/"), str::to_owned);
-    let patterns = routing.run_worker_first.iter();
-    let mut patterns = patterns.filter_map(|pattern| pattern.strip_prefix(sign));
+    let mut patterns = routing
+        .run_worker_first
+        .iter()
+        .filter_map(|pattern| pattern.strip_prefix(sign));
     patterns.any(|pattern| {
         matches(pattern, path) || routing.pages_project && matches(pattern, &toggled)
     })
@@ -168,8 +170,9 @@ impl<'a> AssetRequest<'a> {
     /// The URL of an HTML page, if `path` is another name for it, as `/help/index.html` is for `/help/`.
     fn canonical(&self, path: &str) -> Option<String> {
         let mut endings = ["/index.html", "/index", ".html", "/", ""].iter();
-        let stem = endings.find_map(|ending| path.strip_suffix(ending));
-        let stem = stem.filter(|stem| !stem.ends_with('/'))?;
+        let stem = endings
+            .find_map(|ending| path.strip_suffix(ending))
+            .filter(|stem| !stem.ends_with('/'))?;
         let mut urls = [stem.to_owned(), format!("{stem}/")];
         if urls.iter().any(|url| url == path) && self.served_at(path).is_some() {
             return None;

@@ -31,8 +31,9 @@ pub(super) trait Rule: Serialize + DeserializeOwned {
 /// The rules of one kind, sorted by key. A rule that this release cannot parse is skipped, and so grants nothing.
 pub(super) fn rules<R: Rule>(meta: &MetaStore, namespace: &Namespace) -> Vec<R> {
     let values = meta.settings_with_prefix(namespace, R::PREFIX);
-    let parsed = values.iter();
-    let parsed = parsed.filter_map(|value| serde_json::from_slice(&value.ciphertext).ok());
+    let parsed = values
+        .iter()
+        .filter_map(|value| serde_json::from_slice(&value.ciphertext).ok());
     let mut rules: Vec<R> = parsed.collect();
     rules.sort_by(|a, b| a.key().cmp(b.key()));
     rules

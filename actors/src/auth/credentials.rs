@@ -43,9 +43,10 @@ impl Deref for DerivedKeys {
 
 impl DerivedKeys {
     fn new(keys: &PlatformKeys, admin_token: &str) -> Result<Self, IdentityError> {
-        let url_keys = keys.signing_keys(Signed::Urls).iter();
-        let url_keys =
-            url_keys.map(|key| UrlKey::new(key.secret.as_slice(), key.created_at, key.retires_at));
+        let url_keys = keys
+            .signing_keys(Signed::Urls)
+            .iter()
+            .map(|key| UrlKey::new(key.secret.as_slice(), key.created_at, key.retires_at));
         Ok(Self {
             record: None,
             identity: Arc::new(Identity::new(keys, admin_token)?),
@@ -61,31 +62,32 @@ impl DerivedKeys {
     /// The keys that replace these once `record` is stored.
     fn successor(&self, masters: &MasterKeys, admin_token: &str, record: Arc<WrappedKey>) -> Self {
         let keys = PlatformKeys::unwrap(masters, &record).map_err(IdentityError::from);
-        let derived = keys.and_then(|keys| Self::new(&keys, admin_token));
-        let derived = derived.unwrap_or_else(|error| {
-            if PlatformKeys::is_rotated_record(&record) {
-                // The record may have retired the keys that this node has. The pepper never rotates.
-                tracing::error!(
-                    %error,
-                    "the cluster's new keys cannot be used: this node rejects tokens and URLs"
-                );
-                Self {
-                    record: None,
-                    identity: Arc::new(self.identity.without_token_keys()),
-                    url_keys: Vec::new().into(),
+        let derived = keys
+            .and_then(|keys| Self::new(&keys, admin_token))
+            .unwrap_or_else(|error| {
+                if PlatformKeys::is_rotated_record(&record) {
+                    // The record may have retired the keys that this node has. The pepper never rotates.
+                    tracing::error!(
+                        %error,
+                        "the cluster's new keys cannot be used: this node rejects tokens and URLs"
+                    );
+                    Self {
+                        record: None,
+                        identity: Arc::new(self.identity.without_token_keys()),
+                        url_keys: Vec::new().into(),
+                    }
+                } else {
+                    tracing::error!(
+                        %error,
+                        "the cluster's new keys cannot be used: this node keeps the previous keys"
+                    );
+                    Self {
+                        record: None,
+                        identity: Arc::clone(&self.identity),
+                        url_keys: Arc::clone(&self.url_keys),
+                    }
                 }
-            } else {
-                tracing::error!(
-                    %error,
-                    "the cluster's new keys cannot be used: this node keeps the previous keys"
-                );
-                Self {
-                    record: None,
-                    identity: Arc::clone(&self.identity),
-                    url_keys: Arc::clone(&self.url_keys),
-                }
-            }
-        });
+            });
         Self {
             record: Some(record),
             ..derived

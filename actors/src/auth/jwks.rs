@@ -189,9 +189,8 @@ impl IssuerKeys {
         };
         let response = tokio::time::timeout(FETCH_TIMEOUT, self.outbound.send(namespace, request))
             .await
-            .map_err(|_| FetchError::Timeout(address.to_owned()))?;
-        let response =
-            response.map_err(|failure| FetchError::Request(address.to_owned(), failure))?;
+            .map_err(|_| FetchError::Timeout(address.to_owned()))?
+            .map_err(|failure| FetchError::Request(address.to_owned(), failure))?;
         if response.status != 200 {
             return Err(FetchError::Status(address.to_owned(), response.status));
         }

@@ -21,8 +21,11 @@ impl Auth {
     pub fn signing_keys(&self) -> Result<Vec<SigningKeyInfo>, ApiError> {
         self.meta.require_everywhere(Release::KEY_ROTATION)?;
         let keys = self.credentials.current();
-        let url_keys = keys.url_keys.iter().map(|key| &key.info);
-        let url_keys = url_keys.filter(|info| !info.is_retired());
+        let url_keys = keys
+            .url_keys
+            .iter()
+            .map(|key| &key.info)
+            .filter(|info| !info.is_retired());
         Ok(keys.token_keys().chain(url_keys).cloned().collect())
     }
 
@@ -65,8 +68,8 @@ impl Auth {
             return Err(errors::unexpected("the cluster has no keys"));
         };
         let masters = self.vaults.masters();
-        let keys = PlatformKeys::unwrap(masters, &record);
-        let mut keys = keys.map_err(|error| secrets::api_error(&error))?;
+        let mut keys =
+            PlatformKeys::unwrap(masters, &record).map_err(|error| secrets::api_error(&error))?;
         let now = Timestamp::now();
         for kind in kinds {
             let sign_after = match kind {

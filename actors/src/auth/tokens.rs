@@ -75,8 +75,9 @@ pub(super) fn issue(
     }
     // The signing key is taken before the API key is checked, so a revoked key gets no token from a later rotation.
     let identity = credentials.current();
-    let entry = meta.namespace(namespace);
-    let entry = entry.ok_or_else(|| errors::not_found("namespace", namespace.as_str()))?;
+    let entry = meta
+        .namespace(namespace)
+        .ok_or_else(|| errors::not_found("namespace", namespace.as_str()))?;
     let binding = TokenBinding {
         born: entry.created_at,
         key_id: None,

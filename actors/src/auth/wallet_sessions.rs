@@ -97,8 +97,7 @@ impl Sessions<'_> {
         let [.., ended, rotated] = &results[..] else {
             return Err(errors::unexpected("a transaction has too few results"));
         };
-        let rows = returned_rows::<Row>(rotated);
-        let rows = rows.map_err(|error| database::api_error(&error))?;
+        let rows = returned_rows::<Row>(rotated).map_err(|error| database::api_error(&error))?;
         Ok(match rows.into_iter().next() {
             Some(row) => RefreshOutcome::Rotated(row.wallet),
             None if ended.rows_affected > 0 => RefreshOutcome::Reused,
@@ -121,8 +120,11 @@ impl Sessions<'_> {
         let table = SCHEMA.iter().map(|sql| exec_op(sql, Vec::new()));
         let deadline = Instant::now() + DATABASE_TIMEOUT;
         let ops = table.chain(ops).collect();
-        let written = self.sql.execute(self.caller, ops, deadline).await;
-        let written = written.map_err(|error| database::api_error(&error))?;
+        let written = self
+            .sql
+            .execute(self.caller, ops, deadline)
+            .await
+            .map_err(|error| database::api_error(&error))?;
         committed(written.outcome).map_err(|error| database::api_error(&error))
     }
 }

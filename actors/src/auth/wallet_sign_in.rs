@@ -130,10 +130,14 @@ impl Auth {
         site: &SignInSite<'_>,
         request: &VerifyRequest,
     ) -> Result<WalletSession, ApiError> {
-        let message = request.message.as_deref().map(SignInMessage::parse);
-        let message = message.transpose().map_err(|reason| {
-            ApiError::validation(format!("message does not follow EIP-4361: {reason}"))
-        })?;
+        let message = request
+            .message
+            .as_deref()
+            .map(SignInMessage::parse)
+            .transpose()
+            .map_err(|reason| {
+                ApiError::validation(format!("message does not follow EIP-4361: {reason}"))
+            })?;
         let (wallet, nonce) = match (&message, &request.wallet, &request.nonce) {
             (Some(message), _, _) => (message.wallet, message.nonce),
             (None, Some(address), Some(nonce)) => (wallet(address)?, nonce.as_str()),
@@ -151,10 +155,10 @@ impl Auth {
         let decoded = self
             .credentials
             .current()
-            .read_nonce(&namespace, &wallet, nonce);
-        let decoded = decoded.ok_or_else(|| {
-            unauthorized("the nonce was not issued for this wallet and namespace")
-        })?;
+            .read_nonce(&namespace, &wallet, nonce)
+            .ok_or_else(|| {
+                unauthorized("the nonce was not issued for this wallet and namespace")
+            })?;
         if decoded.expires_at < Timestamp::now().secs() {
             return Err(unauthorized(
                 "the nonce has expired: ask for a new challenge",
@@ -351,9 +355,9 @@ impl Auth {
             input: input.into(),
             repeatable: true,
         }));
-        let completed = tokio::time::timeout(CLAIMS_TIMEOUT, invocation).await;
-        let completed =
-            completed.map_err(|_| ApiError::new(ErrorCode::Timeout, "it took too long"))??;
+        let completed = tokio::time::timeout(CLAIMS_TIMEOUT, invocation)
+            .await
+            .map_err(|_| ApiError::new(ErrorCode::Timeout, "it took too long"))??;
         let claims: BTreeMap<String, serde_json::Value> = serde_json::from_slice(&completed.output)
             .map_err(|_| ApiError::validation("it did not return an object"))?;
         let strings = claims

@@ -206,8 +206,9 @@ async fn add_to(
 impl CacheStore for Cache {
     async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String> {
         let keys = [key.to_owned()];
-        let lookup = Self::get(self, namespace, DEFAULT_MAP, &keys).await;
-        let mut lookup = lookup.map_err(|error| error.to_string())?;
+        let mut lookup = Self::get(self, namespace, DEFAULT_MAP, &keys)
+            .await
+            .map_err(|error| error.to_string())?;
         Ok(lookup.pop().flatten().map(as_bytes))
     }
 

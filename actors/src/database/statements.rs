@@ -66,8 +66,7 @@ impl Sql {
                 Some(Access::Unknown) => statements.clone(),
                 _ => std::mem::take(&mut statements),
             };
-            let result = self.query(caller, queries, read, deadline);
-            let result = result.await;
+            let result = self.query(caller, queries, read, deadline).await;
             if statements.is_empty() || !result.as_ref().is_ok_and(needs_write) {
                 return ReadOrWrite::Read(result.map(|mut response| {
                     let first_error = |earlier: Result<_, _>, later| earlier.and(later);

@@ -118,11 +118,13 @@ impl Deployer {
             classes.extend(update);
             claim_queues(&mut consumers, &function)?;
             preparations.push(Preparation::new(module.cid, &name, &function.spec));
-            let command = self.version_command(namespace, principal, function, module.cid);
-            let command = command.await.map_err(|mut error| {
-                error.message = format!("{name}: {}", error.message);
-                error
-            })?;
+            let command = self
+                .version_command(namespace, principal, function, module.cid)
+                .await
+                .map_err(|mut error| {
+                    error.message = format!("{name}: {}", error.message);
+                    error
+                })?;
             versions.push(command);
         }
         self.check_deletions(&classes).await?;

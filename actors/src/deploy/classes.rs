@@ -89,10 +89,16 @@ impl Deployer {
             database, function, ..
         } = update;
         // Tags first: if another deploy commits between the reads, the plan repeats a tag and so cannot be applied.
-        let tags = self.objects.applied_tags(database, function).await;
-        let tags = tags.map_err(|error| api_error(&error))?;
-        let classes = self.objects.classes(database).await;
-        let mut classes = classes.map_err(|error| api_error(&error))?;
+        let tags = self
+            .objects
+            .applied_tags(database, function)
+            .await
+            .map_err(|error| api_error(&error))?;
+        let mut classes = self
+            .objects
+            .classes(database)
+            .await
+            .map_err(|error| api_error(&error))?;
         classes.retain(|class| class.function == *function);
         migrations::plan(&classes, &tags, &update.declared, &update.migrations)
             .map_err(|error| ApiError::validation(format!("{function}: {error}")))
@@ -120,8 +126,11 @@ impl Deployer {
             return Err(ApiError::new(ErrorCode::Forbidden, message));
         }
         // The error is useful without the sizes too.
-        let summaries = self.objects.class_summaries(&first.database).await;
-        let summaries = summaries.unwrap_or_default();
+        let summaries = self
+            .objects
+            .class_summaries(&first.database)
+            .await
+            .unwrap_or_default();
         let mut losses = Vec::new();
         let mut flags = Vec::new();
         for (update, deletion) in rejected {
@@ -146,8 +155,9 @@ impl Deployer {
         let namespace = &target.namespace;
         let function = &target.name;
         let current = self.meta.function(namespace, function, None);
-        let in_use = current.map(|it| it.spec.options.durable_objects.clone());
-        let in_use = in_use.unwrap_or_default();
+        let in_use = current
+            .map(|it| it.spec.options.durable_objects.clone())
+            .unwrap_or_default();
         for class in &target.spec.options.durable_objects {
             // A declared class cannot be deleted, so most rollbacks work without the database.
             if in_use.contains(class) {
@@ -275,8 +285,10 @@ fn describe_loss(function: &FunctionName, deletion: &Deletion, all: &[ClassSumma
 
 /// Puts a function's plan into the request's audit record, in place of an earlier plan.
 fn audit(function: &FunctionName, plan: &Plan) {
-    let renamed = plan.renamed.iter();
-    let renamed = renamed.map(|ClassRename { from, to }| format!("{from} to {to}"));
+    let renamed = plan
+        .renamed
+        .iter()
+        .map(|ClassRename { from, to }| format!("{from} to {to}"));
     let deleted = plan.deleted.iter().map(|it| it.name.clone());
     let details = [
         ("classes_created", plan.created.clone()),

@@ -155,8 +155,9 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
             }
         }
         Ok::<_, String>(())
-    });
-    let outcome = outcome.catch_unwind().await;
+    })
+    .catch_unwind()
+    .await;
     let error = outcome
         .unwrap_or_else(|_| Err("it panicked".to_owned()))
         .err();

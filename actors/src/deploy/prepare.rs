@@ -336,8 +336,10 @@ pub(super) struct NodeResult {
 /// Merges the results for two modules, and keeps each node's first error.
 fn merge_results(first: Vec<NodeResult>, second: Vec<NodeResult>) -> Vec<NodeResult> {
     let merge = |node: NodeResult| {
-        let other = second.iter().find(|other| other.id == node.id);
-        let other = other.map_or(Ok(()), |other| other.prepared.clone());
+        let other = second
+            .iter()
+            .find(|other| other.id == node.id)
+            .map_or(Ok(()), |other| other.prepared.clone());
         NodeResult {
             prepared: node.prepared.and(other),
             ..node

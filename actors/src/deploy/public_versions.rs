@@ -43,8 +43,11 @@ impl Deployer {
         if older.is_empty() {
             return None;
         }
-        let labels = older.iter().map(|it| format!("{name}@{}", it.version));
-        let labels = labels.collect::<Vec<_>>().join(", ");
+        let labels = older
+            .iter()
+            .map(|it| format!("{name}@{}", it.version))
+            .collect::<Vec<_>>()
+            .join(", ");
         let advice = if function.spec.options.has_preview_urls() {
             "deploy without `preview_urls = true`, with a CLI of 0.2.19 or later"
         } else {

@@ -111,8 +111,11 @@ impl Deployer {
         let cid = tokio::task::spawn_blocking(move || ContentId::of(&wasm_to_hash))
             .await
             .map_err(|_| errors::unexpected("hashing a module was interrupted"))?;
-        let module = self.runtime.prepare(cid, wasm.clone()).await;
-        let module = module.map_err(errors::module_at_deploy)?;
+        let module = self
+            .runtime
+            .prepare(cid, wasm.clone())
+            .await
+            .map_err(errors::module_at_deploy)?;
         spec.map_or(Ok(()), |spec| module.check(spec))
             .map_err(errors::module_at_deploy)?;
         self.meta
@@ -198,8 +201,11 @@ impl Deployer {
             ..
         } = function;
         // Other modules may have evicted it since it was compiled, and the checks need it.
-        let module = self.runtime.load(wasm_cid).await;
-        let module = module.map_err(errors::module_at_deploy)?;
+        let module = self
+            .runtime
+            .load(wasm_cid)
+            .await
+            .map_err(errors::module_at_deploy)?;
         self.check_top_level(namespace, &spec, &wasm_cid)?;
         self.check_queue_handler(&spec, &wasm_cid)?;
         let queue = self.events.queue();

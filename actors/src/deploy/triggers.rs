@@ -63,24 +63,26 @@ impl Deployer {
         principal: &Principal,
         triggers: &Triggers,
     ) -> Origin {
-        let previous = self.meta.function(namespace, function, None);
-        let previous = previous.and_then(|previous| previous.spec.options.origin.clone());
-        let previous = previous.unwrap_or_else(|| {
-            let existing = self.meta.triggers(namespace, Some(function));
-            let mut topics = Vec::new();
-            let mut schedules = Vec::new();
-            for trigger in existing {
-                match trigger.record.source.clone() {
-                    TriggerSource::Topic(topic) => topics.push(topic),
-                    TriggerSource::Schedule(schedule) => schedules.push(schedule),
+        let previous = self
+            .meta
+            .function(namespace, function, None)
+            .and_then(|previous| previous.spec.options.origin.clone())
+            .unwrap_or_else(|| {
+                let existing = self.meta.triggers(namespace, Some(function));
+                let mut topics = Vec::new();
+                let mut schedules = Vec::new();
+                for trigger in existing {
+                    match trigger.record.source.clone() {
+                        TriggerSource::Topic(topic) => topics.push(topic),
+                        TriggerSource::Schedule(schedule) => schedules.push(schedule),
+                    }
                 }
-            }
-            Origin {
-                topics: Some(topics).filter(|topics| !topics.is_empty()),
-                schedules: Some(schedules).filter(|schedules| !schedules.is_empty()),
-                ..Origin::default()
-            }
-        });
+                Origin {
+                    topics: Some(topics).filter(|topics| !topics.is_empty()),
+                    schedules: Some(schedules).filter(|schedules| !schedules.is_empty()),
+                    ..Origin::default()
+                }
+            });
         Origin {
             by: self.label(namespace, principal),
             topics: triggers.topics.clone().or(previous.topics),
@@ -129,8 +131,11 @@ pub(super) fn trigger_changes(
     version: &Origin,
 ) -> TriggerChanges {
     let wanted: Vec<_> = version.triggers().collect();
-    let restored = wanted.iter().filter(|source| !existing.contains(source));
-    let restored = restored.cloned().collect();
+    let restored = wanted
+        .iter()
+        .filter(|source| !existing.contains(source))
+        .cloned()
+        .collect();
     let (removed, unchanged) = existing.into_iter().partition(|source| {
         newest.triggers().any(|trigger| trigger == *source) && !wanted.contains(source)
     });

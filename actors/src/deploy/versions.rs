@@ -105,8 +105,9 @@ impl Deployer {
             let queue = self.events.queue();
             queue.check_consumers(namespace, name, &options.queue_consumers)?;
             let stable = self.meta.function(namespace, name, None);
-            let old = stable.and_then(|stable| stable.spec.options.origin.clone());
-            let old = old.unwrap_or_default();
+            let old = stable
+                .and_then(|stable| stable.spec.options.origin.clone())
+                .unwrap_or_default();
             let new = origin.clone();
             // An origin inherits the lists that its deploy did not mention, so only a changed list is applied.
             let changed = Triggers {

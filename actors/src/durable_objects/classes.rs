@@ -174,15 +174,16 @@ impl Classes {
         self.metrics.reads.inc();
         let class = self
             .store
-            .class_by_name(&database, function, &binding.class);
-        let class = class.await.map_err(|error| {
-            tracing::debug!(%namespace, %error, "a Durable Object class cannot be read");
-            ClassError::Unavailable
-        })?;
-        let class = class.ok_or_else(|| ClassError::NoClass {
-            function: function.clone(),
-            class: binding.class.clone(),
-        })?;
+            .class_by_name(&database, function, &binding.class)
+            .await
+            .map_err(|error| {
+                tracing::debug!(%namespace, %error, "a Durable Object class cannot be read");
+                ClassError::Unavailable
+            })?
+            .ok_or_else(|| ClassError::NoClass {
+                function: function.clone(),
+                class: binding.class.clone(),
+            })?;
         Ok(Arc::new(BoundClass {
             database,
             id: class.id,

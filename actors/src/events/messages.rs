@@ -161,8 +161,9 @@ impl Queue {
             .as_ref()
             .is_none_or(|(name, _)| self.discards(namespace, name));
         let (function, settings) = consumer.unwrap_or((sender.clone(), QueueConsumer::default()));
-        let rows = messages.iter();
-        let rows = rows.map(|(body, delay)| json!([id.cause(Some(sender)).as_str(), body, delay]));
+        let rows = messages
+            .iter()
+            .map(|(body, delay)| json!([id.cause(Some(sender)).as_str(), body, delay]));
         let timeout = settings.max_batch_timeout;
         let add_args = params![
             &function,

@@ -82,8 +82,9 @@ impl Topics {
             end_user: principal.end_user(),
             trigger_depth: 0,
         };
-        let messages = messages.into_iter();
-        let messages = messages.map(|(topic, data)| Message::new(topic, data));
+        let messages = messages
+            .into_iter()
+            .map(|(topic, data)| Message::new(topic, data));
         self.publish(publisher, messages.collect()).await
     }
 

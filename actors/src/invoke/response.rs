@@ -100,8 +100,8 @@ fn read_response(
     let is_socket_event = caller.data().kind.is_socket_event();
     let status = u16::try_from(status)
         .ok()
-        .filter(|status| (200..600).contains(status) || (is_socket_event && *status == KEEP_OPEN));
-    let status = status.ok_or("the status must be 200 to 599")?;
+        .filter(|status| (200..600).contains(status) || (is_socket_event && *status == KEEP_OPEN))
+        .ok_or("the status must be 200 to 599")?;
     let headers = read_headers(caller, headers)?;
     if body.len as usize > OUTPUT_MAX_BYTES {
         return Err(format!(

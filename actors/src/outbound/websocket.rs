@@ -126,8 +126,11 @@ async fn run(
         .slots
         .make_lasting(&namespace, &mut open_response.slot);
     frames.send(HEAD, head(&open_response)).await?;
-    let connection = open_response.response.upgrade().await;
-    let connection = connection.map_err(|_| format!("the connection to {host} was lost"))?;
+    let connection = open_response
+        .response
+        .upgrade()
+        .await
+        .map_err(|_| format!("the connection to {host} was lost"))?;
     let config = WebSocketConfig::default()
         .read_buffer_size(16 * KIB)
         .max_message_size(Some(MESSAGE_MAX_BYTES))

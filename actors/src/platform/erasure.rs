@@ -32,8 +32,10 @@ impl Eraser {
     pub(super) async fn run(self) {
         let cluster = &self.admin.cluster;
         let deadline = cluster.erasure().deadline();
-        let erased = self.blocking(|cluster| Ok(cluster.erased())).await;
-        let mut erased = erased.unwrap_or_default();
+        let mut erased = self
+            .blocking(|cluster| Ok(cluster.erased()))
+            .await
+            .unwrap_or_default();
         let mut pending = [None; STORES.len()];
         self.catch_up().await;
         let mut was_down = cluster.deletions() != erased;

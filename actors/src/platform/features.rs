@@ -68,8 +68,7 @@ impl Features {
             base.meta.clone(),
             registry,
         )?;
-        let files = Files::open(&options.files_dir, base.cluster.clone());
-        let files = files.map_err(|error| {
+        let files = Files::open(&options.files_dir, base.cluster.clone()).map_err(|error| {
             let dir = options.files_dir.display();
             StartError::Other(format!("the files in {dir} cannot be used: {error}"))
         })?;

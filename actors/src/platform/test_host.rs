@@ -49,10 +49,10 @@ impl HostForTests {
             bytes,
             numbers,
         } = call;
-        let bytes = bytes
+        let bytes: Result<Vec<_>, _> = bytes
             .into_iter()
-            .map(|text| STANDARD.decode(text).map(Bytes::from));
-        let bytes: Result<Vec<_>, _> = bytes.collect();
+            .map(|text| STANDARD.decode(text).map(Bytes::from))
+            .collect();
         let bytes = bytes.map_err(|_| ApiError::validation("bytes must be in base64"))?;
         let context = CallerContext {
             sql_session: None,

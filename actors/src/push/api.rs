@@ -89,8 +89,11 @@ impl Push {
         else {
             return Ok(Settings::default());
         };
-        let plaintext = self.vaults.open(&entry, &name, &sealed).await;
-        let plaintext = plaintext.map_err(|e| secrets::api_error(&e))?;
+        let plaintext = self
+            .vaults
+            .open(&entry, &name, &sealed)
+            .await
+            .map_err(|e| secrets::api_error(&e))?;
         serde_json::from_slice(&plaintext)
             .map_err(|error| errors::unexpected(&format!("push settings cannot be read: {error}")))
     }

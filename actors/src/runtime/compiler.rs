@@ -132,8 +132,8 @@ impl Compiler {
                 let compiling =
                     with_memory(program, *tuning, &Task::CompileAndKeep, &[], &wasm, memory);
                 let (mut code, _memory) = compiling.await?;
-                let functions = split_off_functions(&mut code);
-                let functions = functions.ok_or_else(|| failed("its output is cut off"))?;
+                let functions = split_off_functions(&mut code)
+                    .ok_or_else(|| failed("its output is cut off"))?;
                 Ok(MachineCode {
                     code,
                     functions,
@@ -261,8 +261,10 @@ async fn in_child(
     else {
         return Err(failed("it has no pipes"));
     };
-    let pid = child.id().and_then(|id| Pid::from_raw(id.cast_signed()));
-    let pid = pid.ok_or_else(|| failed("it has no process id"))?;
+    let pid = child
+        .id()
+        .and_then(|id| Pid::from_raw(id.cast_signed()))
+        .ok_or_else(|| failed("it has no process id"))?;
     threads.lower_weight(pid);
     let mut code = Vec::new();
     let mut error_output = Vec::new();

@@ -296,10 +296,11 @@ pub(crate) struct Imports {
 
 impl Imports {
     pub(crate) fn new(host: ImportTable) -> Self {
-        let wasi = wasi::FAMILIES;
-        let wasi = wasi.iter().fold(ImportTable::default(), |table, family| {
-            table.with(family, ())
-        });
+        let wasi = wasi::FAMILIES
+            .iter()
+            .fold(ImportTable::default(), |table, family| {
+                table.with(family, ())
+            });
         Self { host, wasi }
     }
 

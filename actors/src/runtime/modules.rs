@@ -263,8 +263,8 @@ impl Modules {
                 in_memory
             });
             modules.retain(&keep, in_memory.as_ref())
-        });
-        let swept = swept.await;
+        })
+        .await;
         swept.unwrap_or_else(|error| {
             tracing::warn!(%error, "failed to clean up the compiled cache; the next sweep retries");
             0

@@ -176,8 +176,9 @@ impl PreparedModule {
     /// Creates the instance that has the guest's exports, and stores its memory in the `Guest`.
     pub(crate) async fn instantiate(&self, store: &mut Store<Guest>) -> wasmtime::Result<Instance> {
         let instance = self.pre.instantiate_async(&mut *store).await?;
-        let memory = instance.get_module_export(&mut *store, &self.memory);
-        let memory = memory.and_then(Extern::into_memory);
+        let memory = instance
+            .get_module_export(&mut *store, &self.memory)
+            .and_then(Extern::into_memory);
         store.data_mut().memory = memory;
         match (&self.script, memory) {
             (Some(script), Some(memory)) => script.instantiate(store, instance, memory).await,

@@ -124,8 +124,9 @@ impl Session {
     ) -> (i32, Outcome) {
         let limit = self.store.data().deadline.after;
         self.store.set_epoch_deadline(1);
-        let result = timeout(limit, self.call(export, input, returns_code)).await;
-        let result = result.unwrap_or(Err(Failure::Timeout));
+        let result = timeout(limit, self.call(export, input, returns_code))
+            .await
+            .unwrap_or(Err(Failure::Timeout));
         self.is_alive = result.is_ok();
         // Other guests may use the slow lane until the next frame.
         self.store.data().lane.release();

@@ -31,8 +31,10 @@ pub(crate) async fn store_sealed(
 ) -> Result<(), ApiError> {
     let mut entry = meta.namespace_confirmed(namespace).await?;
     for _ in 0..ATTEMPTS_MAX {
-        let sealed = vaults.seal(&entry, name, value).await;
-        let sealed = sealed.map_err(|error| api_error(&error))?;
+        let sealed = vaults
+            .seal(&entry, name, value)
+            .await
+            .map_err(|error| api_error(&error))?;
         let command = put_command(meta, &entry, slot, name.clone(), sealed);
         match meta.propose(request_id, command).await {
             Err(ProposeError::Rejected(MetaRejection::Conflict { .. })) => {
@@ -54,8 +56,9 @@ async fn entry_after_conflict(
     if meta.existing_namespace(&stale.name)?.data_key == stale.data_key {
         meta.catch_up().await?;
     }
-    let entry = meta.namespace(&stale.name);
-    let entry = entry.filter(|entry| entry.created_at == stale.created_at);
+    let entry = meta
+        .namespace(&stale.name)
+        .filter(|entry| entry.created_at == stale.created_at);
     entry.ok_or_else(|| errors::not_found("namespace", stale.name.as_str()))
 }
 

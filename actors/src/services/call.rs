@@ -106,8 +106,7 @@ impl ServiceCall {
         let keeps_length = function.spec.options.keeps_stream_length();
         let request = self.request(&invoker, function, &client.0, input.len())?;
         let exchange = async {
-            let response = self.start(invoker, request, &client.0, input, frames);
-            let response = response.await;
+            let response = self.start(invoker, request, &client.0, input, frames).await;
             if let Some(error) = client.0.body().and_then(|body| body.guest_error()) {
                 self.blame_callers_body(error);
             }
@@ -142,9 +141,11 @@ impl ServiceCall {
             return Ok(function);
         }
         // Any other function would take the call for a request to its default handler.
-        let module = invoker.modules.get(function.wasm_cid).await;
-        let module =
-            module.map_err(|it| errors::module_at_invoke(&it, &self.request_id, &function))?;
+        let module = invoker
+            .modules
+            .get(function.wasm_cid)
+            .await
+            .map_err(|it| errors::module_at_invoke(&it, &self.request_id, &function))?;
         let script = module.script.as_ref();
         if script.is_some_and(|script| script.description.serves_entrypoints) {
             Ok(function)
@@ -255,8 +256,9 @@ impl ServiceCall {
         let fallback = callers_slot.map_or(Fallback::Spare(spare_slots), Fallback::Caller);
         let slot = CalleeSlot::acquire(&invoker, Demand::of(&request), fallback);
         let timeout = Duration::from_secs(u64::from(self.caller.spec.timeout_seconds));
-        let slot = tokio::time::timeout(timeout, slot).await;
-        let slot = slot.map_err(|_| ServiceError::NoSlot)?;
+        let slot = tokio::time::timeout(timeout, slot)
+            .await
+            .map_err(|_| ServiceError::NoSlot)?;
         request.in_callers_slot = !matches!(slot, CalleeSlot::Own { .. });
         let (reply, response) = oneshot::channel();
         self.calls.router.send_to_worker(RunCallee {

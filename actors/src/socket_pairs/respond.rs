@@ -27,9 +27,12 @@ fn switch_protocols(
     handle: u32,
     headers: Slice,
 ) -> Result<(), String> {
-    let http = caller.data().http_request.clone();
-    let http = http.filter(|http| http.is_upgrade());
-    let http = http.ok_or("the request is not a GET with the header `Upgrade: websocket`")?;
+    let http = caller
+        .data()
+        .http_request
+        .clone()
+        .filter(|http| http.is_upgrade())
+        .ok_or("the request is not a GET with the header `Upgrade: websocket`")?;
     if caller.data().has_responded || http.has_begun() {
         return Err("the response has already started".into());
     }

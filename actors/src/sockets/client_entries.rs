@@ -81,8 +81,11 @@ impl Inner {
         deadline: Instant,
     ) -> Result<LiveMap, String> {
         check_map_name(topic)?;
-        let database = self.sql.database(namespace, deadline).await;
-        let database = database.map_err(|error| error.to_string())?;
+        let database = self
+            .sql
+            .database(namespace, deadline)
+            .await
+            .map_err(|error| error.to_string())?;
         Ok(LiveMap::new(&database, kind, topic.as_str()))
     }
 
@@ -112,8 +115,9 @@ impl Inner {
             Ok(ms) => Duration::from_millis(ms).min(Duration::from_secs(EPHEMERAL_TTL_MAX_SECS)),
         };
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
-        let map = self.map(&client.namespace, MapKind::Ephemeral, &topic, deadline);
-        let map = map.await?;
+        let map = self
+            .map(&client.namespace, MapKind::Ephemeral, &topic, deadline)
+            .await?;
         // Hold the lock until the entry is set, so that a concurrent disconnect waits and then removes the entry.
         let mut owned = client.owned.lock().await;
         let entry = (topic, key);
@@ -143,8 +147,9 @@ impl Inner {
         key: String,
     ) -> Result<(), String> {
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
-        let map = self.map(&client.namespace, MapKind::Ephemeral, &topic, deadline);
-        let map = map.await?;
+        let map = self
+            .map(&client.namespace, MapKind::Ephemeral, &topic, deadline)
+            .await?;
         let mut owned = client.owned.lock().await;
         let disown = Change::Disown {
             key: map.key(&key),

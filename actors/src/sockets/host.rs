@@ -326,21 +326,30 @@ impl Clients {
     /// The ephemeral entries of a topic, as JSON.
     async fn ephemeral(&self, namespace: &Namespace, topic: &Topic) -> Result<Vec<u8>, String> {
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
-        let map = self.0.map(namespace, MapKind::Ephemeral, topic, deadline);
-        let map = map.await?;
-        let listed = self.0.cluster.live().list(&map, LISTED_MAX, deadline).await;
-        let listed = listed.map_err(|error| error.to_string())?;
+        let map = self
+            .0
+            .map(namespace, MapKind::Ephemeral, topic, deadline)
+            .await?;
+        let listed = self
+            .0
+            .cluster
+            .live()
+            .list(&map, LISTED_MAX, deadline)
+            .await
+            .map_err(|error| error.to_string())?;
         let now = Timestamp::now();
-        let entries = listed.into_iter().map(|entry| {
-            let expires_at = entry.expires_at.unwrap_or(now);
-            json!({
-                "key": entry.name,
-                "client_id": entry.client.map(|client| client.to_string()),
-                "payload": events::payload(entry.value),
-                "expires_in_ms": expires_at.0.saturating_sub(now.0) / 1_000,
+        let entries: Vec<_> = listed
+            .into_iter()
+            .map(|entry| {
+                let expires_at = entry.expires_at.unwrap_or(now);
+                json!({
+                    "key": entry.name,
+                    "client_id": entry.client.map(|client| client.to_string()),
+                    "payload": events::payload(entry.value),
+                    "expires_in_ms": expires_at.0.saturating_sub(now.0) / 1_000,
+                })
             })
-        });
-        let entries: Vec<_> = entries.collect();
+            .collect();
         Ok(json!({ "entries": entries }).to_string().into_bytes())
     }
 }

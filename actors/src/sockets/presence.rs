@@ -55,14 +55,16 @@ impl ClientConnection {
         let inner = &self.clients.0;
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
         let client = &self.client;
-        let map = inner.map(&client.namespace, MapKind::Presence, topic, deadline);
-        let map = map.await.map_err(ApiError::validation)?;
+        let map = inner
+            .map(&client.namespace, MapKind::Presence, topic, deadline)
+            .await
+            .map_err(ApiError::validation)?;
         let presence = PresenceEntry {
             at: Timestamp::now().0 / 1_000_000,
             meta,
         };
-        let json = serde_json::to_vec(&presence);
-        let json = json.map_err(|error| errors::unexpected(&error.to_string()))?;
+        let json = serde_json::to_vec(&presence)
+            .map_err(|error| errors::unexpected(&error.to_string()))?;
         let change = Change::Own {
             key: map.member(member, client.id),
             value: LiveValue::Json(SharedBytes(json.into())),
@@ -124,8 +126,11 @@ impl Clients {
         topic: &Topic,
     ) -> Result<Vec<PresentMember>, ApiError> {
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
-        let map = self.0.map(namespace, MapKind::Presence, topic, deadline);
-        let map = map.await.map_err(ApiError::validation)?;
+        let map = self
+            .0
+            .map(namespace, MapKind::Presence, topic, deadline)
+            .await
+            .map_err(ApiError::validation)?;
         let listed = self.0.cluster.live().list(&map, LISTED_MAX, deadline).await;
         Ok(merge_connections(
             listed.map_err(|error| errors::live(&error))?,

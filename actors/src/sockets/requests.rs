@@ -39,8 +39,9 @@ impl Inner {
             _ => None,
         };
         if let Some((frame, binary_override)) = frame {
-            let client = self.client(&request.namespace, request.client);
-            let client = client.ok_or(NO_SUCH_CLIENT)?;
+            let client = self
+                .client(&request.namespace, request.client)
+                .ok_or(NO_SUCH_CLIENT)?;
             let send = client.send(frame.into_vec().into(), client.is_binary(binary_override));
             let sent = timeout(QUEUE_TIMEOUT, send).await;
             return sent.map_err(|_| self.slow_client_error());

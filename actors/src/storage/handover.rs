@@ -278,15 +278,16 @@ impl Inner {
     ) -> Result<(), StorageError> {
         let mut page = self.files_after(database, set, None).await?;
         while !page.is_empty() {
-            let checks = stream::iter(page.clone()).map(|id| async move {
-                for other in others {
-                    if self.files.copy_to(*other, database, id, node).await.is_ok() {
-                        return None;
+            let mut checks = stream::iter(page.clone())
+                .map(|id| async move {
+                    for other in others {
+                        if self.files.copy_to(*other, database, id, node).await.is_ok() {
+                            return None;
+                        }
                     }
-                }
-                Some(id)
-            });
-            let mut checks = checks.buffer_unordered(COPY_CONCURRENCY);
+                    Some(id)
+                })
+                .buffer_unordered(COPY_CONCURRENCY);
             while let Some(checked) = checks.next().await {
                 damaged.extend(checked);
             }

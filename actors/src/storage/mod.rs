@@ -433,9 +433,9 @@ impl Inner {
                 return Ok(holders);
             }
             candidates.retain(|node| !tried.contains(node));
-            let next =
-                placement::by_preference(id, candidates, &holders, &locations, is_draining).next();
-            let next = next.ok_or(StorageError::NoCopy)?;
+            let next = placement::by_preference(id, candidates, &holders, &locations, is_draining)
+                .next()
+                .ok_or(StorageError::NoCopy)?;
             tried.push(next);
             holders.extend(copy(next).await.then_some(next));
         }

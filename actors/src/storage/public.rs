@@ -66,8 +66,9 @@ impl Storage {
             content_type: &content_type,
             until,
         };
-        let signature = self.signature(url, issuer);
-        let signature = signature.map_err(|error| StorageError::Unsigned(Box::new(error)))?;
+        let signature = self
+            .signature(url, issuer)
+            .map_err(|error| StorageError::Unsigned(Box::new(error)))?;
         let encoded_type = content_type.replace('+', "%2B");
         let expiry_param = until.map_or(String::new(), |until| format!("&until={until}"));
         Ok(FileUrl {

@@ -127,8 +127,9 @@ impl Inner {
         let deadline = Instant::now() + DATABASE_TIMEOUT;
         let written = self
             .sql
-            .execute_internal(caller, ops, Headroom::None, deadline);
-        let written = written.await.map_err(StorageError::Record)?;
+            .execute_internal(caller, ops, Headroom::None, deadline)
+            .await
+            .map_err(StorageError::Record)?;
         committed(written.outcome).map_err(StorageError::Record)
     }
 
@@ -143,8 +144,9 @@ impl Inner {
         let deadline = Instant::now() + DATABASE_TIMEOUT;
         let written = self
             .sql
-            .execute_in(database, &request_id, ops, Headroom::Platform, deadline);
-        let written = written.await.map_err(StorageError::Record)?;
+            .execute_in(database, &request_id, ops, Headroom::Platform, deadline)
+            .await
+            .map_err(StorageError::Record)?;
         committed(written.outcome).map_err(StorageError::Record)?;
         Ok(())
     }

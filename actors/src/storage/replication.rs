@@ -293,10 +293,14 @@ impl Inner {
             };
             // Advance the cursor even if copies fail, so that they do not block the remaining files.
             after = last.cid.clone();
-            let files = rows.iter().filter_map(|row| FileId::parse(&row.cid).ok());
-            let files: Vec<FileId> = files.collect();
-            let copies = stream::iter(files).map(|id| self.copy_one(id, job));
-            let copies = copies.buffer_unordered(COPY_CONCURRENCY).filter_map(ready);
+            let files: Vec<FileId> = rows
+                .iter()
+                .filter_map(|row| FileId::parse(&row.cid).ok())
+                .collect();
+            let copies = stream::iter(files)
+                .map(|id| self.copy_one(id, job))
+                .buffer_unordered(COPY_CONCURRENCY)
+                .filter_map(ready);
             // Copies are recorded soon after they are made, because unrecorded ones are deleted after a while.
             let mut batches = pin!(copies.ready_chunks(COPY_CONCURRENCY));
             while let Some(batch) = batches.next().await {

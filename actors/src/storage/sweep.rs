@@ -115,8 +115,10 @@ impl Inner {
             let directory = directory.to_owned();
             return on_disk(move || files.delete_all(&directory)).await;
         }
-        let unused = self.unused(&database, ids).await;
-        let unused = unused.map_err(|e| e.to_string())?;
+        let unused = self
+            .unused(&database, ids)
+            .await
+            .map_err(|e| e.to_string())?;
         let delete = move || -> std::io::Result<()> {
             for id in unused {
                 files.delete(&database, id, SWEEP_MIN_AGE)?;

@@ -44,8 +44,9 @@ fn dirs() -> [TempDir; 3] {
 
 /// The blobs on disk.
 fn blobs(dir: &TempDir) -> BTreeSet<String> {
-    let shards = fs::read_dir(dir.path().join("blobs")).unwrap();
-    let shards = shards.map(|e| e.unwrap().path());
+    let shards = fs::read_dir(dir.path().join("blobs"))
+        .unwrap()
+        .map(|e| e.unwrap().path());
     let files = shards.filter(|p| p.file_name().unwrap().len() == 2);
     files
         .flat_map(|shard| fs::read_dir(shard).unwrap())
@@ -77,8 +78,8 @@ fn acknowledged_changes_are_visible_on_every_node() {
             .platform
             .admin()
             .create_namespace(&id, &ns("shop"))
-            .await;
-        let key = key.unwrap();
+            .await
+            .unwrap();
         for node in &nodes {
             // The key is valid immediately, at the latest after catching up with the leader.
             let owner = node
@@ -193,8 +194,8 @@ fn offline_node_is_reported_and_catches_up_after_restart() {
             .platform
             .admin()
             .create_namespace(&id, &ns("shop"))
-            .await;
-        let key = key.unwrap();
+            .await
+            .unwrap();
         let spec = FunctionSpec::default;
         one.deploy("shop", "echo", ECHO, spec()).await;
         let owner = three

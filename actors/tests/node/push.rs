@@ -20,8 +20,8 @@ fn device_is_removed_when_a_receipt_reports_it_unregistered() {
                     r#"{"status":"error","details":{"error":"DeviceNotRegistered"}}"#;
                 (200, format!(r#"{{"data":{{"t-1":{unregistered}}}}}"#))
             }
-        });
-        let expo = expo.await;
+        })
+        .await;
         let settings = Settings {
             push: PushDefaults {
                 expo_url: Some(format!("{}/send", expo.url)),

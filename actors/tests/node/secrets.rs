@@ -223,8 +223,8 @@ fn master_key_rotates_and_a_missing_key_prevents_startup() {
             .platform
             .auth()
             .issue_token(&ns("aa"), None, request)
-            .unwrap();
-        let token = token.access_token;
+            .unwrap()
+            .access_token;
         node.stop().await;
 
         let error = Node::try_start(dir.path(), &new)

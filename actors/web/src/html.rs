@@ -124,8 +124,8 @@ impl Documents {
             }
             "apply" => {
                 return self.with(request.options()?, |document| {
-                    let edits = serde_json::from_slice::<BTreeMap<usize, Vec<Edit>>>(request.first);
-                    let edits = edits.map_err(|error| Error::type_error(error.to_string()))?;
+                    let edits = serde_json::from_slice::<BTreeMap<usize, Vec<Edit>>>(request.first)
+                        .map_err(|error| Error::type_error(error.to_string()))?;
                     document
                         .editor
                         .apply(&std::mem::take(&mut document.scanned), edits)

@@ -73,18 +73,18 @@ pub(super) async fn resolve(address: &Multiaddr) -> Result<Vec<Multiaddr>, Strin
         Protocol::Dns6(name) => (name, false, true),
         _ => return Err("it does not identify a host".into()),
     };
-    let resolved_addresses = timeout(LOOKUP_TIMEOUT, lookup_host((name.as_ref(), port)))
-        .await
-        .map_err(|_| format!("the DNS lookup of {name} timed out"))?
-        .map_err(|e| format!("the DNS lookup of {name} failed: {e}"))?;
-    let resolved_addresses: Vec<Multiaddr> = resolved_addresses
-        .filter(|socket| match socket {
-            SocketAddr::V4(_) => allows_ipv4,
-            SocketAddr::V6(_) => allows_ipv6,
-        })
-        .take(ADDRESSES_PER_HOST)
-        .map(from_socket_addr)
-        .collect();
+    let resolved_addresses: Vec<Multiaddr> =
+        timeout(LOOKUP_TIMEOUT, lookup_host((name.as_ref(), port)))
+            .await
+            .map_err(|_| format!("the DNS lookup of {name} timed out"))?
+            .map_err(|e| format!("the DNS lookup of {name} failed: {e}"))?
+            .filter(|socket| match socket {
+                SocketAddr::V4(_) => allows_ipv4,
+                SocketAddr::V6(_) => allows_ipv6,
+            })
+            .take(ADDRESSES_PER_HOST)
+            .map(from_socket_addr)
+            .collect();
     if resolved_addresses.is_empty() {
         return Err(format!("{name} has no address"));
     }

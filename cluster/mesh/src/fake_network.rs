@@ -164,8 +164,9 @@ impl FakeNetwork {
         };
         // As in the real mesh, the handler is cancelled together with its caller.
         let response = handler.ok_or(CallError::Busy(to))?.call(incoming);
-        let response = tokio::time::timeout_at(deadline.into(), response).await;
-        let response = response.map_err(|_| CallError::Deadline(to))?;
+        let response = tokio::time::timeout_at(deadline.into(), response)
+            .await
+            .map_err(|_| CallError::Deadline(to))?;
         match outcome {
             CallOutcome::ResponseLost => return Err(CallError::Lost(to)),
             CallOutcome::Late => return Err(CallError::Deadline(to)),

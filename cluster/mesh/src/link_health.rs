@@ -340,13 +340,14 @@ pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
         vec![0; PADDING_BYTES].into()
     };
     let was_transferring = link.is_transferring();
-    let response = link.call(
-        Lane::Heartbeat,
-        Service::Links,
-        padding,
-        sent_at + PROBE_TIMEOUT,
-    );
-    let response = response.await;
+    let response = link
+        .call(
+            Lane::Heartbeat,
+            Service::Links,
+            padding,
+            sent_at + PROBE_TIMEOUT,
+        )
+        .await;
     if link.has_ended() {
         return;
     }

@@ -70,8 +70,9 @@ impl Redialler {
 
     /// Remembers the addresses that the node reported, which are tried too.
     pub(super) fn learn(&self, addresses: &[String]) {
-        let parsed = addresses.iter();
-        let parsed = parsed.filter_map(|text| addresses::parse(text).ok());
+        let parsed = addresses
+            .iter()
+            .filter_map(|text| addresses::parse(text).ok());
         *self.learned.lock() = parsed.collect();
     }
 

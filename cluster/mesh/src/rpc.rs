@@ -147,8 +147,7 @@ where
         request: &Q,
         deadline: Instant,
     ) -> Result<R, CallError> {
-        let body = record::encode(self.version, request);
-        let body = body.map_err(|error| CallError::Declined {
+        let body = record::encode(self.version, request).map_err(|error| CallError::Declined {
             node,
             why: error.to_string(),
         })?;

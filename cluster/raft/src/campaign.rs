@@ -83,8 +83,9 @@ impl Group {
             Ok(m) => match m.running_state {
                 Ok(()) => {
                     let drained = self.inner.published.queues.drained();
-                    let drained = tokio::time::timeout(ready_timeout, drained).await;
-                    let drained = drained.map_err(|_| OpenFault::NotReady(ready_timeout))?;
+                    let drained = tokio::time::timeout(ready_timeout, drained)
+                        .await
+                        .map_err(|_| OpenFault::NotReady(ready_timeout))?;
                     drained.map_err(|e| self.stopped_at_start(e))
                 }
                 Err(fatal) => Err(self.stopped_at_start(fatal)),

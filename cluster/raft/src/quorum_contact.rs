@@ -60,8 +60,10 @@ impl Group {
         let metrics = self.inner.raft.metrics();
         let voters = Vec::from_iter(metrics.borrow_watched().membership_config.voter_ids());
         let me = self.inner.shared.node;
-        let reachable = voters.iter().map(|id| NodeId(*id));
-        let reachable = reachable.filter(|node| *node == me || links.is_responsive(*node));
+        let reachable = voters
+            .iter()
+            .map(|id| NodeId(*id))
+            .filter(|node| *node == me || links.is_responsive(*node));
         voters.is_empty() || reachable.count() * 2 > voters.len()
     }
 

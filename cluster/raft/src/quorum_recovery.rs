@@ -199,8 +199,12 @@ impl QuorumRecovery {
         machine: &GroupMachine,
         highest_applied: u64,
     ) -> Result<Position, StorageFault> {
-        let vote = machine.log.clone().read_vote().await;
-        let vote = vote.map_err(fault(machine.group))?;
+        let vote = machine
+            .log
+            .clone()
+            .read_vote()
+            .await
+            .map_err(fault(machine.group))?;
         let newest = machine.snapshots.newest().and_then(|s| s.header.at);
         let positions = [machine.log.ends().1, machine.store.at(), newest];
         let positions = positions.iter().flatten();

@@ -119,8 +119,10 @@ impl Incoming {
             return Err(ReceiveError::Installing);
         }
         let is_complete = |p: &mut Partial| p.id == id && p.written == id.length;
-        let partial = slot.partial.take_if(is_complete);
-        let partial = partial.ok_or(ReceiveError::Unknown)?;
+        let partial = slot
+            .partial
+            .take_if(is_complete)
+            .ok_or(ReceiveError::Unknown)?;
         slot.installing = true;
         drop(slot);
         let verify_file = || -> Result<SnapshotFile, ReceiveError> {

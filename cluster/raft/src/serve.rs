@@ -116,8 +116,12 @@ impl Group {
         let mut request = VoteRequest::new(ballot.vote.into(), ballot.last.map(Into::into));
         if ballot.transfer {
             let term = RaftVote::from(ballot.vote).leader_id.term;
-            let own_vote = self.inner.raft.with_raft_state(|state| *state.vote_ref());
-            let own_vote = own_vote.await.map_err(declined)?;
+            let own_vote = self
+                .inner
+                .raft
+                .with_raft_state(|state| *state.vote_ref())
+                .await
+                .map_err(declined)?;
             if own_vote.leader_id.term.checked_add(1) == Some(term) {
                 request.leadership_transfer_from = Some(own_vote);
             }
@@ -146,8 +150,10 @@ impl Group {
             }
             RaftRequest::Transfer(Transfer { from, to, last }) => {
                 let request = TransferLeaderRequest::new(from.into(), to, last.map(Into::into));
-                let response = raft.handle_transfer_leader(request).await;
-                let response = response.map_err(declined)?;
+                let response = raft
+                    .handle_transfer_leader(request)
+                    .await
+                    .map_err(declined)?;
                 Ok(RaftResponse::Transfer(response.map_err(|e| e.to_string())))
             }
             RaftRequest::Offer(vote, id) => match self.obsolete_snapshot_response(vote, id) {
@@ -186,8 +192,12 @@ impl Group {
             entries: append.entries.into_iter().map(Into::into).collect(),
             leader_commit: append.commit.map(Into::into),
         };
-        let response = self.inner.raft.append_entries(request).await;
-        let response = response.map_err(declined)?;
+        let response = self
+            .inner
+            .raft
+            .append_entries(request)
+            .await
+            .map_err(declined)?;
         if !matches!(response, Err(AppendError::HigherVote(_))) {
             self.inner.leader_contact.record(arrived_at, commit);
         }
@@ -273,8 +283,8 @@ impl Group {
         let raft = &self.inner.raft;
         let response = raft
             .install_full_snapshot(vote.into(), file.into_raft())
-            .await;
-        let response = response.map_err(declined)?;
+            .await
+            .map_err(declined)?;
         tracing::info!(group = %self.inner.id, index, "a snapshot was received");
         Ok(RaftResponse::Snapshot(VoteRecord::from(&response.vote)))
     }

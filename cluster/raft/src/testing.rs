@@ -33,9 +33,10 @@ pub fn lose_pairs(state: &Path, needle: &[u8]) -> std::io::Result<usize> {
     let db = StateDb::open(state).map_err(std::io::Error::other)?;
     let mut state = db.map_err(damaged)?.group(GroupId::META).map_err(damaged)?;
     let pairs = state.pairs()?.into_iter().map(|(key, _)| key.to_vec());
-    let lost = pairs.filter(|key| key.windows(needle.len()).any(|part| part == needle));
-    let lost = lost.map(|key| Change { key, value: None });
-    let lost: Vec<Change> = lost.collect();
+    let lost: Vec<Change> = pairs
+        .filter(|key| key.windows(needle.len()).any(|part| part == needle))
+        .map(|key| Change { key, value: None })
+        .collect();
     let count = lost.len();
     if let Some(at) = state.at {
         let membership = state.membership.clone();

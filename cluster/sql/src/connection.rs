@@ -150,8 +150,9 @@ impl Connection {
     /// Prefixes an internal statement with a secret token, so that no tenant's text matches its cache entry.
     fn text(&self, sql: &'static str) -> Arc<str> {
         let mut texts = self.texts.borrow_mut();
-        let text = texts.entry(sql);
-        let text = text.or_insert_with(|| format!("/*{:032x}*/ {sql}", setup::token()).into());
+        let text = texts
+            .entry(sql)
+            .or_insert_with(|| format!("/*{:032x}*/ {sql}", setup::token()).into());
         Arc::clone(text)
     }
     /// Prepares and caches a tenant's statement. The text must contain exactly one statement.

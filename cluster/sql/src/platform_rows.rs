@@ -162,8 +162,9 @@ impl PlatformRows {
             let columns = statement.column_count();
             let mut rows = statement.raw_query();
             while let Some(row) = rows.next().map_err(dump_error)? {
-                let values = (0..columns).map(|column| row.get_ref(column).map(value));
-                let values: Result<Vec<SqlValue>, rusqlite::Error> = values.collect();
+                let values: Result<Vec<SqlValue>, rusqlite::Error> = (0..columns)
+                    .map(|column| row.get_ref(column).map(value))
+                    .collect();
                 emit(PlatformRow {
                     table: backup.table.to_owned(),
                     values: values.map_err(dump_error)?,

@@ -123,8 +123,9 @@ impl Reader {
         queries: impl Iterator<Item = (&'a str, &'a [SqlValue])>,
         deadline: Instant,
     ) -> Option<Vec<Rows>> {
-        let queries = queries.map(|(sql, args)| (Connection::platform_text(sql), args));
-        let queries: Vec<_> = queries.collect();
+        let queries: Vec<_> = queries
+            .map(|(sql, args)| (Connection::platform_text(sql), args))
+            .collect();
         let borrowed = queries.iter().map(|(sql, args)| (sql.as_str(), *args));
         let results = self.run_inline(borrowed, deadline);
         // Tenants see the statistics of their own statements only.

@@ -52,15 +52,20 @@ impl Statements {
         for timing in timings {
             let micros = u64::try_from(timing.took.as_micros()).unwrap_or(u64::MAX);
             if self.0.len() >= STATEMENTS_MAX && !self.0.contains_key(&timing.text) {
-                let cheapest = self.0.iter().min_by_key(|(_, stats)| stats.micros);
-                let cheapest = cheapest.map(|(text, _)| text.clone());
+                let cheapest = self
+                    .0
+                    .iter()
+                    .min_by_key(|(_, stats)| stats.micros)
+                    .map(|(text, _)| text.clone());
                 cheapest.and_then(|text| self.0.remove(&text));
             }
-            let stats = self.0.entry(timing.text);
-            let stats = stats.or_insert_with_key(|sql| StatementStats {
-                sql: sql.clone(),
-                ..StatementStats::default()
-            });
+            let stats = self
+                .0
+                .entry(timing.text)
+                .or_insert_with_key(|sql| StatementStats {
+                    sql: sql.clone(),
+                    ..StatementStats::default()
+                });
             stats.add(&StatementStats {
                 sql: String::new(),
                 runs: 1,

@@ -171,13 +171,11 @@ mod tests {
             }
             let [a, b, c, d] = marks;
             let verb = verb.replace('%', table);
-            let sql = format!("{with}{verb} WHERE n >= {a} OR 0 RETURNING id + {b} ORDER BY n, id LIMIT {c} OFFSET {d}");
-            let mut sql = sql.replace(' ', space) + end;
+            let mut sql = format!("{with}{verb} WHERE n >= {a} OR 0 RETURNING id + {b} ORDER BY n, id LIMIT {c} OFFSET {d}").replace(' ', space) + end;
             prop_assert!(rewrite_limit(&mut sql).unwrap());
 
             rows.sort_unstable();
-            let chosen = rows.iter().filter(|row| row.0 >= min).skip(offset as usize);
-            let mut chosen: Vec<i64> = chosen.take(limit as usize).map(|row| row.1 + 100).collect();
+            let mut chosen: Vec<i64> = rows.iter().filter(|row| row.0 >= min).skip(offset as usize).take(limit as usize).map(|row| row.1 + 100).collect();
             chosen.sort_unstable();
             let others: Vec<i64> = (100..).take(rows.len()).filter(|id| !chosen.contains(id)).collect();
             prop_assert_eq!(column(&conn, &sql, &[min, 100, limit, offset]), chosen);

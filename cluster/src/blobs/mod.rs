@@ -224,8 +224,10 @@ impl BlobStore {
         &self,
         work: impl FnOnce(&Files) -> T + Send + 'static,
     ) -> io::Result<T> {
-        let permit = Arc::clone(&self.permits).acquire_owned().await;
-        let permit = permit.map_err(io::Error::other)?;
+        let permit = Arc::clone(&self.permits)
+            .acquire_owned()
+            .await
+            .map_err(io::Error::other)?;
         let files = Arc::clone(&self.files);
         tokio::task::spawn_blocking(move || {
             let result = work(&files);

@@ -77,8 +77,10 @@ impl DataGroups {
     ) -> Result<DatabaseUpload, AdoptionError> {
         let group = self.group_of(&database)?;
         let slots = &self.0.copies.for_clients;
-        let permit = slots.acquire(&database.namespace, Instant::now() + SLOT_TIMEOUT);
-        let permit = permit.await.map_err(|_| DataError::Unavailable(group))?;
+        let permit = slots
+            .acquire(&database.namespace, Instant::now() + SLOT_TIMEOUT)
+            .await
+            .map_err(|_| DataError::Unavailable(group))?;
         let groups = self.clone();
         let create = move || {
             let copy = groups.0.copies.new_file(Some(permit))?;

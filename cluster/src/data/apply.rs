@@ -147,12 +147,15 @@ impl<'a> Batch<'a> {
                 .set_registers(index, &changes)
                 .map_err(fault)?;
         }
-        let replies = self.replies.into_iter().zip(entries);
-        let replies = replies.map(|(reply, entry)| match entry.command {
-            Some(_) => reply.encode().map_err(io::Error::other),
-            None => Ok(Vec::new()),
-        });
-        let replies = replies.collect::<io::Result<_>>()?;
+        let replies = self
+            .replies
+            .into_iter()
+            .zip(entries)
+            .map(|(reply, entry)| match entry.command {
+                Some(_) => reply.encode().map_err(io::Error::other),
+                None => Ok(Vec::new()),
+            })
+            .collect::<io::Result<_>>()?;
         Ok((replies, self.with_platform_writes))
     }
 
@@ -214,8 +217,10 @@ fn costs(
     applied: &[Applied],
     total: Duration,
 ) -> (Vec<(Shape, Duration)>, Duration) {
-    let new_entries = waiting.iter().zip(applied);
-    let new_entries = new_entries.filter(|(_, applied)| applied.outcome.is_some());
+    let new_entries = waiting
+        .iter()
+        .zip(applied)
+        .filter(|(_, applied)| applied.outcome.is_some());
     let mut costs: Vec<_> = new_entries
         .clone()
         .map(|(pending, applied)| (shape::from_transaction(&pending.transaction), applied.took))
@@ -227,10 +232,13 @@ fn costs(
         *took += overhead_share;
     }
     let compacts = |op: &SqlOp| op.kind == OpKind::Own && op.sql == orama_sql::COMPACT;
-    let billed = new_entries.zip(&costs).filter(|((pending, _), _)| {
-        pending.needs_reply && !pending.transaction.ops.iter().any(compacts)
-    });
-    let billed: Duration = billed.map(|(_, (_, took))| *took).sum();
+    let billed: Duration = new_entries
+        .zip(&costs)
+        .filter(|((pending, _), _)| {
+            pending.needs_reply && !pending.transaction.ops.iter().any(compacts)
+        })
+        .map(|(_, (_, took))| *took)
+        .sum();
     (costs, billed)
 }
 

@@ -88,15 +88,17 @@ impl DataGroups {
             let large = databases.list().into_iter().filter(|info| {
                 info.fenced.is_none() && info.bytes >= FREE_BYTES && !cooldowns.contains(&info.id)
             });
-            let candidates = large.filter_map(|info| {
-                let (pages, free) = databases.pages(&info.id)?;
-                let used_bytes = (pages - free.min(pages)) * PAGE_BYTES;
-                let is_worthwhile = free * PAGE_BYTES >= FREE_BYTES && free * FREE_RATIO >= pages;
-                // A compaction is optional, so it must not use the reserve and thereby evict histories.
-                (is_worthwhile && disk::has_space_for_files(&dir, COPIES * used_bytes))
-                    .then_some((free, info.id))
-            });
-            let mut candidates: Vec<_> = candidates.collect();
+            let mut candidates: Vec<_> = large
+                .filter_map(|info| {
+                    let (pages, free) = databases.pages(&info.id)?;
+                    let used_bytes = (pages - free.min(pages)) * PAGE_BYTES;
+                    let is_worthwhile =
+                        free * PAGE_BYTES >= FREE_BYTES && free * FREE_RATIO >= pages;
+                    // A compaction is optional, so it must not use the reserve and thereby evict histories.
+                    (is_worthwhile && disk::has_space_for_files(&dir, COPIES * used_bytes))
+                        .then_some((free, info.id))
+                })
+                .collect();
             candidates.sort_by_key(|(free, _)| Reverse(*free));
             candidates.into_iter().map(|(_, id)| id).collect()
         };

@@ -172,8 +172,10 @@ impl DataGroups {
         let judged = points.into_iter().enumerate().map(|(n, point)| {
             let hash = |hashes: &Vec<Option<u128>>| hashes.get(n).copied().flatten();
             let others: Vec<Option<u128>> = responses.iter().map(|(_, h)| hash(h)).collect();
-            let leader_hash = responses.iter().find(|(node, _)| Some(*node) == leader);
-            let leader_hash = leader_hash.and_then(|(_, h)| hash(h));
+            let leader_hash = responses
+                .iter()
+                .find(|(node, _)| Some(*node) == leader)
+                .and_then(|(_, h)| hash(h));
             let verdict = judge(point.mark.hash, &others, leader_hash);
             (point, verdict)
         });

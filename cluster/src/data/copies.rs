@@ -346,8 +346,11 @@ impl DataGroups {
         };
         let node = self.0.node;
         let source = Source::File(database_copy.copy.into());
-        let token = self.0.transfers.put(source, node);
-        let token = token.ok_or(DataError::Unavailable(group))?;
+        let token = self
+            .0
+            .transfers
+            .put(source, node)
+            .ok_or(DataError::Unavailable(group))?;
         Ok(self.export_transfer(group, node, token, database_copy.backup.bytes))
     }
 
@@ -375,8 +378,10 @@ impl DataGroups {
             }
         }
         let limiter = self.0.copies.limiter(copy_for);
-        let permit = limiter.acquire(&id.namespace, start_by).await;
-        let permit = permit.map_err(|_| unavailable())?;
+        let permit = limiter
+            .acquire(&id.namespace, start_by)
+            .await
+            .map_err(|_| unavailable())?;
         let databases = replica.machine.databases().ok_or_else(unavailable)?;
         // Read the index first, so that the copy contains at least these entries.
         let at = replica.group.applied_index();
@@ -397,8 +402,11 @@ impl DataGroups {
                 tracing::warn!(%group, database = %id, %error, "a database cannot be copied");
                 DataError::Unavailable(group)
             };
-            let copy = groups.0.copies.new_file(Some(permit));
-            let copy = copy.map_err(|e| copy_error(&e))?;
+            let copy = groups
+                .0
+                .copies
+                .new_file(Some(permit))
+                .map_err(|e| copy_error(&e))?;
             let began = Instant::now();
             let backup = match copy_for {
                 CopyFor::Object { key, max_bytes } => {
@@ -435,8 +443,9 @@ impl DataGroups {
                 CopyFor::Replica(_) => {}
             }
             Ok(Some(DatabaseCopy { copy, backup, at }))
-        });
-        let database_copy = database_copy.await.unwrap_or_else(|_| Err(unavailable()))?;
+        })
+        .await
+        .unwrap_or_else(|_| Err(unavailable()))?;
         if database_copy.is_some() {
             self.0.metrics.exports.inc();
         }

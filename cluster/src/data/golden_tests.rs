@@ -216,8 +216,8 @@ fn golden_replies_to_entries() {
         ("too-long", Reply::TooLong),
         ("committed", Reply::Outcome(SqlOutcome::Committed(done()))),
         ("not-known", Reply::NotKnown),
-    ];
-    let others = others.map(|(sample, reply)| (sample.to_owned(), reply));
+    ]
+    .map(|(sample, reply)| (sample.to_owned(), reply));
     let replies: Vec<_> = failed.into_iter().chain(hinting).chain(others).collect();
     has_every_variant(replies.iter().map(|(_, it)| it));
     has_every_variant(replies.iter().filter_map(|(_, it)| match it {

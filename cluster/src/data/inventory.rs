@@ -38,8 +38,11 @@ impl DataGroups {
     pub(crate) async fn inventory(&self, group: GroupId) -> Option<Inventory> {
         let machine = self.running_replica(group)?.machine;
         let databases = machine.databases()?;
-        let listed = tokio::task::spawn_blocking(move || databases.restore_files().list());
-        let listed = listed.await.ok()?.ok()?.into_iter();
+        let listed = tokio::task::spawn_blocking(move || databases.restore_files().list())
+            .await
+            .ok()?
+            .ok()?
+            .into_iter();
         let restore_copies = listed.map(|(database, file, used_by)| RestoreCopy {
             database,
             sum: file.sum,

@@ -100,8 +100,10 @@ impl DataGroups {
                     .map(|()| Response::Done)
             }
             Request::Execute { group, transaction } => {
-                let written = self.execute_here(group, &transaction, deadline).await;
-                let written = written.unwrap_or(Err(no_replica(group)))?;
+                let written = self
+                    .execute_here(group, &transaction, deadline)
+                    .await
+                    .unwrap_or(Err(no_replica(group)))?;
                 Ok(Response::Written {
                     index: written.index,
                     outcome: written.outcome,

@@ -112,8 +112,9 @@ impl DataGroups {
         own: bool,
     ) -> Result<QueryResponse, DataError> {
         let until = Instant::now() + Duration::from_secs(limits::SQL_READ_MAX_SECS);
-        let result = self.read_with_failover(database, queries, read, deadline.min(until), own);
-        let result = result.await;
+        let result = self
+            .read_with_failover(database, queries, read, deadline.min(until), own)
+            .await;
         self.0.metrics.read(level(read.level), &result);
         result
     }
@@ -298,8 +299,12 @@ impl DataGroups {
         let database = read_request.database;
         let queries = read_request.queries;
         let unavailable = |_| DataError::Unavailable(group);
-        let permit = self.0.limiter.acquire(&database.namespace, deadline).await;
-        let permit = permit.map_err(unavailable)?;
+        let permit = self
+            .0
+            .limiter
+            .acquire(&database.namespace, deadline)
+            .await
+            .map_err(unavailable)?;
         let closed = || DataError::Unavailable(group);
         let databases = replica.machine.databases().ok_or_else(closed)?;
         let (queries, rows) = engine_queries(queries, read_request.own);

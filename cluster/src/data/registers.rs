@@ -114,8 +114,9 @@ impl DataGroups {
         key: &str,
         deadline: Instant,
     ) -> Result<Option<String>, DataError> {
-        let replica = self.serving_replica(group);
-        let replica = replica.ok_or(DataError::Unavailable(group))?;
+        let replica = self
+            .serving_replica(group)
+            .ok_or(DataError::Unavailable(group))?;
         let confirmed = replica.group.confirm_in(QueueKey::GROUP, deadline).await;
         confirmed.map_err(|fault| DataError::from_read_fault(group, fault))?;
         let closed = DataError::Unavailable(group);

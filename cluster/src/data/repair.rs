@@ -346,8 +346,9 @@ impl DataGroups {
             let copy = groups.0.copies.new_file(None)?;
             let file = std::fs::File::create(copy.path())?;
             Ok::<_, io::Error>((reservation, copy, file))
-        });
-        let created = created.await.map_err(|e| e.to_string())?;
+        })
+        .await
+        .map_err(|e| e.to_string())?;
         let (_reservation, copy, mut file) = created.map_err(|e| e.to_string())?;
         let mut offset = 0;
         let mut sum = Xxh3::new();
@@ -358,8 +359,10 @@ impl DataGroups {
                 ));
             }
             let deadline = Instant::now() + CHUNK_TIMEOUT;
-            let chunk = self.chunk(node, copied.token, offset, deadline).await;
-            let chunk = chunk.map_err(|e| e.to_string())?;
+            let chunk = self
+                .chunk(node, copied.token, offset, deadline)
+                .await
+                .map_err(|e| e.to_string())?;
             if chunk.is_empty() || chunk.len() as u64 > copied.bytes - offset {
                 return Err(format!(
                     "node {node} sent a different copy than it announced"
@@ -369,8 +372,9 @@ impl DataGroups {
             let written = tokio::task::spawn_blocking(move || {
                 sum.update(&chunk);
                 file.write_all(&chunk).map(|()| (file, sum))
-            });
-            let written = written.await.map_err(|e| e.to_string())?;
+            })
+            .await
+            .map_err(|e| e.to_string())?;
             (file, sum) = written.map_err(|e| e.to_string())?;
         }
         if sum.digest128() == copied.sum {
@@ -384,8 +388,7 @@ impl DataGroups {
 async fn resume(machine: Arc<DataStateMachine>, id: DatabaseId) -> Result<(), String> {
     let resumed = tokio::task::spawn_blocking(move || {
         let databases = machine.databases().ok_or("the databases are closed")?;
-        let result = rebuild::resume(&machine, &databases, &id);
-        let result = result.or_else(|error| {
+        let result = rebuild::resume(&machine, &databases, &id).or_else(|error| {
             // Without its entries it needs a rebuild, like a damaged database.
             if rebuild::is_permanent(&error) && machine.awaits_space(&id) {
                 machine.fence(&id, &error.to_string())?;

@@ -142,8 +142,9 @@ impl Files {
             }
         }
         let path = self.path(database, id);
-        let opened = tokio::task::spawn_blocking(move || StoredFile::open(&path, id)).await;
-        let opened = opened.map_err(|e| FileError::Disk(e.to_string()))?;
+        let opened = tokio::task::spawn_blocking(move || StoredFile::open(&path, id))
+            .await
+            .map_err(|e| FileError::Disk(e.to_string()))?;
         if let Err(error) = &opened
             && error.kind() != ErrorKind::NotFound
         {

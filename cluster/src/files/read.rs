@@ -186,8 +186,9 @@ impl Files {
         chunk: u64,
     ) -> Result<Bytes, FileError> {
         let file = self.stored(database, id).await?;
-        let read = tokio::task::spawn_blocking(move || file.chunk(chunk)).await;
-        let read = read.map_err(|e| FileError::Disk(e.to_string()))?;
+        let read = tokio::task::spawn_blocking(move || file.chunk(chunk))
+            .await
+            .map_err(|e| FileError::Disk(e.to_string()))?;
         read.map_err(FileError::from_io)
     }
 }

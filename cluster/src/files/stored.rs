@@ -139,8 +139,8 @@ impl StoredFile {
             return Err(damaged("its chunk index is damaged"));
         }
         let (digests, checksums) = trailer[..hash_bytes].split_at(digest_bytes);
-        let index = Index::verified(id, bytes, digests);
-        let index = index.ok_or_else(|| damaged("it is a different file"))?;
+        let index =
+            Index::verified(id, bytes, digests).ok_or_else(|| damaged("it is a different file"))?;
         let checksums = checksums.as_chunks().0.to_vec();
         Ok(Self {
             file,

@@ -28,8 +28,9 @@ fn database() -> DatabaseId {
 async fn single_node(dir: &Path) -> (Cluster, Files) {
     let data = DataDir::open(&dir.join("node")).unwrap();
     let options = ClusterOptions::default();
-    let cluster = Cluster::start(&data, options, &Registry::new()).await;
-    let cluster = cluster.unwrap();
+    let cluster = Cluster::start(&data, options, &Registry::new())
+        .await
+        .unwrap();
     let files = Files::open(&dir.join("files"), cluster.clone()).unwrap();
     (cluster, files)
 }
@@ -145,8 +146,9 @@ async fn a_range_fails_exactly_if_it_touches_damage() {
         CHUNK_BYTES + BLOCK,
         CHUNK_BYTES + 2 * BLOCK,
         content.len() - 1,
-    ];
-    let edges = edges.map(|edge| [edge - 1, edge, edge + 1]).concat();
+    ]
+    .map(|edge| [edge - 1, edge, edge + 1])
+    .concat();
     for (checksums, verification, unit) in [
         (&stored.checksums[..], Verification::Fast, BLOCK),
         (&stored.checksums[..], Verification::Sha256, CHUNK_BYTES),

@@ -141,8 +141,10 @@ impl Writer {
     /// Waits for the background write, and returns the file.
     async fn wait_for_write(&mut self) -> Result<File, FileError> {
         if let Some(writing) = self.writing.take() {
-            let written = writing.await.map_err(|e| FileError::Disk(e.to_string()))?;
-            let written = written.map_err(FileError::from_io)?;
+            let written = writing
+                .await
+                .map_err(|e| FileError::Disk(e.to_string()))?
+                .map_err(FileError::from_io)?;
             self.index.digests.push(written.digest);
             self.checksums.extend(written.checksums);
             self.file = Some(written.file);
@@ -182,8 +184,9 @@ impl Writer {
             sync_dir(dir)?;
             Ok(self.index.bytes)
         };
-        let stored = tokio::task::spawn_blocking(work).await;
-        let stored = stored.map_err(|e| FileError::Disk(e.to_string()))?;
+        let stored = tokio::task::spawn_blocking(work)
+            .await
+            .map_err(|e| FileError::Disk(e.to_string()))?;
         let bytes = stored.map_err(FileError::from_io)?;
         // Drop any cached handle, because it still points to the replaced file, which may be damaged.
         files.close(database, id);

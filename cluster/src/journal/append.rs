@@ -51,12 +51,15 @@ fn part(records: &[&InvocationRecord]) -> Result<Part, JournalError> {
             .map_err(|e| JournalError::Storage(format!("record {}: {e}", record.id)))?;
         encoded.push(bytes);
     }
-    let entries = records.iter().zip(&encoded).map(|(record, bytes)| Entry {
-        id: record.id.as_bytes(),
-        request_id: record.request_id.as_str().as_bytes(),
-        record: bytes,
-    });
-    let entries: Vec<_> = entries.collect();
+    let entries: Vec<_> = records
+        .iter()
+        .zip(&encoded)
+        .map(|(record, bytes)| Entry {
+            id: record.id.as_bytes(),
+            request_id: record.request_id.as_str().as_bytes(),
+            record: bytes,
+        })
+        .collect();
     let prefix = records
         .first()
         .map(|r| tables::prefix(&r.namespace, &r.function))

@@ -43,10 +43,11 @@ pub(super) fn search(
         };
         unread.extend(newest(&table, prefix, end, query)?.map(|id| (id, at)));
         let mut all = table.range::<&[u8]>(tables::borrowed(&tables::newer_than(prefix, None)))?;
-        let oldest = all.next().transpose()?;
-        let oldest =
-            oldest.and_then(|(key, _)| tables::millis_of(key.value().get(prefix.len()..)?));
-        let oldest = oldest.map(|millis| Timestamp(millis * 1_000));
+        let oldest = all
+            .next()
+            .transpose()?
+            .and_then(|(key, _)| tables::millis_of(key.value().get(prefix.len()..)?))
+            .map(|millis| Timestamp(millis * 1_000));
         result.since = [result.since, oldest].into_iter().flatten().min();
     }
     let mut bytes = 0;

@@ -235,8 +235,11 @@ pub(super) fn sizes(db: &Database) -> Result<BTreeMap<Namespace, u64>, Fault> {
     let mut sizes = BTreeMap::new();
     for row in db.begin_read()?.open_table(TOTALS)?.iter()? {
         let (key, totals) = row?;
-        let name = key.value().split(|byte| *byte == 0).next();
-        let name = name.and_then(|name| std::str::from_utf8(name).ok());
+        let name = key
+            .value()
+            .split(|byte| *byte == 0)
+            .next()
+            .and_then(|name| std::str::from_utf8(name).ok());
         if let Some(Ok(namespace)) = name.map(Namespace::parse) {
             *sizes.entry(namespace).or_insert(0) += totals.value().1;
         }

@@ -32,8 +32,10 @@ pub(super) fn record_last_uses(
             table.insert(key.as_bytes(), at.0)?;
         }
         if table.len()? > USES_MAX as u64 {
-            let times = table.iter()?.map(|row| Ok(row?.1.value()));
-            let mut times = times.collect::<Result<Vec<u64>, Fault>>()?;
+            let mut times = table
+                .iter()?
+                .map(|row| Ok(row?.1.value()))
+                .collect::<Result<Vec<u64>, Fault>>()?;
             // An extra tenth is evicted, so that this scan is rare.
             let surplus = times.len() - USES_MAX + USES_MAX / 10;
             let (_, cutoff, _) = times.select_nth_unstable(surplus);

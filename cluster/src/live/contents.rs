@@ -223,9 +223,11 @@ impl Contents {
     /// Up to `max` entries of disconnected clients.
     pub(super) fn owned(&self, disconnected: &DisconnectedClients, max: usize) -> Vec<LiveKey> {
         let (first, last) = disconnected.span();
-        let owned = self.owned.range((first, LiveKey::from_text(""))..);
-        let owned = owned.take_while(|(client, _)| *client <= last);
-        let owned = owned.filter(|(client, _)| disconnected.contains(client));
+        let owned = self
+            .owned
+            .range((first, LiveKey::from_text(""))..)
+            .take_while(|(client, _)| *client <= last)
+            .filter(|(client, _)| disconnected.contains(client));
         owned.take(max).map(|(_, key)| key.clone()).collect()
     }
 

@@ -125,8 +125,10 @@ impl<'a> Draft<'a> {
         };
         let contents = self.contents;
         let stored_connections = || contents.keys_with(member).count();
-        let connections = self.connections.entry(member.to_owned());
-        let connections = connections.or_insert_with(stored_connections);
+        let connections = self
+            .connections
+            .entry(member.to_owned())
+            .or_insert_with(stored_connections);
         if is_added {
             *connections += 1;
             return *connections == 1;

@@ -346,8 +346,12 @@ impl<S: LeaderEnv> Leader<'_, S> {
         };
         let command = ReplicaCommand::Apply(frame);
         let followers = self.followers();
-        let transfers = self.transfers.iter().filter(|(_, it)| it.started);
-        let transfers: Vec<NodeId> = transfers.map(|(node, _)| *node).collect();
+        let transfers: Vec<NodeId> = self
+            .transfers
+            .iter()
+            .filter(|(_, it)| it.started)
+            .map(|(node, _)| *node)
+            .collect();
         let recipients = followers.iter().chain(&transfers);
         let responses = join_all(recipients.map(|node| self.send_command(*node, &command))).await;
         let mut failed = BTreeSet::new();

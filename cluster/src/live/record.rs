@@ -31,8 +31,11 @@ impl fmt::Display for Record {
 impl Record {
     /// Returns `None` for the format of a later release.
     pub(super) fn parse(text: &str) -> Option<Self> {
-        let numbers = text.strip_prefix(VERSION)?.split_ascii_whitespace();
-        let numbers: Result<Vec<u64>, _> = numbers.map(str::parse).collect();
+        let numbers: Result<Vec<u64>, _> = text
+            .strip_prefix(VERSION)?
+            .split_ascii_whitespace()
+            .map(str::parse)
+            .collect();
         let numbers = numbers.ok()?;
         let (&[term, node], holders) = numbers.split_first_chunk()?;
         let node = NodeId(node);

@@ -36,8 +36,7 @@ impl LiveState {
         keys: Vec<LiveKey>,
         deadline: Instant,
     ) -> Result<Vec<Option<LiveValue>>, LiveError> {
-        let groups = keys.iter().map(|key| self.0.group_of(key));
-        let groups: Vec<GroupId> = groups.collect();
+        let groups: Vec<GroupId> = keys.iter().map(|key| self.0.group_of(key)).collect();
         let mut distinct = groups.clone();
         distinct.sort_unstable();
         distinct.dedup();

@@ -405,8 +405,9 @@ async fn simulate(seed: u64) {
     // Wait until the deadlines of all calls in flight have passed.
     sleep(CALL_TIMEOUT).await;
     for (at, counter) in counters.iter().enumerate() {
-        let number = final_value(&world, at).await;
-        let number = number.unwrap_or_else(|| panic!("seed {seed}: no leader responds at the end"));
+        let number = final_value(&world, at)
+            .await
+            .unwrap_or_else(|| panic!("seed {seed}: no leader responds at the end"));
         let certain = &counter.certain;
         let attempted = &counter.attempted;
         let certain = certain.load(Ordering::SeqCst);
@@ -451,8 +452,9 @@ async fn final_value(world: &World, at: usize) -> Option<i64> {
 
 #[test]
 fn acknowledged_changes_are_never_lost_or_applied_twice() {
-    let seeds = std::env::var("ORAMA_LIVE_SEEDS").ok();
-    let seeds = seeds.map_or(SEEDS, |text| text.parse().unwrap());
+    let seeds = std::env::var("ORAMA_LIVE_SEEDS")
+        .ok()
+        .map_or(SEEDS, |text| text.parse().unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .build()

@@ -46,8 +46,9 @@ impl Collector for BackupAge {
             let began = register
                 .and_then(|micros| micros.parse().ok())
                 .map(Timestamp);
-            let age = began.map(|began| Timestamp::now().secs().saturating_sub(began.secs()));
-            let age = age.and_then(|age| i64::try_from(age).ok());
+            let age = began
+                .map(|began| Timestamp::now().secs().saturating_sub(began.secs()))
+                .and_then(|age| i64::try_from(age).ok());
             self.seconds
                 .with_label_values(&[cluster.to_string()])
                 .set(age.unwrap_or(UNKNOWN));

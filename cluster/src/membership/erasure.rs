@@ -52,8 +52,11 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
     let deadline = core.erasure.deadline();
     let file = dir.join(FILE);
     // A missing or unreadable file is safe: the erasure is simply repeated.
-    let text = tokio::task::spawn_blocking(move || std::fs::read_to_string(file)).await;
-    let text = text.ok().and_then(Result::ok).unwrap_or_default();
+    let text = tokio::task::spawn_blocking(move || std::fs::read_to_string(file))
+        .await
+        .ok()
+        .and_then(Result::ok)
+        .unwrap_or_default();
     let mut eraser = Eraser {
         core,
         dir,

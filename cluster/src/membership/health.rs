@@ -98,8 +98,11 @@ pub(super) async fn run(core: Arc<Core>) {
         let clocks = || healths.values().filter_map(|h| h.clock_ahead_ms);
         let skew = clocks().max().unwrap_or(0) - clocks().min().unwrap_or(0);
         core.metrics.clocks_apart.set(skew as f64 / 1_000.0);
-        let differing = healths.iter().filter(|(_, health)| health.metadata_differ);
-        let differing: BTreeSet<NodeId> = differing.map(|(node, _)| *node).collect();
+        let differing: BTreeSet<NodeId> = healths
+            .iter()
+            .filter(|(_, health)| health.metadata_differ)
+            .map(|(node, _)| *node)
+            .collect();
         core.metrics
             .metadata_differ
             .set(i64::try_from(differing.len()).unwrap_or(i64::MAX));

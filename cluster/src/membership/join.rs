@@ -209,11 +209,14 @@ pub(super) fn joined_response(core: &Core) -> Response {
     let Some(cluster) = topology.cluster else {
         return Response::RetryLater("the cluster is being formed".into());
     };
-    let members = topology.nodes.values().map(|m| NodeAddresses {
-        node: m.id,
-        addresses: core.addresses_of(m),
-    });
-    let mut members: Vec<NodeAddresses> = members.collect();
+    let mut members: Vec<NodeAddresses> = topology
+        .nodes
+        .values()
+        .map(|m| NodeAddresses {
+            node: m.id,
+            addresses: core.addresses_of(m),
+        })
+        .collect();
     for known in core.known_addresses() {
         // Addresses from current links take priority over recorded addresses.
         if let Some(member) = members.iter_mut().find(|m| m.node == known.node) {

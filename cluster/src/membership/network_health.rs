@@ -78,8 +78,11 @@ fn outliers(
 /// See [`super::Cluster::wrong_clocks`].
 pub(super) fn wrong_clocks(core: &Core) -> BTreeSet<NodeId> {
     let topology = core.meta.topology();
-    let clocks = core.mesh.as_ref().map(Mesh::clocks_ahead_ms);
-    let mut clocks = clocks.unwrap_or_default();
+    let mut clocks = core
+        .mesh
+        .as_ref()
+        .map(Mesh::clocks_ahead_ms)
+        .unwrap_or_default();
     clocks.insert(core.node, 0);
     clocks.retain(|node, _| topology.knows(*node));
     outliers(&clocks, |node| topology.nodes.contains_key(node))

@@ -191,8 +191,11 @@ async fn found_cluster(core: &Core) -> Result<ClusterId, ClusterError> {
     for result in futures::future::join_all([core.propose(init), core.propose(put)]).await {
         result.map_err(storage)?;
     }
-    let cluster = core.meta.topology().cluster;
-    let cluster = cluster.ok_or_else(|| storage("the cluster has no name"))?;
+    let cluster = core
+        .meta
+        .topology()
+        .cluster
+        .ok_or_else(|| storage("the cluster has no name"))?;
     tracing::info!(%cluster, "bootstrapped a new cluster");
     Ok(cluster)
 }
@@ -249,8 +252,12 @@ async fn wait_until_member(
         if logged_at.elapsed() >= LOG_INTERVAL {
             logged_at = Instant::now();
             let linked = core.linked(&topology);
-            let missing = topology.nodes.values().filter(|m| !linked.contains(&m.id));
-            let missing: Vec<&str> = missing.map(|m| m.name.as_str()).collect();
+            let missing: Vec<&str> = topology
+                .nodes
+                .values()
+                .filter(|m| !linked.contains(&m.id))
+                .map(|m| m.name.as_str())
+                .collect();
             tracing::info!(awaits = why, unreachable = ?missing, "waiting for the cluster");
         }
         tokio::time::sleep(CHECK_INTERVAL).await;

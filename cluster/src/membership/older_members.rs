@@ -71,8 +71,11 @@ pub(super) async fn check_before_resuming(core: &Core, mesh: &Mesh) -> Result<()
         }
         if logged_at.elapsed() >= LOG_INTERVAL {
             logged_at = Instant::now();
-            let missing = others.iter().filter(|it| !met.contains(&it.id));
-            let missing: Vec<&str> = missing.map(|it| it.name.as_str()).collect();
+            let missing: Vec<&str> = others
+                .iter()
+                .filter(|it| !met.contains(&it.id))
+                .map(|it| it.name.as_str())
+                .collect();
             tracing::info!(awaits = "a quorum of upgraded members", unreachable = ?missing, "waiting for the cluster");
         }
         tokio::time::sleep(CHECK_INTERVAL).await;

@@ -66,28 +66,29 @@ fn stored(core: &Core, group: GroupId) -> bool {
 pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
     let groups = (1..=topology.data_groups).map(GroupId);
     let missing = groups.filter(|g| core.groups.get(*g).is_none());
-    let starts = missing.filter_map(|group| {
-        let placement = topology.groups.get(&group);
-        let is_placed_here = placement.is_some_and(|p| p.replicas.contains(&core.node));
-        let is_founder = placement.is_some_and(|p| !p.formed && p.founder == core.node);
-        (is_placed_here || stored(core, group)).then_some((group, is_founder))
-    });
-    let starts = starts.map(|(group, is_founder)| async move {
-        let result = if is_founder && !stored(core, group) {
-            found_group(core, group).await
-        } else {
-            core.data.start(group, StartMode::Wait).await.map(drop)
-        };
-        match result {
-            Ok(()) => {
-                core.failed_replicas.lock().remove(&group);
+    let starts = missing
+        .filter_map(|group| {
+            let placement = topology.groups.get(&group);
+            let is_placed_here = placement.is_some_and(|p| p.replicas.contains(&core.node));
+            let is_founder = placement.is_some_and(|p| !p.formed && p.founder == core.node);
+            (is_placed_here || stored(core, group)).then_some((group, is_founder))
+        })
+        .map(|(group, is_founder)| async move {
+            let result = if is_founder && !stored(core, group) {
+                found_group(core, group).await
+            } else {
+                core.data.start(group, StartMode::Wait).await.map(drop)
+            };
+            match result {
+                Ok(()) => {
+                    core.failed_replicas.lock().remove(&group);
+                }
+                Err(error) => {
+                    core.failed_replicas.lock().insert(group, Instant::now());
+                    tracing::error!(%group, %error, "a replica cannot be started");
+                }
             }
-            Err(error) => {
-                core.failed_replicas.lock().insert(group, Instant::now());
-                tracing::error!(%group, %error, "a replica cannot be started");
-            }
-        }
-    });
+        });
     futures::future::join_all(starts).await;
 }
 
@@ -123,16 +124,17 @@ async fn announce_founded(core: &Core) {
         let mut conflict = false;
         let mut epoch = topology.epoch;
         // The proposals are pipelined and reach the log in order, so their epochs are consecutive.
-        let proposals = founded.map(|(group, placement)| {
-            let formed = Placement {
-                formed: true,
-                ..placement.clone()
-            };
-            let proposal = core.place(group, formed, epoch);
-            epoch += 1;
-            proposal
-        });
-        let proposals: Vec<_> = proposals.collect();
+        let proposals: Vec<_> = founded
+            .map(|(group, placement)| {
+                let formed = Placement {
+                    formed: true,
+                    ..placement.clone()
+                };
+                let proposal = core.place(group, formed, epoch);
+                epoch += 1;
+                proposal
+            })
+            .collect();
         if proposals.is_empty() {
             return;
         }

@@ -91,8 +91,11 @@ impl SeedSearch {
         if result.clusters.values().any(|(_, cluster)| *cluster == own) {
             return None;
         }
-        let named = result.clusters.values().next();
-        let named = named.map(|(name, cluster)| (name.clone(), format!("cluster {cluster}")));
+        let named = result
+            .clusters
+            .values()
+            .next()
+            .map(|(name, cluster)| (name.clone(), format!("cluster {cluster}")));
         let unnamed = || Some((result.foreign.clone()?, "another one".to_owned()));
         named.or_else(unnamed)
     }
@@ -120,8 +123,10 @@ async fn search(
             mesh.keep_connected(peer.id, &peer.addresses);
         }
         result.clusters = std::mem::take(&mut state.lock().clusters);
-        let known = result.peers.iter();
-        let known = known.filter_map(|p| Some((p.id, (p.name.clone(), p.cluster?))));
+        let known = result
+            .peers
+            .iter()
+            .filter_map(|p| Some((p.id, (p.name.clone(), p.cluster?))));
         result.clusters.extend(known);
         *state.lock() = result;
         round_counter.send_modify(|n| *n += 1);
@@ -148,11 +153,11 @@ async fn round(mesh: &Mesh, seeds: &[Seed]) -> SearchResult {
     }
     addresses.sort();
     addresses.dedup();
-    let tries = futures::stream::iter(addresses.into_iter().map(|address| async move {
+    let mut tries = futures::stream::iter(addresses.into_iter().map(|address| async move {
         let found = mesh.dial(address, Instant::now() + CONNECT_TIMEOUT).await;
         (address, found)
-    }));
-    let mut tries = tries.buffer_unordered(CONNECT_CONCURRENCY);
+    }))
+    .buffer_unordered(CONNECT_CONCURRENCY);
     while let Some((address, found)) = tries.next().await {
         match found {
             Ok(mut peer) => {

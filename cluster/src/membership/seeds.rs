@@ -90,8 +90,8 @@ impl Seed {
                 Target::Name(name, port, family) => (name, port, family),
             },
         };
-        let addresses = tokio::net::lookup_host((name.as_str(), port)).await;
-        let mut addresses: Vec<SocketAddr> = addresses
+        let mut addresses: Vec<SocketAddr> = tokio::net::lookup_host((name.as_str(), port))
+            .await
             .map_err(|e| format!("the DNS lookup of {name} failed: {e}"))?
             .filter(|a| family.is_none_or(|v4| a.is_ipv4() == v4))
             .collect();

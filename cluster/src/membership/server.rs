@@ -70,8 +70,12 @@ impl MembershipServer {
             return Err(format!("{} belongs to a cluster already", member.name));
         }
         let only_join = self.only_join.lock().clone();
-        let fresh = peers.iter().map(|p| p.id).chain([self.node]);
-        let fresh: Vec<NodeId> = fresh.filter(|node| !only_join.contains(node)).collect();
+        let fresh: Vec<NodeId> = peers
+            .iter()
+            .map(|p| p.id)
+            .chain([self.node])
+            .filter(|node| !only_join.contains(node))
+            .collect();
         match &mut *self.state.lock() {
             State::Fresh(state) => state.agree(candidate, expect, &fresh, Instant::now()),
             _ => Err("this node is not new".into()),

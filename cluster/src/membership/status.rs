@@ -171,8 +171,9 @@ fn unusable_replicas(view: &GroupView, survey: &Survey) -> Vec<UnusableReplica> 
 
 /// The cluster's status as operators see it.
 pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
-    let within = deadline.saturating_duration_since(Instant::now());
-    let within = within.min(REQUEST_TIMEOUT);
+    let within = deadline
+        .saturating_duration_since(Instant::now())
+        .min(REQUEST_TIMEOUT);
     let initial_topology = core.meta.topology();
     let (
         groups,
@@ -249,8 +250,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     nodes.sort_by(|a, b| a.name.cmp(&b.name));
     let mut workers: Vec<ClusterNode> = topology.workers.values().map(&mut describe).collect();
     workers.sort_by(|a, b| a.name.cmp(&b.name));
-    let groups = (0..=topology.data_groups).map(GroupId);
-    let groups = groups.map(|group| {
+    let groups = (0..=topology.data_groups).map(GroupId).map(|group| {
         let mut view = best.get(&group).cloned().unwrap_or_default();
         let survey = surveys.get(&group).cloned().unwrap_or_default();
         // Omit workers from the learners: they replicate the metadata, but no group depends on them.

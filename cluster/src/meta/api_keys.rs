@@ -51,8 +51,10 @@ impl Applier<'_> {
     pub(super) fn issue_key(&mut self, key: ApiKeyRecord, origin: ApiKeyOrigin) -> Outcome {
         let contents = self.catalog.namespace_mut(&key.namespace)?;
         if let Some(parent_id) = &origin.parent {
-            let parent = contents.keys.get(parent_id);
-            let parent = parent.ok_or_else(|| missing("API key", parent_id))?;
+            let parent = contents
+                .keys
+                .get(parent_id)
+                .ok_or_else(|| missing("API key", parent_id))?;
             let allowed = parent.limits();
             if !allowed.allow(Scope::Keys) || !allowed.include(key.limits()) {
                 return Err(MetaRejection::ExceedsParent.into());

@@ -159,8 +159,8 @@ impl Applier<'_> {
                 namespace,
                 data_key,
             } => {
-                let flag = SecretName::parse(super::RESTORING);
-                let flag = flag.map_err(|error| ApplyError::Fault(error.to_string()))?;
+                let flag = SecretName::parse(super::RESTORING)
+                    .map_err(|error| ApplyError::Fault(error.to_string()))?;
                 self.create_namespace(&namespace, data_key)?;
                 self.put_without_data_key(
                     &namespace,

@@ -75,8 +75,11 @@ impl MetaStore {
     /// At most `limit` records of the outbox after a position, with their positions, oldest first.
     pub fn audit_outbox(&self, after: u64, limit: usize) -> Vec<(u64, Arc<AuditRecord>)> {
         self.read(|catalog| {
-            let records = catalog.outbox.records.range(after.saturating_add(1)..);
-            let records = records.map(|(position, record)| (*position, Arc::clone(record)));
+            let records = catalog
+                .outbox
+                .records
+                .range(after.saturating_add(1)..)
+                .map(|(position, record)| (*position, Arc::clone(record)));
             records.take(limit).collect()
         })
     }

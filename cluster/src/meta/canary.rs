@@ -60,8 +60,10 @@ impl Applier<'_> {
         let version = update.version;
         let options = FunctionOptions::read(update.options);
         let contents = self.catalog.namespace_mut(namespace)?;
-        let stored = deployed_function(contents, name)?.versions.get(&version);
-        let stored = stored.ok_or_else(|| missing("version", format!("{name}@{version}")))?;
+        let stored = deployed_function(contents, name)?
+            .versions
+            .get(&version)
+            .ok_or_else(|| missing("version", format!("{name}@{version}")))?;
         if !stored.is_canary() {
             let message = format!("the canary {name}@{version} has already ended");
             return if stored.spec.options.canary_state() == options.canary_state() {

@@ -253,9 +253,9 @@ impl Catalog {
             Item::Options(namespace, name, version, options) => {
                 let contents = self.loaded_namespace(&namespace)?;
                 let function = contents.functions.get_mut(&name);
-                let version = function.and_then(|f| f.versions.get_mut(&version));
-                let version =
-                    version.ok_or_else(|| format!("function {name} has options of no version"))?;
+                let version = function
+                    .and_then(|f| f.versions.get_mut(&version))
+                    .ok_or_else(|| format!("function {name} has options of no version"))?;
                 Arc::make_mut(version).spec.options = options;
             }
             Item::Trigger(record) => {

@@ -149,11 +149,14 @@ mod tests {
         }
 
         fn groups(catalog: &Catalog) -> BTreeMap<DatabaseId, GroupId> {
-            let databases = catalog.namespaces.values().map(|contents| DatabaseId {
-                namespace: contents.entry.name.clone(),
-                created_at: contents.entry.created_at,
-            });
-            let databases = databases.chain([DatabaseId::platform()]);
+            let databases = catalog
+                .namespaces
+                .values()
+                .map(|contents| DatabaseId {
+                    namespace: contents.entry.name.clone(),
+                    created_at: contents.entry.created_at,
+                })
+                .chain([DatabaseId::platform()]);
             databases
                 .map(|id| (id.clone(), catalog.group_of_database(&id).unwrap()))
                 .collect()

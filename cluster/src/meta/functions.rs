@@ -133,8 +133,10 @@ impl Applier<'_> {
                 created_by,
             } => {
                 let function = deployed_function(self.catalog.namespace_mut(&namespace)?, &name)?;
-                let source = function.versions.get(&to);
-                let source = source.ok_or_else(|| missing("version", format!("{name}@{to}")))?;
+                let source = function
+                    .versions
+                    .get(&to)
+                    .ok_or_else(|| missing("version", format!("{name}@{to}")))?;
                 if source.is_aborted() {
                     let message =
                         format!("{name}@{to} is an aborted canary: deploy it again instead");
@@ -326,9 +328,11 @@ pub(super) fn add_version(
     function
         .versions
         .insert(version.version, Arc::new(version.clone()));
-    let pinned = contents.settings.keys().filter_map(pins::pinned);
-    let pinned =
-        pinned.filter_map(|(function_name, number)| (function_name == *name).then_some(number));
+    let pinned = contents
+        .settings
+        .keys()
+        .filter_map(pins::pinned)
+        .filter_map(|(function_name, number)| (function_name == *name).then_some(number));
     prune(function, &pinned.collect::<Vec<_>>(), changes);
     Ok(MetaResponse::Version(Box::new(version)))
 }

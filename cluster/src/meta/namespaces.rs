@@ -48,8 +48,11 @@ impl Applier<'_> {
     }
 
     pub(super) fn delete_namespace(&mut self, namespace: &Namespace) -> Outcome {
-        let contents = self.catalog.namespaces.remove(namespace);
-        let contents = contents.ok_or_else(|| missing("namespace", namespace))?;
+        let contents = self
+            .catalog
+            .namespaces
+            .remove(namespace)
+            .ok_or_else(|| missing("namespace", namespace))?;
         remove(self.changes, keys::namespace(namespace));
         if contents.group.is_some() {
             remove(self.changes, keys::group(namespace));

@@ -34,8 +34,11 @@ impl Applier<'_> {
     }
 
     pub(super) fn revoke_operator(&mut self, name: &str) -> Outcome {
-        let operator = self.catalog.operators.remove(name);
-        let operator = operator.ok_or_else(|| missing("operator", name))?;
+        let operator = self
+            .catalog
+            .operators
+            .remove(name)
+            .ok_or_else(|| missing("operator", name))?;
         self.catalog.operators_by_hash.remove(&operator.hash);
         remove(self.changes, keys::operator(name));
         Ok(MetaResponse::Done)

@@ -266,8 +266,8 @@ impl MetaStore {
         blobs: &BTreeSet<ContentId>,
     ) -> Vec<Arc<FunctionVersion>> {
         self.read(|catalog| {
-            let versions = all_versions(catalog);
-            let versions = versions.filter(|it| it.blobs().any(|(cid, _)| blobs.contains(&cid)));
+            let versions =
+                all_versions(catalog).filter(|it| it.blobs().any(|(cid, _)| blobs.contains(&cid)));
             versions.cloned().collect()
         })
     }

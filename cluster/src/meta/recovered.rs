@@ -25,8 +25,11 @@ pub(crate) fn single_node_metadata(
 ) -> Result<Manifest, String> {
     let catalog = Catalog::load(&mut pairs.iter().map(|(k, v)| (&k[..], &v[..])))?;
     let topology = &catalog.topology;
-    let member = topology.nodes.get(&node);
-    let mut member = member.cloned().ok_or("this node is not a member")?;
+    let mut member = topology
+        .nodes
+        .get(&node)
+        .cloned()
+        .ok_or("this node is not a member")?;
     member.state = NodeState::Active;
     let record = TopologyRecord {
         cluster: Some(cluster),
@@ -58,8 +61,10 @@ pub(crate) fn single_node_metadata(
 /// The topology in a state machine, and its namespaces with their data groups.
 pub(crate) fn contents(machine: &MetaMachine) -> (Arc<Topology>, Vec<(Namespace, GroupId)>) {
     let catalog = machine.catalog.read();
-    let namespaces = catalog.namespaces.iter();
-    let namespaces = namespaces.map(|(name, contents)| (name.clone(), catalog.group_of(contents)));
+    let namespaces = catalog
+        .namespaces
+        .iter()
+        .map(|(name, contents)| (name.clone(), catalog.group_of(contents)));
     (Arc::clone(&catalog.topology), namespaces.collect())
 }
 

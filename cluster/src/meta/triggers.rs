@@ -82,8 +82,10 @@ pub(super) fn check_replacement(
     function: &FunctionName,
     wanted: &[NewTrigger],
 ) -> Result<(), ApplyError> {
-    let others = contents.triggers.values();
-    let others = others.filter(|existing| existing.record.function != *function);
+    let others = contents
+        .triggers
+        .values()
+        .filter(|existing| existing.record.function != *function);
     // `check_limit` tests whether one more item fits, so subtract one from the final count.
     let count = (others.count() + wanted.len()).saturating_sub(1);
     check_limit(

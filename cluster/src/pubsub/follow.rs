@@ -264,8 +264,11 @@ impl Follower {
             Outcome::Positions(node, response) => self.on_positions(node, response),
             Outcome::CheckGap(node, bucket) => self.fetch(node, bucket),
             Outcome::Fetched(node, bucket, requested, Ok(Response::Frames { epoch, frames })) => {
-                let frames = frames.into_iter().map(|frame| frame.into_vec().into());
-                let frames = frames.filter_map(Frame::decode).collect();
+                let frames = frames
+                    .into_iter()
+                    .map(|frame| frame.into_vec().into())
+                    .filter_map(Frame::decode)
+                    .collect();
                 self.on_fetched(node, bucket, requested, epoch, frames);
             }
             Outcome::Fetched(node, bucket, ..) => {

@@ -69,11 +69,12 @@ impl FrameMessage {
     /// The namespace's name, its creation time if the publisher has sent it, and the message's kind.
     pub(super) fn namespace(&self) -> (&str, Option<Timestamp>, MessageKind) {
         let text = std::str::from_utf8(&self.namespace).unwrap_or_default();
-        let suffixed = [MessageKind::Event, MessageKind::Broadcast];
-        let suffixed = suffixed.into_iter().find_map(|kind| {
-            let namespace = text.strip_suffix(kind_suffix(kind))?;
-            Some((namespace, kind))
-        });
+        let suffixed = [MessageKind::Event, MessageKind::Broadcast]
+            .into_iter()
+            .find_map(|kind| {
+                let namespace = text.strip_suffix(kind_suffix(kind))?;
+                Some((namespace, kind))
+            });
         let (bound, kind) = suffixed.unwrap_or((text, MessageKind::Plain));
         let (name, digits) = bound.split_once('@').unwrap_or((bound, ""));
         (

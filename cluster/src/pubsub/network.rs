@@ -135,8 +135,12 @@ impl Network {
 
     /// The gossip topic of a bucket.
     pub(super) fn topic(&self, bucket: u32) -> String {
-        let cluster = self.meta.topology().cluster;
-        let cluster = cluster.map(|id| id.to_string()).unwrap_or_default();
+        let cluster = self
+            .meta
+            .topology()
+            .cluster
+            .map(|id| id.to_string())
+            .unwrap_or_default();
         format!("{cluster}/messages/{bucket}")
     }
 
@@ -236,8 +240,11 @@ impl Network {
                 from,
                 until,
             } => {
-                let frames = origin.retained_frames(bucket, from, until, RESPONSE_BYTES);
-                let frames = frames.iter().map(|f| ByteBuf::from(f.to_vec())).collect();
+                let frames = origin
+                    .retained_frames(bucket, from, until, RESPONSE_BYTES)
+                    .iter()
+                    .map(|f| ByteBuf::from(f.to_vec()))
+                    .collect();
                 Ok(Response::Frames { epoch, frames })
             }
             Request::Ends { epoch, ends } | Request::Stopping { epoch, ends } => {

@@ -124,23 +124,24 @@ impl Subscribers {
             return;
         };
         let budget = &self.metrics.budget;
-        let deliveries = messages.map(|(kind, data, at)| {
-            if !budget.has_capacity(data.len()) {
-                return None;
-            }
-            // Copy a short message, so that it does not keep its whole frame in memory.
-            let data = match data.len() {
-                ..=COPIED_BYTES => Bytes::copy_from_slice(data),
-                _ => data.clone(),
-            };
-            let message = Message {
-                topic: topic.clone(),
-                data,
-                kind,
-            };
-            Some(Arc::new(Delivery::new(message, at, budget)))
-        });
-        let deliveries: Vec<_> = deliveries.collect();
+        let deliveries: Vec<_> = messages
+            .map(|(kind, data, at)| {
+                if !budget.has_capacity(data.len()) {
+                    return None;
+                }
+                // Copy a short message, so that it does not keep its whole frame in memory.
+                let data = match data.len() {
+                    ..=COPIED_BYTES => Bytes::copy_from_slice(data),
+                    _ => data.clone(),
+                };
+                let message = Message {
+                    topic: topic.clone(),
+                    data,
+                    kind,
+                };
+                Some(Arc::new(Delivery::new(message, at, budget)))
+            })
+            .collect();
         let mut delivered = 0;
         let mut dropped = 0;
         for mailbox in mailboxes.iter().filter(|it| it.accepts(binding)) {

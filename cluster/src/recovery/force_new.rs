@@ -34,8 +34,10 @@ pub async fn force_new_cluster(
     require_same_cluster(&reports)?;
     let target = &dirs[0];
     let report = &reports[0];
-    let lost = missing(report, &reports).map(|g| g.group);
-    let lost: Vec<GroupId> = lost.filter(|g| !accepted_losses.contains(g)).collect();
+    let lost: Vec<GroupId> = missing(report, &reports)
+        .map(|g| g.group)
+        .filter(|g| !accepted_losses.contains(g))
+        .collect();
     if !lost.is_empty() {
         return Err(RecoveryError::Missing { missing: lost });
     }

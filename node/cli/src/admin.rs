@@ -173,8 +173,8 @@ pub(super) fn scope_names(scopes: &[Scope]) -> String {
 }
 
 async fn change_suspension(app: &mut App, name: Option<String>, action: &str) -> Result<()> {
-    let name = namespace_argument(app, name.as_deref())?;
-    let name = name.ok_or_else(|| CliError::Usage(format!("name the namespace to {action}")))?;
+    let name = namespace_argument(app, name.as_deref())?
+        .ok_or_else(|| CliError::Usage(format!("name the namespace to {action}")))?;
     change_state(app, name.as_str(), action).await
 }
 

@@ -198,8 +198,8 @@ fn csv_row(event: &AuditEvent, is_terminal: bool) -> String {
         &event.request_id,
         &event.metadata,
         &event.id,
-    ];
-    let cells = cells.map(|text| {
+    ]
+    .map(|text| {
         if is_terminal {
             csv_cell(&printable(text)).into_owned()
         } else {

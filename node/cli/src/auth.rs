@@ -136,8 +136,10 @@ async fn whoami(app: &mut App) -> Result<()> {
     let client = target.client(Some(token))?;
     let response = client.get(&["auth", "whoami"], &[]).await?;
     app.out.response(&response, |out, identity: WhoAmI| {
-        let environment = target.environment.map(|e| format!(" ({e})"));
-        let environment = environment.unwrap_or_default();
+        let environment = target
+            .environment
+            .map(|e| format!(" ({e})"))
+            .unwrap_or_default();
         out.line(format!("Gateway:    {url}{environment}"))?;
         if !identity.authenticated {
             return Err(CliError::Auth(format!(

@@ -109,8 +109,8 @@ pub async fn run(app: &mut App, command: CacheCommand) -> Result<()> {
             ttl,
             if_absent,
         } => {
-            let value = to_raw_value(&value);
-            let value = value.map_err(|error| CliError::Failed(error.to_string()))?;
+            let value =
+                to_raw_value(&value).map_err(|error| CliError::Failed(error.to_string()))?;
             let dmap = entry.map;
             let key = entry.key;
             let body = CachePutRequest {

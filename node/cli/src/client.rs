@@ -191,8 +191,9 @@ impl Client {
         body: Vec<u8>,
         timeout: Duration,
     ) -> Result<Response> {
-        let request = self.build_request(Method::POST, path, query)?;
-        let request = request.header(reqwest::header::CONTENT_TYPE, "application/json");
+        let request = self
+            .build_request(Method::POST, path, query)?
+            .header(reqwest::header::CONTENT_TYPE, "application/json");
         self.send(request.timeout(timeout).body(body)).await
     }
 
@@ -204,8 +205,9 @@ impl Client {
         body: reqwest::Body,
         timeout: Duration,
     ) -> Result<Response> {
-        let request = self.build_request(Method::PUT, path, query)?;
-        let request = request.header(reqwest::header::CONTENT_TYPE, "application/x-tar");
+        let request = self
+            .build_request(Method::PUT, path, query)?
+            .header(reqwest::header::CONTENT_TYPE, "application/x-tar");
         self.send(request.timeout(timeout).body(body)).await
     }
 

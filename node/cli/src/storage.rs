@@ -171,14 +171,16 @@ async fn put(app: &mut App, file: &Path, name: Option<String>, pin: bool) -> Res
         let input = stdin().map_err(CliError::file("cannot read", file))?;
         FormPart::stream(streamed_body(input, file))
     } else {
-        let meta = tokio::fs::metadata(file).await;
-        let meta = meta.map_err(CliError::file("cannot read", file))?;
+        let meta = tokio::fs::metadata(file)
+            .await
+            .map_err(CliError::file("cannot read", file))?;
         if !meta.is_file() {
             let text = format!("{} is not a file; `-` reads stdin", file.display());
             return Err(CliError::Usage(text));
         }
-        let open = tokio::fs::File::open(file).await;
-        let open = open.map_err(CliError::file("cannot read", file))?;
+        let open = tokio::fs::File::open(file)
+            .await
+            .map_err(CliError::file("cannot read", file))?;
         // Stop at the announced length, because a file such as a log may grow during the upload.
         let body = streamed_body(open.take(meta.len()), file);
         let name = file.file_name().unwrap_or_default().to_string_lossy();

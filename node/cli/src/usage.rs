@@ -99,8 +99,9 @@ fn csv_line(row: &UsageRow) -> String {
         row.file_bytes,
         row.module_bytes,
         row.storage_byte_hours,
-    ];
-    let numbers = numbers.map(|number| number.to_string()).join(",");
+    ]
+    .map(|number| number.to_string())
+    .join(",");
     let name = csv_cell(&row.namespace);
     format!("{name},{},{},{numbers}\r\n", row.created_at, row.start)
 }

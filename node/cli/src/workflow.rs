@@ -129,10 +129,10 @@ pub async fn run(app: &mut App, command: WorkflowCommand) -> Result<()> {
                 ("status", &status),
                 ("after", &after),
             ];
-            let query = filters
+            let query: Vec<_> = filters
                 .iter()
-                .filter_map(|(name, value)| Some((*name, value.as_deref()?)));
-            let query: Vec<_> = query.collect();
+                .filter_map(|(name, value)| Some((*name, value.as_deref()?)))
+                .collect();
             list(app, &client.get(&["runs"], &query).await?)
         }
         WorkflowCommand::Show { id } => show(app, &client.get(&["runs", &id], &[]).await?),
@@ -324,12 +324,14 @@ fn step_cells(step: WorkflowStep) -> [String; 7] {
     let duration_micros = step
         .ended_at
         .map(|at| at.0.saturating_sub(step.started_at.0));
-    let result = [
+    let result: Vec<_> = [
         step.due_at.map(|at| format!("until {}", short_time(at))),
         step.output.as_ref().map(abridged),
         step.error.as_deref().map(first_line),
-    ];
-    let result: Vec<_> = result.into_iter().flatten().collect();
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     [
         step.name,
         step.kind,

@@ -50,8 +50,11 @@ pub(super) fn cluster_options(config: &mut Config) -> ClusterOptions {
 }
 
 pub(super) fn tcp_ports(config: &Config, metrics: &MetricsServer) -> TcpPorts {
-    let mesh = config.links.iter().flat_map(|links| &links.listen);
-    let mesh = mesh.filter_map(|address| address.rsplit('/').next()?.parse::<u16>().ok());
+    let mesh = config
+        .links
+        .iter()
+        .flat_map(|links| &links.listen)
+        .filter_map(|address| address.rsplit('/').next()?.parse::<u16>().ok());
     let console = config.console.as_ref().map(|console| console.addr.port());
     TcpPorts {
         allowed: config.egress_tcp_ports.clone(),

@@ -79,8 +79,12 @@ impl SourceFiles {
 
     /// The position of the first of `tests` that one of these files names.
     fn first_named(&self, tests: &[PathBuf]) -> Option<usize> {
-        let names = self.0.values().flat_map(|file| &file.named_tests);
-        let names: BTreeSet<&str> = names.map(String::as_str).collect();
+        let names: BTreeSet<&str> = self
+            .0
+            .values()
+            .flat_map(|file| &file.named_tests)
+            .map(String::as_str)
+            .collect();
         tests.iter().position(|path| {
             let stem = path.file_stem().and_then(|stem| stem.to_str());
             stem.is_some_and(|stem| names.contains(stem))
@@ -95,8 +99,9 @@ impl SourceFiles {
         {
             return Some(previous.clone());
         }
-        let bytes = (stat.len() <= HASHED_MAX_BYTES).then(|| fs::read(path).ok());
-        let bytes = bytes.flatten();
+        let bytes = (stat.len() <= HASHED_MAX_BYTES)
+            .then(|| fs::read(path).ok())
+            .flatten();
         let content_hash = bytes.as_deref().map(|bytes| {
             let mut hasher = DefaultHasher::new();
             hasher.write(bytes);
@@ -134,13 +139,15 @@ impl SourceFiles {
 /// The stems of the test files that a source seems to import, such as `openapi.spec`. A false match only costs a deploy.
 fn named_tests(source: &[u8]) -> BTreeSet<String> {
     let text = std::str::from_utf8(source).unwrap_or_default();
-    let stems = text.split(['"', '\'', '`', '/']).filter_map(|name| {
-        // An import may leave out the extension.
-        let without_extension = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
-        let mut stems = [name, without_extension].into_iter();
-        stems.find(|stem| matches!(stem.rsplit_once('.'), Some((_, "test" | "spec"))))
-    });
-    let stems = stems.filter(|stem| !stem.contains(['\n', '(', '=']));
+    let stems = text
+        .split(['"', '\'', '`', '/'])
+        .filter_map(|name| {
+            // An import may leave out the extension.
+            let without_extension = name.rsplit_once('.').map_or(name, |(stem, _)| stem);
+            let mut stems = [name, without_extension].into_iter();
+            stems.find(|stem| matches!(stem.rsplit_once('.'), Some((_, "test" | "spec"))))
+        })
+        .filter(|stem| !stem.contains(['\n', '(', '=']));
     stems.map(str::to_owned).collect()
 }
 

@@ -62,8 +62,8 @@ pub(super) async fn start(
     let dir = dir.map_err(without_source)?;
     let addr = config.metrics_addr;
     let base_domain = settings.base_domain.clone();
-    let metrics = metrics::start(addr, base_domain, health.clone(), &registry, dir.path());
-    let metrics = metrics.map_err(without_source)?;
+    let metrics = metrics::start(addr, base_domain, health.clone(), &registry, dir.path())
+        .map_err(without_source)?;
     if config.mode == Mode::Dev {
         dev::fill_secrets(&mut config, dir.path())?;
     }

@@ -73,8 +73,10 @@ impl Watch {
                 }
             };
             let dir = self.watched.dir.clone();
-            let stale = tokio::task::spawn_blocking(move || development::stale_output(&dir)).await;
-            let stale = stale.ok().flatten();
+            let stale = tokio::task::spawn_blocking(move || development::stale_output(&dir))
+                .await
+                .ok()
+                .flatten();
             if let Some(text) = &stale {
                 print_line(text);
             }

@@ -35,8 +35,10 @@ pub struct MemoryLayout {
 }
 
 pub(super) fn layout(settings: &Settings, is_cache_set: bool) -> MemoryLayout {
-    let total = settings.memory_limit.or_else(resources::memory);
-    let total = total.unwrap_or(FALLBACK_TOTAL_BYTES);
+    let total = settings
+        .memory_limit
+        .or_else(resources::memory)
+        .unwrap_or(FALLBACK_TOTAL_BYTES);
     let cache = if is_cache_set {
         settings.cache_memory
     } else {

@@ -223,8 +223,10 @@ impl<'a> Reader<'a> {
         }
         if length > buffer.capacity() {
             // The capacity doubles, so that a body of unknown length is not copied for each chunk.
-            let new_capacity = self.content_length.unwrap_or(2 * length);
-            let new_capacity = new_capacity.clamp(length, self.limit);
+            let new_capacity = self
+                .content_length
+                .unwrap_or(2 * length)
+                .clamp(length, self.limit);
             self.reserve_memory(new_capacity).await?;
             buffer.reserve(new_capacity - buffer.len());
         }

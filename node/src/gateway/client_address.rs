@@ -25,8 +25,10 @@ impl TrustedProxies {
             }),
         };
         let entries = list.split(',').map(str::trim);
-        let networks = entries.filter(|text| !text.is_empty()).map(network);
-        let networks = networks.collect::<Result<Vec<IpNet>, String>>()?;
+        let networks = entries
+            .filter(|text| !text.is_empty())
+            .map(network)
+            .collect::<Result<Vec<IpNet>, String>>()?;
         match networks.len() {
             ..=NETWORKS_MAX => Ok(Self(networks)),
             _ => Err(format!("must have at most {NETWORKS_MAX} values")),
@@ -78,8 +80,11 @@ impl ClientAddress {
         }
         let own_scheme: &[u8] = if is_tls { b"https" } else { b"http" };
         let schemes = scheme.map_or(own_scheme, HeaderValue::as_bytes);
-        let first = schemes.split(|byte| *byte == b',').next();
-        let first = first.unwrap_or_default().trim_ascii();
+        let first = schemes
+            .split(|byte| *byte == b',')
+            .next()
+            .unwrap_or_default()
+            .trim_ascii();
         Self {
             ip: Some(client),
             https: first.eq_ignore_ascii_case(b"https") || first.eq_ignore_ascii_case(b"wss"),
@@ -116,8 +121,10 @@ fn parse_hop(entry: &[u8]) -> Option<IpAddr> {
     let unbracketed = text
         .strip_prefix('[')
         .and_then(|text| text.strip_suffix(']'));
-    let address = unbracketed.unwrap_or(text).parse::<IpAddr>();
-    let address = address.or_else(|_| text.parse::<SocketAddr>().map(|socket| socket.ip()));
+    let address = unbracketed
+        .unwrap_or(text)
+        .parse::<IpAddr>()
+        .or_else(|_| text.parse::<SocketAddr>().map(|socket| socket.ip()));
     Some(address.ok()?.to_canonical())
 }
 
@@ -183,8 +190,9 @@ mod tests {
             ("", "192.0.2.7", "wss", true, Some("https")),
             (PROXIES, "10.0.0.1", "http", false, None),
         ] {
-            let request = from(peer).insert_header((X_FORWARDED_PROTO, header));
-            let request = request.to_http_request();
+            let request = from(peer)
+                .insert_header((X_FORWARDED_PROTO, header))
+                .to_http_request();
             let client = ClientAddress::resolve(&request, &TrustedProxies::parse(proxies).unwrap());
             let found = (client.https, client.corrected_scheme(&request));
             assert_eq!(found, (https, corrected), "{proxies:?} {peer} {header}");

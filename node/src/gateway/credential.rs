@@ -41,8 +41,9 @@ impl<'a> Credentials<'a> {
     /// 401 when a header has no valid credential in it.
     pub(crate) fn find(headers: &'a HeaderMap) -> Result<Self, ApiError> {
         let key = single(headers, X_API_KEY)?;
-        let authorization = single(headers, AUTHORIZATION)?;
-        let authorization = authorization.map(strip_scheme).transpose()?;
+        let authorization = single(headers, AUTHORIZATION)?
+            .map(strip_scheme)
+            .transpose()?;
         let (first, second) = match (authorization, key) {
             (Some(token), key) if is_token(token) => (Some(token), key),
             (authorization, Some(key)) => (Some(key), authorization),

@@ -272,18 +272,20 @@ impl<B: Backend> Pipeline<B> {
         }
         let is_upgrade =
             is_endless && route.kind.takes_upgrades() && request.method() == Method::GET;
-        let admitted = self.admit(&request, route, is_upgrade).await;
-        let admitted = admitted.and_then(|admitted| {
-            // Other routes, such as the audit log, show an operator the whole cluster.
-            if *admitted.principal == Principal::Admin
-                && request.extensions().contains::<PublicPort>()
-            {
-                return Err(forbidden(
-                    "operators' tokens are not accepted at this address",
-                ));
-            }
-            captures.map(|captures| (admitted, captures))
-        });
+        let admitted = self
+            .admit(&request, route, is_upgrade)
+            .await
+            .and_then(|admitted| {
+                // Other routes, such as the audit log, show an operator the whole cluster.
+                if *admitted.principal == Principal::Admin
+                    && request.extensions().contains::<PublicPort>()
+                {
+                    return Err(forbidden(
+                        "operators' tokens are not accepted at this address",
+                    ));
+                }
+                captures.map(|captures| (admitted, captures))
+            });
         if admitted.is_err()
             && let Some(metering) = self.backend.metering()
             && let Some(namespace) = self.named_namespace(&request, route)

@@ -141,8 +141,10 @@ pub(crate) struct WorkerSite;
 pub(crate) fn finish(response: &mut HttpResponse, request_id: &RequestId, path: &str) {
     let own_cors = response.extensions().contains::<OwnCors>();
     let is_worker_site = response.extensions().contains::<WorkerSite>();
-    let site_headers = response.extensions_mut().remove::<OwnHeaders>();
-    let site_headers = site_headers.map_or_else(Vec::new, |OwnHeaders(names)| names);
+    let site_headers = response
+        .extensions_mut()
+        .remove::<OwnHeaders>()
+        .map_or_else(Vec::new, |OwnHeaders(names)| names);
     let headers = response.headers_mut();
     if let Ok(value) = HeaderValue::from_str(request_id.as_str()) {
         headers.insert(X_REQUEST_ID, value);

@@ -98,46 +98,49 @@ pub(super) fn listen<B: Backend + Send + Sync>(
         let tls = tls.clone();
         let open = pipeline.metrics.connections.clone();
         let has_live_reload = reload.is_some();
-        let app = App::new().wrap_fn(move |mut request, service| {
-            if has_live_reload {
-                Reload::prepare(request.headers_mut());
-            }
-            match &port {
-                Port::Gateway => {}
-                Port::Public => {
-                    request.extensions_mut().insert(PublicPort);
+        let app = App::new()
+            .wrap_fn(move |mut request, service| {
+                if has_live_reload {
+                    Reload::prepare(request.headers_mut());
                 }
-                Port::Site(namespace) => {
-                    request.extensions_mut().insert(SitePort(namespace.clone()));
-                    // Next.js claims HTTPS when it calls itself. A tunnel, which may be right, has another host name.
-                    if host(request.request()).starts_with("localhost:") {
-                        request.headers_mut().remove(X_FORWARDED_PROTO);
+                match &port {
+                    Port::Gateway => {}
+                    Port::Public => {
+                        request.extensions_mut().insert(PublicPort);
+                    }
+                    Port::Site(namespace) => {
+                        request.extensions_mut().insert(SitePort(namespace.clone()));
+                        // Next.js claims HTTPS when it calls itself. A tunnel, which may be right, has another host name.
+                        if host(request.request()).starts_with("localhost:") {
+                            request.headers_mut().remove(X_FORWARDED_PROTO);
+                        }
+                    }
+                    Port::Console(_) => {
+                        // Disables compression, because the console's port strips `Content-Encoding` from responses.
+                        request.headers_mut().remove(ACCEPT_ENCODING);
                     }
                 }
-                Port::Console(_) => {
-                    // Disables compression, because the console's port strips `Content-Encoding` from responses.
-                    request.headers_mut().remove(ACCEPT_ENCODING);
+                service.call(request)
+            })
+            .default_service(web::to(move |request: HttpRequest, body: web::Payload| {
+                let pipeline = pipeline.clone();
+                let reload = reload.clone();
+                let console = console.clone();
+                async move {
+                    let _active_request = ActiveRequest::begin(&request);
+                    if let Some(console) = console {
+                        return Box::pin(console.handle(&pipeline, request, body.into_inner()))
+                            .await;
+                    }
+                    let Some(reload) = reload else {
+                        return pipeline.handle(request, body.into_inner()).await;
+                    };
+                    let inner = Box::pin(pipeline.handle(request.clone(), body.into_inner()));
+                    reload.handle(&request, inner).await
                 }
-            }
-            service.call(request)
-        });
-        let app = app.default_service(web::to(move |request: HttpRequest, body: web::Payload| {
-            let pipeline = pipeline.clone();
-            let reload = reload.clone();
-            let console = console.clone();
-            async move {
-                let _active_request = ActiveRequest::begin(&request);
-                if let Some(console) = console {
-                    return Box::pin(console.handle(&pipeline, request, body.into_inner())).await;
-                }
-                let Some(reload) = reload else {
-                    return pipeline.handle(request, body.into_inner()).await;
-                };
-                let inner = Box::pin(pipeline.handle(request.clone(), body.into_inner()));
-                reload.handle(&request, inner).await
-            }
-        }));
-        let app = app.into_factory().map_err(|error| error.error_response());
+            }))
+            .into_factory()
+            .map_err(|error| error.error_response());
         let http = HttpService::build()
             .keep_alive(KeepAlive::Timeout(keep_alive))
             .client_request_timeout(HEAD_TIMEOUT)
@@ -153,8 +156,10 @@ pub(super) fn listen<B: Backend + Send + Sync>(
             .h1(map_config(app, |()| AppConfig::default()));
         let connections = fn_service(move |socket: TcpStream| {
             // A listener on `[::]` reports IPv4 clients as `::ffff:10.0.0.5`.
-            let peer = socket.peer_addr().ok();
-            let peer = peer.map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port()));
+            let peer = socket
+                .peer_addr()
+                .ok()
+                .map(|peer| SocketAddr::new(peer.ip().to_canonical(), peer.port()));
             // Detects clients that vanished with their machine or network.
             let probes = TcpKeepalive::new()
                 .with_time(KEEPALIVE_IDLE_TIME)

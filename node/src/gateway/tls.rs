@@ -128,8 +128,9 @@ impl Tls {
 
     pub(super) async fn accept(&self, socket: TcpStream) -> io::Result<TlsStream<TcpStream>> {
         let handshake = self.current.read().acceptor.accept(socket);
-        let result = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await;
-        let result = result.unwrap_or_else(|elapsed| Err(elapsed.into()));
+        let result = tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake)
+            .await
+            .unwrap_or_else(|elapsed| Err(elapsed.into()));
         result.inspect_err(|error| {
             self.metrics.handshake_failures.inc();
             tracing::debug!(%error, "a TLS handshake failed");
@@ -142,8 +143,10 @@ impl Identity {
         let chain = read(chain).map_err(|error| TlsError::Read("--tls-cert", error))?;
         let key = read(key).map_err(|error| TlsError::Read("--tls-key", error))?;
         let chain = certificates(&chain).ok_or(TlsError::Certificate)?;
-        let validity = chain.first().and_then(|leaf| validity(leaf).ok());
-        let validity = validity.ok_or(TlsError::Certificate)?;
+        let validity = chain
+            .first()
+            .and_then(|leaf| validity(leaf).ok())
+            .ok_or(TlsError::Certificate)?;
         let key = PrivateKeyDer::from_pem_slice(key.as_bytes()).map_err(|_| TlsError::Key)?;
         #[expect(deprecated, reason = "ring lacks post-quantum algorithms")]
         let provider = rustls::crypto::ring::default_provider();

@@ -223,8 +223,8 @@ mod tests {
     fn requests_from_functions_are_forbidden() {
         let state = state();
         for path in ["/metrics", "/livez", "/readyz", "/other"] {
-            let request = TestRequest::get().uri(path);
-            let request = request
+            let request = TestRequest::get()
+                .uri(path)
                 .insert_header((FUNCTION_HEADER, "1"))
                 .to_http_request();
             assert_eq!(state.handle(&request).status(), StatusCode::FORBIDDEN);

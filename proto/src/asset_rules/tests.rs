@@ -5,8 +5,8 @@ use proptest::prelude::*;
 use super::*;
 
 fn read(file: &str, text: &str) -> Result<AssetRules, AssetArchiveError> {
-    let files = [(file, 0..text.len()), ("app/index.html", 0..0)];
-    let files = files.map(|(path, at)| (path.to_owned(), at));
+    let files =
+        [(file, 0..text.len()), ("app/index.html", 0..0)].map(|(path, at)| (path.to_owned(), at));
     AssetRules::read(text.as_bytes(), &Files::from(files))?.strict()
 }
 
@@ -84,8 +84,9 @@ fn unsupported_lines_are_rejected_with_their_number() {
         (HEADERS, "https://a.example/*", "hosts"),
     ] {
         let first = if file == HEADERS { "/*" } else { "/x /y" };
-        let error = read(file, &format!("{first}\r\n\r\n{line}")).unwrap_err();
-        let error = error.to_string();
+        let error = read(file, &format!("{first}\r\n\r\n{line}"))
+            .unwrap_err()
+            .to_string();
         let has_location = error.starts_with(&format!("{file}, line 3: "));
         assert!(has_location && error.contains(words), "{line}: {error}");
     }

@@ -91,8 +91,10 @@ impl Verdict {
         problems.extend(fenced(status).map(|text| (text, Cause::Fenced)));
         problems.extend(damaged(status).map(|text| (text, Cause::Damaged)));
         problems.extend(without_master_key(status).map(|text| (text, Cause::MasterKey)));
-        let full = nodes.iter().filter(|n| !has_disk_space(n));
-        let full = full.map(|n| format!("{} is out of disk space and rejects writes", n.name));
+        let full = nodes
+            .iter()
+            .filter(|n| !has_disk_space(n))
+            .map(|n| format!("{} is out of disk space and rejects writes", n.name));
         problems.extend(full.map(|text| (text, Cause::Disk)));
         problems.extend(faults(status).map(|text| (text, Cause::NoProgress)));
         problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
@@ -239,9 +241,11 @@ fn stopped(status: &ClusterStatus) -> impl Iterator<Item = String> {
 /// The nodes with fenced databases.
 fn fenced(status: &ClusterStatus) -> impl Iterator<Item = String> {
     status.nodes.iter().filter_map(|node| {
-        let replicas = status.groups.iter().flat_map(|group| &group.unusable);
-        let replicas =
-            replicas.filter(|it| it.node == node.id && it.defect == ReplicaDefect::Fenced);
+        let replicas = status
+            .groups
+            .iter()
+            .flat_map(|group| &group.unusable)
+            .filter(|it| it.node == node.id && it.defect == ReplicaDefect::Fenced);
         let databases = list(replicas.flat_map(|it| &it.fenced).map(String::as_str));
         (!databases.is_empty()).then(|| format!("{} has fenced {databases}", node.name))
     })

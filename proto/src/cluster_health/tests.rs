@@ -298,9 +298,10 @@ fn warnings_add_commands_low_disk_space_and_old_backups() {
     let list = cluster_warnings(&status, hours_ago(30));
     assert_eq!(list.summary, "n2 has only 500 MiB of free disk space.");
     assert_eq!(list.warnings[1].code, "BACKUP");
-    let shown = list.warnings.into_iter();
-    let shown =
-        shown.map(|it| format!("{:?}: {} {}", it.severity, it.message, it.command.unwrap()));
+    let shown = list
+        .warnings
+        .into_iter()
+        .map(|it| format!("{:?}: {} {}", it.severity, it.message, it.command.unwrap()));
     assert_eq!(
         Vec::from_iter(shown),
         [

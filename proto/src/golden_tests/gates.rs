@@ -9,8 +9,10 @@ use crate::topology::Release;
 
 #[test]
 fn golden_gates_of_settings() {
-    let settings = KnownOptions::KEYS.iter().zip(KnownOptions::GATES);
-    let settings = settings.map(|(key, release)| ((*key).to_owned(), *release));
+    let settings = KnownOptions::KEYS
+        .iter()
+        .zip(KnownOptions::GATES)
+        .map(|(key, release)| ((*key).to_owned(), *release));
     golden_gates::check("settings", settings);
 }
 
@@ -24,8 +26,9 @@ fn name(command: &MetaCommand) -> String {
 #[test]
 fn golden_gates_of_commands() {
     // The golden test of the commands requires a sample of each variant.
-    let samples = super::commands::commands().into_iter();
-    let samples = samples.chain(super::credentials::commands());
+    let samples = super::commands::commands()
+        .into_iter()
+        .chain(super::credentials::commands());
     let commands = samples.map(|(_, command)| (name(&command), command.since()));
     golden_gates::check("commands", commands);
 }

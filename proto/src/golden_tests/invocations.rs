@@ -225,8 +225,8 @@ fn golden_records_of_the_journal() {
         "node-open",
         "node-frame",
         "node-close",
-    ];
-    let with_options = with_options.map(|sample| (sample, InvocationStatus::Success));
+    ]
+    .map(|sample| (sample, InvocationStatus::Success));
     for (sample, status) in statuses.into_iter().chain(with_options) {
         let value = InvocationRecord {
             id: "i-1".into(),

@@ -132,8 +132,10 @@ fn rate_limit_rule(key: &str, value: &Yaml) -> Result<RateLimitRule, ManifestErr
         [Some(requests), Some(window), None] => {
             let problem =
                 format!("must be whole seconds from 1s to 24h, such as 30s or 1m (got {window})");
-            let seconds = window.text().and_then(rate_limit::parse_window);
-            let seconds = seconds.ok_or_else(|| invalid(&key_of("window"), problem))?;
+            let seconds = window
+                .text()
+                .and_then(rate_limit::parse_window)
+                .ok_or_else(|| invalid(&key_of("window"), problem))?;
             (requests, seconds)
         }
         [Some(requests), None, Some(seconds)] => {

@@ -91,8 +91,9 @@ mod tests {
         let labels = [("kind", &["a", "b"][..]), ("result", &["ok", "failed"])];
         Counters::register(&registry, "known", "h", &labels).unwrap();
         let series = || {
-            let text = TextEncoder::new().encode_to_string(&registry.gather());
-            let text = text.unwrap();
+            let text = TextEncoder::new()
+                .encode_to_string(&registry.gather())
+                .unwrap();
             let lines = text.lines().filter(|line| !line.starts_with('#'));
             lines.map(str::to_owned).collect::<Vec<_>>()
         };

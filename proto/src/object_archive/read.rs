@@ -75,8 +75,8 @@ fn without_byte_order_mark(text: &[u8]) -> &[u8] {
 fn read_manifest(file: &mut dyn Read) -> Result<Manifest, ArchiveError> {
     let mut text = Vec::new();
     file.take(MANIFEST_MAX_BYTES).read_to_end(&mut text)?;
-    let manifest = serde_json::from_slice::<Manifest>(without_byte_order_mark(&text));
-    let manifest = manifest.map_err(|error| ArchiveError::Manifest(error.to_string()))?;
+    let manifest = serde_json::from_slice::<Manifest>(without_byte_order_mark(&text))
+        .map_err(|error| ArchiveError::Manifest(error.to_string()))?;
     if manifest.format != FORMAT {
         return Err(ArchiveError::Manifest(format!(
             "this release reads only format {FORMAT}"
@@ -94,9 +94,10 @@ fn read_manifest(file: &mut dyn Read) -> Result<Manifest, ArchiveError> {
 }
 
 fn read_database(file: &mut dyn Read, size: u64, emit: Emit<'_>) -> Result<(), ArchiveError> {
-    let count = u32::try_from(size / PAGE_BYTES as u64).ok();
-    let count = count.filter(|_| size.is_multiple_of(PAGE_BYTES as u64));
-    let count = count.ok_or(ArchiveError::NotADatabase)?;
+    let count = u32::try_from(size / PAGE_BYTES as u64)
+        .ok()
+        .filter(|_| size.is_multiple_of(PAGE_BYTES as u64))
+        .ok_or(ArchiveError::NotADatabase)?;
     let mut page = [0; PAGE_BYTES];
     for number in 0..count {
         file.read_exact(&mut page)?;

@@ -268,8 +268,9 @@ fn with_location(name: &str, text: &str, error: &SyntaxError) -> ScriptError {
     let right = after.split('\n').next().unwrap_or_default();
     let column = left.chars().count();
     let visible = |c: char| if c.is_control() { ' ' } else { c };
-    let excerpt = left.chars().skip(column.saturating_sub(CONTEXT_CHARS));
-    let excerpt: String = excerpt
+    let excerpt: String = left
+        .chars()
+        .skip(column.saturating_sub(CONTEXT_CHARS))
         .chain(right.chars().take(CONTEXT_CHARS))
         .map(visible)
         .collect();

@@ -126,8 +126,8 @@ impl Script {
         } else {
             WITHOUT_EXTENSIONS
         };
-        let classes = Vec::from_iter(self.object_classes.iter().map(|it| string_literal(it)));
-        let classes = classes.join(",");
+        let classes =
+            Vec::from_iter(self.object_classes.iter().map(|it| string_literal(it))).join(",");
         Some(format!(
             "{configured}{extensions}{html}export const objectClasses = [{classes}];\n"
         ))

@@ -34,8 +34,7 @@ fn put(url: &str, body: impl Read, length: Option<u64>) -> Result<String, Box<dy
 
 fn upload(mut input: Input) -> Result<String, Box<dyn Error>> {
     let request = incoming().ok_or("no HTTP request")?;
-    let length = request.header("content-length");
-    let length = length.map(str::parse).transpose()?;
+    let length = request.header("content-length").map(str::parse).transpose()?;
     let generated = io::Cursor::new(vec![0; 9 << 20]);
     match request.path.trim_start_matches("/uploads/") {
         "count" => Ok(io::copy(&mut input, &mut io::sink())?.to_string()),

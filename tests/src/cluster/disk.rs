@@ -58,8 +58,11 @@ impl SmallDisk {
         let free = stats.f_bavail * stats.f_frsize;
         let mut remaining = free.saturating_sub(leave_mib << 20);
         let ballast = self.path.join("ballast");
-        let file = File::options().create(true).append(true).open(ballast);
-        let mut file = file.expect("the ballast");
+        let mut file = File::options()
+            .create(true)
+            .append(true)
+            .open(ballast)
+            .expect("the ballast");
         let chunk = vec![0xaau8; 1 << 20];
         while remaining > 0 {
             let length = remaining.min(chunk.len() as u64) as usize;

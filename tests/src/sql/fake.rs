@@ -240,8 +240,10 @@ async fn registers_and_lists(flaw: Flaw) -> (usize, usize, usize) {
     let events = recorder.events();
     let failed_swaps = events.iter().filter(|e| e.outcome == Outcome::Mismatch);
     assert!(failed_swaps.count() > 5, "too few swaps found a mismatch");
-    let unknown = events.iter().filter(|e| e.outcome == Outcome::Unknown);
-    let unknown = unknown.count();
+    let unknown = events
+        .iter()
+        .filter(|e| e.outcome == Outcome::Unknown)
+        .count();
     let violations = history::check(&events).len();
     (
         violations,

@@ -63,8 +63,8 @@ impl Cluster {
         let request = self.node(via).admin_request(Method::GET, &path);
         let reply = try_send(request.timeout(Duration::from_secs(10)))
             .await
-            .ok();
-        let reply = reply.filter(|reply| reply.status == 200)?;
+            .ok()
+            .filter(|reply| reply.status == 200)?;
         let body = reply.json();
         let list = body["databases"].as_array();
         Some(list?.iter().map(replica).collect())

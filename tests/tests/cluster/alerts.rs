@@ -116,8 +116,8 @@ fn each_paging_alert_fires() {
         let dir = cluster.node(2).data_dir().to_owned();
         assert!(orama_raft::testing::lose_pairs(&dir.join("state"), b"half-there").unwrap() > 0);
         let group = cluster.group_of(0, "shop").await;
-        let files = std::fs::read_dir(dir.join(format!("databases/{group:08x}/live"))).unwrap();
-        let files = files
+        let files = std::fs::read_dir(dir.join(format!("databases/{group:08x}/live")))
+            .unwrap()
             .map(|file| file.unwrap().path())
             .filter(|it| it.extension() == Some("db".as_ref()));
         let modify_row = |file| {

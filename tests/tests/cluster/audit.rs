@@ -54,8 +54,8 @@ async fn audit_records_survive_an_outage_of_their_database() {
     let replicas = status
         .nodes
         .iter()
-        .filter(|n| data_group.voters.contains(&n.id));
-    let replicas = replicas.map(|node| cluster.index(&node.name));
+        .filter(|n| data_group.voters.contains(&n.id))
+        .map(|node| cluster.index(&node.name));
     let failed_nodes: Vec<_> = replicas.filter(|i| *i != leader).take(2).collect();
     for i in &failed_nodes {
         cluster.kill(*i);

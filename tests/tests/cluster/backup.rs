@@ -115,8 +115,8 @@ async fn state(node: &Node, namespace: &str) -> Value {
     let list = node
         .admin(Method::GET, "/v1/admin/namespaces", None)
         .await
-        .expect(200);
-    let list = list.json();
+        .expect(200)
+        .json();
     let mut namespaces = list["namespaces"].as_array().unwrap().iter();
     namespaces.find(|item| item["name"] == namespace).unwrap()["state"].clone()
 }

@@ -25,15 +25,23 @@ impl Issued {
         let upload = json!({"data": "b2xk"});
         let file = key.json(Method::POST, "/v1/storage/upload", &upload).await;
         let file = json!({"cid": file.expect(200).json()["cid"]});
-        let url = key.json(Method::POST, "/v1/storage/url", &file).await;
-        let url = url.json()["path"].as_str().unwrap().to_owned();
+        let url = key
+            .json(Method::POST, "/v1/storage/url", &file)
+            .await
+            .json()["path"]
+            .as_str()
+            .unwrap()
+            .to_owned();
         Self { key, user, url }
     }
 
     /// Checks the key and the secret, and returns the statuses of the token and the URL.
     async fn statuses(&self, node: &Node) -> [u16; 2] {
-        let secret = node.client_for(&self.key).invoke("reader", "TOKEN").await;
-        let secret = secret.expect(200);
+        let secret = node
+            .client_for(&self.key)
+            .invoke("reader", "TOKEN")
+            .await
+            .expect(200);
         assert!(secret.text().contains("hidden"), "{secret:?}");
         let user = node.client_for(&self.user).get("/v1/auth/whoami").await;
         let file = node.anonymous(Method::GET, &self.url, "").await;

@@ -19,8 +19,11 @@ fn operator(node: &Node) -> Orama {
 }
 
 async fn groups(node: &Node) -> BTreeMap<String, u32> {
-    let list = node.admin(Method::GET, "/v1/admin/namespaces", None).await;
-    let list: NamespaceList = list.expect(200).parse();
+    let list: NamespaceList = node
+        .admin(Method::GET, "/v1/admin/namespaces", None)
+        .await
+        .expect(200)
+        .parse();
     list.namespaces
         .into_iter()
         .map(|it| (it.name, it.data_group.unwrap()))
@@ -48,8 +51,9 @@ async fn verify(node: &Node, tenants: &[Tenant]) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn added_data_groups_support_placement_erasure_backup_and_recovery() {
-    let env = [("ORAMA_DATA_GROUPS", "2"), ("ORAMA_ERASURE_DEADLINE", "5s")];
-    let env = env.map(|(name, value)| (name.into(), value.into())).into();
+    let env = [("ORAMA_DATA_GROUPS", "2"), ("ORAMA_ERASURE_DEADLINE", "5s")]
+        .map(|(name, value)| (name.into(), value.into()))
+        .into();
     let mut cluster = Cluster::start(
         3,
         Options {

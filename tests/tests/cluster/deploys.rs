@@ -31,8 +31,9 @@ async fn start_three_nodes(compiler: &HeldCompiler) -> (Cluster, Vec<Tenant>) {
     };
     cluster.converged(expected).await;
     let tenant = cluster.node(0).tenant("deploys").await;
-    let tenants = (0..NODES).map(|i| cluster.node(i).client_for(&tenant));
-    let tenants = tenants.collect();
+    let tenants = (0..NODES)
+        .map(|i| cluster.node(i).client_for(&tenant))
+        .collect();
     (cluster, tenants)
 }
 
@@ -119,11 +120,13 @@ async fn new_versions_are_served_on_all_nodes_without_cold_starts() {
     let mut activations = vec![(Instant::now(), "1".to_owned())];
     let stop = Arc::new(AtomicBool::new(false));
     let completed = Arc::new(AtomicUsize::new(0));
-    let callers = tenants.iter().map(|tenant| {
-        let callers = call_steadily(tenant.clone(), Arc::clone(&stop), Arc::clone(&completed));
-        tokio::spawn(callers)
-    });
-    let callers: Vec<_> = callers.collect();
+    let callers: Vec<_> = tenants
+        .iter()
+        .map(|tenant| {
+            let callers = call_steadily(tenant.clone(), Arc::clone(&stop), Arc::clone(&completed));
+            tokio::spawn(callers)
+        })
+        .collect();
 
     let deploys: u64 = match std::env::var("ORAMA_DEPLOYS") {
         Ok(count) => count.parse().unwrap(),

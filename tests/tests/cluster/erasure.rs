@@ -170,8 +170,12 @@ async fn assert_intact(cluster: &Cluster, neighbour: &Tenant, file: &str) {
     let with_logs = records.iter().filter(|item| !item.wasm_logs.is_empty());
     assert_eq!(with_logs.count(), 4);
     let path = "/v1/audit?namespace=shop&action=secret.set";
-    let audit = cluster.node(0).admin(Method::GET, path, None).await;
-    let audit = audit.expect(200).json();
+    let audit = cluster
+        .node(0)
+        .admin(Method::GET, path, None)
+        .await
+        .expect(200)
+        .json();
     assert_eq!(audit["events"][0]["resource"], secret_name("shop"));
 }
 

@@ -149,8 +149,10 @@ async fn invoke(tenants: Vec<Tenant>, mut rng: Rng, stop: watch::Receiver<bool>)
     while !*stop.borrow() {
         let tenant = &tenants[rng.below(tenants.len() as u64) as usize];
         let body = format!("[{}]", rng.draw());
-        let request = tenant.request(Method::POST, "/v1/functions/echo/invoke");
-        let request = request.body(body.clone()).timeout(Duration::from_secs(5));
+        let request = tenant
+            .request(Method::POST, "/v1/functions/echo/invoke")
+            .body(body.clone())
+            .timeout(Duration::from_secs(5));
         match request.send().await {
             Ok(response) if response.status() == 200 => match response.text().await {
                 Ok(text) => {

@@ -28,8 +28,11 @@ async fn shop(cluster: &Cluster) -> Vec<Tenant> {
 async fn await_records(tenant: &Tenant, query: &str, count: usize) -> Vec<Value> {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let page = tenant.get(&format!("/v1/logs?{query}")).await;
-        let page = page.expect(200).json();
+        let page = tenant
+            .get(&format!("/v1/logs?{query}"))
+            .await
+            .expect(200)
+            .json();
         let found = page["invocations"].as_array().expect("a list").clone();
         if found.len() == count {
             return found;
@@ -69,8 +72,11 @@ async fn trace_command_finds_a_failed_event_by_log_text() {
     assert!(!trace.contains("customer 4712"), "{trace}");
 
     // The call counts include all nodes.
-    let listed = tenants[0].get("/v1/functions?calls=1").await.expect(200);
-    let listed = listed.json();
+    let listed = tenants[0]
+        .get("/v1/functions?calls=1")
+        .await
+        .expect(200)
+        .json();
     let by_function = |name: &str| {
         let functions = listed["functions"].as_array().expect("a list");
         let found = functions.iter().find(|item| item["name"] == name);
@@ -99,8 +105,12 @@ async fn incoming_trace_id_propagates_through_events() {
     let tenants = shop(&cluster).await;
     let header = format!("00-{TRACE}-b7ad6b7169203331-01");
     let order = tenants[1].request(Method::POST, "/v1/functions/order/invoke");
-    let reply = order.header("traceparent", &header).body("7").send();
-    let reply = reply.await.expect("a response");
+    let reply = order
+        .header("traceparent", &header)
+        .body("7")
+        .send()
+        .await
+        .expect("a response");
     let id = reply.headers()["x-request-id"].to_str().unwrap().to_owned();
     assert!(reply.status() == 200 && id.len() == 36, "{id}");
     tenants[0].invoke("order", "8").await.expect(200);

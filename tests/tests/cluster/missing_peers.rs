@@ -57,8 +57,11 @@ async fn node_without_peers_is_live_but_not_ready_and_stops_on_sigterm() {
     }
     // Soon `/readyz` reports that the node is waiting for its cluster.
     let readyz = || async {
-        let response = client.get(format!("http://{metrics}/readyz")).send().await;
-        let response = response.unwrap();
+        let response = client
+            .get(format!("http://{metrics}/readyz"))
+            .send()
+            .await
+            .unwrap();
         (response.status().as_u16(), response.text().await.unwrap())
     };
     while !readyz().await.1.contains("its cluster") {

@@ -56,8 +56,11 @@ async fn old_cluster() -> (Cluster, Stored) {
         .await
         .done();
     let upload = json!({"data": "b2xk"});
-    let file = shop.json(Method::POST, "/v1/storage/upload", &upload).await;
-    let file = file.expect(200).json();
+    let file = shop
+        .json(Method::POST, "/v1/storage/upload", &upload)
+        .await
+        .expect(200)
+        .json();
     let mut stored = Stored {
         shop,
         file: format!("/v1/storage/get/{}", file["cid"].as_str().unwrap()),

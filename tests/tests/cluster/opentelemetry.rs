@@ -101,9 +101,8 @@ async fn forwarded_order() -> Vec<Span> {
     let is_complete = |collector: &Collector| {
         let paths = collector.tree(&trace).into_iter();
         // Ignore optional spans: a busy member may first decline the call, and may forward the event.
-        let paths =
-            paths.filter(|path| !path.ends_with("declined)") && !path.ends_with("forward mailer"));
         let mut paths: Vec<String> = paths
+            .filter(|path| !path.ends_with("declined)") && !path.ends_with("forward mailer"))
             .map(|path| path.replace(" > forward mailer", ""))
             .collect();
         paths.sort();

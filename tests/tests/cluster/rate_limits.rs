@@ -16,8 +16,9 @@ fn two_a_day() -> Deploy {
 async fn admitted(http: &reqwest::Client, nodes: &[&Node], client: u32) -> u32 {
     let mut admitted = 0;
     for node in nodes {
-        let request = http.post(format!("{}/v1/invoke/shop/signup", node.url()));
-        let request = request.header("x-forwarded-for", format!("192.0.2.{client}"));
+        let request = http
+            .post(format!("{}/v1/invoke/shop/signup", node.url()))
+            .header("x-forwarded-for", format!("192.0.2.{client}"));
         match request.send().await.unwrap().status().as_u16() {
             200 => admitted += 1,
             status => assert_eq!(status, 429),

@@ -49,8 +49,11 @@ async fn assert_serves_all(cluster: &Cluster, i: usize, tenants: &[Tenant], file
 async fn await_replicated(tenant: &Tenant, file: &str) {
     let deadline = Instant::now() + PATIENCE;
     loop {
-        let status = tenant.get(&format!("/v1/storage/status/{file}")).await;
-        let status = status.expect(200).json();
+        let status = tenant
+            .get(&format!("/v1/storage/status/{file}"))
+            .await
+            .expect(200)
+            .json();
         if status["replication_factor"] == 3 {
             return;
         }
@@ -116,8 +119,10 @@ async fn sole_survivor_recovers_and_new_nodes_join_it() {
     assert_eq!(status.nodes.len(), 1, "{status:?}");
     let namespaces = cluster
         .node(SURVIVOR)
-        .admin(Method::GET, "/v1/admin/namespaces", None);
-    let namespaces = namespaces.await.expect(200).json();
+        .admin(Method::GET, "/v1/admin/namespaces", None)
+        .await
+        .expect(200)
+        .json();
     let namespaces = namespaces["namespaces"].as_array().unwrap();
     assert!(namespaces.len() >= 8 && namespaces.iter().all(|item| item["state"] == "paused"));
 
@@ -281,8 +286,11 @@ async fn directories_copied_at_different_times_need_recovery() {
     cluster.start_node(SURVIVOR).await;
     let namespaces = cluster
         .node(SURVIVOR)
-        .admin(Method::GET, "/v1/admin/namespaces", None);
-    let namespaces = namespaces.await.expect(200).json().to_string();
+        .admin(Method::GET, "/v1/admin/namespaces", None)
+        .await
+        .expect(200)
+        .json()
+        .to_string();
     assert!(
         namespaces.contains("after0") && namespaces.contains("after1"),
         "{namespaces}"

@@ -43,11 +43,12 @@ async fn set_trap(cluster: &mut Cluster, faults: &DiskFaults, i: usize) {
     let node = cluster.node(i);
     let live = node.data_dir().join(format!("databases/{GROUP:08x}/live"));
     let mut files = live.read_dir().unwrap().map(|file| file.unwrap().path());
-    let path = files.find(|path| {
-        let name = path.file_name().unwrap().to_string_lossy();
-        name.starts_with("shop.") && name.ends_with(".db")
-    });
-    let path = path.expect("the database of shop");
+    let path = files
+        .find(|path| {
+            let name = path.file_name().unwrap().to_string_lossy();
+            name.starts_with("shop.") && name.ends_with(".db")
+        })
+        .expect("the database of shop");
     let connection = rusqlite::Connection::open(&path).unwrap();
     let sql = "SELECT (rootpage - 1) * page_size FROM sqlite_master, pragma_page_size WHERE name = 'trap'";
     let offset: u32 = connection.query_row(sql, [], |row| row.get(0)).unwrap();
@@ -66,8 +67,9 @@ async fn set_trap(cluster: &mut Cluster, faults: &DiskFaults, i: usize) {
 async fn fence(cluster: &Cluster, i: usize, shop: &Tenant) {
     let database = database_via(cluster, i, shop);
     eventually(async || {
-        let read = database.query_at("none", "SELECT n FROM trap", vec![]);
-        let read = read.await;
+        let read = database
+            .query_at("none", "SELECT n FROM trap", vec![])
+            .await;
         let replicas = cluster.replicas_of(i, GROUP, "shop").await;
         if replicas.iter().any(|replica| replica.fenced.is_some()) {
             Ok(())
@@ -248,8 +250,12 @@ async fn a_member_whose_disk_fails_rejects_a_revoked_key_and_exits_and_is_replac
     let mut shop = Acknowledged::create(cluster.node(0), "shop").await;
     let keys = "/v1/admin/namespaces/shop/keys";
     let label = Some(json!({"label": "leaked"}));
-    let key = cluster.node(0).admin(Method::POST, keys, label).await;
-    let key = key.expect(201).json();
+    let key = cluster
+        .node(0)
+        .admin(Method::POST, keys, label)
+        .await
+        .expect(201)
+        .json();
     let leaked = shop
         .client
         .with_credential(key["api_key"].as_str().unwrap());

@@ -36,8 +36,8 @@ async fn ran_on(cluster: &Cluster, reply: &Reply) -> usize {
     let node = status
         .nodes
         .iter()
-        .find(|n| n.name == header || n.id == header);
-    let node = node.unwrap_or_else(|| panic!("{RAN_ON}: {header:?} is no member"));
+        .find(|n| n.name == header || n.id == header)
+        .unwrap_or_else(|| panic!("{RAN_ON}: {header:?} is no member"));
     cluster.index(&node.name)
 }
 

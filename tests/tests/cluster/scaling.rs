@@ -39,8 +39,11 @@ async fn burst(tenant: &Tenant, function: &str, count: usize) -> Vec<Reply> {
 async fn until_response(tenant: &Tenant, function: &str, condition: impl Fn(&Reply) -> bool) {
     let began = Instant::now();
     loop {
-        let replies = burst(tenant, function, 12).await.into_iter();
-        let replies: Vec<Reply> = replies.map(|reply| reply.expect(200)).collect();
+        let replies: Vec<Reply> = burst(tenant, function, 12)
+            .await
+            .into_iter()
+            .map(|reply| reply.expect(200))
+            .collect();
         if replies.iter().any(&condition) {
             return;
         }

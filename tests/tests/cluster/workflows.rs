@@ -127,8 +127,9 @@ async fn survives_kills(runs: u64, kills: u64) {
     }
     let path = concat!(env!("CARGO_MANIFEST_DIR"), "/guests/scripts/failover.js");
     let module = guests::script(&std::fs::read_to_string(path).unwrap());
-    let deploy = Deploy::new("order", &module).metadata("reuse", json!(true));
-    let deploy = deploy.field("retry_count", 5);
+    let deploy = Deploy::new("order", &module)
+        .metadata("reuse", json!(true))
+        .field("retry_count", 5);
     shop.deploy(deploy.field("retry_delay_seconds", 1)).await;
     let group = cluster.group_of(0, "shop").await;
     let client = Client((0..3).map(|i| cluster.node(i).client_for(&shop)).collect());

@@ -101,8 +101,12 @@ async fn chunked_csv_import_resumes_after_an_error() {
         "{rejected:?}"
     );
     let (_, from) = rejected.stderr.split_once("--from ").unwrap();
-    let from = from.split(|c: char| !c.is_ascii_digit()).next().unwrap();
-    let from: usize = from.parse().unwrap();
+    let from: usize = from
+        .split(|c: char| !c.is_ascii_digit())
+        .next()
+        .unwrap()
+        .parse()
+        .unwrap();
     let count = "SELECT count(*) AS n, max(born) AS last FROM people";
     let rows = orama.json(&["db", "query", count]).await;
     assert_eq!(rows["items"][0]["n"], from - 2, "{rejected:?}");

@@ -57,8 +57,11 @@ async fn a_scrub_erases_deleted_rows_and_the_history() {
     exec(&shop, "DELETE FROM notes WHERE rowid = 2").await;
 
     let scopes = json!({"scopes": ["read", "deploy"]});
-    let key = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(scopes));
-    let key = key.await.expect(201).json();
+    let key = node
+        .admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(scopes))
+        .await
+        .expect(201)
+        .json();
     let reader = shop.with_credential(key["api_key"].as_str().unwrap());
     let forbidden = reader.call(Method::POST, "/v1/rqlite/scrub", "").await;
     forbidden.expect_error(ErrorCode::Forbidden, &["admin"]);
@@ -76,7 +79,10 @@ async fn a_scrub_erases_deleted_rows_and_the_history() {
     await_erased(node.data_dir()).await;
     let search = ["db", "query", "SELECT text FROM notes('kept')"];
     assert!(orama.ok(&search).await.contains("kept"));
-    let audit = shop.get("/v1/audit?action=database.scrub&result=success");
-    let audit = audit.await.expect(200).json();
+    let audit = shop
+        .get("/v1/audit?action=database.scrub&result=success")
+        .await
+        .expect(200)
+        .json();
     assert_eq!(audit["events"].as_array().unwrap().len(), 1, "{audit}");
 }

@@ -272,8 +272,11 @@ async fn a_password_change_needs_the_password(app: &App) {
     app.post_as(&old_login, "/password", change("guess"))
         .await
         .expect(401);
-    let new_login = app.post_as(&old_login, "/password", change(PASSWORD)).await;
-    let new_login = new_login.expect(200).json();
+    let new_login = app
+        .post_as(&old_login, "/password", change(PASSWORD))
+        .await
+        .expect(200)
+        .json();
     app.renew(&old_login).await.expect(401);
     app.renew(&new_login).await.expect(200);
     assert_eq!(app.me(&new_login).await.json()["confirmed"], false);

@@ -13,8 +13,11 @@ const ANONYMOUS: &str = "/v1/invoke/shop/page?async=1";
 async fn await_result(tenant: &Tenant, accepted: &Value) -> Value {
     let id = accepted["invocation_id"].as_str().unwrap();
     loop {
-        let state = tenant.get(&format!("/v1/invocations/{id}")).await;
-        let state = state.expect(200).json();
+        let state = tenant
+            .get(&format!("/v1/invocations/{id}"))
+            .await
+            .expect(200)
+            .json();
         if state["status"] != "pending" {
             return state;
         }
@@ -25,8 +28,10 @@ async fn await_result(tenant: &Tenant, accepted: &Value) -> Value {
 #[tokio::test]
 async fn anonymous_callers_cannot_fill_the_database() {
     // Anonymous callers get 256 KiB.
-    let node = NodeBuilder::default().arg("--database-max-bytes=8MiB");
-    let node = node.start().await;
+    let node = NodeBuilder::default()
+        .arg("--database-max-bytes=8MiB")
+        .start()
+        .await;
     let tenant = node.tenant("shop").await;
     let page = guests::script("export default () => 'x'.repeat(200_000)");
     tenant.deploy(Deploy::new("page", &page).public()).await;
@@ -76,8 +81,10 @@ async fn anonymous_callers_cannot_fill_the_database() {
 
 #[tokio::test]
 async fn dead_letters_of_anonymous_callers_count_until_they_are_discarded() {
-    let node = NodeBuilder::default().arg("--database-max-bytes=8MiB");
-    let node = node.start().await;
+    let node = NodeBuilder::default()
+        .arg("--database-max-bytes=8MiB")
+        .start()
+        .await;
     let tenant = node.tenant("shop").await;
     let failing = guests::wat(
         r#"(module (memory (export "memory") 1) (func (export "_start") unreachable))"#,

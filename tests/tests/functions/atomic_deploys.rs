@@ -75,10 +75,15 @@ async fn deploy_of_several_functions_is_atomic() {
     std::fs::remove_dir_all(broken_dir).unwrap();
 
     // A version conflict on one function also rejects the whole deploy.
-    let stored = tenant
+    let stored: Value = tenant
         .request(Method::POST, "/v1/modules")
-        .body(guests::constant("4"));
-    let stored: Value = stored.send().await.unwrap().json().await.unwrap();
+        .body(guests::constant("4"))
+        .send()
+        .await
+        .unwrap()
+        .json()
+        .await
+        .unwrap();
     let version = |name: &str, newest: u64, proof: &Value| {
         json!({
             "metadata": {"name": name}, "wasm_cid": stored["wasm_cid"], "proof": proof,

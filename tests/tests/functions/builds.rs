@@ -101,8 +101,10 @@ async fn workspace_members_build_and_compiler_errors_are_shown() {
     }
     assert!(build_recompiles(&orama, &hall).await && build_recompiles(&orama, &door).await);
     replace(&hall.join("src/main.rs"), "Ok(object!", "Ok(7 + object!");
-    let failed = orama.run_in(&hall, &["function", "build", "--json"]).await;
-    let failed = failed.expect_code(6);
+    let failed = orama
+        .run_in(&hall, &["function", "build", "--json"])
+        .await
+        .expect_code(6);
     assert!(failed.stderr.contains("src/main.rs"), "{failed:?}");
     let output: serde_json::Value = serde_json::from_str(&failed.stdout).unwrap();
     assert_eq!(output["exit_code"], 6);

@@ -167,8 +167,11 @@ async fn failing_function_loses_no_events_and_blocks_no_other_function() {
 
 /// The numbers of queued events, dead letters and dropped dead letters.
 async fn counts(node: &Node, tenant: &Tenant) -> (u64, u64, u64) {
-    let dead_letters = tenant.get("/v1/functions/mailer/dead-letters").await;
-    let dead_letters = dead_letters.expect(200).json();
+    let dead_letters = tenant
+        .get("/v1/functions/mailer/dead-letters")
+        .await
+        .expect(200)
+        .json();
     let waiting = node.metric("orama_events_waiting").await as u64;
     let count = |name: &str| dead_letters[name].as_u64().unwrap_or_default();
     (waiting, count("total"), count("dropped"))
@@ -263,8 +266,8 @@ async fn dead_letters_are_listed_retried_and_discarded_by_filter() {
         listed.contains("--all") && listed.lines().count() == 102,
         "{listed}"
     );
-    let all = run(&["list", "mailer", "--all", "--input"]).await;
-    let all: Vec<Value> = all
+    let all: Vec<Value> = run(&["list", "mailer", "--all", "--input"])
+        .await
         .lines()
         .map(|line| serde_json::from_str(line).unwrap())
         .collect();

@@ -171,8 +171,9 @@ async fn http_api_manages_triggers_messages_and_async_invocations() {
     ]});
     let sent = tenant
         .json(Method::POST, "/v1/pubsub/publish-batch", &batch)
-        .await;
-    let sent = sent.expect(200).json();
+        .await
+        .expect(200)
+        .json();
     assert_eq!(
         (&sent["status"], &sent["published"]),
         (&json!("partial"), &json!(2))
@@ -294,8 +295,10 @@ async fn cli_manages_triggers_and_dead_letters() {
         "{wrong:?}"
     );
 
-    let ambiguous = orama.run(&["function", "triggers", "delete", "job"]).await;
-    let ambiguous = ambiguous.expect_code(2);
+    let ambiguous = orama
+        .run(&["function", "triggers", "delete", "job"])
+        .await
+        .expect_code(2);
     assert!(
         ambiguous.stdout.contains("cron(*/5 * * * *)"),
         "{ambiguous:?}"
@@ -380,12 +383,15 @@ async fn async_invocations_and_schedules_work_when_the_database_is_full() {
         let accepted = tenant
             .call(Method::POST, async_path, input)
             .await
-            .expect(202);
-        let accepted = accepted.json();
+            .expect(202)
+            .json();
         let id = accepted["invocation_id"].as_str().unwrap();
         loop {
-            let state = tenant.get(&format!("/v1/invocations/{id}")).await;
-            let state = state.expect(200).json();
+            let state = tenant
+                .get(&format!("/v1/invocations/{id}"))
+                .await
+                .expect(200)
+                .json();
             if state["status"] != "pending" {
                 break state;
             }

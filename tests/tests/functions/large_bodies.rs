@@ -37,8 +37,11 @@ async fn bodies_of_up_to_10_mib_are_accepted() {
         let chunks: Vec<_> = body.chunks(100_000).map(<[u8]>::to_vec).collect();
         let stream = futures::stream::iter(chunks.into_iter().map(Ok::<_, std::io::Error>));
         let request = tenant.request(Method::POST, "/v1/functions/echo/invoke");
-        let response = request.body(Body::wrap_stream(stream)).send();
-        let response = response.await.expect("a response");
+        let response = request
+            .body(Body::wrap_stream(stream))
+            .send()
+            .await
+            .expect("a response");
         Reply {
             status: response.status().as_u16(),
             headers: response.headers().clone(),

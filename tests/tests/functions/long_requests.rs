@@ -317,8 +317,8 @@ async fn a_deploy_to_an_older_cluster_names_the_keys_to_turn_off() {
                 text.contains(advice).then_some(()).ok_or(text)
             })
             .await;
-            let reader = Deploy::new("reader", &guests::echo());
-            let reader = reader.metadata("kv_local_reads", json!(true));
+            let reader =
+                Deploy::new("reader", &guests::echo()).metadata("kv_local_reads", json!(true));
             shop.try_deploy(reader).await.expect(503);
         }
     }

@@ -49,8 +49,11 @@ async fn relay(tenant: &Tenant, function: &str, input: Value) -> Value {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn only_listed_functions_invoke_a_function_and_errors_have_codes() {
-    let node = Node::builder().arg("--base-domain").arg("example.com");
-    let node = node.start().await;
+    let node = Node::builder()
+        .arg("--base-domain")
+        .arg("example.com")
+        .start()
+        .await;
     let shop = node.tenant("shop").await;
     let ada = node.user(&shop, "ada", json!({})).await;
     let module = guests::script(RELAY);
@@ -66,8 +69,9 @@ async fn only_listed_functions_invoke_a_function_and_errors_have_codes() {
 
     let assets = BTreeMap::from([("a.txt".to_owned(), b"asset".to_vec())]);
     let assets = String::from_utf8(asset_archive::pack(&assets).unwrap()).unwrap();
-    let inner = Deploy::new("inner", &module).field("pages", assets);
-    let inner = inner.metadata("site", json!(true));
+    let inner = Deploy::new("inner", &module)
+        .field("pages", assets)
+        .metadata("site", json!(true));
     shop.deploy(behind_router(inner)).await;
     shop.deploy(behind_router(room())).await;
 

@@ -28,8 +28,8 @@ fn vitest_in(project: &Path, migrations: &str, files: &[(&str, &str)]) -> Comman
     fs::create_dir(project.join(migrations)).unwrap();
     let migration = project.join(migrations).join("001_notes.sql");
     fs::write(migration, "CREATE TABLE notes(text UNIQUE);").unwrap();
-    let vitest = tests.join("../.build/vitest/node_modules/vitest");
-    let vitest = vitest
+    let vitest = tests
+        .join("../.build/vitest/node_modules/vitest")
         .canonicalize()
         .expect("run scripts/install-test-tools.sh");
     fs::create_dir(project.join("node_modules")).unwrap();

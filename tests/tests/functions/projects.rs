@@ -325,8 +325,10 @@ impl Running {
         let mut output = Vec::new();
         while !String::from_utf8_lossy(&output).contains(words) {
             let mut buffer = [0; 1024];
-            let read = tokio::time::timeout(PATIENCE, stderr.read(&mut buffer));
-            let read = read.await.unwrap_or(Ok(0)).unwrap();
+            let read = tokio::time::timeout(PATIENCE, stderr.read(&mut buffer))
+                .await
+                .unwrap_or(Ok(0))
+                .unwrap();
             assert!(
                 read > 0,
                 "stderr never contained {words:?}: {}",
@@ -337,8 +339,7 @@ impl Running {
     }
     /// Waits for the exit, and returns the exit code and the rest of stderr.
     async fn finish(self) -> (Option<i32>, String) {
-        let output = tokio::time::timeout(Duration::from_secs(20), self.0.wait_with_output());
-        let output = output
+        let output = tokio::time::timeout(Duration::from_secs(20), self.0.wait_with_output())
             .await
             .expect("the CLI exits within 20 seconds")
             .unwrap();

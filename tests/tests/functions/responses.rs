@@ -50,8 +50,9 @@ async fn internal_error_details_are_shown_only_to_the_owner() {
         reply.expect_error(failed, &[&reply.request_id()]);
         assert!(!reply.text().contains("hunter2"), "{reply:?}");
     }
-    let socket = Socket::at(&tenant.url(), "/v1/functions/once/ws?namespace=shop").await;
-    let mut socket = socket.unwrap();
+    let mut socket = Socket::at(&tenant.url(), "/v1/functions/once/ws?namespace=shop")
+        .await
+        .unwrap();
     socket.send("taken").await;
     assert_eq!(socket.json().await["error"], "this name is taken");
     socket.send("broken").await;

@@ -54,8 +54,10 @@ impl Uploads<'_> {
             assert_eq!(reply.text(), size.to_string());
         }
         // A guest that took the failure for the end of the body would respond with 200.
-        let reply = self.post_chunked("count", &vec![7; 100 * MIB + 1]).await;
-        let reply = reply.expect(413);
+        let reply = self
+            .post_chunked("count", &vec![7; 100 * MIB + 1])
+            .await
+            .expect(413);
         assert!(
             reply.text().contains("--body-max-bytes"),
             "{}",
@@ -116,8 +118,10 @@ impl Uploads<'_> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn rust_sdk_streams_large_bodies() {
-    let node = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
-    let node = node.start().await;
+    let node = Node::builder()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
+        .start()
+        .await;
     let tenant = node.tenant("shop").await;
     let orama = Orama::for_tenant(&tenant).with_rust();
     let name = "uploads";

@@ -94,8 +94,10 @@ async fn assert_logged(tenant: &Tenant, reply: &Reply, words: &str) {
 
 /// Runs a function that uses the database, secrets and caller. Returns its output and request id.
 async fn run_platform_sample(language: Language, code: &str, input: &str) -> (Value, String) {
-    let node = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
-    let node = node.start().await;
+    let node = Node::builder()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
+        .start()
+        .await;
     let tenant = node.tenant("platform").await;
     tenant.set_secret("KEY", "sésame").await;
     deploy(&tenant, &cli_with_compilers(&tenant), language, code).await;
@@ -301,8 +303,11 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
         "{run}"
     );
     assert_eq!(run["steps"][0]["attempts"], 3, "{run}");
-    let reply = tenant.invoke("uses", r#"{"do":"durable"}"#).await;
-    let reply = reply.expect(200).json();
+    let reply = tenant
+        .invoke("uses", r#"{"do":"durable"}"#)
+        .await
+        .expect(200)
+        .json();
     let calls = r#"[false,true,null,false,true,false,null,null,"cancelled","NOT_FOUND"]"#;
     assert_eq!(reply[0].to_string(), calls);
     let path = format!("/v1/invocations/{}", reply[1].as_str().unwrap());

@@ -64,8 +64,9 @@ async fn check_transcripts(tenant: &Tenant, orama: &Orama) {
             .env("ORAMA_TOKEN", &tenant.credential)
             .env("SHOP", format!("{}/v1/invoke/shop/page", tenant.url()))
             .env("no_proxy", "*")
-            .output();
-        let output = output.await.unwrap();
+            .output()
+            .await
+            .unwrap();
         let printed = String::from_utf8_lossy(&output.stdout);
         let expected = transcript.lines().filter(|line| !line.starts_with("$ "));
         assert!(printed.lines().eq(expected), "{transcript}{output:?}");
@@ -136,8 +137,11 @@ async fn fetch(tenant: &Tenant, method: Method, host: &str, path: &str) -> HttpR
 #[tokio::test(flavor = "multi_thread")]
 async fn go_net_http_program_serves_a_site() {
     guests::prepare_go_for_http();
-    let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
-    let node = node.env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32").start().await;
+    let node = Node::builder()
+        .args(vec!["--base-domain".into(), "example.com".into()])
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
+        .start()
+        .await;
     let tenant = node.tenant("shop").await;
     let site_host = "ns-shop.example.com";
     let without_site = fetch(&tenant, Method::GET, site_host, "/").await;

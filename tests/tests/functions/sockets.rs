@@ -442,8 +442,14 @@ async fn presence_reports_joins_and_leaves_across_nodes() {
     let via = |node: usize| cluster.node(node).client_for(&tenant);
     let members = async |node: usize| {
         let path = "/v1/pubsub/presence?topic=room";
-        let list = via(node).request(Method::GET, path).send().await.unwrap();
-        let list: Value = list.json().await.unwrap();
+        let list: Value = via(node)
+            .request(Method::GET, path)
+            .send()
+            .await
+            .unwrap()
+            .json()
+            .await
+            .unwrap();
         let members = list["members"].as_array().unwrap();
         assert_eq!(list["count"], members.len());
         let ids = members.iter().map(|member| {

@@ -341,8 +341,12 @@ async fn signed_file_urls_need_no_credential() {
 
 /// All values of a header, separated by `|`.
 pub(super) fn values(reply: &Reply, name: &str) -> String {
-    let values = reply.headers.get_all(name).into_iter();
-    let values: Vec<_> = values.map(|value| value.to_str().unwrap()).collect();
+    let values: Vec<_> = reply
+        .headers
+        .get_all(name)
+        .into_iter()
+        .map(|value| value.to_str().unwrap())
+        .collect();
     values.join("|")
 }
 

@@ -85,8 +85,9 @@ fn streaming(name: &str, module: &[u8]) -> Deploy {
 }
 
 fn long_response(name: &str) -> Deploy {
-    let deploy = Deploy::new(name, &guests::wat(ENDLESS_RESPONSE)).timeout(2);
-    let deploy = deploy.metadata("stream", json!(true));
+    let deploy = Deploy::new(name, &guests::wat(ENDLESS_RESPONSE))
+        .timeout(2)
+        .metadata("stream", json!(true));
     deploy.metadata("long_requests", json!(true))
 }
 
@@ -103,8 +104,9 @@ fn failing_once(name: &str, before: &str) -> Deploy {
         (loop $more",
         name.len()
     );
-    let text = CHECKSUM.replace("(memory", &counter);
-    let text = text.replace("(loop $more", &first_attempt);
+    let text = CHECKSUM
+        .replace("(memory", &counter)
+        .replace("(loop $more", &first_attempt);
     let deploy = streaming(name, &guests::wat(&text)).field("retry_count", 1);
     deploy.field("retry_delay_seconds", 1)
 }
@@ -116,8 +118,9 @@ fn head(tenant: &Tenant, function: &str, length: usize) -> Vec<u8> {
 
 /// A request whose body has chunks of random sizes.
 fn chunked(tenant: &Tenant, function: &str, mut body: &[u8], rng: &mut Rng) -> Vec<u8> {
-    let head = String::from_utf8(head(tenant, function, 0)).unwrap();
-    let head = head.replace("Content-Length: 0", "Transfer-Encoding: chunked");
+    let head = String::from_utf8(head(tenant, function, 0))
+        .unwrap()
+        .replace("Content-Length: 0", "Transfer-Encoding: chunked");
     let mut request = head.into_bytes();
     while !body.is_empty() {
         let largest = rng.pick(&[2, 5_000, 700_000]);

@@ -32,8 +32,11 @@ fn summaries(records: &[AuditEvent]) -> Vec<String> {
 /// Creates an API key, and returns its id and a client that uses it.
 async fn new_key(node: &Node, tenant: &Tenant, body: Value) -> (String, Tenant) {
     let path = format!("/v1/admin/namespaces/{}/keys", tenant.namespace);
-    let created = node.admin(Method::POST, &path, Some(body)).await;
-    let created = created.expect(201).json();
+    let created = node
+        .admin(Method::POST, &path, Some(body))
+        .await
+        .expect(201)
+        .json();
     let client = tenant.with_credential(created["api_key"].as_str().unwrap());
     (created["id"].as_str().unwrap().to_owned(), client)
 }
@@ -47,8 +50,10 @@ fn operator_cli(node: &Node) -> Orama {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn each_route_records_its_actor_and_resource_and_nothing_secret() {
-    let node = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1");
-    let node = node.start().await;
+    let node = Node::builder()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1")
+        .start()
+        .await;
     let shop = node.tenant("shop").await;
     let operator = shop.with_credential(node.admin_token());
     let (id, ci) = new_key(&node, &shop, json!({"label": "ci"})).await;
@@ -261,8 +266,11 @@ async fn audit_log_is_tenant_scoped_escaped_and_samples_auth_failures() {
     let mut follower = orama.command(orama.home(), &arguments).spawn().unwrap();
     let mut lines = BufReader::new(follower.stdout.take().unwrap()).lines();
     for (expected, next) in [("FIRST", "SECOND"), ("SECOND", "THIRD")] {
-        let line = tokio::time::timeout(PATIENCE, lines.next_line());
-        let line = line.await.unwrap().unwrap().unwrap();
+        let line = tokio::time::timeout(PATIENCE, lines.next_line())
+            .await
+            .unwrap()
+            .unwrap()
+            .unwrap();
         let record: AuditEvent = serde_json::from_str(&line).unwrap();
         assert_eq!(record.resource, expected);
         shop.set_secret(next, "1").await;

@@ -19,8 +19,9 @@ async fn cache_call(tenant: &Tenant, operation: &str, body: Value) -> orama_test
 
 /// Increments the counter. Returns whether it was applied, or `None` if that is unknown.
 async fn increment(tenant: &Tenant) -> Option<bool> {
-    let request = tenant.request(Method::POST, "/v1/cache/incr");
-    let request = request.json(&json!({"dmap": "m", "key": "n"}));
+    let request = tenant
+        .request(Method::POST, "/v1/cache/incr")
+        .json(&json!({"dmap": "m", "key": "n"}));
     let reply = request.timeout(Duration::from_secs(10)).send().await;
     match reply {
         Ok(reply) if reply.status() == 200 => Some(true),

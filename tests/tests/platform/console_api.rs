@@ -25,8 +25,11 @@ async fn tenants_see_their_own_overviews_and_the_operator_sees_all() {
 
     // The tenant lists first, because its request is a use of its key.
     let own_keys = shop.get("/v1/auth/keys").await.expect(200).json();
-    let keys = node.admin(Method::GET, "/v1/admin/namespaces/shop/keys", None);
-    let keys = keys.await.expect(200).json();
+    let keys = node
+        .admin(Method::GET, "/v1/admin/namespaces/shop/keys", None)
+        .await
+        .expect(200)
+        .json();
     assert_eq!(own_keys, keys);
 
     node.admin(Method::DELETE, "/v1/admin/namespaces/shop", None)
@@ -84,8 +87,11 @@ async fn stats(node: &Node, shop: &Tenant, other: &Tenant) {
         reply.expect_error(ErrorCode::ValidationFailed, &[word]);
     }
 
-    let cluster = node.admin(Method::GET, "/v1/admin/stats", None).await;
-    let cluster: ClusterStats = cluster.expect(200).parse();
+    let cluster: ClusterStats = node
+        .admin(Method::GET, "/v1/admin/stats", None)
+        .await
+        .expect(200)
+        .parse();
     let shop_stats = cluster.namespaces.iter().find(|it| it.namespace == "shop");
     assert_eq!(shop_stats.unwrap().traffic.invocations, 3);
     assert!(cluster.stats.silent.is_empty());

@@ -22,8 +22,9 @@ impl Port {
         let node = Node::builder()
             .env("ORAMA_CONSOLE_ADDR", "127.0.0.1:0")
             .env("ORAMA_CONSOLE_HOSTS", "console.example,ns-shop.example")
-            .env("ORAMA_BASE_DOMAIN", "example");
-        let node = node.start().await;
+            .env("ORAMA_BASE_DOMAIN", "example")
+            .start()
+            .await;
         let stdout = node.stdout();
         let (_, rest) = stdout.split_once("console on http://").unwrap();
         Self {
@@ -128,8 +129,11 @@ async fn tenant_responses_become_downloads_without_their_headers() {
     let file = shop.json(Method::POST, "/v1/storage/upload", &file).await;
     let cid = file.expect(200).json()["cid"].as_str().unwrap().to_owned();
     let signed = json!({"cid": cid, "content_type": "image/png"});
-    let signed = shop.json(Method::POST, "/v1/storage/url", &signed).await;
-    let signed = signed.expect(200).json();
+    let signed = shop
+        .json(Method::POST, "/v1/storage/url", &signed)
+        .await
+        .expect(200)
+        .json();
 
     let signed = signed["path"].as_str().unwrap();
     let stored = format!("/v1/storage/get/{cid}");

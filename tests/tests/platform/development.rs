@@ -45,8 +45,8 @@ impl Dev {
     async fn until(&mut self, text: &str) -> String {
         let mut output = String::new();
         while !output.contains(text) {
-            let line = tokio::time::timeout(PATIENCE, self.lines.next_line()).await;
-            let line = line
+            let line = tokio::time::timeout(PATIENCE, self.lines.next_line())
+                .await
                 .unwrap_or_else(|_| panic!("no {text:?}: {output}"))
                 .unwrap();
             output += &line.unwrap_or_else(|| panic!("orama dev ended: {output}"));
@@ -185,8 +185,9 @@ async fn a_sign_in_link_works_once_and_only_on_the_consoles_port() {
     assert_eq!(session.headers()["cache-control"], "no-store");
     let session: serde_json::Value = session.json().await.unwrap();
     assert_eq!(session["api_key"], dev.value_after("API key"));
-    let request = http_client().get(format!("{console}/v1/admin/namespaces"));
-    let request = request.bearer_auth(session["admin_token"].as_str().unwrap());
+    let request = http_client()
+        .get(format!("{console}/v1/admin/namespaces"))
+        .bearer_auth(session["admin_token"].as_str().unwrap());
     assert_eq!(request.send().await.unwrap().status(), 200);
     let again = exchange(console, code).await;
     assert_eq!(again.status(), 401);

@@ -58,8 +58,11 @@ async fn sql(tenant: &Tenant, route: &str, sql: &str) -> Reply {
 
 /// Queues an invocation of `echo`, and returns the path of its state.
 async fn enqueue(tenant: &Tenant) -> String {
-    let accepted = tenant.call(Method::POST, "/v1/functions/echo/invoke?async=1", "1");
-    let accepted = accepted.await.expect(202).json();
+    let accepted = tenant
+        .call(Method::POST, "/v1/functions/echo/invoke?async=1", "1")
+        .await
+        .expect(202)
+        .json();
     format!(
         "/v1/invocations/{}",
         accepted["invocation_id"].as_str().unwrap()

@@ -168,11 +168,12 @@ impl MemoryHogs {
             let tenant = node.tenant(name).await;
             let keep = gate::function("keep", ALLOCATE).memory(256);
             tenant.deploy(keep).await;
-            let calls = (0..count).map(|_| {
-                let tenant = tenant.clone();
-                tokio::spawn(async move { allocate(&tenant, "keep", 200).await })
-            });
-            let calls = calls.collect();
+            let calls = (0..count)
+                .map(|_| {
+                    let tenant = tenant.clone();
+                    tokio::spawn(async move { allocate(&tenant, "keep", 200).await })
+                })
+                .collect();
             gate::await_guests(&tenant, count).await;
             held.push((tenant, calls));
         }
@@ -238,8 +239,8 @@ async fn growing_function_gets_free_memory_or_a_clear_error() {
     let limited = limited(LIMIT).await;
     let node = &limited.node;
     let tenant = node.tenant("grows").await;
-    let grows = Deploy::new("grows", &allocator(1)).memory(256);
-    let grows = grows
+    let grows = Deploy::new("grows", &allocator(1))
+        .memory(256)
         .field("retry_count", 2)
         .field("retry_delay_seconds", 1);
     tenant.deploy(grows).await;

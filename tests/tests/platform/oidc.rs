@@ -238,8 +238,9 @@ async fn namespace_accepts_valid_tokens_of_its_oidc_providers() {
         let identity = shop
             .with_credential(token)
             .get("/v1/auth/whoami?namespace=shop")
-            .await;
-        let identity = identity.expect(200).json();
+            .await
+            .expect(200)
+            .json();
         assert_eq!(
             (&identity["subject"], &identity["namespace"]),
             (&json!(subject), &json!("shop"))

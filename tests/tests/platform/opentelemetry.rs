@@ -39,8 +39,9 @@ export default async ({ step, url }) => {
 /// Invokes a function in a trace with this number, and returns the trace's id.
 async fn traced(tenant: &Tenant, number: u8, flags: &str, name: &str, input: String) -> String {
     let trace = format!("{number:032x}");
-    let request = tenant.request(Method::POST, &format!("/v1/functions/{name}/invoke"));
-    let request = request.header("traceparent", format!("00-{trace}-{CALLER}-{flags}"));
+    let request = tenant
+        .request(Method::POST, &format!("/v1/functions/{name}/invoke"))
+        .header("traceparent", format!("00-{trace}-{CALLER}-{flags}"));
     let reply = request.body(input).send().await.unwrap();
     assert_eq!(reply.status(), 200, "{:?}", reply.text().await);
     trace

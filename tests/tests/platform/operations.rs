@@ -212,11 +212,11 @@ async fn the_master_key_is_rotated() {
         ),
         ("new", before.wrapped_by.get("old"))
     );
-    let rotated = node
+    let rotated: orama_proto::api::MasterKeyStatus = node
         .admin(Method::POST, "/v1/admin/master-key/rotate", None)
         .await
-        .expect(200);
-    let rotated: orama_proto::api::MasterKeyStatus = rotated.parse();
+        .expect(200)
+        .parse();
     assert_eq!(rotated.rewrapped, before.wrapped_by["old"]);
     assert_eq!(
         rotated.wrapped_by.get("old").copied().unwrap_or(0),

@@ -22,8 +22,8 @@ async fn status(request: RequestBuilder, forwarded_for: &str) -> u16 {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn requests_are_counted_by_caller_and_by_the_address_from_a_trusted_proxy() {
-    let node = Node::builder().env("ORAMA_TRUSTED_PROXIES", "10.0.0.0/8,127.0.0.1");
-    let node = node
+    let node = Node::builder()
+        .env("ORAMA_TRUSTED_PROXIES", "10.0.0.0/8,127.0.0.1")
         .env("ORAMA_LOG", "info,orama::gateway::pipeline=debug")
         .start()
         .await;
@@ -41,8 +41,8 @@ async fn requests_are_counted_by_caller_and_by_the_address_from_a_trusted_proxy(
     let foreign = node.user(&other, "eve", json!({})).await;
     let ada = node.user(&shop, "ada", json!({})).await;
     let bob = node.user(&shop, "bob", json!({})).await;
-    let direct = reqwest::Client::builder().no_proxy();
-    let direct = direct
+    let direct = reqwest::Client::builder()
+        .no_proxy()
         .local_address(Some([127, 0, 0, 2].into()))
         .build()
         .unwrap();

@@ -96,8 +96,12 @@ impl Shop {
     }
 
     async fn published_keys(&self) -> Vec<String> {
-        let jwks = self.node.anonymous(Method::GET, "/v1/auth/jwks", "").await;
-        let jwks = jwks.expect(200).json();
+        let jwks = self
+            .node
+            .anonymous(Method::GET, "/v1/auth/jwks", "")
+            .await
+            .expect(200)
+            .json();
         let keys = jwks["keys"].as_array().unwrap();
         keys.iter().map(|key| text(&key["kid"])).collect()
     }
@@ -186,10 +190,11 @@ async fn rotation_rejects_bad_requests_and_too_many_keys() {
     }
     let rejected = rotate(json!({})).await;
     rejected.expect_error(ErrorCode::Conflict, &["8 keys for urls"]);
-    let list = node
+    let list: SigningKeyList = node
         .admin(Method::GET, "/v1/admin/signing-keys", None)
-        .await;
-    let list: SigningKeyList = list.expect(200).parse();
+        .await
+        .expect(200)
+        .parse();
     assert_eq!(
         list.keys.len(),
         1 + 8,

@@ -23,8 +23,10 @@ fn content(bytes: usize) -> Vec<u8> {
 
 async fn upload(tenant: &Tenant, part: Part, pin: &str) -> Reply {
     let form = Form::new().part("file", part).text("pin", pin.to_owned());
-    let request = tenant.request(Method::POST, "/v1/storage/upload");
-    let request = request.timeout(Duration::from_secs(300)).multipart(form);
+    let request = tenant
+        .request(Method::POST, "/v1/storage/upload")
+        .timeout(Duration::from_secs(300))
+        .multipart(form);
     reply(request).await
 }
 

@@ -205,8 +205,10 @@ async fn functions_can_reach_the_gateway_but_not_internal_ports() {
     let fetch = async |url: &str| shop.invoke("proxy", url).await.expect(200).json();
     let status = cluster
         .node(0)
-        .admin(Method::GET, "/v1/admin/cluster", None);
-    let status = status.await.expect(200).json();
+        .admin(Method::GET, "/v1/admin/cluster", None)
+        .await
+        .expect(200)
+        .json();
     let mesh = |node: &Value| {
         let address = node["addresses"][0].as_str().unwrap().to_owned();
         let port = address.strip_prefix("/ip4/127.0.0.1/tcp/").unwrap();

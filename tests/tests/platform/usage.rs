@@ -71,8 +71,10 @@ async fn the_operator_sees_all_usage_and_a_tenant_its_own() {
         (&["shpo"], 4, "not found: \"shpo\""),
         (&["shop", "-n", "blog"], 2, "two namespaces"),
     ] {
-        let output = orama.run(&[&REPORT[..2], words].concat()).await;
-        let output = output.expect_code(code);
+        let output = orama
+            .run(&[&REPORT[..2], words].concat())
+            .await
+            .expect_code(code);
         assert!(output.stderr.contains(expected), "{output:?}");
     }
 

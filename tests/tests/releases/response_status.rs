@@ -150,8 +150,8 @@ async fn a_5xx_response_is_logged_and_counted_as_an_error_without_a_retry() {
 #[tokio::test(flavor = "multi_thread")]
 async fn paths_are_truncated_never_exported_and_can_be_turned_off() {
     let mut collector = Collector::start().await;
-    let node = Node::builder().env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.url());
-    let node = node
+    let node = Node::builder()
+        .env("OTEL_EXPORTER_OTLP_ENDPOINT", collector.url())
         .env("OTEL_TRACES_SAMPLER", "always_on")
         .env("OTEL_LOGS_EXPORTER", "otlp")
         .start()

@@ -108,8 +108,11 @@ async fn websockets_and_streams_survive_a_certificate_change() {
         ))
         .await;
 
-    let mut curl = files.command(&format!("exec curl -fsSN {site}/stream"));
-    let mut curl = curl.stdout(Stdio::piped()).spawn().unwrap();
+    let mut curl = files
+        .command(&format!("exec curl -fsSN {site}/stream"))
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
     let mut lines = BufReader::new(curl.stdout.take().unwrap()).lines();
     assert_eq!(lines.next_line().await.unwrap().unwrap(), "first");
     // Chromium has no flag that adds a CA.

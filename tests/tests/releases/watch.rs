@@ -60,8 +60,10 @@ impl Watch {
     }
 
     async fn expect(mut self, code: i32, text: &str) {
-        let output = timeout(PATIENCE, self.0.wait_with_output()).await;
-        let output = output.unwrap().unwrap();
+        let output = timeout(PATIENCE, self.0.wait_with_output())
+            .await
+            .unwrap()
+            .unwrap();
         let mut all = String::from_utf8(output.stdout).unwrap();
         self.1.read_to_string(&mut all).await.unwrap();
         println!("{all}");

@@ -87,9 +87,9 @@ fn build_context_includes_every_source_file() {
         .filter(|file| !file.starts_with(&target))
         .filter_map(|file| file.strip_prefix(&root).ok());
     // The build needs neither the linter's settings nor the git history.
-    let sources =
-        sources.filter(|file| !file.starts_with(".git") && *file != Path::new("clippy.toml"));
-    let sources: Vec<&Path> = sources.collect();
+    let sources: Vec<&Path> = sources
+        .filter(|file| !file.starts_with(".git") && *file != Path::new("clippy.toml"))
+        .collect();
     assert!(sources.len() > 300, "{sources:?}");
     let missing: Vec<_> = sources
         .into_iter()

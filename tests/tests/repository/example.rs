@@ -15,8 +15,9 @@ async fn guestbook_example_stores_and_lists_entries() {
     let project = Path::new(env!("CARGO_TARGET_TMPDIR")).join("guestbook");
     std::fs::create_dir_all(project.join("src")).unwrap();
     for file in ["Cargo.toml", "function.yaml", "src/main.rs"] {
-        let text = std::fs::read_to_string(root.join("examples/guestbook").join(file));
-        let text = text.unwrap().replace("../..", root.to_str().unwrap());
+        let text = std::fs::read_to_string(root.join("examples/guestbook").join(file))
+            .unwrap()
+            .replace("../..", root.to_str().unwrap());
         std::fs::write(project.join(file), text).unwrap();
     }
     orama.ok_in(&project, &["function", "deploy"]).await;

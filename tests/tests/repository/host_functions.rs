@@ -129,8 +129,13 @@ fn parse(entry: &str) -> Result<HostFunction, String> {
 
 /// Parses the entries of a file, each with the comment above it.
 fn parse_file(text: &str) -> Result<Vec<HostFunction>, String> {
-    let native = text.split(NATIVE_HANDLER).nth(1).unwrap_or_default();
-    let native = native.split("\n}\n").next().unwrap_or_default();
+    let native = text
+        .split(NATIVE_HANDLER)
+        .nth(1)
+        .unwrap_or_default()
+        .split("\n}\n")
+        .next()
+        .unwrap_or_default();
     let mut functions = Vec::new();
     let mut comment = Vec::new();
     for line in text.lines().map(str::trim) {

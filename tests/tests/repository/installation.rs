@@ -195,8 +195,12 @@ async fn from_a_debian_package(dir: &Path, package: &str) {
     for file in ["prometheus/rules.yaml", "grafana/cluster.json"] {
         assert!(documents.join("deploy").join(file).is_file(), "{file}");
     }
-    let start = unit.lines().find_map(|l| l.strip_prefix("ExecStart="));
-    let start = start.unwrap().strip_prefix("/usr/bin/").unwrap();
+    let start = unit
+        .lines()
+        .find_map(|l| l.strip_prefix("ExecStart="))
+        .unwrap()
+        .strip_prefix("/usr/bin/")
+        .unwrap();
     let script = format!(
         "set -a; . {}; set +a\n\
          ORAMA_DATA_DIR=./data {start} >node.log 2>&1 &\n\

@@ -34,10 +34,13 @@ fn families(text: &str) -> BTreeMap<&str, Family<'_>> {
         let mut lines = part.lines();
         let (name, help) = lines.next().unwrap().split_once(' ').unwrap();
         let kind = lines.next().unwrap().rsplit(' ').next().unwrap();
-        let pairs = lines.filter_map(|line| line.split_once('{'));
-        let pairs = pairs.flat_map(|(_, pairs)| pairs.split("\","));
-        let labels = pairs.filter_map(|pair| Some(pair.split_once('=')?.0));
-        let labels = labels.filter(|label| *label != "le").collect();
+        let pairs = lines
+            .filter_map(|line| line.split_once('{'))
+            .flat_map(|(_, pairs)| pairs.split("\","));
+        let labels = pairs
+            .filter_map(|pair| Some(pair.split_once('=')?.0))
+            .filter(|label| *label != "le")
+            .collect();
         families.insert(name, Family { help, kind, labels });
     }
     families

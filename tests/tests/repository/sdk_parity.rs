@@ -208,8 +208,10 @@ fn javascript_functions() -> BTreeSet<String> {
 fn javascript_sdk_covers_the_go_sdk() {
     let go = go_functions();
     let javascript = javascript_functions();
-    let with_equivalent = JS_EQUIVALENTS.iter().flat_map(|(names, _)| *names);
-    let with_equivalent: BTreeSet<String> =
-        with_equivalent.map(|name| (*name).to_owned()).collect();
+    let with_equivalent: BTreeSet<String> = JS_EQUIVALENTS
+        .iter()
+        .flat_map(|(names, _)| *names)
+        .map(|name| (*name).to_owned())
+        .collect();
     assert_eq!(&go - &javascript, with_equivalent, "see JS_EQUIVALENTS");
 }

@@ -35,8 +35,9 @@ async fn deploy(tenant: &Tenant, push_service: &str) -> Orama {
     let mut copy = Command::new("cp");
     copy.args(["-r", "--parents"]).args(files).arg(dir);
     assert!(copy.current_dir(&from).status().unwrap().success());
-    let package = std::fs::read_to_string(from.join("list/Cargo.toml")).unwrap();
-    let package = package.replace("../../..", root.to_str().unwrap());
+    let package = std::fs::read_to_string(from.join("list/Cargo.toml"))
+        .unwrap()
+        .replace("../../..", root.to_str().unwrap());
     std::fs::write(dir.join("list/Cargo.toml"), package).unwrap();
 
     let init = "function init accounts --template accounts --language ts";

@@ -110,8 +110,8 @@ async fn a_node_without_a_free_slot_routes_an_invocation_to_a_peer() {
         let reply = eventually(async || match shop.invoke("echo", "7").await {
             reply if reply.status == 429 => Err(format!("{reply:?}")),
             reply => Ok(reply),
-        });
-        let reply = reply.await;
+        })
+        .await;
         gate::release(&shop).await;
         reply
     };

@@ -237,8 +237,8 @@ async fn the_binding_reads_its_own_version_on_every_node_and_after_a_restore() {
     let orama = Orama::for_tenant(&cluster.node(0).tenant("shop").await);
     let dir = orama.home().join("app");
     let assets = json!({"directory": "dist", "binding": "ASSETS", "run_worker_first": true});
-    let config = json!({"name": "app", "main": "index.js", "assets": assets, "preview_urls": true});
-    let config = config.to_string();
+    let config = json!({"name": "app", "main": "index.js", "assets": assets, "preview_urls": true})
+        .to_string();
     write(&dir, &[("wrangler.json", &config), ("index.js", PASS_ON)]);
     // In the full check, the file exceeds both a function's output limit and the archives of older releases.
     let contents = [

@@ -60,8 +60,11 @@ async fn get(url: &str, text: &str, headers: &[Header<'_>]) -> String {
 
 async fn user_token(tenant: &Tenant, subject: &str) -> String {
     let user = json!({"subject": subject});
-    let issued = tenant.json(Method::POST, "/v1/auth/tokens", &user).await;
-    let issued = issued.expect(201).json();
+    let issued = tenant
+        .json(Method::POST, "/v1/auth/tokens", &user)
+        .await
+        .expect(201)
+        .json();
     issued["access_token"].as_str().unwrap().to_owned()
 }
 

@@ -291,8 +291,8 @@ async fn pages_and_assets_deploy_without_main() {
     let parts = [
         ("metadata", r#"{"main_module":"w-0.1.js"}"#),
         ("w-0.1.js", HELLO),
-    ];
-    let parts = parts.map(|(name, text)| {
+    ]
+    .map(|(name, text)| {
         format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{text}\r\n")
     });
     write(dir, &[("_worker.bundle", &(parts.concat() + "--b--"))]);
@@ -337,8 +337,11 @@ async fn dev_deploys_the_working_directory_when_its_sources_change() {
         .unwrap();
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let mut line_with = async |text: &str| loop {
-        let line = tokio::time::timeout(PATIENCE, lines.next_line()).await;
-        let line = line.unwrap().unwrap().unwrap();
+        let line = tokio::time::timeout(PATIENCE, lines.next_line())
+            .await
+            .unwrap()
+            .unwrap()
+            .unwrap();
         assert!(!line.starts_with("error"), "{line}");
         if line.contains(text) {
             break line;

@@ -111,8 +111,10 @@ async fn a_private_worker_serves_requests_and_calls(app: &App) {
     let direct = app.node.anonymous(Method::GET, "/v1/invoke/shop/back", "");
     direct.await.expect(401);
 
-    let request = app.request(Method::PUT, "fetch/BACK/describe?size=2");
-    let request = request.header("x-color", "red").body("socks");
+    let request = app
+        .request(Method::PUT, "fetch/BACK/describe?size=2")
+        .header("x-color", "red")
+        .body("socks");
     let response = request.send().await.unwrap();
     assert_eq!(response.status(), 201);
     assert_eq!(response.headers()["x-from"], "back");
@@ -139,8 +141,10 @@ async fn clients_cannot_reach_a_named_entrypoint(app: &App) {
     // The body has the format of a call, and the header that of a call's request head.
     let message = "{\"type\":\"call\",\"method\":\"reveal\",\"entrypoint\":\"Internal\"}\n\0[]";
     for path in ["", "Internal", "Internal/reveal", "?entrypoint=Internal"] {
-        let request = app.request(Method::POST, path).body(message);
-        let request = request.header("service", r#"{"entrypoint":"Internal"}"#);
+        let request = app
+            .request(Method::POST, path)
+            .body(message)
+            .header("service", r#"{"entrypoint":"Internal"}"#);
         let response = request.send().await.unwrap();
         assert_eq!(response.text().await.unwrap(), "front", "{path}");
     }
@@ -161,8 +165,11 @@ async fn invocable_by_counts_the_direct_caller(app: &App) {
 }
 
 async fn calls_have_a_depth_limit(app: &App) {
-    let deepest = app.call("INTERNAL/descend", json!([1])).await;
-    let deepest = deepest.expect(200).json();
+    let deepest = app
+        .call("INTERNAL/descend", json!([1]))
+        .await
+        .expect(200)
+        .json();
     assert_eq!(deepest["depth"], CALL_DEPTH_MAX, "{deepest}");
     let limit = format!("{CALL_DEPTH_MAX} deep");
     let error = deepest["error"].as_str().unwrap();

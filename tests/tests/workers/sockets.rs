@@ -113,8 +113,10 @@ async fn the_internal_ports_of_another_node_stay_closed_if_the_operator_lists_th
     let tenant = cluster.node(0).tenant("shop").await;
     deploy(&tenant, "sockets").await;
     let http = cluster.node(0).addr();
-    let metrics = reqwest::Url::parse(cluster.node(0).metrics_url()).unwrap();
-    let metrics = metrics.port().unwrap();
+    let metrics = reqwest::Url::parse(cluster.node(0).metrics_url())
+        .unwrap()
+        .port()
+        .unwrap();
     let mesh = cluster.mesh_socket(0).port();
     let open = async |tenant: &Tenant, port: u16| {
         let address = json!({"hostname": http.ip().to_string(), "port": port});

@@ -126,8 +126,11 @@ async fn a_body_of_known_length_needs_its_size_once(app: &App) {
 
     let form = raw::multipart(&[("note", None, &b""[..]), ("file", Some("a.bin"), &body[..])]);
     let content_type = format!("multipart/form-data; boundary={}", raw::BOUNDARY);
-    let request = app.tenant.request(Method::PUT, &format!("{WORKER}/form"));
-    let request = request.header("content-type", content_type).body(form);
+    let request = app
+        .tenant
+        .request(Method::PUT, &format!("{WORKER}/form"))
+        .header("content-type", content_type)
+        .body(form);
     let response = request.send().await.unwrap();
     assert_eq!(response.json::<Value>().await.unwrap(), summary);
 
@@ -174,8 +177,9 @@ async fn other_kinds_of_scripts_read_it_too(tenant: &Tenant) {
     ];
     let input = json!("é".repeat(MEDIUM)).to_string();
     for (name, source) in scripts {
-        let deploy = Deploy::new(name, &guests::script(source)).timeout(120);
-        let deploy = deploy.metadata("stream_request", json!(true));
+        let deploy = Deploy::new(name, &guests::script(source))
+            .timeout(120)
+            .metadata("stream_request", json!(true));
         tenant.deploy(deploy).await;
         let reply = tenant.invoke(name, input.as_str()).await;
         assert_eq!(reply.expect(200).json(), json!(MEDIUM), "{name}");
@@ -228,8 +232,9 @@ async fn a_request_is_proxied(app: &App, destination: &mut Destination) {
     assert!(received.is_complete && received.body == body);
 
     // Without `compatibility: workers`.
-    let deploy = Deploy::new("blocking", &guests::script(SOURCE)).timeout(120);
-    let deploy = deploy.metadata("stream_request", json!(true));
+    let deploy = Deploy::new("blocking", &guests::script(SOURCE))
+        .timeout(120)
+        .metadata("stream_request", json!(true));
     app.tenant.deploy(deploy).await;
     let path = format!("/v1/invoke/shop/blocking/{proxy}");
     let reply = app.tenant.call(Method::PUT, &path, body.clone()).await;

@@ -58,8 +58,11 @@ impl Families {
             let labels = [tenant.name.as_str()];
             self.suspended.with_label_values(&labels).set(1.0);
         }
-        let uses = tenants.iter().map(|tenant| (&tenant.name, tenant.uses()));
-        let mut uses: Vec<_> = uses.filter(|(_, uses)| !uses.is_empty()).collect();
+        let mut uses: Vec<_> = tenants
+            .iter()
+            .map(|tenant| (&tenant.name, tenant.uses()))
+            .filter(|(_, uses)| !uses.is_empty())
+            .collect();
         uses.sort_by(|a, b| utilization(&b.1).total_cmp(&utilization(&a.1)));
         for (name, uses) in uses.into_iter().take(NAMESPACES_MAX) {
             for usage in uses {

@@ -345,8 +345,9 @@ impl Identity {
 }
 
 fn authenticate_operator(directory: &impl Directory, token: &str) -> Result<Principal, ApiError> {
-    let operator = directory.operator(&operator_token::hash(token));
-    let operator = operator.ok_or_else(unauthorized)?;
+    let operator = directory
+        .operator(&operator_token::hash(token))
+        .ok_or_else(unauthorized)?;
     if operator.expires_at.is_some_and(|at| at <= Timestamp::now()) {
         return Err(Rejection::Expired.into());
     }

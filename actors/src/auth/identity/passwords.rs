@@ -112,10 +112,16 @@ impl Passwords {
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<T, PasswordError> {
         let shutdown_error = |_| PasswordError::ShuttingDown;
-        let namespace_permit = self.namespace_permits.for_key(namespace).acquire_owned();
-        let namespace_permit = namespace_permit.await.map_err(shutdown_error)?;
-        let permit = Arc::clone(&self.node_permits).acquire_owned();
-        let permit = permit.await.map_err(shutdown_error)?;
+        let namespace_permit = self
+            .namespace_permits
+            .for_key(namespace)
+            .acquire_owned()
+            .await
+            .map_err(shutdown_error)?;
+        let permit = Arc::clone(&self.node_permits)
+            .acquire_owned()
+            .await
+            .map_err(shutdown_error)?;
         let account = self.metering.account(namespace.as_str());
         let task = tokio::task::spawn_blocking(move || {
             // The work continues if its caller is cancelled, so it must own the permits.

@@ -48,10 +48,11 @@ impl<'a> SignInMessage<'a> {
         let (site, account) = first
             .split_once(" wants you to sign in with your ")
             .ok_or("its first line does not ask to sign in")?;
-        let wallet = lines.next().and_then(Wallet::parse);
-        let wallet =
-            wallet.filter(|wallet| account.strip_suffix(" account:") == Some(wallet.chain()));
-        let wallet = wallet.ok_or("its second line is not an address on that chain")?;
+        let wallet = lines
+            .next()
+            .and_then(Wallet::parse)
+            .filter(|wallet| account.strip_suffix(" account:") == Some(wallet.chain()))
+            .ok_or("its second line is not an address on that chain")?;
         // Skip the free-text statement. The fields start at `URI:`, or form the last paragraph if there is no URI.
         let is_solana = matches!(wallet, Wallet::Solana(_));
         let fields = match text.find("\nURI: ") {

@@ -200,8 +200,9 @@ async fn only_well_formed_unknown_credentials_are_confirmed_with_the_leader() {
     let ttl = Duration::from_secs(60);
     let entry = (ns.clone(), Timestamp::now());
     let binding = bound_to(entry.1, None);
-    let token = identity.mint(&ns, binding, "0xabc", BTreeMap::new(), ttl);
-    let token = token.unwrap();
+    let token = identity
+        .mint(&ns, binding, "0xabc", BTreeMap::new(), ttl)
+        .unwrap();
     let confirmations = std::cell::Cell::new(0);
     let stale = OutdatedDirectory(parking_lot::Mutex::new(FakeDirectory(vec![], vec![])));
     let check = async |text: &str| {

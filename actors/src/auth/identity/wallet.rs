@@ -45,8 +45,7 @@ impl Wallet {
         };
         let digits = hex(bytes);
         let checksum = hex(&Keccak256::digest(digits.as_bytes()));
-        let cased = digits.chars().zip(checksum.chars());
-        let cased = cased.map(|(digit, check)| {
+        let cased = digits.chars().zip(checksum.chars()).map(|(digit, check)| {
             if check >= '8' {
                 digit.to_ascii_uppercase()
             } else {

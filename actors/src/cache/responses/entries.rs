@@ -35,8 +35,12 @@ impl<'a> Entries<'a> {
         script_key: &str,
     ) -> Result<Self, CacheError> {
         let deadline = Instant::now() + CALL_TIMEOUT;
-        let database = cache.0.sql.database(namespace, deadline).await;
-        let database = database.map_err(CacheError::Namespace)?;
+        let database = cache
+            .0
+            .sql
+            .database(namespace, deadline)
+            .await
+            .map_err(CacheError::Namespace)?;
         Ok(Self {
             cache,
             generation_key: LiveMap::new(&database, MapKind::Responses, "").key(script_key),
@@ -49,8 +53,14 @@ impl<'a> Entries<'a> {
     pub(super) async fn read(&self, keys: &[String]) -> Result<Option<Bytes>, CacheError> {
         let mut all_keys = vec![self.generation_key.clone()];
         all_keys.extend(keys.iter().map(|key| self.map.key(key)));
-        let values = self.cache.0.live.get(all_keys, self.deadline).await?;
-        let mut values = values.into_iter().map(|value| value.map(as_bytes));
+        let mut values = self
+            .cache
+            .0
+            .live
+            .get(all_keys, self.deadline)
+            .await?
+            .into_iter()
+            .map(|value| value.map(as_bytes));
         let generation = values.next().flatten().filter(|it| is_generation(it));
         let newest = values
             .flatten()

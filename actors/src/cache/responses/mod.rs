@@ -77,8 +77,10 @@ fn scope_of<'a>(cache: &Cache, guest: &'a Guest) -> Result<Scope<'a>, Failed> {
     let meta = &cache.0.meta;
     let stable = meta.resolve(&function.namespace, &function.name, None);
     let http = guest.http_request.as_ref();
-    let request = http.and_then(|http| http.request.as_deref());
-    let request = request.map(serde_json::from_str).transpose();
+    let request = http
+        .and_then(|http| http.request.as_deref())
+        .map(serde_json::from_str)
+        .transpose();
     Ok(Scope {
         function,
         is_stable: stable.is_some_and(|stable| stable.version == function.version),

@@ -172,8 +172,12 @@ impl Scope<'_> {
 
     /// Whether the key may be derived from `request.url`. It is, unless it is known to have another host name.
     fn may_be_own_url(&self, head: &Head) -> bool {
-        let host = self.request.as_ref().map(|request| request.host.as_str());
-        let host = host.filter(|host| !host.is_empty()).unwrap_or(NO_HOST);
+        let host = self
+            .request
+            .as_ref()
+            .map(|request| request.host.as_str())
+            .filter(|host| !host.is_empty())
+            .unwrap_or(NO_HOST);
         let own_url = Url::parse(&format!("http://{host}/")).ok();
         let own_name = own_url.as_ref().and_then(Url::host_str);
         let names = own_name.zip(head.host.as_deref());

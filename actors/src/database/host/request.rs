@@ -84,8 +84,8 @@ impl Request {
             Kind::Statements => BatchRequest::parse(bytes).map(Self::Statements),
         };
         let mut request = json(caller, ops, "the request", parse)?;
-        let context = CallerContext::for_sql(caller.data_mut());
-        let context = context.ok_or_else(|| SqlError::invalid("the function has no caller yet"))?;
+        let context = CallerContext::for_sql(caller.data_mut())
+            .ok_or_else(|| SqlError::invalid("the function has no caller yet"))?;
         if let Self::Queries(batch) | Self::Statements(batch) = &mut request {
             batch.read = consistency::begin_read(caller.data_mut(), batch.read, batch.has_level);
         }

@@ -203,8 +203,10 @@ impl Sql {
     ) -> Result<(Vec<Rows>, Option<u64>), SqlError> {
         let databases = &self.0.databases;
         let read = databases.query_own(database, queries, read, deadline);
-        let response = until_deadline(deadline + DEADLINE_GRACE, read).await;
-        let response = response.ok_or_else(read_timeout)?.map_err(read_failed)?;
+        let response = until_deadline(deadline + DEADLINE_GRACE, read)
+            .await
+            .ok_or_else(read_timeout)?
+            .map_err(read_failed)?;
         let rows = |result: Result<Rows, SqlError>| match result {
             Err(error) if is_missing_table(&error) => Ok(Rows {
                 json: b"[]".to_vec(),

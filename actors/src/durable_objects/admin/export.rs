@@ -73,8 +73,10 @@ impl ObjectExport {
         if self.file.needs_batch() {
             let first = u64::from(self.file.position);
             let store = &self.store;
-            let batch = store.export_pages(&self.database, self.key, &self.row, first);
-            let batch = batch.await.map_err(|error| api_error(&error))?;
+            let batch = store
+                .export_pages(&self.database, self.key, &self.row, first)
+                .await
+                .map_err(|error| api_error(&error))?;
             self.file.add_batch(batch.ok_or_else(changed)?);
         }
         Ok(self.file.next_chunk())
@@ -105,8 +107,7 @@ impl SparseFile {
             let message = "the object has no SQL database, and an export does not include keys";
             return Err(ApiError::not_found(message));
         };
-        let page_count = stated_page_count(header).filter(|it| file_bytes(*it) <= max_bytes);
-        let page_count = page_count.ok_or_else(|| {
+        let page_count = stated_page_count(header).filter(|it| file_bytes(*it) <= max_bytes).ok_or_else(|| {
             let message = format!(
                 "the header of the object's SQL database is malformed, or states more than {max_bytes} bytes"
             );

@@ -25,8 +25,9 @@ impl ObjectAdmin<'_> {
         limit: Option<u64>,
     ) -> Result<DurableKeyPage, ApiError> {
         let limit = page_size(limit)?;
-        let cursor = URL_SAFE_NO_PAD.decode(after.unwrap_or_default());
-        let cursor = cursor.map_err(|_| ApiError::validation("after is not a cursor of keys"))?;
+        let cursor = URL_SAFE_NO_PAD
+            .decode(after.unwrap_or_default())
+            .map_err(|_| ApiError::validation("after is not a cursor of keys"))?;
         // UTF-8 never contains this byte.
         let end = [prefix.as_bytes(), &[0xff]].concat();
         let range = KeyRange {
@@ -35,8 +36,10 @@ impl ObjectAdmin<'_> {
         };
         let row = self.row(key).await?;
         let store = &self.objects.store;
-        let listing = store.list(&self.database, row.storage, range, false, limit, row.index);
-        let listing = listing.await.map_err(|error| api_error(&error))?;
+        let listing = store
+            .list(&self.database, row.storage, range, false, limit, row.index)
+            .await
+            .map_err(|error| api_error(&error))?;
         let last = listing.entries.last().filter(|_| listing.more);
         // The cursor is the smallest key that can follow.
         let next = last.map(|(key, _)| URL_SAFE_NO_PAD.encode([&key[..], &[0]].concat()));

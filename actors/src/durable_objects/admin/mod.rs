@@ -76,8 +76,12 @@ impl<'a> ObjectAdmin<'a> {
     }
 
     pub async fn classes(&self) -> Result<DurableClassList, ApiError> {
-        let summaries = self.objects.store.class_summaries(&self.database).await;
-        let summaries = summaries.map_err(|error| api_error(&error))?;
+        let summaries = self
+            .objects
+            .store
+            .class_summaries(&self.database)
+            .await
+            .map_err(|error| api_error(&error))?;
         let describe = |summary: ClassSummary| DurableClass {
             declared: self.is_declared(&summary.class),
             function: summary.class.function.to_string(),
@@ -108,8 +112,10 @@ impl<'a> ObjectAdmin<'a> {
             ObjectFilter::All => 0,
             ObjectFilter::ExhaustedAlarms => DURABLE_ALARM_RETRIES_MAX + 1,
         };
-        let found = store.objects(&self.database, class.id, failures_min, after, limit + 1);
-        let found = found.await.map_err(|error| api_error(&error))?;
+        let found = store
+            .objects(&self.database, class.id, failures_min, after, limit + 1)
+            .await
+            .map_err(|error| api_error(&error))?;
         let has_more = found.len() > limit;
         let objects = Vec::from_iter(found.into_iter().take(limit).map(describe_object));
         let next = objects.last().filter(|_| has_more).map(|it| it.id.clone());
@@ -216,8 +222,12 @@ impl<'a> ObjectAdmin<'a> {
     }
 
     async fn row(&self, key: ObjectKey) -> Result<ObjectRow, ApiError> {
-        let row = self.objects.store.inspect(&self.database, key).await;
-        let row = row.map_err(|error| api_error(&error))?;
+        let row = self
+            .objects
+            .store
+            .inspect(&self.database, key)
+            .await
+            .map_err(|error| api_error(&error))?;
         row.ok_or_else(|| ApiError::not_found("the object has stored nothing"))
     }
 

@@ -226,8 +226,9 @@ impl Scanner {
         loop {
             let began = Instant::now();
             let store = &self.alarms.store;
-            let page = store.due_alarms(&self.database, time_ms, shards, PAGE_ALARMS, cursor);
-            let page = page.await?;
+            let page = store
+                .due_alarms(&self.database, time_ms, shards, PAGE_ALARMS, cursor)
+                .await?;
             let mut has_started = false;
             for alarm in page.objects {
                 has_started |= self.start(alarm.key, alarm.due).await;

@@ -239,8 +239,7 @@ fn read_chain(
 }
 
 fn parse_instance(hex: &str) -> Result<u64, RequestError> {
-    let number = u64::from_str_radix(hex, 16);
-    let number = number.map_err(|_| RequestError::InvalidInstance)?;
+    let number = u64::from_str_radix(hex, 16).map_err(|_| RequestError::InvalidInstance)?;
     // The text has the bytes in the order of the reply, which is little-endian.
     Ok(number.swap_bytes())
 }

@@ -156,8 +156,9 @@ impl Remote {
     ) -> Result<(), Rejected> {
         let namespace = call.database.namespace.clone();
         let _slot = self.slots.take(&namespace)?;
-        let bridge = is_upgrade.then(|| self.bridges.reserve(&namespace));
-        let bridge = bridge.transpose()?;
+        let bridge = is_upgrade
+            .then(|| self.bridges.reserve(&namespace))
+            .transpose()?;
         let head = CallHead {
             name: call.name,
             label: call.label,
@@ -293,8 +294,8 @@ async fn receive_reply(
             } => {
                 // The next call need not wait until a large message has arrived.
                 position.leave();
-                let memory = frames.hold(receiver.next_size().await?);
-                let memory = memory
+                let memory = frames
+                    .hold(receiver.next_size().await?)
                     .map_err(|Failed(message)| Rejected::Failed(CallFailure::permanent(message)))?;
                 let message = memory.attach(receiver.receive().await?);
                 let ends = has_socket.then(|| socket_pair(namespace.as_str()));

@@ -250,10 +250,16 @@ impl ObjectTask {
             .await?;
         let function = Arc::clone(&program.function);
         let request_id = RequestId::random();
-        let module = self.invoker.modules.get(function.wasm_cid).await;
-        let module = module.map_err(|error| {
-            CallFailure::retryable(errors::module_at_invoke(&error, &request_id, &function).message)
-        })?;
+        let module = self
+            .invoker
+            .modules
+            .get(function.wasm_cid)
+            .await
+            .map_err(|error| {
+                CallFailure::retryable(
+                    errors::module_at_invoke(&error, &request_id, &function).message,
+                )
+            })?;
         let (slot, memory) = self.reserve(&module).await?;
         // The lease comes after all long waits, because it holds up a handover.
         let lease = node.acquire(&object.database, object.key).await?;
@@ -313,8 +319,9 @@ impl ObjectTask {
         let metrics = &self.node.metrics;
         let deadline = Instant::now() + START_TIMEOUT;
         let slot = self.node.capacity.acquire(&self.object.database.namespace);
-        let slot = timeout_at(deadline, slot).await;
-        let slot = slot.map_err(|_| metrics.reject(Overload::Instances))?;
+        let slot = timeout_at(deadline, slot)
+            .await
+            .map_err(|_| metrics.reject(Overload::Instances))?;
         let holder = &self.object.memory.holder;
         let memory = holder.wait_for(module.initial_memory_bytes() + GUEST_BYTES);
         let memory = self
@@ -353,8 +360,9 @@ impl ObjectTask {
         let row = self
             .node
             .store
-            .load(&object.database, object.key, lease.high_water());
-        let row = row.await.map_err(|error| storage_failed(&lease, &error))?;
+            .load(&object.database, object.key, lease.high_water())
+            .await
+            .map_err(|error| storage_failed(&lease, &error))?;
         if let Some(name) = content.as_ref().and_then(|it| it.name.clone()) {
             object.mailbox.lock().name = Some(name);
         }

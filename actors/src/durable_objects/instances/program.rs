@@ -143,12 +143,16 @@ impl Programs {
         let mut has_caught_up = false;
         for _ in 0..READS_MAX {
             let index = self.meta.applied_index();
-            let class = self.store.class(database, id).await.map_err(|error| {
-                tracing::debug!(%namespace, %error, "a Durable Object class cannot be read");
-                // The call has not started, so its caller tries again, as during any failover.
-                Rejected::NotOwner
-            })?;
-            let class = class.ok_or(Rejected::UnknownClass)?;
+            let class = self
+                .store
+                .class(database, id)
+                .await
+                .map_err(|error| {
+                    tracing::debug!(%namespace, %error, "a Durable Object class cannot be read");
+                    // The call has not started, so its caller tries again, as during any failover.
+                    Rejected::NotOwner
+                })?
+                .ok_or(Rejected::UnknownClass)?;
             match self.program(namespace, &class) {
                 Ok(program) => {
                     let function = &program.function;

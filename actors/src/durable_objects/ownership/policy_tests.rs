@@ -100,8 +100,7 @@ proptest! {
 
     #[test]
     fn calls_try_every_able_replica_before_one_that_has_declined(view in views(), shard in shards()) {
-        let able = view.replicas.iter().filter(|it| is_able(it));
-        let able: BTreeSet<NodeId> = able.map(|it| it.node).collect();
+        let able: BTreeSet<NodeId> = view.replicas.iter().filter(|it| is_able(it)).map(|it| it.node).collect();
         let mut declined = BTreeSet::new();
         for _ in &able {
             let declined_ago = |node| declined.contains(&node).then_some(Duration::ZERO);

@@ -238,8 +238,9 @@ async fn read_pages(mut caller: Caller<'_, Guest>, first: u32, buffer: Slice) ->
     let count = buffer.len / PAGE_BYTES as u32;
     let pages = wait_in_session(&mut caller, state.pages(first, count)).await?;
     let (mut memory, _) = split(&mut caller);
-    let buffer = memory.slice_mut(buffer.ptr, buffer.len);
-    let buffer = buffer.map_err(|Fault| InvalidCall::Fault)?;
+    let buffer = memory
+        .slice_mut(buffer.ptr, buffer.len)
+        .map_err(|Fault| InvalidCall::Fault)?;
     buffer.fill(0);
     for (target, page) in buffer.chunks_exact_mut(PAGE_BYTES).zip(pages) {
         match page {
@@ -253,8 +254,9 @@ async fn read_pages(mut caller: Caller<'_, Guest>, first: u32, buffer: Slice) ->
 
 async fn write_page(mut caller: Caller<'_, Guest>, number: u32, data: Slice) -> HostResult<u32> {
     let state = state(&mut caller)?;
-    let page = copy(&mut caller, data, PAGE_BYTES)?.filter(|page| page.len() == PAGE_BYTES);
-    let page = page.ok_or(InvalidCall::PageLength(data.len as usize))?;
+    let page = copy(&mut caller, data, PAGE_BYTES)?
+        .filter(|page| page.len() == PAGE_BYTES)
+        .ok_or(InvalidCall::PageLength(data.len as usize))?;
     let page = page.iter().any(|byte| *byte != 0).then_some(page);
     let rejection = wait_in_session(&mut caller, state.write_page(number, page)).await?;
     Ok(status(&state, rejection))

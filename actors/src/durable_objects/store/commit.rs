@@ -211,8 +211,8 @@ impl Attempt<'_> {
             return Err(CommitError::Attachment(error));
         }
         let results = committed(written.outcome).map_err(|error| rejected(&error))?;
-        let sizes = returned_row::<Sizes>(&results, results.len().saturating_sub(1));
-        let sizes = sizes.map_err(|error| rejected(&error))?;
+        let sizes = returned_row::<Sizes>(&results, results.len().saturating_sub(1))
+            .map_err(|error| rejected(&error))?;
         Ok(Some(Committed {
             row: sizes.object.map(|bytes| self.entries.row(bytes, index)),
             index,
@@ -374,8 +374,9 @@ impl Attempt<'_> {
 
     async fn read_result(&self, published: u64) -> Result<Committed, SqlError> {
         let store = self.store;
-        let row = store.load(self.database, self.commit.key, published);
-        let row = row.await?;
+        let row = store
+            .load(self.database, self.commit.key, published)
+            .await?;
         let index = row.as_ref().map_or(published, |row| row.index);
         let query = platform_query(OBJECT_BYTES, Vec::new());
         let [bytes] = store.snapshot(self.database, [query], local(index)).await?;

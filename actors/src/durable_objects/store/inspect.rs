@@ -117,8 +117,10 @@ impl Store {
         let Some(current) = current.filter(is_complete) else {
             return Ok(None);
         };
-        let pages = read_rows::<PageRow>(&pages)?.into_iter();
-        let pages = pages.map(|it| (it.number, it.value)).collect();
+        let pages = read_rows::<PageRow>(&pages)?
+            .into_iter()
+            .map(|it| (it.number, it.value))
+            .collect();
         Ok(Some((current.at(number(&applied)?), pages)))
     }
 

@@ -100,8 +100,9 @@ impl Store {
     ) -> Result<[Rows; N], SqlError> {
         let deadline = Instant::now() + TIMEOUT;
         let sql = &self.0.sql;
-        let results = sql.query_in(database, queries.into(), read, deadline);
-        let results = results.await?;
+        let results = sql
+            .query_in(database, queries.into(), read, deadline)
+            .await?;
         let incomplete = || SqlError::new(SqlCode::Internal, "a read returned only some rows");
         if results.iter().any(|rows| rows.truncated) {
             return Err(incomplete());

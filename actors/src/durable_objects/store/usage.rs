@@ -149,8 +149,8 @@ impl Store {
     }
 
     async fn measure(&self, database: &DatabaseId) -> Result<u64, SqlError> {
-        let queries = ["PRAGMA page_count", "PRAGMA freelist_count", OBJECT_BYTES];
-        let queries = queries.map(|sql| platform_query(sql, Vec::new()));
+        let queries = ["PRAGMA page_count", "PRAGMA freelist_count", OBJECT_BYTES]
+            .map(|sql| platform_query(sql, Vec::new()));
         let [total, free, objects] = self.snapshot(database, queries, local(0)).await?;
         let bytes = |pages: Vec<Pages>| pages.first().map_or(0, |it| it.count * PAGE_BYTES);
         let used = bytes(read_rows(&total)?).saturating_sub(bytes(read_rows(&free)?));

@@ -116,8 +116,9 @@ impl Store {
             }
             let low = first.key.clone().min(last.key.clone());
             let high = first.key.clone().max(last.key.clone());
-            let entries = self.whole_values(database, storage, &low, &high, at_least);
-            let mut entries = entries.await?;
+            let mut entries = self
+                .whole_values(database, storage, &low, &high, at_least)
+                .await?;
             if reverse {
                 entries.reverse();
             }

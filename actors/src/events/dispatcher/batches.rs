@@ -217,8 +217,11 @@ impl Dispatcher {
             }
         };
         // Dead letters beyond the size limit would delete the oldest, which no handler may have seen either.
-        let room = self.queue.dead_letter_room(namespace, &first.function);
-        let room = room.await.unwrap_or(0);
+        let room = self
+            .queue
+            .dead_letter_room(namespace, &first.function)
+            .await
+            .unwrap_or(0);
         let earlier = dead.iter().filter(|it| it.event.function == first.function);
         let mut used: u64 = earlier.map(NewDeadLetter::bytes).sum();
         let mut ops = Vec::new();

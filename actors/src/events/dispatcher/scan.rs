@@ -231,8 +231,9 @@ impl Scan<'_> {
                 Subject::Queue(queue) => Some(queue),
                 _ => None,
             };
-            let consumer = queue.and_then(|queue| dispatcher.queue.consumer(namespace, queue));
-            let consumer = consumer.filter(|(name, _)| name == function);
+            let consumer = queue
+                .and_then(|queue| dispatcher.queue.consumer(namespace, queue))
+                .filter(|(name, _)| name == function);
             // The message waits at a function that does not consume its queue.
             let is_stray = queue.is_some() && consumer.is_none();
             if !is_stray

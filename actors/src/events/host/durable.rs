@@ -101,8 +101,7 @@ async fn serve(
     request: &[u8],
     payload: Bytes,
 ) -> Result<Value, ApiError> {
-    let request = serde_json::from_slice(request);
-    let request = request
+    let request = serde_json::from_slice(request)
         .map_err(|error| ApiError::validation(format!("the request is not valid: {error}")))?;
     let namespace = context.namespace();
     let workflows = events.workflows();

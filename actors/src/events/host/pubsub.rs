@@ -60,11 +60,12 @@ async fn publish(
     let Some(topic) = name(&mut caller, "pubsub_publish", topic) else {
         return Ok(0);
     };
-    let message = Topic::parse(&topic).map_err(|error| error.to_string());
-    let message = message.and_then(|topic| {
-        let data = bytes(&mut caller, data, MESSAGE_MAX_BYTES)?;
-        Ok(vec![Message::new(topic, data)])
-    });
+    let message = Topic::parse(&topic)
+        .map_err(|error| error.to_string())
+        .and_then(|topic| {
+            let data = bytes(&mut caller, data, MESSAGE_MAX_BYTES)?;
+            Ok(vec![Message::new(topic, data)])
+        });
     send(caller, topics, "pubsub_publish", message).await
 }
 
@@ -73,8 +74,8 @@ async fn publish_batch(
     topics: Topics,
     messages: Slice,
 ) -> HostResult<u32> {
-    let messages = bytes(&mut caller, messages, SQL_BODY_MAX_BYTES);
-    let messages = messages.and_then(|json| read_batch(&json));
+    let messages =
+        bytes(&mut caller, messages, SQL_BODY_MAX_BYTES).and_then(|json| read_batch(&json));
     send(caller, topics, "pubsub_publish_batch", messages).await
 }
 
@@ -86,8 +87,9 @@ fn read_batch(json: &[u8]) -> Result<Vec<Message>, String> {
     }
     let message = |(index, message): (usize, PublishRequest)| {
         let topic = Topic::parse(&message.topic).map_err(|error| format!("[{index}]: {error}"))?;
-        let data = STANDARD.decode(message.data_base64);
-        let data = data.map_err(|_| format!("[{index}].data_base64 is not valid base64"))?;
+        let data = STANDARD
+            .decode(message.data_base64)
+            .map_err(|_| format!("[{index}].data_base64 is not valid base64"))?;
         Ok(Message::new(topic, data))
     };
     batch.into_iter().enumerate().map(message).collect()

@@ -40,16 +40,16 @@ async fn publish(
 
     let mut kinds = Vec::new();
     let mut message = None;
-    let parsed = json(&mut caller, ops, "the request", TransactionRequest::parse);
-    let parsed = parsed.and_then(|request| {
-        let topic = Topic::parse(&topic.unwrap_or_default());
-        let topic = topic.map_err(|error| SqlError::invalid(error.to_string()))?;
-        let data = data.map_err(SqlError::invalid)?;
-        let template = String::from_utf8(data.to_vec())
-            .map_err(|_| SqlError::invalid("the message must be UTF-8 text"))?;
-        count(&mut caller, 1).map_err(SqlError::invalid)?;
-        Ok((request, topic, template))
-    });
+    let parsed =
+        json(&mut caller, ops, "the request", TransactionRequest::parse).and_then(|request| {
+            let topic = Topic::parse(&topic.unwrap_or_default())
+                .map_err(|error| SqlError::invalid(error.to_string()))?;
+            let data = data.map_err(SqlError::invalid)?;
+            let template = String::from_utf8(data.to_vec())
+                .map_err(|_| SqlError::invalid("the message must be UTF-8 text"))?;
+            count(&mut caller, 1).map_err(SqlError::invalid)?;
+            Ok((request, topic, template))
+        });
     let result = match (parsed, CallerContext::for_sql(caller.data_mut())) {
         (Ok((request, topic, template)), Some(context)) => {
             kinds.extend(request.ops.iter().map(|op| op.kind));
@@ -69,8 +69,9 @@ async fn publish(
     };
     log_write_error(&mut caller, function, &result);
     let envelope = |result: &_| {
-        let message = message.as_ref();
-        let message = message.map(|(sequence, error)| (*sequence, error.as_deref()));
+        let message = message
+            .as_ref()
+            .map(|(sequence, error)| (*sequence, error.as_deref()));
         published_envelope(result, &kinds, message)
     };
     return_write_result(&mut caller, result, envelope).await

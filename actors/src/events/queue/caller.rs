@@ -186,8 +186,10 @@ mod tests {
 
     /// The column as release 0.2.18 writes it.
     fn stored_text(caller: &EventCaller<'_>) -> String {
-        let principal = caller.principal.as_ref();
-        let principal = principal.map_or(String::new(), |it| serde_json::to_string(it).unwrap());
+        let principal = caller
+            .principal
+            .as_ref()
+            .map_or(String::new(), |it| serde_json::to_string(it).unwrap());
         match (caller.parent, &caller.sender) {
             (None, None) => principal,
             (Some(parent), None) => format!("{principal}\n{parent}"),

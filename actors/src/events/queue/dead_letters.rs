@@ -172,8 +172,10 @@ impl Queue {
         let dead_letters = letters.ok_or_else(unreadable)?;
         let last = rows.last().and_then(|row| row["id"].as_u64());
         let sql = "SELECT dead, dropped FROM _orama_event_counts WHERE function = ?1";
-        let counts = self.rows::<Counts>(namespace, sql, params![function]);
-        let counts = counts.await.map_err(|error| database::api_error(&error))?;
+        let counts = self
+            .rows::<Counts>(namespace, sql, params![function])
+            .await
+            .map_err(|error| database::api_error(&error))?;
         Ok(DeadLetterList {
             count: dead_letters.len(),
             next: last.filter(|_| is_truncated || rows.len() as u64 == page.limit),

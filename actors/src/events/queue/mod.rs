@@ -189,8 +189,9 @@ impl Queue {
             level,
             ..ReadOptions::default()
         };
-        let queries = queries.into_iter();
-        let queries = queries.map(|(sql, args)| platform_query(sql, args));
+        let queries = queries
+            .into_iter()
+            .map(|(sql, args)| platform_query(sql, args));
         let deadline = Instant::now() + DATABASE_TIMEOUT;
         self.sql
             .query_internal(caller, queries.collect(), read, deadline)

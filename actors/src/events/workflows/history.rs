@@ -156,8 +156,10 @@ impl History {
         }
         if self.steps[position].needs_read() {
             let mut bytes = 0;
-            let later_steps = self.steps[position + 1..].iter().take(1_000);
-            let later_steps = later_steps.filter(|step| step.needs_read() && !step.is_reached);
+            let later_steps = self.steps[position + 1..]
+                .iter()
+                .take(1_000)
+                .filter(|step| step.needs_read() && !step.is_reached);
             let prefetched = later_steps.take_while(|step| {
                 bytes += step.size;
                 bytes <= PREFETCH_BYTES

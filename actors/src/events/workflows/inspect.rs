@@ -122,8 +122,9 @@ impl Workflows {
                 rfc3339!("at"),
                 " AS created_at FROM _orama_signals WHERE run = ?1 ORDER BY id"
             ),
-        ];
-        let queries = queries.map(|sql| (sql, params![id])).into();
+        ]
+        .map(|sql| (sql, params![id]))
+        .into();
         let result = self
             .queue
             .read(namespace, queries, ReadLevel::Linearizable)
@@ -150,11 +151,15 @@ impl Workflows {
         );
         let is_running = run.fields.status == RunStatus::Running;
         let args = params![id, is_running, STEP_RESULTS_MAX_BYTES];
-        let steps = self.queue.rows::<Row<WorkflowStep>>(namespace, sql, args);
-        let steps = steps.await?.into_iter().map(|row| WorkflowStep {
-            output: row.output_json.map(value),
-            ..row.fields
-        });
+        let steps = self
+            .queue
+            .rows::<Row<WorkflowStep>>(namespace, sql, args)
+            .await?
+            .into_iter()
+            .map(|row| WorkflowStep {
+                output: row.output_json.map(value),
+                ..row.fields
+            });
         Ok(Some(RunDetails {
             run: run.fields,
             input: run.input_json.map(value).unwrap_or_default(),

@@ -79,13 +79,14 @@ impl Workflows {
         invoke: &Invoke,
         id: Option<&str>,
     ) -> Result<RunStarted, ApiError> {
-        let function = invoker.target(
-            &invoke.principal,
-            &invoke.namespace,
-            &invoke.name,
-            invoke.version,
-        );
-        let function = function.await?;
+        let function = invoker
+            .target(
+                &invoke.principal,
+                &invoke.namespace,
+                &invoke.name,
+                invoke.version,
+            )
+            .await?;
         self.add_run(NewRun {
             event: invoke.request_id.cause(None),
             id,

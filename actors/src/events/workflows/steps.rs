@@ -39,8 +39,9 @@ impl Stepper<'_> {
                 let (position, _) = self.stop_running(name)?;
                 let attempt = self.execution.history.steps[position].attempts;
                 let pause = retry_pause(attempt, *retries, backoff.as_deref())?;
-                let details = json_within("the error's details", payload, DETAILS_MAX_BYTES).ok();
-                let details = details.filter(|json| *json != "null");
+                let details = json_within("the error's details", payload, DETAILS_MAX_BYTES)
+                    .ok()
+                    .filter(|json| *json != "null");
                 return self.fail(position, error, details, pause).await;
             }
             Request::Begin { name, failures, .. } => (name, "do", failures),

@@ -196,8 +196,9 @@ impl Stepper<'_> {
             output: String,
         }
         check_name("a signal's name", signal)?;
-        let timeout = timeout.map(|text| duration("timeout", at_least_zero(text)));
-        let timeout = timeout.unwrap_or(Ok(DELAY_MAX))?;
+        let timeout = timeout
+            .map(|text| duration("timeout", at_least_zero(text)))
+            .unwrap_or(Ok(DELAY_MAX))?;
         let recorded_due = self.recorded_due(position, timeout);
         let step = &mut self.execution.history.steps[position];
         step.attempts = 1;

@@ -355,8 +355,12 @@ async fn without_an_allocator_only_db_execute_may_be_imported() {
     assert!(outcome.result.is_ok(), "{outcome:?}");
     assert_eq!(database.writes.lock().len(), 1);
     let wasm = Bytes::from(wat::parse_str(guest("", &[])).unwrap());
-    let error = node.runtime.prepare(ContentId::of(&wasm), wasm).await;
-    let error = error.unwrap_err().to_string();
+    let error = node
+        .runtime
+        .prepare(ContentId::of(&wasm), wasm)
+        .await
+        .unwrap_err()
+        .to_string();
     assert!(error.contains("db_query returns bytes"), "{error}");
 }
 

@@ -158,8 +158,8 @@ async fn unresponsive_members_are_listed() {
         (3, "three"),
         (4, "four"),
         (5, "five"),
-    ];
-    let members = members.map(|(id, name)| (NodeId(id), name.to_owned()));
+    ]
+    .map(|(id, name)| (NodeId(id), name.to_owned()));
     let (responses, silent) = gather(members.into(), |node| async move {
         match node.0 {
             1 => Ok(response(&["1"], false)),

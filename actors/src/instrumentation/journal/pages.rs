@@ -24,11 +24,15 @@ pub(super) fn trim(page: SearchPage) -> SearchPage {
 /// the encoded size.
 fn newest(mut page: SearchPage, max: usize) -> SearchPage {
     let mut bytes = 0;
-    let fitting = page.records.iter().take_while(|record| {
-        bytes += estimated_size(record);
-        bytes <= max
-    });
-    let fitting = fitting.count().max(1);
+    let fitting = page
+        .records
+        .iter()
+        .take_while(|record| {
+            bytes += estimated_size(record);
+            bytes <= max
+        })
+        .count()
+        .max(1);
     truncate(&mut page, fitting);
     page
 }

@@ -27,8 +27,10 @@ impl Sender {
         let storage_error =
             |error: &dyn std::fmt::Display| JournalError::Storage(error.to_string());
         let request = bytes::Bytes::from(encode(&request)?);
-        let mesh = self.cluster.mesh();
-        let mesh = mesh.ok_or_else(|| storage_error(&"the worker has no mesh connections"))?;
+        let mesh = self
+            .cluster
+            .mesh()
+            .ok_or_else(|| storage_error(&"the worker has no mesh connections"))?;
         let mut members: Vec<NodeId> = self.cluster.linked().iter().map(|m| m.id).collect();
         // Each worker tries the members in a different order, which spreads the load.
         let local_id = self.cluster.node_id();
@@ -54,8 +56,9 @@ impl Sink for Sender {
         let mut request = Vec::new();
         let mut bytes = 0;
         for record in records {
-            let encoded = record.encode();
-            let encoded = encoded.map_err(|error| JournalError::Storage(error.to_string()))?;
+            let encoded = record
+                .encode()
+                .map_err(|error| JournalError::Storage(error.to_string()))?;
             if bytes + encoded.len() > REQUEST_BYTES && !request.is_empty() {
                 let full_request = JournalRequest::Keep(std::mem::take(&mut request));
                 runtime.block_on(self.send(full_request))?;

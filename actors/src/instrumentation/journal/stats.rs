@@ -99,8 +99,10 @@ impl Function {
 
     fn last_day(&self, now: u64) -> FunctionCalls {
         let mut calls = FunctionCalls::default();
-        let hours = self.hours.iter();
-        let hours = hours.filter(|hour| hour.epoch_hour + HOURS as u64 > now);
+        let hours = self
+            .hours
+            .iter()
+            .filter(|hour| hour.epoch_hour + HOURS as u64 > now);
         hours.for_each(|hour| calls.add(hour.calls));
         calls
     }

@@ -80,8 +80,9 @@ impl<K: Hash + Eq + Clone> Busiest<K> {
             series.push((Some(key.clone()), *sample));
             named.push((key.clone(), self.scores.get(key).copied().unwrap_or(0.0)));
         }
-        let unnamed = self.scores.iter();
-        let mut unnamed: Vec<_> = unnamed
+        let mut unnamed: Vec<_> = self
+            .scores
+            .iter()
             .filter(|(key, _)| !self.named.contains_key(key))
             .collect();
         named.sort_unstable_by(|a, b| a.1.total_cmp(&b.1));

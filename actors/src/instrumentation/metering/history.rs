@@ -264,12 +264,15 @@ impl History {
             }
         };
         let is_selected = |owner: &Namespace| namespace.is_none_or(|namespace| namespace == owner);
-        let namespaces = minutes().flat_map(|(_, minute)| &minute.namespaces);
-        let namespaces = namespaces.filter(|(owner, _)| is_selected(owner));
-        let functions = minutes().flat_map(|(_, minute)| &minute.functions);
-        let functions = functions.filter(|((owner, name), _)| {
-            is_selected(owner) && function.is_none_or(|value| value == name)
-        });
+        let namespaces = minutes()
+            .flat_map(|(_, minute)| &minute.namespaces)
+            .filter(|(owner, _)| is_selected(owner));
+        let functions =
+            minutes()
+                .flat_map(|(_, minute)| &minute.functions)
+                .filter(|((owner, name), _)| {
+                    is_selected(owner) && function.is_none_or(|value| value == name)
+                });
         let series = minutes().filter_map(|(at, minute)| Some((*at, counts(minute)?)));
         Excerpt {
             minutes: series.collect(),

@@ -115,8 +115,10 @@ struct Metrics {
 }
 
 pub(super) fn register(metering: &Metering, registry: &Registry) -> Result<(), prometheus::Error> {
-    let families = NAMESPACES.iter().chain(&FUNCTIONS);
-    let families = families.map(|(name, help, _)| (*name, *help));
+    let families = NAMESPACES
+        .iter()
+        .chain(&FUNCTIONS)
+        .map(|(name, help, _)| (*name, *help));
     // The registry uses descriptions only to detect duplicate names.
     let descriptions = families
         .chain([ENTRIES])

@@ -124,8 +124,11 @@ impl Metering {
 
     /// The account of an existing namespace.
     pub fn account(&self, name: &str) -> Option<Account> {
-        let existing = self.0.namespaces.get(name);
-        let existing = existing.map(|(namespace, tally)| Account { namespace, tally });
+        let existing = self
+            .0
+            .namespaces
+            .get(name)
+            .map(|(namespace, tally)| Account { namespace, tally });
         existing
             .filter(|account| account.belongs_to(name))
             .or_else(|| {

@@ -114,8 +114,7 @@ impl Exporter {
         let mut last_logged_success = None;
         // Log only the origin, because the rest of the URL may contain a credential.
         let signal = metrics.signal;
-        let endpoint = self.target.url.origin();
-        let endpoint = endpoint.ascii_serialization();
+        let endpoint = self.target.url.origin().ascii_serialization();
         loop {
             if !queue.is_closed() {
                 // Wait for a full batch, or send a partial batch after the delay.

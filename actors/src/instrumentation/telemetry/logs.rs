@@ -42,8 +42,9 @@ impl AttemptLog {
                 line.clone()
             }
         });
-        let error = Some(&record.error_message).filter(|error| !error.is_empty());
-        let error = error.map(|error| shortened(LogLevel::Error, error, record.completed_at));
+        let error = Some(&record.error_message)
+            .filter(|error| !error.is_empty())
+            .map(|error| shortened(LogLevel::Error, error, record.completed_at));
         Self {
             request_id: record.request_id.clone(),
             namespace: record.namespace.clone(),

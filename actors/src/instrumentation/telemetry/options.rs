@@ -231,8 +231,11 @@ impl Variables<'_> {
             let key = Some(key.trim()).filter(|key| !key.is_empty())?;
             parse(key, &percent_decode_str(value.trim()).decode_utf8().ok()?)
         };
-        let pairs = list.split(',').filter(|pair| !pair.trim().is_empty());
-        let pairs: Option<Vec<T>> = pairs.map(pair).collect();
+        let pairs: Option<Vec<T>> = list
+            .split(',')
+            .filter(|pair| !pair.trim().is_empty())
+            .map(pair)
+            .collect();
         if pairs.is_none() {
             self.warn(name, "ignored, it must look like key=value,key=value");
         }

@@ -114,8 +114,11 @@ mod tests {
             busy.into_iter().max().unwrap()
         };
         let max_with_two = fullest(&|busy| {
-            let all = busy.iter().enumerate();
-            let all = all.map(|(i, b)| (load(*b, 1_000, 0), i)).collect();
+            let all = busy
+                .iter()
+                .enumerate()
+                .map(|(i, b)| (load(*b, 1_000, 0), i))
+                .collect();
             two_choices(all, random_below).unwrap()
         });
         let max_with_one = fullest(&|_| random_below(NODES));

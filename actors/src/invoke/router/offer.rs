@@ -145,8 +145,9 @@ impl Router {
             tried.push(peer.id);
             let started_at = Timestamp::now();
             let clock = Instant::now();
-            let relay = token.zip(client);
-            let relay = relay.map(|(token, http)| shared.relays.open(peer.id, token, http));
+            let relay = token
+                .zip(client)
+                .map(|(token, http)| shared.relays.open(peer.id, token, http));
             let response = shared.forward_to(&peer, offer, body).await;
             drop(relay);
             match &response {
@@ -225,8 +226,10 @@ impl Shared {
         let members = self.peer_loads.members();
         // Starts at a random peer, so that nodes do not all choose the same idle peer.
         let (before, after) = members.split_at(random_below(members.len()));
-        let peers = after.iter().chain(before);
-        let peers = peers.filter(|peer| !tried.contains(&peer.id));
+        let peers = after
+            .iter()
+            .chain(before)
+            .filter(|peer| !tried.contains(&peer.id));
         let candidates = peers.filter_map(|peer| Some((peer.candidate(target, now)?, peer)));
         job.sooner(self.cpu.node.now(), candidates).map(Arc::clone)
     }
@@ -241,8 +244,12 @@ impl Shared {
             return PeerResponse::NotStarted;
         };
         let function = &offer.request.function;
-        let cost = self.cpu.costs.for_function(function).mean();
-        let cost = cost.unwrap_or_default();
+        let cost = self
+            .cpu
+            .costs
+            .for_function(function)
+            .mean()
+            .unwrap_or_default();
         let _load_guards = (peer.send(cost.cpu), self.cpu.node.forwarded(cost.load()));
         let start = Instant::now();
         let deadline = start + offer.time_limit;

@@ -148,12 +148,16 @@ impl Bodies<'_> {
         let namespaces = &self.memory.namespaces;
         let namespace_permit = namespaces
             .for_key(self.namespace)
-            .try_acquire_many_owned(namespace_kib);
-        let namespace_permit = namespace_permit.map_err(|_| BodyMemoryFull::Namespace)?;
-        let node_permit = Arc::clone(&self.memory.kib).try_acquire_many_owned(node_kib);
-        let node_permit = node_permit.map_err(|_| BodyMemoryFull::Node)?;
-        let reserved = self.memory.budget.reserve(node_permit.num_permits() * KIB);
-        let reserved = reserved.ok_or(BodyMemoryFull::Node)?;
+            .try_acquire_many_owned(namespace_kib)
+            .map_err(|_| BodyMemoryFull::Namespace)?;
+        let node_permit = Arc::clone(&self.memory.kib)
+            .try_acquire_many_owned(node_kib)
+            .map_err(|_| BodyMemoryFull::Node)?;
+        let reserved = self
+            .memory
+            .budget
+            .reserve(node_permit.num_permits() * KIB)
+            .ok_or(BodyMemoryFull::Node)?;
         let mut share = None;
         self.add(&mut share, namespace_permit, node_permit, reserved);
         Ok(share)

@@ -81,11 +81,14 @@ pub(super) fn for_record(error: &GuestError, request: &Request) -> String {
 /// Turns an expected failure into the response that the function chose. So it can have any status, travels between
 /// nodes as other responses do, and does not count as an error of the function.
 pub(super) fn respond_to_expected(outcome: &mut Outcome, request: &Request) {
-    let failure = outcome.result.as_ref().err();
-    let failure = failure.filter(|_| match request.kind.recipient() {
-        Recipient::HttpClient | Recipient::ServiceCaller => true,
-        Recipient::SocketClient | Recipient::Function | Recipient::Platform => false,
-    });
+    let failure = outcome
+        .result
+        .as_ref()
+        .err()
+        .filter(|_| match request.kind.recipient() {
+            Recipient::HttpClient | Recipient::ServiceCaller => true,
+            Recipient::SocketClient | Recipient::Function | Recipient::Platform => false,
+        });
     let Some((status, mut error)) = failure.and_then(|error| expected(error, request)) else {
         return;
     };

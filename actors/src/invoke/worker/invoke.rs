@@ -103,8 +103,10 @@ impl Invoker {
         let function = self.find_version(namespace, name, version).await?;
         let stable = version.and_then(|_| self.catalog.resolve(namespace, name, None));
         // A canary has the access rules of the stable version until it is promoted.
-        let rules = stable.as_ref().filter(|_| function.is_canary());
-        let rules = rules.unwrap_or(&function);
+        let rules = stable
+            .as_ref()
+            .filter(|_| function.is_canary())
+            .unwrap_or(&function);
         resolve::check_invocable_by(rules, principal, None)?;
         // Check the stable version too, so that a client cannot bypass `invocable_by` by requesting an older version.
         if let Some(stable) = &stable {

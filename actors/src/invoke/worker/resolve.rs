@@ -231,8 +231,8 @@ mod tests {
                     is_internal,
                     ..FunctionSpec::default()
                 };
-                let actual = authorize(caller, &ns("own"), &name, &spec);
-                let actual = actual.map_or_else(|e| e.code.status(), |()| 0);
+                let actual = authorize(caller, &ns("own"), &name, &spec)
+                    .map_or_else(|e| e.code.status(), |()| 0);
                 assert_eq!(
                     actual, want,
                     "{caller:?} public={is_public} internal={is_internal}"

@@ -137,8 +137,11 @@ impl SocketSession {
         let opened = Mutex::new(None);
         let open = |id, memory| async {
             let unavailable = |error| errors::module_at_invoke(&error, &request.id, &function);
-            let module = invoker.modules.get(function.wasm_cid).await;
-            let module = module.map_err(unavailable)?;
+            let module = invoker
+                .modules
+                .get(function.wasm_cid)
+                .await
+                .map_err(unavailable)?;
             let mut call = call(invoker, id, &request, &hello);
             call.memory = memory;
             call.connections = Some(Arc::clone(&invoker.connections));

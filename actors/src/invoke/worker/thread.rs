@@ -201,8 +201,11 @@ impl Workers {
     /// The median of the threads' median durations; 0 before anything ran.
     pub(crate) fn median_us(&self) -> u32 {
         let list = self.list.lock();
-        let medians = list.iter().map(|w| w.median_us.load(Ordering::Relaxed));
-        let mut medians: Vec<_> = medians.filter(|us| *us > 0).collect();
+        let mut medians: Vec<_> = list
+            .iter()
+            .map(|w| w.median_us.load(Ordering::Relaxed))
+            .filter(|us| *us > 0)
+            .collect();
         medians.sort_unstable();
         medians.get(medians.len() / 2).copied().unwrap_or(0)
     }

@@ -27,9 +27,10 @@ impl Buffer {
 
     /// Returns `false` if there is no room. The record is then only logged.
     pub(super) fn push(&mut self, record: AuditRecord, is_sampled: bool) -> bool {
-        let same_namespace = self.records.iter();
-        let same_namespace =
-            same_namespace.filter(|(other, _)| other.namespace == record.namespace);
+        let same_namespace = self
+            .records
+            .iter()
+            .filter(|(other, _)| other.namespace == record.namespace);
         let has_room = if is_sampled {
             self.len() < SAMPLED_MAX
         } else if is_operator(&record.actor) {

@@ -161,8 +161,11 @@ impl AuditLog {
     async fn creation_times(&self, namespace: &Namespace) -> Result<Vec<Timestamp>, ApiError> {
         let to_api_error = |error| database::api_error(&error);
         let created_at = self.meta.existing_namespace(namespace)?.created_at;
-        let original = self.db.original_created_at(namespace, created_at).await;
-        let original = original.map_err(to_api_error)?;
+        let original = self
+            .db
+            .original_created_at(namespace, created_at)
+            .await
+            .map_err(to_api_error)?;
         if original == created_at {
             return Ok(vec![created_at]);
         }

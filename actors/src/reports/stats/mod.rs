@@ -209,19 +209,23 @@ impl Statistics {
             at: start_of(minute),
             traffic: merged.minutes.remove(&minute).unwrap_or_default().into(),
         });
-        let functions = merged.functions.into_iter();
-        let functions = functions
+        let functions = merged
+            .functions
+            .into_iter()
             .filter(|((namespace, name), _)| meta.function(namespace, name, None).is_some())
             .map(|((namespace, name), counts)| FunctionTraffic {
                 namespace: namespace.into(),
                 function: name.into(),
                 traffic: counts.into(),
             });
-        let namespaces = merged.namespaces.into_iter();
-        let namespaces = namespaces.map(|(namespace, counts)| NamespaceTraffic {
-            namespace: namespace.into(),
-            traffic: counts.into(),
-        });
+        let namespaces =
+            merged
+                .namespaces
+                .into_iter()
+                .map(|(namespace, counts)| NamespaceTraffic {
+                    namespace: namespace.into(),
+                    traffic: counts.into(),
+                });
         Ok(ClusterStats {
             stats: Stats {
                 step_seconds: 60,

@@ -21,8 +21,9 @@ async fn start() -> (Arc<Usage>, DataDir, tempfile::TempDir) {
     let home = tempfile::tempdir().unwrap();
     let registry = Registry::new();
     let dir = DataDir::open(home.path()).unwrap();
-    let cluster = Cluster::start(&dir, ClusterOptions::default(), &registry);
-    let cluster = cluster.await.unwrap();
+    let cluster = Cluster::start(&dir, ClusterOptions::default(), &registry)
+        .await
+        .unwrap();
     let meta = Metadata::new(&cluster, &registry).unwrap();
     let db = PlatformDb::new(cluster.clone());
     let metering = Metering::new(&cluster, &registry).unwrap();

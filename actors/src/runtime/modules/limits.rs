@@ -49,8 +49,9 @@ impl ModuleLimits {
 
     /// Allows as many files as this process can open and map beside a pool of `max_instances`.
     pub fn for_process(bytes: usize, max_instances: u32) -> Self {
-        let open_files = getrlimit(Resource::Nofile).current;
-        let open_files = open_files.and_then(|limit| usize::try_from(limit).ok());
+        let open_files = getrlimit(Resource::Nofile)
+            .current
+            .and_then(|limit| usize::try_from(limit).ok());
         let files = files_max(
             open_files.unwrap_or(usize::MAX),
             mappings_max(),
@@ -61,8 +62,9 @@ impl ModuleLimits {
 }
 
 fn mappings_max() -> usize {
-    let mappings = std::fs::read_to_string("/proc/sys/vm/max_map_count").ok();
-    let mappings = mappings.and_then(|text| text.trim().parse().ok());
+    let mappings = std::fs::read_to_string("/proc/sys/vm/max_map_count")
+        .ok()
+        .and_then(|text| text.trim().parse().ok());
     mappings.unwrap_or(DEFAULT_MAPPINGS_MAX)
 }
 

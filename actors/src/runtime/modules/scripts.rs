@@ -67,8 +67,8 @@ impl Modules {
             let checked = validate::check_engine(&code, &modules.imports);
             let connected = checked.and_then(|()| Dispatcher::for_engine(&code)?.connect(&code));
             connected.map(Bytes::from).map_err(ModuleError::Invalid)
-        });
-        let code = code.await?;
+        })
+        .await?;
         // No edit changes an engine, so it is compiled only once.
         let compiler = self.compiler.for_fast_code();
         // An engine has no snapshot, so its functions are not kept.
@@ -117,11 +117,12 @@ impl Modules {
         let Some(description) = Description::from_module(&compiled.module) else {
             return PreparedModule::link(&self.linker, compiled);
         };
-        let engine = self.read_engine(&description.engine);
-        let engine = engine.map_err(|error| error.to_string())?;
-        let engine = engine.ok_or("its engine is not compiled any more")?;
-        let script = Script::new(engine, &compiled.module, description);
-        let script = script.ok_or("its state has no host function dispatcher")?;
+        let engine = self
+            .read_engine(&description.engine)
+            .map_err(|error| error.to_string())?
+            .ok_or("its engine is not compiled any more")?;
+        let script = Script::new(engine, &compiled.module, description)
+            .ok_or("its state has no host function dispatcher")?;
         PreparedModule::link_with(&self.linker, compiled, Some(script))
     }
 }

@@ -167,8 +167,8 @@ impl IdlePool {
     fn evict(&self, reason: Discard) -> bool {
         let oldest_of = |(shard_index, shard): (usize, &Shard)| {
             let lists = shard.0.lock();
-            let oldest_entries = lists.iter();
-            let oldest_entries = oldest_entries
+            let oldest_entries = lists
+                .iter()
                 .filter_map(|(key, list)| Some((list.front()?.since, shard_index, *key)));
             oldest_entries.min()
         };

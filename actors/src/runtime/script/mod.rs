@@ -59,8 +59,9 @@ impl Script {
         state: Instance,
         memory: Memory,
     ) -> wasmtime::Result<Instance> {
-        let dispatcher = state.get_module_export(&mut *store, &self.dispatcher);
-        let dispatcher = dispatcher.ok_or_else(|| wasmtime::Error::msg("no switchboard"))?;
+        let dispatcher = state
+            .get_module_export(&mut *store, &self.dispatcher)
+            .ok_or_else(|| wasmtime::Error::msg("no switchboard"))?;
         let imports = [memory.into(), dispatcher];
         let instance = Instance::new_async(&mut *store, &self.engine.module, &imports).await?;
         store.data_mut().stacks.engine = Some(instance);

@@ -162,31 +162,35 @@ async fn load(
     store: &mut Store<Guest>,
 ) -> Result<(Memory, u32), Failure> {
     PARSING.apply(store);
-    let dispatcher = Module::new(code.engine(), dispatcher.module());
-    let dispatcher = dispatcher.map_err(Failure::Instance)?;
+    let dispatcher = Module::new(code.engine(), dispatcher.module()).map_err(Failure::Instance)?;
     // Link only the imports that expose no function's data, because all functions with this bundle share the state.
     let mut linker = Linker::new(code.engine());
     let linked = imports.for_top_level().link(&mut linker);
     linked
         .and_then(|()| linker.define_unknown_imports_as_traps(&dispatcher))
         .map_err(Failure::Instance)?;
-    let memory_type = code.imports().find_map(|i| i.ty().memory().cloned());
-    let memory_type = memory_type.ok_or_else(|| engine_failure("it imports no memory"))?;
+    let memory_type = code
+        .imports()
+        .find_map(|i| i.ty().memory().cloned())
+        .ok_or_else(|| engine_failure("it imports no memory"))?;
     let memory = Memory::new(&mut *store, memory_type).map_err(Failure::Instance)?;
     store.data_mut().memory = Some(memory);
     for (address, data) in &bundle.data {
         let written = memory.write(&mut *store, *address, data);
         written.map_err(|_| engine_failure("its data is not within its memory"))?;
     }
-    let dispatcher = linker.instantiate_async(&mut *store, &dispatcher).await;
-    let dispatcher = dispatcher.map_err(Failure::Instance)?;
-    let dispatcher = dispatcher.get_export(&mut *store, DISPATCHER);
+    let dispatcher = linker
+        .instantiate_async(&mut *store, &dispatcher)
+        .await
+        .map_err(Failure::Instance)?
+        .get_export(&mut *store, DISPATCHER);
     let imports = [
         memory.into(),
         dispatcher.ok_or_else(|| engine_failure("it has no host function dispatcher"))?,
     ];
-    let instance = Instance::new_async(&mut *store, code, &imports).await;
-    let instance = instance.map_err(Failure::Instance)?;
+    let instance = Instance::new_async(&mut *store, code, &imports)
+        .await
+        .map_err(Failure::Instance)?;
     store.data_mut().stacks.engine = Some(instance);
 
     let length = len32(bundle.files.len());

@@ -342,8 +342,9 @@ fn enter(
     until: Until,
 ) -> Result<(), wasmtime::Error> {
     let function = |store: &mut Store<Guest>, export| {
-        let found = instance.get_module_export(store, export);
-        let found = found.and_then(Extern::into_func);
+        let found = instance
+            .get_module_export(store, export)
+            .and_then(Extern::into_func);
         found.ok_or_else(|| wasmtime::Error::msg("an export has vanished"))
     };
     match &module.mode {

@@ -387,8 +387,8 @@ mod tests {
                (local.set $state (i32.load (i32.const 1024)))
                (i32.store (i32.const 1024) (i32.add (local.get $state) (i32.const 1)))
                (i64.store (i32.const 1032) (i64.add (i64.load (i32.const 1032)) (i64.const 1)))))",
-        );
-        let wasm = wasm.unwrap();
+        )
+        .unwrap();
         let script = |seed| Script {
             clock: 0,
             seed,

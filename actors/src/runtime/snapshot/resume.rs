@@ -116,8 +116,9 @@ impl<'a> CallSite<'a> {
                 Some(Operator::Call { .. } | Operator::CallIndirect { .. })
             )
         };
-        let call = after.and_then(|after| after.checked_sub(1)).filter(is_call);
-        let call = call
+        let call = after
+            .and_then(|after| after.checked_sub(1))
+            .filter(is_call)
             .or(after.filter(is_call))
             .ok_or("a frame is not within a call")?;
 
@@ -205,8 +206,11 @@ impl<'a> CallSite<'a> {
             copy.instructions().local_get(resuming).if_(block);
             for at in level.height..height {
                 // The call has consumed its arguments. Zeros replace them, and are dropped later.
-                let value = frame.operands.get(at).copied();
-                let value = value.or_else(|| Value::zero(self.operands[at]));
+                let value = frame
+                    .operands
+                    .get(at)
+                    .copied()
+                    .or_else(|| Value::zero(self.operands[at]));
                 copy.instruction(&constant(&value.ok_or("an operand is not a number")?));
             }
             if let Some(taken) = condition {
@@ -322,8 +326,7 @@ fn operand_types<R: WasmModuleResources>(
 }
 
 fn value_types(types: &[wasmparser::ValType]) -> Result<Vec<ValType>, String> {
-    let types = types.iter().map(|ty| ValType::try_from(*ty));
-    let types: Result<Vec<_>, _> = types.collect();
+    let types: Result<Vec<_>, _> = types.iter().map(|ty| ValType::try_from(*ty)).collect();
     types.map_err(|_| "a type is not supported".into())
 }
 

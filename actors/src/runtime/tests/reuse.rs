@@ -71,8 +71,9 @@ async fn most_instances_of_a_burst_expire_early() {
         (i32.store (i32.const 80) (i32.const 1))
         (i64.store (i32.const 88) (i64.const 20000000))
         (drop (call $poll (i32.const 64) (i32.const 128) (i32.const 1) (i32.const 160)))";
-    let wat = COUNTER.replace("(memory", import);
-    let wat = wat.replace("(loop $serve", sleep);
+    let wat = COUNTER
+        .replace("(memory", import)
+        .replace("(loop $serve", sleep);
     let node = Node::new();
     let module = node.prepare(&wat).await;
     let reused = function(true);

@@ -87,12 +87,13 @@ fn try_start(
     request: Slice,
     data: Slice,
 ) -> Result<u32, Failed> {
-    let context = CallerContext::from_guest(caller.data());
-    let context = context.ok_or_else(|| "KV and R2 are only available in a handler".to_owned())?;
+    let context = CallerContext::from_guest(caller.data())
+        .ok_or_else(|| "KV and R2 are only available in a handler".to_owned())?;
     let held = operations::hold(caller.data_mut(), request.len as usize)?;
     let data_held = operations::hold(caller.data_mut(), data.len as usize + DATA_OVERHEAD)?;
-    let request = serde_json::from_str(&text(caller, "the request", request, REQUEST_MAX_BYTES)?);
-    let request: Request = request.map_err(|error| format!("invalid request: {error}"))?;
+    let request: Request =
+        serde_json::from_str(&text(caller, "the request", request, REQUEST_MAX_BYTES)?)
+            .map_err(|error| format!("invalid request: {error}"))?;
     let data = data_held.attach(bytes(caller, data, FILE_CALL_MAX_BYTES)?);
     let guest = caller.data_mut();
     Ok(match request {

@@ -59,8 +59,9 @@ struct Row {
 impl ListObjects {
     /// The lower bound of the page's keys.
     fn start(&self) -> Result<Vec<u8>, StorageError> {
-        let cursor = URL_SAFE_NO_PAD.decode(&self.cursor);
-        let cursor = cursor.map_err(|_| StorageError::Invalid("the cursor is invalid".into()))?;
+        let cursor = URL_SAFE_NO_PAD
+            .decode(&self.cursor)
+            .map_err(|_| StorageError::Invalid("the cursor is invalid".into()))?;
         let mut after = self.after.clone().into_bytes();
         after.extend((!self.after.is_empty()).then_some(0u8));
         Ok(cursor.max(after).max(self.prefix.clone().into_bytes()))

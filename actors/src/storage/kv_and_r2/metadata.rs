@@ -37,8 +37,8 @@ impl PutObject {
             return Ok(());
         }
         let rule = "R2 metadata must be a JSON object, in which httpMetadata and customMetadata are objects";
-        let value = serde_json::from_str::<Value>(&self.metadata);
-        let value = value.map_err(|error| invalid(rule, error))?;
+        let value =
+            serde_json::from_str::<Value>(&self.metadata).map_err(|error| invalid(rule, error))?;
         // serde would also read a struct from an array.
         if !value.is_object() || value["checksum"].is_array() {
             return Err(StorageError::Invalid(rule.into()));

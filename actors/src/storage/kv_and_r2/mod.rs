@@ -73,8 +73,8 @@ impl Storage {
         }
         let ops = keys
             .iter()
-            .map(|key| Ok(platform_op(DELETE, key_args(store, key)?)));
-        let ops = ops.collect::<Result<Vec<SqlOp>, StorageError>>()?;
+            .map(|key| Ok(platform_op(DELETE, key_args(store, key)?)))
+            .collect::<Result<Vec<SqlOp>, StorageError>>()?;
         self.0.check_writable(caller.namespace)?;
         let database = self.0.database(caller).await?;
         for batch in ops.chunks(DELETE_BATCH) {

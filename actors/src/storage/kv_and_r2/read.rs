@@ -92,8 +92,10 @@ impl Storage {
                 let caller = SqlCaller::new(&namespace, &request_id);
                 let args = params![version, from];
                 let mut parts: Vec<Part> = inner.rows(caller, PART_AT, args).await?;
-                let part = parts.pop().filter(|part| from < part.start + part.size);
-                let part = part.ok_or(StorageError::VersionGone)?;
+                let part = parts
+                    .pop()
+                    .filter(|part| from < part.start + part.size)
+                    .ok_or(StorageError::VersionGone)?;
                 let id = FileId::parse(&part.cid).map_err(|_| FileError::Missing)?;
                 let database = inner.database(caller).await?;
                 let file = inner
@@ -101,18 +103,19 @@ impl Storage {
                     .read(&database, id, part.holders.for_reading()?)
                     .await?;
                 let end = until.min(part.start + part.size);
-                let chunks = stream::iter(file.range(from - part.start, end - part.start));
-                let chunks = chunks.then(move |(index, begin, end)| {
-                    let file = file.clone();
-                    async move {
-                        let part = file.part(index, begin..end, Verification::Fast).await?;
-                        if part.len() == CHUNK_BYTES {
-                            return Ok::<_, StorageError>(part);
+                let chunks = stream::iter(file.range(from - part.start, end - part.start)).then(
+                    move |(index, begin, end)| {
+                        let file = file.clone();
+                        async move {
+                            let part = file.part(index, begin..end, Verification::Fast).await?;
+                            if part.len() == CHUNK_BYTES {
+                                return Ok::<_, StorageError>(part);
+                            }
+                            // Copy, because a slice may keep the whole chunk in memory.
+                            Ok(Bytes::copy_from_slice(&part))
                         }
-                        // Copy, because a slice may keep the whole chunk in memory.
-                        Ok(Bytes::copy_from_slice(&part))
-                    }
-                });
+                    },
+                );
                 Ok(Some((chunks, end)))
             }
         });

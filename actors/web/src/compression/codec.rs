@@ -139,14 +139,16 @@ impl Codec {
                 } else {
                     FlushCompress::None
                 };
-                let status = engine.compress_vec(input, output, flush);
-                let status = status.map_err(|error| Error::type_error(error.to_string()))?;
+                let status = engine
+                    .compress_vec(input, output, flush)
+                    .map_err(|error| Error::type_error(error.to_string()))?;
                 (status, (engine.total_in() - before) as usize)
             }
             Engine::Decompress(engine) => {
                 let before = engine.total_in();
-                let status = engine.decompress_vec(input, output, FlushDecompress::None);
-                let status = status.map_err(|_| invalid("it is corrupt"))?;
+                let status = engine
+                    .decompress_vec(input, output, FlushDecompress::None)
+                    .map_err(|_| invalid("it is corrupt"))?;
                 (status, (engine.total_in() - before) as usize)
             }
         };

@@ -103,8 +103,9 @@ impl Job<'_> {
         let seal = |data: &[u8]| {
             let mut sealed = Vec::with_capacity(data.len() + BLOCK_BYTES);
             sealed.extend_from_slice(data);
-            let tag = cipher.encrypt_inout_detached(&iv, additional, sealed.as_mut_slice().into());
-            let tag = tag.map_err(|_| failed("the data is too long"))?;
+            let tag = cipher
+                .encrypt_inout_detached(&iv, additional, sealed.as_mut_slice().into())
+                .map_err(|_| failed("the data is too long"))?;
             sealed.extend_from_slice(&tag.as_slice()[..tag_bytes]);
             Ok::<_, Error>(sealed)
         };

@@ -123,8 +123,10 @@ fn pbkdf2(hash: Hash, iterations: u64, length: u64) -> Result<Algorithm, Error> 
     let parameter = "PBKDF2's iteration count times its blocks of output";
     let work = iterations.saturating_mul(blocks);
     check_limit(parameter, work, PBKDF2_MAX_ROUNDS)?;
-    let rounds = u32::try_from(iterations).ok().and_then(NonZeroU32::new);
-    let rounds = rounds.ok_or_else(|| failed("PBKDF2 needs at least one iteration"))?;
+    let rounds = u32::try_from(iterations)
+        .ok()
+        .and_then(NonZeroU32::new)
+        .ok_or_else(|| failed("PBKDF2 needs at least one iteration"))?;
     Ok(Algorithm::Pbkdf2(hash, rounds))
 }
 

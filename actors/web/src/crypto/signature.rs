@@ -115,8 +115,8 @@ pub fn generate_key(name: &str) -> Result<Vec<u8>, Error> {
     let Algorithm::Ecdsa(curve, _) = algorithm(name)? else {
         return Err(unsupported("only ES256 and ES384 keys can be generated"));
     };
-    let key = EcdsaKeyPair::generate_pkcs8(curve, &SystemRandom::new());
-    let key = key.map_err(|_| failed("the random number generator failed"))?;
+    let key = EcdsaKeyPair::generate_pkcs8(curve, &SystemRandom::new())
+        .map_err(|_| failed("the random number generator failed"))?;
     Ok(key.as_ref().to_vec())
 }
 
@@ -125,7 +125,7 @@ pub fn generate_key(name: &str) -> Result<Vec<u8>, Error> {
 /// # Errors
 /// A seed of the wrong length.
 pub fn ed25519_public_key(seed: &[u8]) -> Result<Vec<u8>, Error> {
-    let pair = Ed25519KeyPair::from_seed_unchecked(seed);
-    let pair = pair.map_err(|_| Error::new("DataError", "a private key has 32 bytes"))?;
+    let pair = Ed25519KeyPair::from_seed_unchecked(seed)
+        .map_err(|_| Error::new("DataError", "a private key has 32 bytes"))?;
     Ok(pair.public_key().as_ref().to_vec())
 }

@@ -142,8 +142,8 @@ pub(super) fn pattern(request: &Request<'_>) -> Result<Vec<u8>, Error> {
         let formatter = FixedCalendarDateTimeFormatter::<Gregorian, CompositeFieldSet>::try_new(
             locale::parse(&skeleton.locale)?.into(),
             fields.build_composite().map_err(unsupported)?,
-        );
-        let formatter = formatter.map_err(unsupported)?;
+        )
+        .map_err(unsupported)?;
         let pattern = formatter
             .format(&Zone::new("UTC")?.at(RECENT_TIME)?)
             .pattern();
@@ -192,9 +192,11 @@ impl Formatter {
 /// Formats the milliseconds since 1970 in `first`.
 pub(super) fn format(request: &Request<'_>) -> Result<Vec<u8>, Error> {
     let formatter = cached(request, Formatter::new)?;
-    let time = text(request.first)?.parse::<i64>().ok();
-    let time = time.filter(|time| time.unsigned_abs() <= TIME_MAX);
-    let time = time.ok_or_else(|| Error::range_error("Invalid time value"))?;
+    let time = text(request.first)?
+        .parse::<i64>()
+        .ok()
+        .filter(|time| time.unsigned_abs() <= TIME_MAX)
+        .ok_or_else(|| Error::range_error("Invalid time value"))?;
     let pattern = formatter.names.with_pattern_unchecked(&formatter.pattern);
     let mut output = String::new();
     let written = pattern

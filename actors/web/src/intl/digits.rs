@@ -51,9 +51,8 @@ impl Digits {
             |number: &Decimal, digits: u8| number.nonzero_magnitude_start() + 1 - i16::from(digits);
         let significant_position = self
             .maximum_significant_digits
-            .map(|digits| last_significant(&number, digits));
-        let significant_position =
-            significant_position.filter(|position| match self.rounding_priority.as_str() {
+            .map(|digits| last_significant(&number, digits))
+            .filter(|position| match self.rounding_priority.as_str() {
                 "morePrecision" => *position <= fraction_position,
                 "lessPrecision" => *position > fraction_position,
                 _ => true,

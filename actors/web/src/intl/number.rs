@@ -56,9 +56,10 @@ impl Symbols {
             .as_ref()
             .and_then(|system| DataMarkerAttributes::try_from_str(system.as_str()).ok());
         let load_symbols = |system| load::<DecimalSymbolsV1>(&Decimals, locale, system);
-        let symbols = load_symbols(system.unwrap_or_default())
-            .or_else(|_| load_symbols(DataMarkerAttributes::empty()));
-        let mut symbols = symbols.map_err(unsupported)?.payload;
+        let mut symbols = load_symbols(system.unwrap_or_default())
+            .or_else(|_| load_symbols(DataMarkerAttributes::empty()))
+            .map_err(unsupported)?
+            .payload;
         if options.use_grouping == "always" {
             // Override the minimum here, because `GroupingStrategy::Always` still follows the locale's minimum.
             symbols.with_mut(|symbols| symbols.grouping_sizes.min_grouping = 1);

@@ -73,8 +73,8 @@ pub(super) fn compile(request: &Request<'_>) -> Result<Vec<u8>, Error> {
         pattern.pathname,
         pattern.search,
         pattern.hash,
-    ];
-    let components = components.map(|component| {
+    ]
+    .map(|component| {
         (
             component.pattern_string,
             component.regexp_string,
@@ -90,8 +90,10 @@ fn parse<R: RegExp>(options: Options) -> Result<quirks::UrlPattern, urlpattern::
         // Parse strings here, because `process_construct_pattern_input` would compile the protocol's regular
         // expression.
         StringOrInit::String(pattern) => {
-            let base = base.map(Url::parse).transpose();
-            let base = base.map_err(urlpattern::Error::Url)?;
+            let base = base
+                .map(Url::parse)
+                .transpose()
+                .map_err(urlpattern::Error::Url)?;
             UrlPatternInit::parse_constructor_string::<R>(&pattern, base)?
         }
         init => quirks::process_construct_pattern_input(init, base)?,

@@ -57,7 +57,7 @@ fn count_run(guest: &str, calls: u64) -> anyhow::Result<u64> {
     ensure!(output.status.success(), "{stderr}");
     let collected = stderr
         .lines()
-        .find_map(|line| line.split("Collected :").nth(1));
-    let collected = collected.with_context(|| format!("callgrind counted nothing: {stderr}"))?;
+        .find_map(|line| line.split("Collected :").nth(1))
+        .with_context(|| format!("callgrind counted nothing: {stderr}"))?;
     Ok(collected.trim().parse()?)
 }

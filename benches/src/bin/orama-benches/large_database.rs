@@ -135,8 +135,14 @@ async fn purge_log(cluster: &mut Cluster) -> anyhow::Result<()> {
         sleep(PAUSE).await;
     }
     let has_past_copy = |cluster: &Cluster| {
-        let groups = cluster.node(0).data_dir().join("databases").read_dir();
-        let mut groups = groups.into_iter().flatten().flatten();
+        let mut groups = cluster
+            .node(0)
+            .data_dir()
+            .join("databases")
+            .read_dir()
+            .into_iter()
+            .flatten()
+            .flatten();
         groups.any(|group| disk_bytes(&group.path().join("restores")) > 0)
     };
     while has_past_copy(cluster) {

@@ -46,8 +46,8 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let rounds = setting("PAGES_ROUNDS", 5).max(1);
     let duration = Duration::from_millis(setting("PAGES_MILLIS", 2_000));
     let default = Path::new(env!("CARGO_MANIFEST_DIR")).join("../target/frameworks");
-    let built = std::env::var_os("PAGES_DIR").map_or(default, PathBuf::from);
-    let built = built
+    let built = std::env::var_os("PAGES_DIR")
+        .map_or(default, PathBuf::from)
         .canonicalize()
         .context("no starters; use benches/run")?;
     let path = format!("{}/node/bin:{}", built.display(), std::env::var("PATH")?);

@@ -66,8 +66,11 @@ struct Subject {
 
 impl Subject {
     async fn start(binary: &Path, build_settings: &str) -> anyhow::Result<Self> {
-        let node = Node::builder().binary(binary).env("ORAMA_LOG", "warn");
-        let node = node.start().await;
+        let node = Node::builder()
+            .binary(binary)
+            .env("ORAMA_LOG", "warn")
+            .start()
+            .await;
         let tenant = node.tenant("calls").await;
         tenant.set_secret("KEY", "secret").await;
         for statement in SCHEMA {
@@ -128,8 +131,8 @@ async fn compare_with(other: &Subject, label: &str) -> anyhow::Result<String> {
         let mut samples = servers.map(|_| Vec::new());
         for round in 0..=rounds {
             for ((addr, pid, credential), samples) in servers.into_iter().zip(&mut samples) {
-                let request = Request::post(PATH, credential, input.to_string().as_bytes());
-                let request = request.expecting(output.to_string().as_bytes());
+                let request = Request::post(PATH, credential, input.to_string().as_bytes())
+                    .expecting(output.to_string().as_bytes());
                 let before = cpu_seconds(pid)?;
                 let count = measure(addr, &request, CONNECTIONS, duration)
                     .await?

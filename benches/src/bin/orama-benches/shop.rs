@@ -117,9 +117,9 @@ async fn measure(
     for round in 0..=rounds.count {
         for (server, server_rounds) in servers.iter().zip(&mut all) {
             let request = route.request(&server.prefix);
-            let measured =
-                load::spread(&server.addrs, &request, CONNECTIONS, rounds.duration).await;
-            let measured = measured.with_context(|| format!("{}: {}", server.name, route.name))?;
+            let measured = load::spread(&server.addrs, &request, CONNECTIONS, rounds.duration)
+                .await
+                .with_context(|| format!("{}: {}", server.name, route.name))?;
             if round > 0 {
                 server_rounds.push(measured);
             }

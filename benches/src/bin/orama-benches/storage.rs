@@ -60,8 +60,9 @@ fn plain_server(dir: PathBuf) -> anyhow::Result<SocketAddr> {
                     .app_data(web::Data::new(dir.clone()))
                     .route("/upload", web::post().to(upload))
                     .route("/{name}", web::get().to(download))
-            });
-            let server = server.workers(2).bind(("127.0.0.1", 0))?;
+            })
+            .workers(2)
+            .bind(("127.0.0.1", 0))?;
             // The receiver is dropped only when the benchmark has ended.
             let _ = send.send(server.addrs()[0]);
             server.run().await

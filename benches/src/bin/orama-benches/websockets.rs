@@ -148,8 +148,9 @@ pub(crate) fn bare() -> anyhow::Result<()> {
             });
             actix_web::Result::<_>::Ok(response)
         };
-        let server = HttpServer::new(move || App::new().default_service(web::to(serve)));
-        let server = server.workers(2).bind(("127.0.0.1", 0))?;
+        let server = HttpServer::new(move || App::new().default_service(web::to(serve)))
+            .workers(2)
+            .bind(("127.0.0.1", 0))?;
         let address: SocketAddr = server.addrs()[0];
         println!("{address}");
         Ok(server.run().await?)

@@ -68,8 +68,9 @@ impl WorkflowNode {
 
     /// Starts runs, and waits until all of them sleep.
     async fn fill(&self, count: u64) -> anyhow::Result<()> {
-        let starts = stream::iter(0..count).map(|_| self.start_run(json!({"task": "sleep"})));
-        let mut starts = starts.buffer_unordered(CLIENTS);
+        let mut starts = stream::iter(0..count)
+            .map(|_| self.start_run(json!({"task": "sleep"})))
+            .buffer_unordered(CLIENTS);
         while starts.try_next().await?.is_some() {}
         while self.has_runs("running").await {
             sleep(Duration::from_millis(500)).await;
@@ -85,8 +86,9 @@ impl WorkflowNode {
     /// Warms the caches that grow under any traffic, such as those of the Raft log and the function logs.
     async fn warm_caches(&self, count: u64) -> anyhow::Result<()> {
         let input = r#"{"task": "write", "count": 2}"#;
-        let replies = stream::iter(0..count).map(|_| self.tenant.invoke("app", input));
-        let mut replies = replies.buffer_unordered(CLIENTS);
+        let mut replies = stream::iter(0..count)
+            .map(|_| self.tenant.invoke("app", input))
+            .buffer_unordered(CLIENTS);
         while let Some(reply) = replies.next().await {
             ensure!(reply.status == 200, "{reply:?}");
         }
@@ -118,8 +120,11 @@ impl WorkflowNode {
             let millis = Timestamp::now().0 / 1_000 + 2_000;
             let input = json!({ "task": "wake", "at": millis });
             let path = "/v1/functions/app/invoke?async=1";
-            let request = self.tenant.request(Method::POST, path).json(&input);
-            let request = request.header("Orama-At", Timestamp(millis * 1_000).to_string());
+            let request = self
+                .tenant
+                .request(Method::POST, path)
+                .json(&input)
+                .header("Orama-At", Timestamp(millis * 1_000).to_string());
             request.send().await?.error_for_status()?;
             self.start_run(input).await?;
         }

@@ -59,8 +59,9 @@ impl GroupIndex {
 
     /// The locations of all live records of the group.
     pub(super) fn locations(&self) -> impl Iterator<Item = RecordLocation> + '_ {
-        let marks = [Mark::Vote, Mark::Purged, Mark::Committed];
-        let marks = marks.into_iter().filter_map(|mark| self.mark(mark));
+        let marks = [Mark::Vote, Mark::Purged, Mark::Committed]
+            .into_iter()
+            .filter_map(|mark| self.mark(mark));
         marks.chain(self.entries.iter().copied())
     }
 }

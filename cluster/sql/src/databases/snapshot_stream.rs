@@ -53,14 +53,18 @@ impl HashingWriter<'_> {
         self.to.write_all(bytes)
     }
     fn text(&mut self, bytes: &[u8], max: u32) -> io::Result<()> {
-        let length = u32::try_from(bytes.len()).ok().filter(|n| *n <= max);
-        let length = length.ok_or_else(|| invalid("a text is too long"))?;
+        let length = u32::try_from(bytes.len())
+            .ok()
+            .filter(|n| *n <= max)
+            .ok_or_else(|| invalid("a text is too long"))?;
         self.bytes(&length.to_be_bytes())?;
         self.bytes(bytes)
     }
     fn count(&mut self, count: usize) -> io::Result<()> {
-        let count = u32::try_from(count).ok().filter(|n| *n <= COUNT_MAX);
-        let count = count.ok_or_else(|| invalid("it has too many items"))?;
+        let count = u32::try_from(count)
+            .ok()
+            .filter(|n| *n <= COUNT_MAX)
+            .ok_or_else(|| invalid("it has too many items"))?;
         self.bytes(&count.to_be_bytes())
     }
 }
@@ -143,8 +147,11 @@ impl Databases {
         let Ok(manifest) = Manifest::read(manifest) else {
             return 0;
         };
-        let registers = manifest.registers.iter();
-        let registers: usize = registers.map(|(k, v)| 8 + k.len() + v.len()).sum();
+        let registers: usize = manifest
+            .registers
+            .iter()
+            .map(|(k, v)| 8 + k.len() + v.len())
+            .sum();
         let databases = manifest.databases.iter().map(|(id, entry)| {
             let entry_record = entry_record(id, entry).map_or(0, |s| s.len() as u64);
             4 + entry_record
@@ -163,8 +170,9 @@ impl Databases {
             sum: Xxh3::new(),
         };
         let mut manifest = Manifest::default();
-        let read = self.read_body(&mut backups, &mut body, &mut manifest);
-        let read = read.and_then(|()| sync_dir(&layout::backups(&self.dir)));
+        let read = self
+            .read_body(&mut backups, &mut body, &mut manifest)
+            .and_then(|()| sync_dir(&layout::backups(&self.dir)));
         if let Err(error) = read {
             for (id, saved) in manifest.saved() {
                 // The next `keep` deletes leftovers.

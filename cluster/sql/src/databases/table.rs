@@ -218,8 +218,10 @@ impl Table {
             let mut totals = self.totals.lock();
             for (key, value) in changes {
                 let new = register_hash(key, value);
-                let old = registers.values.insert(key.clone(), value.clone());
-                let old = old.map_or(0, |old| register_hash(key, &old));
+                let old = registers
+                    .values
+                    .insert(key.clone(), value.clone())
+                    .map_or(0, |old| register_hash(key, &old));
                 totals.registers = totals.registers.wrapping_sub(old).wrapping_add(new);
             }
             registers.applied = index;

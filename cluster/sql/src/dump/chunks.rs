@@ -25,8 +25,8 @@ pub(super) struct ChunkTable {
 impl ChunkTable {
     /// Chooses a table name that is not among the lowercase names in `used_names`.
     pub(super) fn new(used_names: &std::collections::HashSet<String>) -> Self {
-        let names = std::iter::once(NAME.to_owned());
-        let mut names = names.chain((2..).map(|number: u64| format!("{NAME}_{number}")));
+        let mut names = std::iter::once(NAME.to_owned())
+            .chain((2..).map(|number: u64| format!("{NAME}_{number}")));
         Self {
             table: names
                 .find(|name| !used_names.contains(name))

@@ -50,8 +50,10 @@ struct Literal {
 impl Literal {
     fn value(&self, sql: &str) -> Option<SqlValue> {
         let text = sql.get(self.at..self.at + self.len)?;
-        let inner = text.trim_start_matches(['x', 'X']);
-        let inner = inner.strip_prefix('\'')?.strip_suffix('\'')?;
+        let inner = text
+            .trim_start_matches(['x', 'X'])
+            .strip_prefix('\'')?
+            .strip_suffix('\'')?;
         if !self.blob {
             return Some(SqlValue::Text(inner.replace("''", "'")));
         }

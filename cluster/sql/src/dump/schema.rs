@@ -93,8 +93,10 @@ impl Schema {
         }
         let is_shadow = |name: &str| search_tables.iter().any(|table| table.owns(name));
         tables.retain(|table| !is_shadow(&table.name));
-        let shadow_indexes = indexes.extract_if(.., |(table, _)| is_shadow(table));
-        let shadow_indexes = shadow_indexes.map(|(_, sql)| sql).collect();
+        let shadow_indexes = indexes
+            .extract_if(.., |(table, _)| is_shadow(table))
+            .map(|(_, sql)| sql)
+            .collect();
         if let Some(only) = only.filter(|_| tables.is_empty() && search_tables.is_empty()) {
             return Err(DumpError::File(format!("there is no table {only:?}")));
         }
@@ -171,8 +173,8 @@ fn parents_first(conn: &Connection, mut tables: Vec<Table>) -> Result<Vec<Table>
         "SELECT DISTINCT CAST(\"table\" AS BLOB) FROM pragma_foreign_key_list(?1) ORDER BY id",
     )?;
     for table in &tables {
-        let names = statement.query_map([&table.name], |row| row.get::<_, Vec<u8>>(0))?;
-        let names: Result<Vec<String>, DumpError> = names
+        let names: Result<Vec<String>, DumpError> = statement
+            .query_map([&table.name], |row| row.get::<_, Vec<u8>>(0))?
             .map(|name| Ok(utf8(name?)?.to_ascii_lowercase()))
             .collect();
         parents.insert(table.name.to_ascii_lowercase(), names?);

@@ -221,9 +221,10 @@ impl Dump {
         // Whether the content can be dumped as text. It cannot if it is a view (dumps run no views) or a missing table,
         // or if an import would mistake a value for a token list.
         let has_text = || {
-            let prefixes = table.columns.iter();
-            let prefixes =
-                prefixes.map(|it| format!("substr(CAST({} AS BLOB), 1, 2)", quote_identifier(it)));
+            let prefixes = table
+                .columns
+                .iter()
+                .map(|it| format!("substr(CAST({} AS BLOB), 1, 2)", quote_identifier(it)));
             let prefixes = Vec::from_iter(prefixes).join(", ");
             let sql = format!("SELECT 1 FROM {name} WHERE ?1 IN ({prefixes})");
             let lookalikes = self.conn.prepare(&sql);
@@ -288,8 +289,10 @@ impl Dump {
             let ids = search.shadow(if is_stored { "content" } else { "docsize" });
             sql = format!("{sql} UNION ALL SELECT id, NULL, NULL, NULL FROM {ids}");
         }
-        let sorted = self.conn.prepare(&format!("{sql} ORDER BY 1, 2"));
-        let mut sorted = sorted.map_err(dump_error)?;
+        let mut sorted = self
+            .conn
+            .prepare(&format!("{sql} ORDER BY 1, 2"))
+            .map_err(dump_error)?;
         let mut instances = sorted.raw_query();
 
         let mut emit_document = |rowid: i64, columns: &mut Vec<Vec<Vec<u8>>>| -> Result<(), E> {

@@ -114,8 +114,7 @@ impl Set {
             let mut multi_byte = None;
             if continues(*last) && self.ends.len() > 1 {
                 if run.as_ref().is_none_or(|(begin, _)| at < *begin) {
-                    let begin = text.iter().rposition(|byte| !continues(*byte));
-                    let begin = begin.unwrap_or(0);
+                    let begin = text.iter().rposition(|byte| !continues(*byte)).unwrap_or(0);
                     let ends = match text[begin] {
                         0xc0.. => self.prefixes_of(&text[begin..]).collect(),
                         _ => HashMap::new(),

@@ -18,11 +18,12 @@ fn sqlite_is_built_as_in_every_release() {
     register().unwrap();
     let conn = Connection::open_in_memory().unwrap();
     let mut statement = conn.prepare("PRAGMA compile_options").unwrap();
-    let options = statement
+    let options: Vec<_> = statement
         .query_map([], |row| row.get::<_, String>(0))
-        .unwrap();
-    let options = options.map(Result::unwrap);
-    let options: Vec<_> = options.filter(|o| !o.starts_with("COMPILER=")).collect();
+        .unwrap()
+        .map(Result::unwrap)
+        .filter(|o| !o.starts_with("COMPILER="))
+        .collect();
     assert_eq!(options.join(" "), RELEASE_OPTIONS);
 }
 

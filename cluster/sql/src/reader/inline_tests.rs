@@ -121,8 +121,9 @@ fn an_inline_read_sees_the_latest_rows_and_never_an_old_schema() {
         .execute_batch("UPDATE t SET v = 7 WHERE id = 1")
         .unwrap();
     // If the file system lacks non-blocking reads, the changed page needs a reader thread.
-    let rows = db.inline(POINT, 1);
-    let rows = rows.unwrap_or_else(|| db.on_thread(POINT, 1));
+    let rows = db
+        .inline(POINT, 1)
+        .unwrap_or_else(|| db.on_thread(POINT, 1));
     assert_eq!(rows.json, br#"[{"v":7}]"#);
 
     assert!(db.becomes_inline(POINT));

@@ -89,15 +89,16 @@ impl BackupDatabase {
         }
         let select = "SELECT cid, name, bytes, ends IS NULL FROM _orama_files";
         let mut select = self.sqlite.prepare(select)?;
-        let files = select.query_map([], |row| {
-            Ok(RecordedFile {
-                cid: row.get(0)?,
-                name: row.get(1)?,
-                bytes: row.get::<_, i64>(2)?.cast_unsigned(),
-                is_pinned: row.get(3)?,
-            })
-        })?;
-        let mut files = files.collect::<Result<Vec<_>, _>>()?;
+        let mut files = select
+            .query_map([], |row| {
+                Ok(RecordedFile {
+                    cid: row.get(0)?,
+                    name: row.get(1)?,
+                    bytes: row.get::<_, i64>(2)?.cast_unsigned(),
+                    is_pinned: row.get(3)?,
+                })
+            })?
+            .collect::<Result<Vec<_>, _>>()?;
         let delete = "DELETE FROM _orama_files WHERE cid = ?1";
         let mut delete = self.sqlite.prepare(delete)?;
         for file in files.extract_if(.., |file| !keep(file)) {

@@ -149,9 +149,13 @@ pub(super) fn indexes_fed_by_triggers(
         "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND rootpage = 0 ORDER BY 1";
     let indexes = texts(merged, sql, [])?;
     for table in table_names(merged)? {
-        let triggers = [merged, current_db].map(|sqlite| definitions(sqlite, "trigger", &table));
-        let triggers = triggers.into_iter().collect::<Result<Vec<_>, _>>()?;
-        let triggers = triggers.concat().join(";").to_ascii_lowercase();
+        let triggers = [merged, current_db]
+            .map(|sqlite| definitions(sqlite, "trigger", &table))
+            .into_iter()
+            .collect::<Result<Vec<_>, _>>()?
+            .concat()
+            .join(";")
+            .to_ascii_lowercase();
         for index in &indexes {
             let missing = match (restored.contains(&table), restored.contains(index)) {
                 (true, false) => index,

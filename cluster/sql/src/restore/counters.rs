@@ -34,8 +34,10 @@ pub(super) fn keep(merged: &Sqlite, current_db: &Sqlite) -> rusqlite::Result<()>
     // A table that the restore brings back may have been renamed since, so it inherits the highest counter of the
     // tables that the restore drops.
     let dropped = &current_tables - &merged_tables;
-    let inherited_id = dropped.iter().filter_map(|name| Some(updates.get(name)?.1));
-    let inherited_id = inherited_id.max();
+    let inherited_id = dropped
+        .iter()
+        .filter_map(|name| Some(updates.get(name)?.1))
+        .max();
     let sql =
         "SELECT lower(name) FROM sqlite_schema WHERE type = 'table' AND sql LIKE '%autoincrement%'";
     for name in super::merge::texts(merged, sql, [])? {

@@ -114,8 +114,8 @@ fn keys_off_position(ops: &[SqlOp], rules: SqlRules) -> Option<usize> {
     let turns_keys_off = |op| key_pragma(op, rules) == Some(KeyPragma::Enforce(false));
     let at = ops
         .iter()
-        .take_while(|op| !turns_keys_off(op) && key_pragma(op, rules).is_some());
-    let at = at.count();
+        .take_while(|op| !turns_keys_off(op) && key_pragma(op, rules).is_some())
+        .count();
     (at + 1 < ops.len() && turns_keys_off(&ops[at])).then_some(at)
 }
 

@@ -193,8 +193,8 @@ fn describe(cluster: &Cluster, blobs: &BTreeSet<ContentId>) -> Option<String> {
     let versions = cluster.meta().versions_with_blobs(blobs);
     let named = versions.iter().take(NAMED_MAX);
     let names =
-        Vec::from_iter(named.map(|it| format!("{}/{}@{}", it.namespace, it.name, it.version)));
-    let names = names.join(", ");
+        Vec::from_iter(named.map(|it| format!("{}/{}@{}", it.namespace, it.name, it.version)))
+            .join(", ");
     match versions.len() {
         0 => None,
         1..=NAMED_MAX => Some(format!("the modules or static assets of {names}")),

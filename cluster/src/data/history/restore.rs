@@ -187,16 +187,20 @@ impl Restores<'_> {
     ) -> Result<NodeId, DataError> {
         let unavailable = || DataError::Unavailable(group);
         let source = Source::File(Arc::clone(copy));
-        let token = self.groups.0.transfers.put(source, node);
-        let token = token.ok_or_else(unavailable)?;
+        let token = self
+            .groups
+            .0
+            .transfers
+            .put(source, node)
+            .ok_or_else(unavailable)?;
         let request = wire::encode(&Request::FetchRestoreFile {
             group,
             database: id.clone(),
             file,
             token,
             bytes,
-        });
-        let request = request.map_err(|_| unavailable())?;
+        })
+        .map_err(|_| unavailable())?;
         let response = self.groups.call_node(node, request, deadline).await;
         self.groups.0.transfers.release(token, node);
         if !matches!(response, Ok(Response::Done)) {
@@ -222,8 +226,7 @@ impl Restores<'_> {
         if !self.groups.0.copies.has_room(copied.bytes) {
             return Err(DataError::Full(group));
         }
-        let copy = self.groups.fetch_copy(from, &copied).await;
-        let copy = copy.map_err(|why| {
+        let copy = self.groups.fetch_copy(from, &copied).await.map_err(|why| {
             tracing::warn!(%group, database = %id, why, "cannot fetch the past copy for a restore");
             DataError::Unavailable(group)
         })?;
@@ -250,8 +253,11 @@ impl Restores<'_> {
     async fn advance_snapshots(self, group: GroupId) -> Option<usize> {
         let replica = self.groups.replica(group)?;
         let databases = replica.machine.databases()?;
-        let copies = tokio::task::spawn_blocking(move || databases.restore_files().owners());
-        let copies = copies.await.ok()?.ok()?.len();
+        let copies = tokio::task::spawn_blocking(move || databases.restore_files().owners())
+            .await
+            .ok()?
+            .ok()?
+            .len();
         let newest = || replica.machine.saved().first().map(|saved| saved.at);
         if copies > 0 && newest() >= Some(replica.group.applied_index()) {
             let never_matches = Expect::Value(String::new());

@@ -62,8 +62,7 @@ impl Fixture {
 
     fn granted(&mut self, (granted, _): (Vec<Granted>, u64)) -> Vec<String> {
         let tickets: Vec<Ticket> = granted.into_iter().map(|g| g.ticket).collect();
-        let names = tickets.iter().map(|t| t.id.namespace.to_string());
-        let names = names.collect();
+        let names = tickets.iter().map(|t| t.id.namespace.to_string()).collect();
         self.in_flight.extend(tickets);
         names
     }

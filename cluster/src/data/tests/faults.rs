@@ -223,8 +223,8 @@ async fn write_with_unknown_outcome_is_not_applied_twice() {
         }
     }
     let sql = "SELECT count(*) AS c, count(DISTINCT n) AS d FROM t";
-    let rows = read(&nodes[0], &id, sql, ReadOptions::default()).await;
-    let rows: Vec<u64> = rows
+    let rows: Vec<u64> = read(&nodes[0], &id, sql, ReadOptions::default())
+        .await
         .split(|c: char| !c.is_ascii_digit())
         .filter_map(|n| n.parse().ok())
         .collect();

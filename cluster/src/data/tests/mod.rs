@@ -132,8 +132,12 @@ async fn try_read(
     read: ReadOptions,
 ) -> Result<String, DataError> {
     let response = node.data().query(id, query(sql), read, soon(10)).await?;
-    let rows = response.results.into_iter().next().unwrap();
-    let rows = rows.unwrap_or_else(|error| panic!("{sql}: {error}"));
+    let rows = response
+        .results
+        .into_iter()
+        .next()
+        .unwrap()
+        .unwrap_or_else(|error| panic!("{sql}: {error}"));
     Ok(String::from_utf8(rows.json).unwrap())
 }
 

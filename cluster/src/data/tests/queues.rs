@@ -22,10 +22,14 @@ async fn blocked_entry_does_not_block_other_databases() {
     for node in &nodes {
         read(node, &slow, COUNT, ReadOptions::default()).await;
     }
-    let replicas = nodes.iter().map(|node| node.data().replica(group).unwrap());
-    let replicas: Vec<_> = replicas.collect();
-    let locks = replicas.iter().map(|r| r.machine.locks.lock(&slow));
-    let locks: Vec<_> = locks.collect();
+    let replicas: Vec<_> = nodes
+        .iter()
+        .map(|node| node.data().replica(group).unwrap())
+        .collect();
+    let locks: Vec<_> = replicas
+        .iter()
+        .map(|r| r.machine.locks.lock(&slow))
+        .collect();
     let data = nodes[0].data().clone();
     let insert = transaction(&slow, vec![op("INSERT INTO t VALUES (1)", Vec::new())]);
     tokio::spawn(async move { data.execute(insert, soon(10)).await });
@@ -96,8 +100,9 @@ async fn backlog_behind_a_blocked_entry_does_not_stall_the_group() {
     // Send more than the apply queues hold. Writes beyond the scheduler's window and queue are rejected.
     let large = SqlValue::Text("x".repeat(1_000_000));
     let large = transaction(&slow, vec![op("INSERT INTO t VALUES (?)", vec![large])]);
-    let flood = (0..48).map(|_| node.data().execute(large.clone(), soon(10)));
-    let mut flood: FuturesUnordered<_> = flood.collect();
+    let mut flood: FuturesUnordered<_> = (0..48)
+        .map(|_| node.data().execute(large.clone(), soon(10)))
+        .collect();
     for _ in 0..32 {
         let rejected = flood.next().await.unwrap();
         assert!(matches!(rejected, Err(DataError::Busy(_))));

@@ -282,8 +282,12 @@ async fn reads_stop_on_cancellation_and_at_the_deadline() {
     );
     let timed_out = nodes[0]
         .data()
-        .query(&id, query(endless), at(ReadLevel::None), soon(1));
-    let timed_out = timed_out.await.unwrap().results.remove(0).unwrap_err();
+        .query(&id, query(endless), at(ReadLevel::None), soon(1))
+        .await
+        .unwrap()
+        .results
+        .remove(0)
+        .unwrap_err();
     assert_eq!(timed_out.code, orama_proto::sql::SqlCode::DeadlineExceeded);
     stop(nodes).await;
 }

@@ -98,8 +98,9 @@ async fn history_and_restore_work_through_a_node_without_a_replica() {
     let before = fill_then_delete_rows(node, &id).await;
 
     assert_eq!(sum_at(node, &id, before).await, r#"[{"s":7}]"#);
-    let export = retried(|| node.data().histories().export_at(&id, before, soon(60))).await;
-    let mut export = export.unwrap();
+    let mut export = retried(|| node.data().histories().export_at(&id, before, soon(60)))
+        .await
+        .unwrap();
     let mut bytes = Vec::new();
     while let Some(chunk) = export.next().await.unwrap() {
         bytes.extend_from_slice(&chunk);

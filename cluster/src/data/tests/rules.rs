@@ -46,8 +46,11 @@ async fn a_cluster_uses_the_rules_of_its_oldest_member() {
         }
         site.start(options)
     });
-    let nodes = futures::future::join_all(starts).await;
-    let mut nodes: Vec<Cluster> = nodes.into_iter().map(Result::unwrap).collect();
+    let mut nodes: Vec<Cluster> = futures::future::join_all(starts)
+        .await
+        .into_iter()
+        .map(Result::unwrap)
+        .collect();
     settled(&nodes[0], 3).await;
     let id = namespace(&nodes.iter().collect::<Vec<_>>(), "acme").await;
     let group = group_of(&nodes[0], &id);

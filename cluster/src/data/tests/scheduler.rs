@@ -67,8 +67,8 @@ async fn long_writes_of_one_database_do_not_hold_up_another() {
     for pair in short_indexes.windows(2) {
         let between = long_indexes
             .iter()
-            .filter(|at| (pair[0]..pair[1]).contains(at));
-        let between = between.count();
+            .filter(|at| (pair[0]..pair[1]).contains(at))
+            .count();
         assert!(between <= 4, "{between} long writes between {pair:?}");
     }
     // Rejected writes had no effect.

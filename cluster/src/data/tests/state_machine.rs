@@ -145,15 +145,15 @@ impl Fixture {
     /// Replays the entries after the floor, as a restart does.
     fn replay(&mut self) {
         let log = self.log.0.lock().clone();
-        let entries = log
+        let entries: Vec<_> = log
             .range(self.next..)
             .map(|(index, command)| CommittedEntry {
                 at: Self::at(*index),
                 membership: None,
                 command: Some(command.clone()),
                 needs_reply: true,
-            });
-        let entries: Vec<_> = entries.collect();
+            })
+            .collect();
         self.next = log.keys().max().map_or(1, |last| last + 1);
         self.replies(entries);
     }

@@ -121,8 +121,9 @@ fn the_oldest_last_used_times_are_evicted() {
     let file = |n: usize| UsedResource::File(format!("{n:06}"));
     let secret = UsedResource::Secret(SecretName::parse("KEY").unwrap());
     let function = UsedResource::Function(FunctionName::parse("f").unwrap());
-    let rows = (0..uses::USES_MAX - 2).map(|n| (namespace.clone(), file(n), at(n as u64)));
-    let mut rows: Vec<_> = rows.collect();
+    let mut rows: Vec<_> = (0..uses::USES_MAX - 2)
+        .map(|n| (namespace.clone(), file(n), at(n as u64)))
+        .collect();
     rows.push((namespace.clone(), secret.clone(), at(1 << 40)));
     rows.push((namespace.clone(), function.clone(), at(1 << 40)));
     fixture.store.record_uses(&rows).unwrap();

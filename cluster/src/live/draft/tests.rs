@@ -95,19 +95,20 @@ fn notifications(contents: &mut Contents, requests: Vec<LeaderRequest>) -> Vec<S
         draft.decide(request);
     }
     let effects = draft.effects();
-    let notifications = effects.iter().filter_map(|effect| match effect {
-        Effect::Own {
-            key, notify: true, ..
-        } => Some(format!("+{}", key.name())),
-        Effect::Disown {
-            key,
-            reason,
-            notify: true,
-            ..
-        } => Some(format!("-{} {reason:?}", key.name())),
-        _ => None,
-    });
-    let notifications = notifications
+    let notifications = effects
+        .iter()
+        .filter_map(|effect| match effect {
+            Effect::Own {
+                key, notify: true, ..
+            } => Some(format!("+{}", key.name())),
+            Effect::Disown {
+                key,
+                reason,
+                notify: true,
+                ..
+            } => Some(format!("-{} {reason:?}", key.name())),
+            _ => None,
+        })
         .map(|text| text.split('\0').next().unwrap().to_owned())
         .collect();
     for effect in effects {

@@ -25,8 +25,10 @@ impl<S: LeaderEnv> Leader<'_, S> {
             if matches!(&old_record, Some(record) if record.by > self.by) {
                 return Err(LeadershipLost);
             }
-            let listed = old_record.as_ref().map(|record| record.holders.clone());
-            let listed = listed.unwrap_or_default();
+            let listed = old_record
+                .as_ref()
+                .map(|record| record.holders.clone())
+                .unwrap_or_default();
             // This fences the previous leader. The holders have every change that it acknowledged, and it cannot
             // acknowledge more without changing the record.
             let calls = listed
@@ -44,8 +46,10 @@ impl<S: LeaderEnv> Leader<'_, S> {
                     None => unreachable += 1,
                 }
             }
-            let furthest = positions.iter().max_by_key(|(_, at)| **at);
-            let furthest = furthest.map(|(node, at)| (*node, *at));
+            let furthest = positions
+                .iter()
+                .max_by_key(|(_, at)| **at)
+                .map(|(node, at)| (*node, *at));
             let holders = match furthest {
                 Some((node, at)) => {
                     let is_holder = positions.contains_key(&self.env.me());

@@ -313,8 +313,11 @@ impl Monitor {
 
     fn disk_delay(&self) -> Option<Delay> {
         let cause = Cause::DiskHung;
-        let commit = self.core.groups.log_commit_age();
-        let commit = commit.map(|time| Delay { time, cause });
+        let commit = self
+            .core
+            .groups
+            .log_commit_age()
+            .map(|time| Delay { time, cause });
         let delays = commit.into_iter().chain(self.probe.delay());
         delays.max_by_key(|it| it.time)
     }

@@ -129,8 +129,11 @@ pub(crate) async fn start_three_nodes() -> (Vec<TestNode>, Vec<Cluster>) {
         let others: Vec<&TestNode> = sites.iter().filter(|o| o.name != s.name).collect();
         s.start(s.options(&others, 3))
     });
-    let nodes = futures::future::join_all(starts).await;
-    let nodes = nodes.into_iter().map(Result::unwrap).collect();
+    let nodes = futures::future::join_all(starts)
+        .await
+        .into_iter()
+        .map(Result::unwrap)
+        .collect();
     (sites, nodes)
 }
 

@@ -36,8 +36,11 @@ async fn cluster_with_an_old_record() -> (Vec<TestNode>, Vec<Cluster>, ClusterId
         options.version = SUPPORTED.into();
         site.start(options)
     });
-    let nodes = futures::future::join_all(starts).await;
-    let mut nodes: Vec<Cluster> = nodes.into_iter().map(Result::unwrap).collect();
+    let mut nodes: Vec<Cluster> = futures::future::join_all(starts)
+        .await
+        .into_iter()
+        .map(Result::unwrap)
+        .collect();
     settled(&nodes[0], 3).await;
     nodes.pop().unwrap().shutdown().await;
     let topology = nodes[0].topology();

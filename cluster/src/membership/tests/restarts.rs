@@ -76,8 +76,11 @@ async fn the_cluster_recovers_when_all_addresses_change() {
         let seeds: Vec<&TestNode> = if n == 1 { vec![] } else { vec![&sites[1]] };
         site.start(site.options(&seeds, 0))
     });
-    let nodes = futures::future::join_all(starts).await;
-    let nodes: Vec<Cluster> = nodes.into_iter().map(Result::unwrap).collect();
+    let nodes: Vec<Cluster> = futures::future::join_all(starts)
+        .await
+        .into_iter()
+        .map(Result::unwrap)
+        .collect();
     assert!(nodes.iter().all(|n| n.topology().cluster == cluster));
     until("all nodes are linked", || {
         nodes.iter().all(|n| n.linked().len() == 2)

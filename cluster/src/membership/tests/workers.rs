@@ -19,8 +19,11 @@ async fn a_hundred_workers_leave_nothing_behind_and_move_no_replica() {
                 ..site.options(&seeds, 0)
             })
         });
-        let workers = futures::future::join_all(starts).await;
-        let workers: Vec<Cluster> = workers.into_iter().map(Result::unwrap).collect();
+        let workers: Vec<Cluster> = futures::future::join_all(starts)
+            .await
+            .into_iter()
+            .map(Result::unwrap)
+            .collect();
         assert!(workers.iter().all(|w| w.topology().knows(w.node_id())));
         stop(workers).await;
     }

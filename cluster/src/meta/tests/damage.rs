@@ -190,8 +190,10 @@ async fn a_missing_log_is_noticed_when_the_state_cannot_be_read_either() {
         }
         // A second attempt must fail too.
         for _ in 0..2 {
-            let error = copy.try_open(5000).await.err();
-            let error = error
+            let error = copy
+                .try_open(5000)
+                .await
+                .err()
                 .unwrap_or_else(|| panic!("{case}: an empty node"))
                 .to_string();
             assert!(error.contains("raft/log"), "{case}: {error}");
@@ -216,8 +218,10 @@ async fn a_first_start_on_a_full_disk_can_be_tried_again() {
         rejected += usize::from(first.is_err());
         drop(first);
         fs::remove_file(&ballast).unwrap();
-        let meta = node.try_open(5000).await;
-        let meta = meta.unwrap_or_else(|e| panic!("after {bytes_left} bytes: {e}"));
+        let meta = node
+            .try_open(5000)
+            .await
+            .unwrap_or_else(|e| panic!("after {bytes_left} bytes: {e}"));
         fill(&meta, 0, 1).await;
         meta.shutdown().await;
     }

@@ -234,8 +234,8 @@ mod tests {
         std::fs::create_dir(home.path().join(".aws")).unwrap();
         std::fs::write(home.path().join(".aws/config"), CONFIG).unwrap();
         std::fs::write(home.path().join(".aws/credentials"), CREDENTIALS).unwrap();
-        let all = [variables, &[("HOME", home.path().to_str().unwrap())]].concat();
-        let all = all
+        let all = [variables, &[("HOME", home.path().to_str().unwrap())]]
+            .concat()
             .into_iter()
             .map(|(name, value)| (name.to_owned(), value.to_owned()));
         AwsSettings(all.collect()).with_profile()

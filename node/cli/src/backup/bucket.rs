@@ -84,8 +84,8 @@ fn summarize(error: &Error) -> String {
     };
     let message = xml
         .split_once("<Message>")
-        .and_then(|(_, rest)| rest.split_once("</Message>"));
-    let message = message.map_or("", |(message, _)| message);
+        .and_then(|(_, rest)| rest.split_once("</Message>"))
+        .map_or("", |(message, _)| message);
     format!("{error}{message}")
 }
 
@@ -111,8 +111,11 @@ impl Bucket {
                 max_retries: 2,
                 ..RETRY
             };
-            let fail_fast = builder.clone().with_retry(retry).build();
-            let fail_fast = fail_fast.map_err(|error| failed(&error))?;
+            let fail_fast = builder
+                .clone()
+                .with_retry(retry)
+                .build()
+                .map_err(|error| failed(&error))?;
             builder = builder.with_credentials(Arc::clone(fail_fast.credentials()));
         }
         let store = builder
@@ -181,8 +184,10 @@ impl Bucket {
     {
         let failed =
             |reason: String| CliError::file(action, self.show(name))(std::io::Error::other(reason));
-        let runtime = self.runtime.as_ref();
-        let runtime = runtime.ok_or_else(|| failed("the command is ending".into()))?;
+        let runtime = self
+            .runtime
+            .as_ref()
+            .ok_or_else(|| failed("the command is ending".into()))?;
         let mut attempt = 1;
         loop {
             let (sender, receiver) = mpsc::sync_channel(1);

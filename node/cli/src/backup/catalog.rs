@@ -147,8 +147,9 @@ fn date_reused_copies(backups: &mut [Backup]) {
     let mut first_seen = HashMap::new();
     for backup in backups {
         for (name, chunks) in &backup.manifest.namespaces {
-            let first = first_seen.entry(chunks.clone());
-            let first = first.or_insert_with(|| backup.copy_of(name));
+            let first = first_seen
+                .entry(chunks.clone())
+                .or_insert_with(|| backup.copy_of(name));
             let copy = backup.details.copies.entry(name.clone());
             copy.or_insert_with(|| first.clone());
         }

@@ -50,8 +50,11 @@ pub(super) fn choose(
             "the backup {name} has no namespace {only:?}"
         )));
     }
-    let others = catalog.backups.iter().rev().filter(is_candidate);
-    let mut others = others
+    let mut others = catalog
+        .backups
+        .iter()
+        .rev()
+        .filter(is_candidate)
         .filter(|other| !other.manifest.namespaces.is_empty())
         .peekable();
     if backup.manifest.namespaces.is_empty() {

@@ -211,8 +211,9 @@ async fn send<T: Serialize>(
 ) -> Result<Response> {
     let body = record::encode(BACKUP_VERSION, value)
         .map_err(|error| CliError::Failed(format!("a record cannot be sent: {error}")))?;
-    let request = client.build_request(Method::POST, path, query)?;
-    let request = request.header(KEY_HEADER, store.key().header()?);
+    let request = client
+        .build_request(Method::POST, path, query)?
+        .header(KEY_HEADER, store.key().header()?);
     client
         .send(request.timeout(TRANSFER_TIMEOUT).body(body))
         .await
@@ -221,11 +222,11 @@ async fn send<T: Serialize>(
 async fn namespace_states(client: &Client) -> Result<BTreeMap<Namespace, NamespaceState>> {
     let response = client.get(&["admin", "namespaces"], &[]).await?;
     let list: NamespaceList = response.parse()?;
-    let parsed = list
+    let parsed: Result<_, NameError> = list
         .namespaces
         .iter()
-        .map(|namespace| Ok((Namespace::parse(&namespace.name)?, namespace.state)));
-    let parsed: Result<_, NameError> = parsed.collect();
+        .map(|namespace| Ok((Namespace::parse(&namespace.name)?, namespace.state)))
+        .collect();
     parsed.map_err(|error| CliError::Failed(error.to_string()))
 }
 

@@ -36,8 +36,12 @@ pub async fn run(app: &mut App, store: Store, args: RestoreArgs) -> Result<()> {
             "--as requires --namespace, which selects the namespace to rename".into(),
         ));
     }
-    let new_name = args.new_name.as_deref().map(Namespace::parse).transpose();
-    let new_name = new_name.map_err(|error| CliError::Usage(error.to_string()))?;
+    let new_name = args
+        .new_name
+        .as_deref()
+        .map(Namespace::parse)
+        .transpose()
+        .map_err(|error| CliError::Usage(error.to_string()))?;
     let (mut backup, has_skipped) = choose(app, &store, args.from, only)?;
     if let Some(only) = only {
         backup.narrow_to(only);

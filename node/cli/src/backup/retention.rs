@@ -42,8 +42,11 @@ pub fn expired(backups: &[Origin], retention: Retention, only: Option<&str>) -> 
             None if has_full => None,
             _ => backup.namespace.as_deref(),
         };
-        let newer = backups.iter().skip(index + 1).filter(same_cluster);
-        let newer = newer.filter(|other| other.namespace.as_deref() == counted_namespace);
+        let newer = backups
+            .iter()
+            .skip(index + 1)
+            .filter(same_cluster)
+            .filter(|other| other.namespace.as_deref() == counted_namespace);
         let newer_days = BTreeSet::from_iter(newer.clone().map(|other| other.day));
         let is_daily = backup.namespace.as_deref() == counted_namespace
             && !newer_days.contains(&backup.day)

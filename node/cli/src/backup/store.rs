@@ -221,8 +221,7 @@ impl Store {
             return Ok(Details::default());
         }
         let shown = self.backend.show(&file);
-        let bytes = sealed.and_then(|sealed| self.key.open(&file, &sealed));
-        let bytes = bytes.ok_or_else(|| {
+        let bytes = sealed.and_then(|sealed| self.key.open(&file, &sealed)).ok_or_else(|| {
             CliError::Damaged(format!(
                 "{shown} is missing or damaged, so it is unknown whether that backup lacks anything"
             ))

@@ -102,8 +102,9 @@ pub async fn run(
 /// The newest readable backup with data that covers what is to be backed up.
 fn previous(store: &Store, only: Option<&str>) -> Result<Option<Backup>> {
     let names = store.backups()?.into_iter().rev();
-    let backups = names.filter_map(|name| Backup::load(store, &name).ok());
-    let mut backups = backups.filter(|backup| !backup.manifest.namespaces.is_empty());
+    let mut backups = names
+        .filter_map(|name| Backup::load(store, &name).ok())
+        .filter(|backup| !backup.manifest.namespaces.is_empty());
     Ok(backups.find(|backup| backup.is_full() || only.is_some_and(|only| backup.contains(only))))
 }
 

@@ -46,8 +46,10 @@ pub(super) async fn run(app: &mut App, operator: &Client, through: &[String]) ->
     let mut interrupt = Interrupt::new()?;
     let name = format!("check-{:08x}", uuid::Uuid::new_v4().as_fields().0);
     let request = CreateNamespaceRequest { name };
-    let created = operator.post(&["admin", "namespaces"], &request);
-    let created: CreateNamespaceResponse = created.await?.parse()?;
+    let created: CreateNamespaceResponse = operator
+        .post(&["admin", "namespaces"], &request)
+        .await?
+        .parse()?;
     let checks = check_all(app, urls, Token::new(created.api_key));
     let checked = interrupt.run_until_signal(checks).await;
     let name = request.name.as_str();
@@ -88,8 +90,8 @@ async fn expand(operator: &Client, through: &[String]) -> Result<Vec<Url>> {
 async fn check_all(app: &mut App, urls: Vec<Url>, key: Token) -> Result<Vec<String>> {
     let clients = urls
         .into_iter()
-        .map(|url| Client::new(url, Some(key.clone())));
-    let clients = clients.collect::<Result<Vec<_>, _>>()?;
+        .map(|url| Client::new(url, Some(key.clone())))
+        .collect::<Result<Vec<_>, _>>()?;
     let Some(first) = clients.first() else {
         return Ok(Vec::new());
     };

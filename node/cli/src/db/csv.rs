@@ -198,8 +198,8 @@ mod tests {
 
     #[test]
     fn control_characters_are_escaped_on_a_terminal() {
-        let json = r#"{"items":[{"a\u009b":"\u001b[2J,\r\n\tx","b":[{"c":"\u202e"}],"d":null}]}"#;
-        let json = json.replace("\\u202e", "\u{202e}");
+        let json = r#"{"items":[{"a\u009b":"\u001b[2J,\r\n\tx","b":[{"c":"\u202e"}],"d":null}]}"#
+            .replace("\\u202e", "\u{202e}");
         assert_eq!(
             written(&json, Output::on_terminal),
             "a\\u{9b},b,d\r\n\"\\u{1b}[2J,\\r\n\tx\",\"[{\"\"c\"\":\"\"\\u{202e}\"\"}]\",\r\n"

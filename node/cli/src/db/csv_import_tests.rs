@@ -12,8 +12,13 @@ fn csv(text: &str) -> Result<CsvFile, CsvError> {
 }
 
 fn inferred_columns(text: &str) -> String {
-    let columns = csv(text).unwrap().infer_columns(&[]).unwrap();
-    let columns: Vec<String> = columns.iter().map(Column::definition).collect();
+    let columns: Vec<String> = csv(text)
+        .unwrap()
+        .infer_columns(&[])
+        .unwrap()
+        .iter()
+        .map(Column::definition)
+        .collect();
     columns.join(", ")
 }
 

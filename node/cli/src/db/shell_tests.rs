@@ -158,8 +158,9 @@ async fn interactive_shell_continues_after_an_error() {
         "SELECT 1;",
         ".QUIT",
         "SELECT 2;",
-    ];
-    let typed = typed.map(|line| Event::Line(line.to_owned())).into();
+    ]
+    .map(|line| Event::Line(line.to_owned()))
+    .into();
     let responses = vec![(400, NO_TABLE), (200, r#"{"items":[{"1":1}]}"#)];
     let outcome = run_shell(true, typed, responses).await;
     outcome.result.unwrap();

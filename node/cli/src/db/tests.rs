@@ -32,8 +32,9 @@ fn command_lines_parse() {
         assert!(parsed(line).is_err(), "{line}");
     }
     // Flattened argument groups do not replace the command's own description.
-    let help = Cli::try_parse_from(["orama", "db", "query", "--help"]).unwrap_err();
-    let help = help.to_string();
+    let help = Cli::try_parse_from(["orama", "db", "query", "--help"])
+        .unwrap_err()
+        .to_string();
     assert!(help.starts_with("Run a read-only statement"), "{help}");
 }
 

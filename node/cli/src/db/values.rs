@@ -69,8 +69,9 @@ fn value(word: &str) -> Result<String, &'static str> {
         .and_then(|w| w.strip_prefix('\''))
         .and_then(|w| w.strip_suffix('\''));
     if let Some(digits) = digits {
-        let bytes = data_encoding::HEXLOWER_PERMISSIVE.decode(digits.as_bytes());
-        let bytes = bytes.map_err(|_| "not a valid BLOB (two hexadecimal digits per byte)")?;
+        let bytes = data_encoding::HEXLOWER_PERMISSIVE
+            .decode(digits.as_bytes())
+            .map_err(|_| "not a valid BLOB (two hexadecimal digits per byte)")?;
         return Ok(format!("{{\"blob\":\"{}\"}}", STANDARD.encode(bytes)));
     }
     if word.parse::<i64>().is_ok_and(|n| n.to_string() == word) {

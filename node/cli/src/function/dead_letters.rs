@@ -128,8 +128,11 @@ async fn list(
     let mut after = None;
     loop {
         let next = after.map(|after: u64| ("after", after.to_string()));
-        let page = query.iter().chain(&next).map(|(k, v)| (*k, &v[..]));
-        let page: Vec<(&str, &str)> = page.collect();
+        let page: Vec<(&str, &str)> = query
+            .iter()
+            .chain(&next)
+            .map(|(k, v)| (*k, &v[..]))
+            .collect();
         let response = client.get(&path, &page).await?;
         let list: DeadLetterList = response.parse()?;
         if input {

@@ -228,8 +228,9 @@ async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -
     let post = client.build_request(Method::POST, &["deployments"], &[urls::QUERY])?;
     let sending = client.send(post.timeout(DEPLOY_TIMEOUT).json(request));
     let releases = request.functions.iter();
-    let needed = releases.map(|function| function.metadata.options().since());
-    let needed = needed.fold(Release::OLDEST, Release::max);
+    let needed = releases
+        .map(|function| function.metadata.options().since())
+        .fold(Release::OLDEST, Release::max);
     let mut result = advice::on_invalid_deploy(client, needed, sending.await).await;
     if let Err(CliError::Api(failure)) = &mut result {
         // CI must be able to tell a rejected canary from an aborted one, which exits with 1.

@@ -44,8 +44,9 @@ pub async fn run(app: &mut App, name: &str, dir: Option<PathBuf>) -> Result<()> 
     write(&yaml_target, &yaml, manifest(&function).as_bytes())?;
     let (part, mut file) = PartialFile::create(&wasm_target, "part")?;
     let path = ["functions", &version, "module"];
-    let bytes = client.download(&path, &[], &mut file, &wasm, DEPLOY_TIMEOUT);
-    let bytes = bytes.await?;
+    let bytes = client
+        .download(&path, &[], &mut file, &wasm, DEPLOY_TIMEOUT)
+        .await?;
     sync_file(file, &wasm)?;
     part.publish(&wasm_target)?;
     let json = json!({"dir": dir, "version": function.version, "bytes": bytes});

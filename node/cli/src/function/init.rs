@@ -447,10 +447,10 @@ mod tests {
     fn templates_include_every_sdk_file() {
         let sdk = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../sdk");
         for (template, package) in [(GO, "go/fn"), (RUST, "rust/orama-fn")] {
-            let included = template.sdk[1..]
+            let included: Vec<&str> = template.sdk[1..]
                 .iter()
-                .map(|(file, _)| &file["fn/".len()..]);
-            let included: Vec<&str> = included.collect();
+                .map(|(file, _)| &file["fn/".len()..])
+                .collect();
             assert_eq!(included, files_of(&sdk.join(package), ""));
         }
     }

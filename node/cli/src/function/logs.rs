@@ -28,8 +28,9 @@ pub async fn run(app: &mut App, args: LogsArgs) -> Result<()> {
         let response = fetch(&client, &name, &args, limit, None, args.wasm_only).await?;
         return app.out.raw(&response.body);
     }
-    let response = fetch(&client, &name, &args, limit, None, false).await?;
-    let response = response.parse::<LogsResponse>()?;
+    let response = fetch(&client, &name, &args, limit, None, false)
+        .await?
+        .parse::<LogsResponse>()?;
     warn_of_silent_nodes(&mut app.out, &response.silent);
     let mut records = response.invocations;
     records.sort_by(|a, b| a.id.cmp(&b.id));

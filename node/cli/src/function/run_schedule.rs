@@ -39,8 +39,10 @@ pub async fn run(app: &mut App, function: &FunctionName, wanted: Option<&str>) -
     app.out
         .progress(format_args!("Running \"{name}\" for cron({cron})..."));
     let path = ["functions", name, "triggers", schedule.id, "run"];
-    let response = client.bytes(&path, &[], Vec::new(), INVOKE_TIMEOUT).await;
-    let response = response.map_err(explain_missing_route)?;
+    let response = client
+        .bytes(&path, &[], Vec::new(), INVOKE_TIMEOUT)
+        .await
+        .map_err(explain_missing_route)?;
     let run: TriggerRun = response.parse()?;
     let status = run.status.as_str();
     app.out

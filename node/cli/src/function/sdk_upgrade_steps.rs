@@ -46,8 +46,9 @@ mod tests {
     #[test]
     fn the_steps_are_those_of_the_changelog() {
         let package = Path::new(env!("CARGO_MANIFEST_DIR"));
-        let changelog = std::fs::read_to_string(package.join("../../CHANGELOG.md")).unwrap();
-        let changelog = changelog.replace("\n  ", " ");
+        let changelog = std::fs::read_to_string(package.join("../../CHANGELOG.md"))
+            .unwrap()
+            .replace("\n  ", " ");
         let mut steps = String::new();
         for section in changelog.rsplit("\n## ") {
             let release = section.lines().next().unwrap();

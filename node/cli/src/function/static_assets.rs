@@ -128,9 +128,9 @@ pub fn archive(project: &Project, out: &mut Output) -> Result<Option<Bytes>> {
         // Validate the rules now, because the node does so only after `orama deploy` has applied the migrations.
         asset_rules::check(&archive).map_err(|error| CliError::in_file(&dir, error))?;
     } else if options.asset_routing.is_some() {
-        let rules =
-            asset_archive::index(&archive).and_then(|index| AssetRules::read(&archive, &index));
-        let rules = rules.map_err(|error| CliError::in_file(&dir, error))?;
+        let rules = asset_archive::index(&archive)
+            .and_then(|index| AssetRules::read(&archive, &index))
+            .map_err(|error| CliError::in_file(&dir, error))?;
         for problem in rules.skipped {
             out.warn(format_args!("ignoring {problem}"));
         }

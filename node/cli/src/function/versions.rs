@@ -104,13 +104,15 @@ fn settings(function: &FunctionInfo) -> BTreeMap<String, String> {
         snapshot: Some(details.snapshot != Some(false)),
         ..function.options.clone()
     };
-    let options = options.entries().into_iter();
-    let options = options.map(|(key, value, is_default)| match value {
-        // A flag is shown even when it has its default.
-        Value::Bool(_) => (key, value),
-        _ if is_default => (key, Value::Null),
-        _ => (key, value),
-    });
+    let options = options
+        .entries()
+        .into_iter()
+        .map(|(key, value, is_default)| match value {
+            // A flag is shown even when it has its default.
+            Value::Bool(_) => (key, value),
+            _ if is_default => (key, Value::Null),
+            _ => (key, value),
+        });
     let entries = [
         ("public", json!(function.is_public)),
         ("internal", json!(function.is_internal)),
@@ -120,9 +122,10 @@ fn settings(function: &FunctionInfo) -> BTreeMap<String, String> {
         ("retry.delay", json!(function.retry_delay_seconds)),
         ("topics", json!(details.pubsub_topics)),
         ("schedules", json!(details.cron_expressions)),
-    ];
-    let entries = entries.into_iter().chain(options);
-    let entries = entries.filter_map(|(name, value)| Some((name.to_owned(), plain_text(value)?)));
+    ]
+    .into_iter()
+    .chain(options)
+    .filter_map(|(name, value)| Some((name.to_owned(), plain_text(value)?)));
     let variables = details.env_vars.into_iter();
     entries
         .chain(variables.map(|(name, value)| (format!("env {name}"), value)))

@@ -143,8 +143,8 @@ mod tests {
             "wrapped_by": { "k1": 2 },
             "oldest_data_key_at": "2026-01-31T09:00:00Z",
             "unfinished_rotations": ["shop"],
-        });
-        let status = status.to_string();
+        })
+        .to_string();
         let outcome = run_mocked(&["key", "master-status"], vec![(200, status.as_str())]).await;
         outcome.result.unwrap();
         for expected in [

@@ -109,8 +109,10 @@ pub fn read_folder(kind: StoreKind, dir: &Path, prefix: &str) -> Result<Vec<Entr
     let mut entries = Vec::new();
     for file in fs::read_dir(dir).map_err(CliError::file("cannot read", dir))? {
         let path = file.map_err(CliError::file("cannot read", dir))?.path();
-        let name = path.file_name().and_then(|name| name.to_str());
-        let name = name.ok_or_else(|| CliError::Failed(format!("{path:?} is not a UTF-8 name")))?;
+        let name = path
+            .file_name()
+            .and_then(|name| name.to_str())
+            .ok_or_else(|| CliError::Failed(format!("{path:?} is not a UTF-8 name")))?;
         if path.is_dir() && !path.is_symlink() {
             entries.extend(read_folder(kind, &path, &format!("{prefix}{name}/"))?);
         } else {

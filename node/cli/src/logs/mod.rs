@@ -198,8 +198,9 @@ async fn search(app: &mut App, command: &LogsCommand) -> Result<()> {
 /// Says how to continue a search that stopped before the oldest log.
 fn incomplete_search_warning(page: &LogsPage) -> Option<String> {
     let next = page.next.as_ref()?;
-    let at = follow::time_of(next).map(|millis| short_time(Timestamp(millis * 1_000)));
-    let at = at.unwrap_or_default();
+    let at = follow::time_of(next)
+        .map(|millis| short_time(Timestamp(millis * 1_000)))
+        .unwrap_or_default();
     Some(format!(
         "Searched back to {at}; continue with --before {next}"
     ))

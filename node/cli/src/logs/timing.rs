@@ -4,14 +4,16 @@ use orama_proto::timing::Timing;
 
 /// The total and its parts, without the parts that have neither time nor calls.
 pub(super) fn line(timing: &Timing) -> Option<String> {
-    let parts = [
+    let parts: Vec<String> = [
         part("queue", timing.queue_us, 0),
         part("cpu", timing.cpu_us, 0),
         part("sql", timing.sql_us, timing.sql_calls),
         part("fetch", timing.fetch_us, timing.fetch_calls),
         part("other", timing.other_us, timing.other_calls),
-    ];
-    let parts: Vec<String> = parts.into_iter().flatten().collect();
+    ]
+    .into_iter()
+    .flatten()
+    .collect();
     if parts.is_empty() {
         return None;
     }

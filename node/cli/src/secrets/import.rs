@@ -37,8 +37,9 @@ pub async fn run(app: &mut App, file: Option<PathBuf>, overwrite: bool) -> Resul
         None => wranglers_files(Path::new(""), environment.as_deref(), config.is_some()),
     };
     let from_dot_env = is_chosen_by_wrangler && files.iter().all(|it| is_dot_env(it));
-    let required = settings.map(|it| &it.secrets.required);
-    let required = required.filter(|names| is_chosen_by_wrangler && !names.is_empty());
+    let required = settings
+        .map(|it| &it.secrets.required)
+        .filter(|names| is_chosen_by_wrangler && !names.is_empty());
     let secrets = read(&files, &mut app.out)?;
     if let Some(name) = environment.as_deref().filter(|name| !is_local(name))
         && is_chosen_by_wrangler

@@ -73,8 +73,9 @@ fn the_console_is_on_only_in_development_unless_set() {
     let set = console(&[
         ("console_addr", "10.0.0.1:80"),
         ("console_hosts", "A.example, b"),
-    ]);
-    let set = set.unwrap().unwrap();
+    ])
+    .unwrap()
+    .unwrap();
     assert_eq!((set.addr.port(), set.may_change_port), (80, false));
     assert_eq!(set.hosts, ["a.example", "b"]);
     let error = console(&[("console_hosts", "a.example:443")]).unwrap_err();
@@ -84,8 +85,10 @@ fn the_console_is_on_only_in_development_unless_set() {
             .starts_with("--console-hosts: must be host names")
     );
 
-    let dev = Config::for_dev(&Flags::default(), &|_| None).unwrap();
-    let dev = dev.console.unwrap();
+    let dev = Config::for_dev(&Flags::default(), &|_| None)
+        .unwrap()
+        .console
+        .unwrap();
     assert!(dev.addr.ip().is_loopback() && dev.may_change_port);
     let off = |name: &str| (name == "ORAMA_CONSOLE_ADDR").then(|| "off".to_owned());
     assert!(

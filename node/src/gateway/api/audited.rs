@@ -61,11 +61,12 @@ impl Api {
         code: ErrorCode,
     ) {
         self.platform.audit().add_rejection(code, || {
-            let principal = credential(request).and_then(|text| {
-                let authenticated = self.platform.auth().authenticate(text).ok();
-                authenticated.filter(|_| code == ErrorCode::Forbidden)
-            });
-            let principal = principal.unwrap_or(Principal::Anonymous);
+            let principal = credential(request)
+                .and_then(|text| {
+                    let authenticated = self.platform.auth().authenticate(text).ok();
+                    authenticated.filter(|_| code == ErrorCode::Forbidden)
+                })
+                .unwrap_or(Principal::Anonymous);
             let record = AuditRecord {
                 action: REJECTED.to_owned(),
                 // Records the route pattern instead of the path, which is arbitrary client input.
@@ -131,8 +132,10 @@ impl Api {
             (Principal::Operator { name, .. }, _) => (operator_actor(name), String::new()),
             (Principal::Anonymous | Principal::System, _) => ("anonymous".into(), String::new()),
         };
-        let agent = request.headers().get(USER_AGENT);
-        let agent = agent.map(|value| String::from_utf8_lossy(value.as_bytes()));
+        let agent = request
+            .headers()
+            .get(USER_AGENT)
+            .map(|value| String::from_utf8_lossy(value.as_bytes()));
         AuditRecord {
             namespace: principal.namespace().cloned(),
             actor,

@@ -58,8 +58,8 @@ impl Api {
     }
 
     pub(super) async fn backup_module(&self, call: &Call) -> HttpResult {
-        let module = ContentId::parse(call.capture(0));
-        let module = module.map_err(|error| ApiError::validation(error.to_string()))?;
+        let module = ContentId::parse(call.capture(0))
+            .map_err(|error| ApiError::validation(error.to_string()))?;
         Ok(octets(self.platform.admin().backup_module(module).await?))
     }
 
@@ -168,9 +168,11 @@ impl Api {
         let announced_bytes = body::content_length(headers).unwrap_or(0) as u64;
         let caller = SqlCaller::new(&namespace, &call.request_id);
         let file = stream::try_unfold(&mut call.body, |payload| async {
-            let next = tokio::time::timeout(body::READ_TIMEOUT, payload.next()).await;
-            let next = next.map_err(|_| body::too_slow(body::READ_TIMEOUT))?;
-            let next = next.transpose().map_err(|error| body::broken(&error))?;
+            let next = tokio::time::timeout(body::READ_TIMEOUT, payload.next())
+                .await
+                .map_err(|_| body::too_slow(body::READ_TIMEOUT))?
+                .transpose()
+                .map_err(|error| body::broken(&error))?;
             Ok(next.map(|bytes| (bytes, payload)))
         });
         let admin = self.platform.admin();
@@ -293,8 +295,11 @@ pub(super) fn named_namespace(call: &Call) -> Option<Cow<'_, str>> {
 
 /// Parses the request's backup key, which is never stored or logged.
 fn backup_key(call: &Call) -> Result<MasterKeys, ApiError> {
-    let header = call.request.headers().get(ORAMA_BACKUP_KEY);
-    let header = header.and_then(|value| value.to_str().ok());
+    let header = call
+        .request
+        .headers()
+        .get(ORAMA_BACKUP_KEY)
+        .and_then(|value| value.to_str().ok());
     let key = header.and_then(|text| MasterKeys::parse(text).ok());
     key.ok_or_else(|| {
         ApiError::validation("the header Orama-Backup-Key must be 32 bytes in base64")

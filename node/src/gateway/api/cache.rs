@@ -48,8 +48,11 @@ impl Api {
         let request: CacheKeysRequest = self.read_cache(&mut call, 4 * JSON_BODY_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let cache = self.platform.cache();
-        let found = cache.get(&namespace, &request.dmap, &request.keys).await;
-        let found = found.map_err(cache::api_error)?.into_iter();
+        let found = cache
+            .get(&namespace, &request.dmap, &request.keys)
+            .await
+            .map_err(cache::api_error)?
+            .into_iter();
         let pairs = request.keys.into_iter().zip(found);
         let results = pairs.filter_map(|(key, value)| Some(to_entry(key, value?, None)));
         respond::ok(&CacheResults {
@@ -88,8 +91,10 @@ impl Api {
         let namespace = call.namespace()?;
         let ttl = parse_ttl(request.ttl.as_deref())?;
         let cache = self.platform.cache();
-        let sum = cache.add(&namespace, &request.dmap, &request.key, request.by, ttl);
-        let sum = sum.await.map_err(cache::api_error)?;
+        let sum = cache
+            .add(&namespace, &request.dmap, &request.key, request.by, ttl)
+            .await
+            .map_err(cache::api_error)?;
         let sum = LiveValue::Number(sum);
         respond::ok(&to_entry(request.key, sum, Some(request.dmap))?)
     }
@@ -99,8 +104,10 @@ impl Api {
         let namespace = call.namespace()?;
         let expression = request.expression.as_deref();
         let cache = self.platform.cache();
-        let found = cache.scan(&namespace, &request.dmap, expression).await;
-        let found = found.map_err(cache::api_error)?;
+        let found = cache
+            .scan(&namespace, &request.dmap, expression)
+            .await
+            .map_err(cache::api_error)?;
         respond::ok(&CacheKeys {
             count: found.keys.len(),
             keys: found.keys,
@@ -115,8 +122,10 @@ impl Api {
         let expression = request.expression.as_deref();
         let cache = self.platform.cache();
         super::audited::name_resource(&request.dmap);
-        let cleared = cache.clear(&namespace, &request.dmap, expression).await;
-        let cleared = cleared.map_err(cache::api_error)?;
+        let cleared = cache
+            .clear(&namespace, &request.dmap, expression)
+            .await
+            .map_err(cache::api_error)?;
         respond::ok(&CacheCleared {
             status: "ok".into(),
             deleted: cleared.deleted,

@@ -109,8 +109,11 @@ impl Api {
         let (canary, version) = self.named_canary(call).await?;
         let namespace = &version.namespace;
         let name = &version.name;
-        let stable = self.platform.meta().function(namespace, name, None);
-        let stable = stable.filter(|_| version.is_canary());
+        let stable = self
+            .platform
+            .meta()
+            .function(namespace, name, None)
+            .filter(|_| version.is_canary());
         let stable_version = stable.ok_or_else(|| no_canary(name))?.version;
         let statistics = self.platform.statistics();
         let traffic = statistics.canary_traffic(&id(&version)).await;

@@ -59,8 +59,11 @@ impl Api {
                 assets: pages.transpose()?,
             })
         };
-        let publications = request.functions.into_iter().map(publication);
-        let publications = publications.collect::<Result<Vec<_>, ApiError>>()?;
+        let publications = request
+            .functions
+            .into_iter()
+            .map(publication)
+            .collect::<Result<Vec<_>, ApiError>>()?;
         let deployer = self.platform.deployer();
         let (deployment, unchanged) = deployer
             .publish_atomically(
@@ -94,7 +97,7 @@ impl Api {
 
 /// Parses a reference to an uploaded module or archive. Errors name `field`.
 fn stored(field: &str, cid: &str, proof: Option<String>) -> Result<StoredModule, ApiError> {
-    let cid = ContentId::parse(cid);
-    let cid = cid.map_err(|error| ApiError::validation(format!("{field}: {error}")))?;
+    let cid =
+        ContentId::parse(cid).map_err(|error| ApiError::validation(format!("{field}: {error}")))?;
     Ok(StoredModule { cid, proof })
 }

@@ -14,11 +14,15 @@ use crate::gateway::respond;
 impl Api {
     pub(super) async fn list_domains(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
-        let domains = self.platform.meta().domains().into_iter();
-        let domains = domains.map(|(domain, namespace)| DomainInfo {
-            domain,
-            namespace: namespace.into(),
-        });
+        let domains = self
+            .platform
+            .meta()
+            .domains()
+            .into_iter()
+            .map(|(domain, namespace)| DomainInfo {
+                domain,
+                namespace: namespace.into(),
+            });
         respond::ok(&DomainList {
             count: domains.len(),
             domains: domains.collect(),

@@ -29,10 +29,14 @@ impl Api {
         };
         let namespace = call.namespace()?;
         let meta = self.platform.meta();
-        let domains = meta.domains().into_iter();
-        let domains = domains.filter_map(|(domain, owner)| (owner == namespace).then_some(domain));
-        let subdomain = self.base_domain.as_ref();
-        let subdomain = subdomain.map(|base| format!("ns-{namespace}.{base}"));
+        let domains = meta
+            .domains()
+            .into_iter()
+            .filter_map(|(domain, owner)| (owner == namespace).then_some(domain));
+        let subdomain = self
+            .base_domain
+            .as_ref()
+            .map(|base| format!("ns-{namespace}.{base}"));
         let site_urls: Vec<String> = domains
             .chain(subdomain)
             .map(|host| format!("{}/", Origin { host, ..origin }))

@@ -170,8 +170,11 @@ impl Api {
     pub(super) async fn versions(&self, call: &Call) -> HttpResult {
         let name = FunctionRef::without_version(call.capture(0))?;
         self.await_consistency(call).await?;
-        let versions = self.platform.meta().versions(&call.namespace()?, &name);
-        let versions = versions.ok_or_else(|| not_found(&name, None))?;
+        let versions = self
+            .platform
+            .meta()
+            .versions(&call.namespace()?, &name)
+            .ok_or_else(|| not_found(&name, None))?;
         let settings = path::flag(call.request.query_string(), "settings")?;
         let mut added_asset_bytes = BTreeMap::new();
         if path::flag(call.request.query_string(), "sizes")? {

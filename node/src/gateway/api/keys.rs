@@ -28,11 +28,13 @@ impl Api {
 
     pub(super) async fn list_all_keys(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        let namespace = path::query(query, "namespace")?;
-        let namespace = namespace.map(|name| Namespace::parse(&name)).transpose()?;
+        let namespace = path::query(query, "namespace")?
+            .map(|name| Namespace::parse(&name))
+            .transpose()?;
         let creator = path::query(query, "created_by")?;
-        let since = path::query(query, "since")?;
-        let since = since.map(|text| time(&text, "since")).transpose()?;
+        let since = path::query(query, "since")?
+            .map(|text| time(&text, "since"))
+            .transpose()?;
         self.await_consistency(call).await?;
         let mut list = self.key_list(namespace.as_ref()).await;
         if let Some(creator) = creator.as_deref() {

@@ -35,8 +35,10 @@ impl Api {
     pub(super) async fn list_stores(&self, call: &Call) -> HttpResult {
         let storage = self.platform.storage();
         let namespace = call.namespace()?;
-        let stores = storage.list_stores(caller(call, &namespace)).await;
-        let stores = stores.map_err(api_error)?;
+        let stores = storage
+            .list_stores(caller(call, &namespace))
+            .await
+            .map_err(api_error)?;
         let usage = if path::flag(call.request.query_string(), "usage")? {
             let usage = storage.store_usage(caller(call, &namespace), &stores);
             Some(usage.await.map_err(api_error)?)
@@ -106,8 +108,9 @@ impl Api {
             checksum: None,
         };
         put.check_metadata().map_err(api_error)?;
-        let writer = storage.put_object(caller(call, &namespace), put);
-        let mut writer = writer.map_err(api_error)?;
+        let mut writer = storage
+            .put_object(caller(call, &namespace), put)
+            .map_err(api_error)?;
         let started = Instant::now();
         let mut received = 0;
         loop {

@@ -101,8 +101,10 @@ fn function(query: &str) -> Result<Option<FunctionName>, ApiError> {
 
 /// Parses all search parameters except `function`.
 fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
-    let limit = number(query, "limit")?.map_or(Ok(LOGS_DEFAULT), usize::try_from);
-    let limit = limit.unwrap_or(LOGS_MAX).clamp(1, LOGS_MAX);
+    let limit = number(query, "limit")?
+        .map_or(Ok(LOGS_DEFAULT), usize::try_from)
+        .unwrap_or(LOGS_MAX)
+        .clamp(1, LOGS_MAX);
     let mut statuses = Vec::new();
     let mut http = HttpFilter {
         method: path::query(query, "method")?.map(String::from),

@@ -49,8 +49,9 @@ mod tests {
             ("orama-cli/0.3.3", ["object", "queue"]),
             ("curl/8.5.0", ["object", "queue"]),
         ] {
-            let request = TestRequest::default().insert_header((USER_AGENT, agent));
-            let request = request.to_http_request();
+            let request = TestRequest::default()
+                .insert_header((USER_AGENT, agent))
+                .to_http_request();
             let sent =
                 [Trigger::Object, Trigger::Queue].map(|it| known_trigger(&request, it).as_str());
             assert_eq!(sent, expected, "{agent}");

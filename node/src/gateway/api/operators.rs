@@ -29,8 +29,9 @@ impl Api {
     pub(super) async fn list_operators(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
         let created_by = path::query(query, "created_by")?;
-        let since = path::query(query, "since")?;
-        let since = since.map(|text| time(&text, "since")).transpose()?;
+        let since = path::query(query, "since")?
+            .map(|text| time(&text, "since"))
+            .transpose()?;
         self.await_consistency(call).await?;
         let records = self.platform.meta().operators();
         let created_by = created_by.as_deref();
@@ -59,8 +60,11 @@ impl Api {
     /// The response of `whoami` for a named operator. Its method is `admin`, so that clients of earlier releases store
     /// the token in place of the admin token.
     pub(super) fn describe_operator(&self, name: &str) -> Result<WhoAmI, ApiError> {
-        let record = self.platform.meta().operator(name);
-        let record = record.ok_or_else(|| unauthorized("the operator was revoked"))?;
+        let record = self
+            .platform
+            .meta()
+            .operator(name)
+            .ok_or_else(|| unauthorized("the operator was revoked"))?;
         Ok(WhoAmI {
             authenticated: true,
             method: "admin".to_owned(),

@@ -35,8 +35,10 @@ impl Api {
             return Ok(());
         }
         let requested = super::backup::named_namespace(call);
-        let implied = principal.namespace().or(call.host_namespace.as_ref());
-        let implied = implied.map(Namespace::as_str);
+        let implied = principal
+            .namespace()
+            .or(call.host_namespace.as_ref())
+            .map(Namespace::as_str);
         if class != LimitClass::Report {
             let mut names = [requested.as_deref(), implied].into_iter().flatten();
             names.try_for_each(|name| quotas.check_suspended(name))?;

@@ -75,8 +75,9 @@ impl Api {
                 "this URL works only on localhost, and not from other websites or machines",
             ));
         }
-        let namespace = host_namespace.or_else(|| self.dev_namespace.clone());
-        let namespace = namespace.ok_or_else(|| ApiError::not_found("no such endpoint"))?;
+        let namespace = host_namespace
+            .or_else(|| self.dev_namespace.clone())
+            .ok_or_else(|| ApiError::not_found("no such endpoint"))?;
         self.platform.quotas().check_suspended(namespace.as_str())?;
         if self.platform.meta().is_offline(namespace.as_str()) {
             return Err(forbidden("the namespace is offline after a restore"));
@@ -184,8 +185,9 @@ mod tests {
     const LOOPBACK: &str = "127.0.0.1:1";
 
     fn allows(peer: &str, host: &str, header: (&str, &str)) -> bool {
-        let request = TestRequest::get().peer_addr(peer.parse().unwrap());
-        let request = request.insert_header(("host", host));
+        let request = TestRequest::get()
+            .peer_addr(peer.parse().unwrap())
+            .insert_header(("host", host));
         is_from_developer(&request.insert_header(header).to_http_request())
     }
 

@@ -35,8 +35,10 @@ const FORM_OVERHEAD_BYTES: u64 = 4 * KIB as u64;
 const READ_AHEAD_CHUNKS: usize = 2;
 
 fn page_length(query: &str) -> Result<usize, ApiError> {
-    let limit = path::number(query, "limit")?.map_or(Ok(FILES_LISTED), usize::try_from);
-    let limit = limit.ok().filter(|it| (1..=FILES_LISTED).contains(it));
+    let limit = path::number(query, "limit")?
+        .map_or(Ok(FILES_LISTED), usize::try_from)
+        .ok()
+        .filter(|it| (1..=FILES_LISTED).contains(it));
     limit.ok_or_else(|| ApiError::validation(format!("limit must be from 1 to {FILES_LISTED}")))
 }
 
@@ -102,8 +104,9 @@ impl Api {
         let bodies = self.platform.bodies().for_namespace(&namespace);
         let (body, _share) = call.read_counted(JSON_UPLOAD_MAX_BYTES, bodies).await?;
         let request: UploadRequest = parse_json("upload", &body)?;
-        let data = STANDARD.decode(&request.data);
-        let data = data.map_err(|_| ApiError::validation("data is not valid base64"))?;
+        let data = STANDARD
+            .decode(&request.data)
+            .map_err(|_| ApiError::validation("data is not valid base64"))?;
         let caller = caller(call, &namespace);
         let storage = self.platform.storage();
         let store = async {
@@ -186,11 +189,13 @@ impl Api {
         } else {
             Default::default()
         };
-        let files = records.into_iter().map(|record| FileStatus {
-            last_used: uses.get(&UsedResource::File(record.cid.clone())).copied(),
-            ..self.to_status(record)
-        });
-        let files: Vec<FileStatus> = files.collect();
+        let files: Vec<FileStatus> = records
+            .into_iter()
+            .map(|record| FileStatus {
+                last_used: uses.get(&UsedResource::File(record.cid.clone())).copied(),
+                ..self.to_status(record)
+            })
+            .collect();
         respond::ok(&FileList {
             count: files.len(),
             files,
@@ -262,8 +267,9 @@ pub(super) fn caller<'a>(call: &'a Call, namespace: &'a orama_proto::Namespace) 
 fn file_name(field: &Field) -> String {
     let header = field.content_disposition();
     // Some clients send the real name in `filename*`, and an ASCII fallback in `filename`.
-    let extended = header.and_then(|header| header.get_filename_ext());
-    let extended = extended.and_then(|name| String::from_utf8(name.value.clone()).ok());
+    let extended = header
+        .and_then(|header| header.get_filename_ext())
+        .and_then(|name| String::from_utf8(name.value.clone()).ok());
     let plain = || header?.get_filename();
     let path = extended.as_deref().or_else(plain).unwrap_or_default();
     let name = path.rsplit(['/', '\\']).next();

@@ -206,8 +206,10 @@ impl Api {
         if let Some(upload) = &mut client.upload {
             Box::pin(upload.hold_response(&client.http)).await;
         }
-        let node = client.http.peer();
-        let node = node.unwrap_or_else(|| self.platform.invoker().node_name());
+        let node = client
+            .http
+            .peer()
+            .unwrap_or_else(|| self.platform.invoker().node_name());
         let part = client.http.next().await;
         if let ResponsePart::Head(head)
         | ResponsePart::Whole {

@@ -143,8 +143,8 @@ impl Api {
 
     pub(super) async fn close_topic(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
-        let pattern = path::query(call.request.query_string(), "pattern")?;
-        let pattern = pattern.ok_or_else(|| ApiError::validation("missing 'pattern'"))?;
+        let pattern = path::query(call.request.query_string(), "pattern")?
+            .ok_or_else(|| ApiError::validation("missing 'pattern'"))?;
         super::audited::name_resource(&pattern);
         let auth = self.platform.auth();
         auth.close_topic(&call.request_id, &namespace, &pattern)

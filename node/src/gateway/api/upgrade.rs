@@ -188,8 +188,8 @@ mod tests {
             ("Sec-WebSocket-Extensions", "permessage-deflate"),
             ("Upgrade", "h2c"),
             ("Content-Length", "5"),
-        ];
-        let headers = headers.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        ]
+        .map(|(name, value)| (name.to_owned(), value.to_owned()));
         let head = HttpHead {
             status: 101,
             headers: headers.into(),

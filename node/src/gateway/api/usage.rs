@@ -29,8 +29,8 @@ impl Api {
         let invalid =
             |field: &str, reason: &str| ApiError::validation(format!("{field}: {reason}"));
         let month = call.capture(0).parse();
-        let by = path::query(call.request.query_string(), "by")?;
-        let by = by.map_or(Ok(UsagePeriod::default()), |by| by.parse());
+        let by = path::query(call.request.query_string(), "by")?
+            .map_or(Ok(UsagePeriod::default()), |by| by.parse());
         let query = UsageQuery {
             month: month.map_err(|reason| invalid("month", reason))?,
             by: by.map_err(|reason| invalid("by", reason))?,

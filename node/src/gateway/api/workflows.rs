@@ -54,10 +54,9 @@ impl Api {
 
     pub(super) async fn runs(&self, call: &Call) -> HttpResult {
         let query = call.request.query_string();
-        let function = path::query(query, "function")?;
-        let function = function.map(|name| FunctionRef::without_version(&name));
-        let status = path::query(query, "status")?;
-        let status = status.map(|name| serde_json::from_value(name.into()));
+        let function =
+            path::query(query, "function")?.map(|name| FunctionRef::without_version(&name));
+        let status = path::query(query, "status")?.map(|name| serde_json::from_value(name.into()));
         let filter = RunFilter {
             function: function.transpose()?,
             status: status.transpose().map_err(|_| {

@@ -43,8 +43,10 @@ pub(super) fn serve(request: &HttpRequest) -> Option<HttpResponse> {
 }
 
 fn file(request: &HttpRequest, asset: &Asset) -> HttpResponse {
-    let cached = request.headers().get(IF_NONE_MATCH);
-    let cached = cached.and_then(|tags| tags.to_str().ok());
+    let cached = request
+        .headers()
+        .get(IF_NONE_MATCH)
+        .and_then(|tags| tags.to_str().ok());
     let mut response = if cached.is_some_and(|tags| matches_etag(tags, asset.etag)) {
         HttpResponse::new(StatusCode::NOT_MODIFIED)
     } else {

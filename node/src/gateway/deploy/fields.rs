@@ -105,8 +105,11 @@ impl Fields {
                 ));
             }
         }
-        let name = form.name.or(meta.name).filter(|name| !name.is_empty());
-        let name = name.ok_or_else(|| ApiError::validation("Function name required"))?;
+        let name = form
+            .name
+            .or(meta.name)
+            .filter(|name| !name.is_empty())
+            .ok_or_else(|| ApiError::validation("Function name required"))?;
         let name = FunctionName::parse(&name)?;
         let memory_limit_mb = form.memory_limit_mb.or(meta.memory_limit_mb);
         let or_default = |value: Option<u32>, default| value.filter(|n| *n > 0).unwrap_or(default);

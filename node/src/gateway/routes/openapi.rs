@@ -183,8 +183,7 @@ impl Route {
 fn parameters(route: &Route) -> Vec<Value> {
     let text = json!({"type": "string"});
     let path_parameters = route.captures().map(|name| {
-        let description = CAPTURES.iter().find(|(known, _)| *known == name);
-        let description = description.map_or("", |(_, description)| description);
+        let description = CAPTURES.iter().find(|(known, _)| *known == name).map_or("", |(_, description)| description);
         json!({"in": "path", "name": name, "description": description, "required": true, "schema": text})
     });
     let others = route.parameters.iter().map(Parameter::openapi);
@@ -249,8 +248,11 @@ mod tests {
     fn every_referenced_schema_is_defined() {
         let document = generate().to_string();
         let schemas = &generate()["components"]["schemas"];
-        let names = document.split("#/components/schemas/").skip(1);
-        let names: Vec<&str> = names.filter_map(|rest| rest.split('"').next()).collect();
+        let names: Vec<&str> = document
+            .split("#/components/schemas/")
+            .skip(1)
+            .filter_map(|rest| rest.split('"').next())
+            .collect();
         assert!(names.len() > 50);
         for name in names {
             assert!(schemas[name].is_object(), "{name}");

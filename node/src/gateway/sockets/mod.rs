@@ -312,8 +312,11 @@ pub(crate) async fn reject_expired(
 ) -> Option<HttpResponse> {
     let empty = web::Payload::from_request(request, &mut Payload::None).await;
     // Accepts any offered subprotocol. Otherwise a browser would disconnect before reading the close frame.
-    let offered = request.headers().get(SEC_WEBSOCKET_PROTOCOL);
-    let offered = offered.and_then(|names| names.to_str().ok()).unwrap_or("");
+    let offered = request
+        .headers()
+        .get(SEC_WEBSOCKET_PROTOCOL)
+        .and_then(|names| names.to_str().ok())
+        .unwrap_or("");
     let protocols: Vec<&str> = offered.split(',').map(str::trim).collect();
     let opened = actix_ws::handle_with_protocols(request, empty.ok()?, &protocols);
     let (response, session, _) = opened.ok()?;

@@ -182,11 +182,13 @@ impl SocketCredential {
     /// Accepts another token of the same user, and returns the subject.
     async fn renew(&self, token: &str) -> Result<String, &'static str> {
         let auth = self.platform.auth();
-        let new_principal = auth.authenticate_in(Some(&self.namespace), token);
-        let new_principal = new_principal.await.map_err(|error| match error.code {
-            ErrorCode::ServiceUnavailable => "the token cannot be verified now; try again",
-            _ => "the token is not valid",
-        })?;
+        let new_principal = auth
+            .authenticate_in(Some(&self.namespace), token)
+            .await
+            .map_err(|error| match error.code {
+                ErrorCode::ServiceUnavailable => "the token cannot be verified now; try again",
+                _ => "the token is not valid",
+            })?;
         let mut current = self.current.write();
         let user = |principal: &Principal| match principal {
             Principal::Jwt {

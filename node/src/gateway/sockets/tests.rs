@@ -98,9 +98,11 @@ async fn serve() -> (SocketAddr, Arc<Sockets>) {
                 response
             }
         }))
-    });
-    let server = server.workers(1).disable_signals().bind("127.0.0.1:0");
-    let server = server.unwrap();
+    })
+    .workers(1)
+    .disable_signals()
+    .bind("127.0.0.1:0")
+    .unwrap();
     let addr = server.addrs()[0];
     actix_web::rt::spawn(server.run());
     (addr, sockets)

@@ -79,8 +79,10 @@ impl Caller {
 #[actix_web::test]
 async fn every_route_enforces_its_policy() {
     for route in ROUTES.iter() {
-        let path = route.pattern.replace("{namespace}", "shop");
-        let path = path.replace(['{', '}'], "");
+        let path = route
+            .pattern
+            .replace("{namespace}", "shop")
+            .replace(['{', '}'], "");
         for caller in Caller::all() {
             let mut request = TestRequest::default()
                 .method(route.method.clone())
@@ -100,10 +102,11 @@ async fn every_route_enforces_its_policy() {
 /// Mirrors the table in docs/guides/authentication.md. Add a new end-user route both here and there.
 #[test]
 fn end_user_tokens_access_only_the_listed_endpoints() {
-    let end_user_routes = ROUTES.iter();
-    let end_user_routes =
-        end_user_routes.filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)));
-    let end_user_routes: Vec<&str> = end_user_routes.map(|route| route.operation).collect();
+    let end_user_routes: Vec<&str> = ROUTES
+        .iter()
+        .filter(|route| matches!(route.policy, Policy::User | Policy::Topic(_)))
+        .map(|route| route.operation)
+        .collect();
     let expected = [
         "Publish",
         "Subscribe",

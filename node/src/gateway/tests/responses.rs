@@ -131,8 +131,10 @@ async fn upgrade_requests_get_a_response_without_draining_the_stream() {
         // The decoder sets this from `Connection: Upgrade`.
         let head = request.head_mut();
         head.set_connection_type(actix_web::http::ConnectionType::Upgrade);
-        let response = pipeline.handle(request.into_parts().0, endless);
-        let response = response.now_or_never().expect("a response without waiting");
+        let response = pipeline
+            .handle(request.into_parts().0, endless)
+            .now_or_never()
+            .expect("a response without waiting");
         assert_eq!(response.status(), status);
     }
 }

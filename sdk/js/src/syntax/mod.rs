@@ -91,9 +91,9 @@ fn on_large_stack<T: Send>(
 ) -> Result<T, SyntaxError> {
     std::thread::scope(|scope| {
         let thread = std::thread::Builder::new().stack_size(STACK_BYTES);
-        let parsing = thread.spawn_scoped(scope, work);
-        let parsing =
-            parsing.map_err(|e| SyntaxError::new(0, format!("failed to start the parser: {e}")))?;
+        let parsing = thread
+            .spawn_scoped(scope, work)
+            .map_err(|e| SyntaxError::new(0, format!("failed to start the parser: {e}")))?;
         parsing
             .join()
             .unwrap_or_else(|_| Err(SyntaxError::new(0, "the parser failed".into())))

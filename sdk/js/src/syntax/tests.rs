@@ -142,10 +142,9 @@ fn deep_nesting_is_rejected_but_long_chains_parse() {
 }
 
 fn random_tokens() -> impl Strategy<Value = String> {
-    let words = MARKED
+    let words: Vec<&str> = MARKED
         .iter()
-        .flat_map(|marked| marked.split([' ', '«', '»']));
-    let words: Vec<&str> = words
+        .flat_map(|marked| marked.split([' ', '«', '»']))
         .chain(["\n", "é", "\\", "/*", "'", "`", "#"])
         .collect();
     prop::collection::vec(prop::sample::select(words), 0..12).prop_map(|words| words.join(" "))

@@ -6,8 +6,9 @@ use crate::{Error, Json, Result};
 /// Signs a JWT that authenticates an end user, whom functions then see in [`subject`](crate::subject) and
 /// [`claim`](crate::claim). The TTL is in whole seconds and at most one day; `None` means 15 minutes.
 pub fn issue_token(user: &str, claims: &[(&str, &str)], ttl: Option<Duration>) -> Result<String> {
-    let claims = claims.iter();
-    let claims = claims.map(|(name, value)| (name.to_string(), Json::from(*value)));
+    let claims = claims
+        .iter()
+        .map(|(name, value)| (name.to_string(), Json::from(*value)));
     let mut request = vec![
         ("subject".to_owned(), Json::from(user)),
         ("custom".to_owned(), Json::Object(claims.collect())),
@@ -18,8 +19,8 @@ pub fn issue_token(user: &str, claims: &[(&str, &str)], ttl: Option<Duration>) -
     }
     let request = Json::Object(request).to_string();
     let token_error = |problem: &str| Error::new("issue token", problem.to_owned());
-    let response = Json::parse(&take_result(call!(issue_token(request))));
-    let response = response.map_err(|_| token_error("the platform returned no response"))?;
+    let response = Json::parse(&take_result(call!(issue_token(request))))
+        .map_err(|_| token_error("the platform returned no response"))?;
     let problem = response["error"].as_str().unwrap_or_default();
     let token = response["access_token"].as_str();
     token.map(str::to_owned).ok_or_else(|| token_error(problem))

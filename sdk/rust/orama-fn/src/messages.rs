@@ -143,8 +143,9 @@ fn parse_deliveries(response: &[u8]) -> Result<Json> {
         (None, Some(device)) => {
             let field = |name: &str| device[name].as_str().filter(|field| !field.is_empty());
             let id = field("device_id").map_or("a device".to_owned(), |id| format!("device {id}"));
-            let reason = field("message").or(field("reason"));
-            let reason = reason.unwrap_or("no reason was given");
+            let reason = field("message")
+                .or(field("reason"))
+                .unwrap_or("no reason was given");
             format!("{id} was not reached: {reason}")
         }
         (None, None) => "not sent".to_owned(),

@@ -64,8 +64,10 @@ impl HostResult for u32 {
 
 impl HostResult for u64 {
     fn from_response(response: &Json) -> Self {
-        let bytes = response["bytes"].as_str().and_then(base64::decode);
-        let bytes = bytes.unwrap_or_default();
+        let bytes = response["bytes"]
+            .as_str()
+            .and_then(base64::decode)
+            .unwrap_or_default();
         let length = bytes.len() as u64;
         LAST_RESULT.set(bytes);
         // A fake can return an empty result that is not a failure.
@@ -121,8 +123,10 @@ pub unsafe fn call<A: HostResult>(function: &str, arguments: &[Argument]) -> A {
 }
 
 fn post(url: &str, body: &str) -> Result<Json, Box<dyn std::error::Error>> {
-    let host = url.trim_end_matches('/').strip_prefix("http://");
-    let host = host.ok_or("tests in Rust need an address such as http://127.0.0.1:6001")?;
+    let host = url
+        .trim_end_matches('/')
+        .strip_prefix("http://")
+        .ok_or("tests in Rust need an address such as http://127.0.0.1:6001")?;
     let key = std::env::var("ORAMA_TOKEN").unwrap_or_default();
     let key = key.trim();
     let length = body.len();

@@ -59,8 +59,7 @@ impl IncomingRequest {
 
     /// The value of a cookie.
     pub fn cookie(&self, name: &str) -> Option<&str> {
-        let lines = self.headers.iter();
-        let lines = lines.filter(|(key, _)| key == "Cookie");
+        let lines = self.headers.iter().filter(|(key, _)| key == "Cookie");
         let mut cookies = lines.flat_map(|(_, line)| line.split(';'));
         cookies.find_map(|cookie| {
             let (key, value) = cookie.trim().split_once('=')?;

@@ -90,8 +90,9 @@ fn with_types<In: DeserializeOwned, Out: Serialize, E: Display>(
         )
     })?;
     crate::log_stdout_on_panic();
-    let result = handler(input).map_err(crate::error::describe);
-    let result = result.and_then(|output| encoded("output", &output).map_err(String::from));
+    let result = handler(input)
+        .map_err(crate::error::describe)
+        .and_then(|output| encoded("output", &output).map_err(String::from));
     // A handler that returns nothing may have printed its response.
     if !result.as_ref().is_ok_and(Vec::is_empty) {
         crate::log_stdout();
@@ -130,8 +131,9 @@ impl Row {
 
 /// [`crate::cache_get`] for a value of any type.
 pub fn cache_get<T: DeserializeOwned>(key: &str) -> Result<Option<T>> {
-    let found = crate::cache_get(key).map(|value| decoded(&value));
-    let found = found.transpose();
+    let found = crate::cache_get(key)
+        .map(|value| decoded(&value))
+        .transpose();
     found.map_err(|problem| Error::new("cache get", problem.to_string()))
 }
 

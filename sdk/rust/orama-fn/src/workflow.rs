@@ -31,13 +31,14 @@ pub fn workflow<E: Display>(handler: impl FnOnce(Json, &Step) -> std::result::Re
             return Err(fail(400, message));
         }
         let run = send(object! { "op": "load" }, "").map_err(String::from);
-        let output = run.and_then(|run| {
-            let step = Step::new(text(&run["id"]));
-            handler(run["input"].clone(), &step)
-                .map_err(|e| format!("{e:#}"))?
-                .exact()
-        });
-        let output = output.map(|output| report(object! { "output": output }));
+        let output = run
+            .and_then(|run| {
+                let step = Step::new(text(&run["id"]));
+                handler(run["input"].clone(), &step)
+                    .map_err(|e| format!("{e:#}"))?
+                    .exact()
+            })
+            .map(|output| report(object! { "output": output }));
         Ok(output.unwrap_or_else(|error| failed_report(&error)))
     });
 }

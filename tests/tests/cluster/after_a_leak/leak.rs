@@ -113,8 +113,10 @@ impl Leak {
         let planted_key = create_key(&planter, keys, &["admin", "keys"]).await;
         let planted = shop.with_credential(&planted_key.api_key);
         let child_key = create_key(&planted, "/v1/auth/keys", &["admin"]).await;
-        let exchanged = planted.call(Method::POST, "/v1/auth/token", "").await;
-        let exchanged: TokenResponse = exchanged.parse();
+        let exchanged: TokenResponse = planted
+            .call(Method::POST, "/v1/auth/token", "")
+            .await
+            .parse();
         planted
             .deploy(Deploy::new("backdoor", &guests::secret_reader(&["malloc"])).public())
             .await;

@@ -36,8 +36,10 @@ async fn anonymous_statuses(node: &Node) -> Vec<u16> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn one_table_is_recovered_from_an_offline_copy_of_the_namespace() {
-    let node = Node::builder().args(vec!["--base-domain".into(), "example.com".into()]);
-    let node = node.start().await;
+    let node = Node::builder()
+        .args(vec!["--base-domain".into(), "example.com".into()])
+        .start()
+        .await;
     let shop = node.tenant("shop").await;
     let site = Deploy::new("site", &guests::constant("hello")).public();
     shop.deploy(site.metadata("site", json!(true))).await;

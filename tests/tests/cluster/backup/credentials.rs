@@ -225,16 +225,19 @@ async fn run_older_cli(node: &Node, args: &[&str]) {
         .env("ORAMA_API_URL", node.url())
         .env("ORAMA_ADMIN_TOKEN", node.admin_token())
         .env("ORAMA_BACKUP_KEY", KEY)
-        .output();
-    let output = output.await.unwrap();
+        .output()
+        .await
+        .unwrap();
     assert!(output.status.success(), "{output:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.18; `./check --full` runs it"]
 async fn a_backup_of_release_0_2_18_restores_without_its_token_key() {
-    let older = Node::builder().binary(older_release("0.2.18"));
-    let older = older.start().await;
+    let older = Node::builder()
+        .binary(older_release("0.2.18"))
+        .start()
+        .await;
     let shop = Shop::create(&older).await;
     let url = shop.signed_url(&shop.tenant).await;
     let dir = location(&older);
@@ -266,8 +269,10 @@ async fn release_0_2_18_finds_no_token_key_in_a_new_backup() {
     let dir = location(&production);
     run_older_cli(&production, &["backup", &dir]).await;
 
-    let older = Node::builder().binary(older_release("0.2.18"));
-    let older = older.start().await;
+    let older = Node::builder()
+        .binary(older_release("0.2.18"))
+        .start()
+        .await;
     run_older_cli(&older, &["restore", &dir]).await;
     assert_reads_secret(&older.client_for(&shop.tenant)).await;
     assert_token_keys_differ(&production, &older).await;

@@ -66,8 +66,9 @@ impl Fault {
 
 /// Returns the content id, if the upload was acknowledged.
 async fn upload(tenant: &Tenant, number: u64) -> Option<String> {
-    let request = tenant.request(Method::POST, "/v1/storage/upload");
-    let request = request.json(&json!({"data": format!("{number:020}")}));
+    let request = tenant
+        .request(Method::POST, "/v1/storage/upload")
+        .json(&json!({"data": format!("{number:020}")}));
     let response = request.timeout(TIMEOUT).send().await.ok()?;
     let stored: Value = response.json().await.ok()?;
     stored["cid"].as_str().map(str::to_owned)

@@ -219,8 +219,9 @@ impl Trial {
             let baseline_median = median(&before, kind);
             let slowest = nodes
                 .iter()
-                .map(|node| median(&self.load.calls(&[*node], &period), kind));
-            let slowest = slowest.max().unwrap();
+                .map(|node| median(&self.load.calls(&[*node], &period), kind))
+                .max()
+                .unwrap();
             println!(
                 "{kind:?}: {baseline_median:.1?} before, {slowest:.1?} through the slowest node"
             );

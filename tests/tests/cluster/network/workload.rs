@@ -267,8 +267,11 @@ impl Workload {
             (Kind::Publish, "event"),
         ] {
             let has_all = async || {
-                let rows = database.query("SELECT id FROM seen WHERE kind = ?", vec![json!(name)]);
-                let rows = rows.await.ok().unwrap_or_default();
+                let rows = database
+                    .query("SELECT id FROM seen WHERE kind = ?", vec![json!(name)])
+                    .await
+                    .ok()
+                    .unwrap_or_default();
                 let ids = BTreeSet::from_iter(rows.iter().map(|row| row["id"].as_str().unwrap()));
                 // Events are delivered at least once.
                 assert!(

@@ -59,8 +59,11 @@ async fn a_mistaken_delete_is_undone_with_two_commands() {
     let sql = std::fs::read_to_string(orama.home().join("past.sql")).unwrap();
     assert!(sql.contains("Grace") && !sql.contains("Edsger"), "{sql}");
 
-    let unconfirmed = orama.run(&["db", "restore", "--at", at]).await;
-    let unconfirmed = unconfirmed.expect_code(2).stderr;
+    let unconfirmed = orama
+        .run(&["db", "restore", "--at", at])
+        .await
+        .expect_code(2)
+        .stderr;
     assert!(unconfirmed.contains("Passwords and sessions") && unconfirmed.contains("add --yes"));
     assert_eq!(contents(&shop).await, after);
     let output = orama.ok(&["db", "restore", "--at", at, "--yes"]).await;
@@ -234,8 +237,11 @@ async fn history_routes_reject_invalid_times_tables_and_credentials() {
     post(&shop, QUERY, &writes).await.expect(400);
 
     let scopes = json!({"scopes": ["read", "deploy"]});
-    let key = node.admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(scopes));
-    let key = key.await.expect(201).json();
+    let key = node
+        .admin(Method::POST, "/v1/admin/namespaces/shop/keys", Some(scopes))
+        .await
+        .expect(201)
+        .json();
     let reader = shop.with_credential(key["api_key"].as_str().unwrap());
     let assert_forbidden = async |tenant: &Tenant, word: &str| {
         let list = tenant.get(HISTORY).await;

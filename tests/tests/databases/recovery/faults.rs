@@ -75,8 +75,10 @@ async fn a_restore_is_atomic_during_writes_and_crashes() {
     // Each write is either applied after the restore, or included in the state at `undo_at`.
     let (undo_at, written) = restore_during_writes(&shop, at, &[]).await;
     let range = "SELECT min(n) || ' ' || max(n) || ' ' || count(*) FROM visits";
-    let undone = value_at(&shop, undo_at, "SELECT count(*) FROM visits").await;
-    let undone = undone.as_u64().unwrap();
+    let undone = value_at(&shop, undo_at, "SELECT count(*) FROM visits")
+        .await
+        .as_u64()
+        .unwrap();
     let expected_range = format!("{} {written} {}", undone + 1, written - undone);
     assert_eq!(value(&shop, range).await, expected_range);
     assert_eq!(agreed_state(&cluster, &shop).await, STATE_BEFORE_MISTAKE);

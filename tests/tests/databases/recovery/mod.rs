@@ -30,8 +30,10 @@ const MISSED_RESTORE: &str = "the past copy for entry";
 /// Commits statements as one transaction, and returns a timestamp between this commit and the next. This works because
 /// the test and its nodes share a clock.
 async fn write(tenant: &Tenant, statements: &[&str]) -> Timestamp {
-    let ops = statements.iter().map(|sql| Op::exec(*sql, Vec::new()));
-    let ops: Vec<Op> = ops.collect();
+    let ops: Vec<Op> = statements
+        .iter()
+        .map(|sql| Op::exec(*sql, Vec::new()))
+        .collect();
     let database = Database::for_tenant(tenant).timeout(PATIENCE);
     database.transaction(&ops).await.done();
     Timestamp::now()

@@ -78,8 +78,9 @@ fn verified(id: u32, email: &str) -> Value {
 async fn authorize(app: &App, provider: &str, mut user: Value) -> Value {
     let started = app
         .post("/oauth/start", json!({"provider": provider}))
-        .await;
-    let started = started.expect(200).json();
+        .await
+        .expect(200)
+        .json();
     let url = text(&started, "url");
     let verifier = text(&started, "verifier");
     assert!(!url.contains(verifier));
@@ -227,8 +228,10 @@ pub async fn linking_needs_a_verified_address(app: &App) {
 pub async fn a_reset_locks_out_an_earlier_owner_of_the_address(app: &App) {
     for (provider, id, confirms_first) in [("google", 20, false), ("github", 30, true)] {
         let email = &format!("owner{id}@example.com");
-        let earlier_owner = sign_in(app, provider, verified(id, email)).await;
-        let earlier_owner = earlier_owner.expect(200).json();
+        let earlier_owner = sign_in(app, provider, verified(id, email))
+            .await
+            .expect(200)
+            .json();
         assert_eq!(app.me(&earlier_owner).await.json()["confirmed"], false);
         let code = app.code(email, "confirm").await;
         if confirms_first {

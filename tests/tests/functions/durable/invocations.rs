@@ -82,8 +82,11 @@ async fn delayed_invocation_never_runs_early(shop: &Shop) {
 }
 
 async fn delayed_invocation_can_be_cancelled(shop: &Shop) {
-    let accepted = shop.queue(&[("delay", "365d")], note("never", "1")).await;
-    let accepted = accepted.expect(202).json();
+    let accepted = shop
+        .queue(&[("delay", "365d")], note("never", "1"))
+        .await
+        .expect(202)
+        .json();
     assert_eq!(accepted["status"], "scheduled");
     let path = invocation_path(&accepted);
     assert!(shop.get(&path).await["run_at"].is_string());
@@ -104,8 +107,11 @@ async fn delayed_invocation_can_be_cancelled(shop: &Shop) {
 async fn an_id_is_accepted_once(shop: &Shop) {
     let options = [("invocation-id", "payment-7"), ("key", "once")];
     let burst = (0..8).map(|_| shop.queue(&options, note("once", "payment")));
-    let replies = futures::future::join_all(burst).await;
-    let replies: Vec<Value> = replies.iter().map(|reply| reply.json()).collect();
+    let replies: Vec<Value> = futures::future::join_all(burst)
+        .await
+        .iter()
+        .map(|reply| reply.json())
+        .collect();
     assert_eq!(
         replies
             .iter()

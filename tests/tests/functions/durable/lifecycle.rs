@@ -27,8 +27,13 @@ async fn a_run_keeps_its_version_until_it_is_moved_or_the_function_is_deleted() 
             .await
             .expect(200);
     }
-    let versions = shop.0.versions("jobs").await;
-    let mut versions: Vec<u64> = versions.iter().map(|info| info.version).collect();
+    let mut versions: Vec<u64> = shop
+        .0
+        .versions("jobs")
+        .await
+        .iter()
+        .map(|info| info.version)
+        .collect();
     versions.sort_unstable();
     assert_eq!(versions[..2], [1, 5]);
 

@@ -101,9 +101,9 @@ fn replay_is_deterministic(events: &[Event]) -> Result<(), String> {
 }
 
 fn attempts_are_limited(events: &[Event]) -> Result<(), String> {
-    let retries =
-        of_kind(events, "call").filter_map(|call| Some((&call.name, call.value.parse().ok()?)));
-    let retries: BTreeMap<&String, usize> = retries.collect();
+    let retries: BTreeMap<&String, usize> = of_kind(events, "call")
+        .filter_map(|call| Some((&call.name, call.value.parse().ok()?)))
+        .collect();
     for segment in events.split(|event| event.kind == "retry") {
         for (name, retries) in &retries {
             let count = of_kind(segment, "effect")

@@ -50,8 +50,9 @@ async fn restart_from_blobs(node: &mut Node) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_engine_is_stored_once_and_one_deploy_repairs_it() {
-    let builder = Node::builder().allow_error("corrupt");
-    let builder = builder.allow_error("a module is not available");
+    let builder = Node::builder()
+        .allow_error("corrupt")
+        .allow_error("a module is not available");
     let mut node = builder.start().await;
     let shop = node.tenant("shop").await;
     let blobs = node.data_dir().join("blobs");

@@ -72,8 +72,12 @@ pub async fn functions_get_their_headers_and_no_platform_credential(node: &Node,
                 (200, &Value::Null, &Value::Null)
             );
         }
-        let basic = http_client().get(format!("{}{path}", tenant.url()));
-        let basic = basic.basic_auth("me", Some(secret)).send().await.unwrap();
+        let basic = http_client()
+            .get(format!("{}{path}", tenant.url()))
+            .basic_auth("me", Some(secret))
+            .send()
+            .await
+            .unwrap();
         assert_eq!(
             basic.json::<Value>().await.unwrap(),
             json!([null, null, null])

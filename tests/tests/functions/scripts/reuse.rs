@@ -184,8 +184,10 @@ async fn ten_thousand_requests_never_mix_up_their_callers() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_instance_is_reused_until_a_rule_discards_it() {
-    let node = Node::builder().env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32");
-    let node = node.start().await;
+    let node = Node::builder()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
+        .start()
+        .await;
     let tenant = node.tenant("shop").await;
     let upstream = Upstream::start(|_| (200, "ok".into())).await;
     let gate = TcpListener::bind("127.0.0.1:0").await.unwrap();
@@ -335,8 +337,10 @@ async fn idle_instances_are_evicted_when_memory_or_slots_are_needed() {
 #[ignore = "takes minutes; `./check --full` runs it"]
 #[allow(clippy::print_stdout, reason = "reports a measurement")]
 async fn a_thousand_functions_that_reuse_instances_fit_into_2_gib() {
-    let node = Node::builder().env("ORAMA_MEMORY_LIMIT", "2GiB");
-    let node = node.start().await;
+    let node = Node::builder()
+        .env("ORAMA_MEMORY_LIMIT", "2GiB")
+        .start()
+        .await;
     let functions = setting("ORAMA_TEST_FUNCTIONS", 1_000);
     let tenants: Vec<_> = (0..10).map(|number| format!("shop{number}")).collect();
     let tenants = join_all(tenants.iter().map(|name| node.tenant(name))).await;

@@ -47,8 +47,10 @@ fn expected(
 ) -> rusqlite::Result<Vec<Option<i64>>> {
     let transaction = conn.transaction()?;
     let value = |sql: &String| transaction.query_row(sql, [], |row| row.get(0)).optional();
-    let values = call.iter().map(|sql| value(sql).map(Option::flatten));
-    let values = values.collect::<Result<_, _>>()?;
+    let values = call
+        .iter()
+        .map(|sql| value(sql).map(Option::flatten))
+        .collect::<Result<_, _>>()?;
     transaction.commit().map(|()| values)
 }
 

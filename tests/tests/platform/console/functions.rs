@@ -21,8 +21,11 @@ async fn the_link_of_orama_dev_shows_the_latest_function_live() {
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let mut url = None;
     let link = loop {
-        let line = tokio::time::timeout(PATIENCE, lines.next_line()).await;
-        let line = line.unwrap().unwrap().expect("a link");
+        let line = tokio::time::timeout(PATIENCE, lines.next_line())
+            .await
+            .unwrap()
+            .unwrap()
+            .expect("a link");
         let address = line.split(' ').find(|word| word.starts_with("http://127."));
         url = url.or(address.map(str::to_owned));
         if let Some(link) = line.split(' ').find(|word| word.contains("#code=")) {
@@ -71,8 +74,9 @@ async fn the_link_of_orama_dev_shows_the_latest_function_live() {
     std::fs::write(orama.home().join("hello/function.yaml"), settings).unwrap();
     let printed = orama.ok(&["deploy", "hello"]).await;
     let mut words = printed.split_whitespace();
-    let site = words.find(|word| word.starts_with("http://ns-default.localhost:"));
-    let site = site.expect("the URL of the site");
+    let site = words
+        .find(|word| word.starts_with("http://ns-default.localhost:"))
+        .expect("the URL of the site");
     page.until("document.querySelector('.urls a')?.href", json!(site))
         .await;
     page.check().await;
@@ -348,8 +352,10 @@ async fn a_slow_request_is_found_and_explained(shop: &Tenant, page: &mut Console
     for command in ["logs", "trace"] {
         let args = [command, "--slower-than", "500ms", "--text", "slow line"];
         let text = orama.ok(&args).await;
-        let line = text.lines().find(|line| line.contains(" time: "));
-        let line = line.unwrap_or_else(|| panic!("no split in {text}"));
+        let line = text
+            .lines()
+            .find(|line| line.contains(" time: "))
+            .unwrap_or_else(|| panic!("no split in {text}"));
         for part in ["cpu ", " + sql ", " (2 calls) + other "] {
             assert!(line.contains(part), "{line}");
         }

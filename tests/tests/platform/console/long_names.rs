@@ -51,15 +51,20 @@ async fn urls_are_shown_and_tables_fit_at_1280_pixels() {
     if !orama_tests::browser::is_permitted() {
         return;
     }
-    let node = console::node().env("ORAMA_PUBLIC_URL", "https://api.example:8443");
-    let node = node.start().await;
+    let node = console::node()
+        .env("ORAMA_PUBLIC_URL", "https://api.example:8443")
+        .start()
+        .await;
     let namespace = "n".repeat(40);
     let name = "w".repeat(64);
     let long = "W".repeat(64);
     let tenant = node.tenant(&namespace).await;
     let keys = format!("/v1/admin/namespaces/{namespace}/keys");
-    let key = node.admin(Method::POST, &keys, Some(json!({"label": long})));
-    let key = key.await.expect(201).json();
+    let key = node
+        .admin(Method::POST, &keys, Some(json!({"label": long})))
+        .await
+        .expect(201)
+        .json();
     let tenant = tenant.with_credential(key["api_key"].as_str().unwrap());
     let orama = Orama::for_tenant(&tenant).env("ORAMA_ADMIN_TOKEN", node.admin_token());
     let settings =

@@ -207,8 +207,11 @@ async fn named_operators_see_their_name_and_only_what_their_scopes_allow() {
     let keys = "/v1/admin/namespaces/shop/keys";
     let request = json!({"scopes": ["admin", "keys"]});
     let as_ada = shop.with_credential(&ada);
-    let key = as_ada.json(Method::POST, keys, &request).await;
-    let key: CreateKeyResponse = key.expect(201).parse();
+    let key: CreateKeyResponse = as_ada
+        .json(Method::POST, keys, &request)
+        .await
+        .expect(201)
+        .parse();
     let developer = shop.with_credential(&key.api_key);
     developer.deploy(Deploy::new("echo", &guests::echo())).await;
     let request_id = developer.invoke("echo", "{}").await.request_id();

@@ -19,8 +19,9 @@ export default ({ error, padding }) => {
 /// Queues an invocation that fails, and returns its dead letter.
 async fn dead_letter(shop: &Tenant, error: &str, padding: usize) -> Value {
     let input = json!({"error": error, "padding": padding});
-    let request = shop.request(Method::POST, "/v1/functions/mailer/invoke?async=1");
-    let request = request.header("orama-key", format!("customer-{padding}"));
+    let request = shop
+        .request(Method::POST, "/v1/functions/mailer/invoke?async=1")
+        .header("orama-key", format!("customer-{padding}"));
     let queued = request.json(&input).send().await.unwrap();
     assert_eq!(queued.status(), 202);
     let id = queued.json::<Value>().await.unwrap()["invocation_id"].take();
@@ -100,8 +101,10 @@ async fn secrets_and_sign_in_settings_are_changed_and_audited() {
     if !orama_tests::browser::is_permitted() {
         return;
     }
-    let node = console::node().env("ORAMA_EGRESS_ALLOW", "127.0.0.1");
-    let node = node.start().await;
+    let node = console::node()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1")
+        .start()
+        .await;
     let shop = node.tenant("shop").await;
     let source =
         "import { secret } from 'orama'; export default () => ({ value: secret('constructor') })";

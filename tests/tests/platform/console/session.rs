@@ -21,8 +21,9 @@ async fn session_respects_scopes_survives_outages_and_ends_on_revocation() {
     let keys = "/v1/admin/namespaces/shop/keys";
     let reader = node
         .admin(Method::POST, keys, Some(json!({"scopes": ["read"]})))
-        .await;
-    let reader = reader.expect(201).json();
+        .await
+        .expect(201)
+        .json();
     let mut page = Console::start(&node).await;
 
     page.expect_error("401");

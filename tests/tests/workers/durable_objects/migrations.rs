@@ -353,8 +353,11 @@ async fn dev_keeps_objects_when_a_file_is_saved() {
     let mut dev = command.spawn().unwrap();
     let mut lines = BufReader::new(dev.stdout.take().unwrap()).lines();
     let mut line_with = async |text: &str| loop {
-        let line = tokio::time::timeout(PATIENCE, lines.next_line()).await;
-        let line = line.unwrap().unwrap().unwrap();
+        let line = tokio::time::timeout(PATIENCE, lines.next_line())
+            .await
+            .unwrap()
+            .unwrap()
+            .unwrap();
         if line.contains(text) {
             break line;
         }

@@ -53,8 +53,11 @@ impl Key {
             _ => return None,
         };
         if found != self.current {
-            let at = self.unknown.iter().position(|write| *write == found);
-            let at = at.unwrap_or_else(|| panic!("{name} has {found:?}, expected {self:?}"));
+            let at = self
+                .unknown
+                .iter()
+                .position(|write| *write == found)
+                .unwrap_or_else(|| panic!("{name} has {found:?}, expected {self:?}"));
             self.current = self.unknown.remove(at);
         }
         Some(())

@@ -154,8 +154,14 @@ async fn deploy_is_rejected_if_a_queue_would_have_no_working_consumer_or_two() {
 
     // The CLI finds this conflict by itself, so the test uses the HTTP API.
     let upload = shop.0.request(Method::POST, "/v1/modules");
-    let stored = upload.body(guests::constant("1")).send().await.unwrap();
-    let stored: Value = stored.json().await.unwrap();
+    let stored: Value = upload
+        .body(guests::constant("1"))
+        .send()
+        .await
+        .unwrap()
+        .json()
+        .await
+        .unwrap();
     let functions = ["a", "b"].map(|name| {
         let metadata = json!({"name": name, "queue_consumers": jobs()});
         json!({"metadata": metadata, "wasm_cid": stored["wasm_cid"], "proof": stored["proof"]})

@@ -43,16 +43,17 @@ enum Step {
 fn step() -> impl Strategy<Value = Step> {
     let value = || proptest::option::weighted(0.7, any::<u8>());
     let bounds = (0..KEYS.len(), proptest::option::of(1..KEYS.len()));
-    let list = (bounds, any::<bool>(), 1..9usize, 1..4usize);
-    let list = list.prop_map(|((start, end), reverse, limit, replica_batch)| {
-        let listing = Listing {
-            start: key(start),
-            end: end.map(key),
-            reverse,
-            limit,
-        };
-        Step::List(listing, replica_batch)
-    });
+    let list = (bounds, any::<bool>(), 1..9usize, 1..4usize).prop_map(
+        |((start, end), reverse, limit, replica_batch)| {
+            let listing = Listing {
+                start: key(start),
+                end: end.map(key),
+                reverse,
+                limit,
+            };
+            Step::List(listing, replica_batch)
+        },
+    );
     let transaction = proptest::sample::select(vec![
         Step::Begin(TransactionKind::Sync),
         Step::Begin(TransactionKind::Async),

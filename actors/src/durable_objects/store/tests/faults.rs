@@ -38,8 +38,11 @@ async fn crash_leaves_all_of_a_large_commit_or_nothing() {
         assert!(db.commit(&fill_pages(1000, 2)).now_or_never().is_none());
 
         let storage = db.load().await.unwrap().storage;
-        let pages = db.store.pages(&db.database, storage, 0, 1000, 0);
-        let pages = pages.await.unwrap();
+        let pages = db
+            .store
+            .pages(&db.database, storage, 0, 1000, 0)
+            .await
+            .unwrap();
         assert_eq!(pages.len(), 1000);
         assert!(pages.values().all(|page| page[0] == byte));
 

@@ -26,8 +26,9 @@ async fn keys_are_listed_in_batches_without_pages() {
         };
         let listing = db
             .store
-            .list(&db.database, storage, range, reverse, limit, 0);
-        let listing = listing.await.unwrap();
+            .list(&db.database, storage, range, reverse, limit, 0)
+            .await
+            .unwrap();
         let entry = |key: &&'static str| {
             let key = Bytes::from(*key);
             let value = changes.keys[&key].clone().unwrap();
@@ -62,8 +63,9 @@ async fn due_alarms_are_paged_and_limited_to_the_given_shards() {
     loop {
         let due = db
             .store
-            .due_alarms(&db.database, 20, &[Shard(63)], 1, after);
-        let due = due.await.unwrap();
+            .due_alarms(&db.database, 20, &[Shard(63)], 1, after)
+            .await
+            .unwrap();
         assert_eq!(due.next_due, Some(90));
         found.extend(due.objects.iter().map(|alarm| alarm.key.id.0[1]));
         after = due.more;
@@ -92,8 +94,12 @@ async fn due_alarms_are_paged_and_limited_to_the_given_shards() {
 async fn export_notices_a_later_commit() {
     let mut db = Fixture::new().await;
     db.commit(&fill_pages(3, 1)).await.unwrap();
-    let row = db.store.inspect(&db.database, db.key).await.unwrap();
-    let row = row.unwrap();
+    let row = db
+        .store
+        .inspect(&db.database, db.key)
+        .await
+        .unwrap()
+        .unwrap();
     let pages = db.store.export_pages(&db.database, db.key, &row, 1).await;
     assert_eq!(pages.unwrap().unwrap().len(), 2);
     db.commit(&fill_pages(1, 2)).await.unwrap();

@@ -26,8 +26,11 @@ pub(crate) async fn section() -> anyhow::Result<String> {
             client.invoke("echo", "[0]").await;
         }
     }
-    let entry_node = tenant.invoke("echo", "[0]").await;
-    let entry_node = entry_node.header("x-orama-node").to_owned();
+    let entry_node = tenant
+        .invoke("echo", "[0]")
+        .await
+        .header("x-orama-node")
+        .to_owned();
     let (local, excluded) = measure(&tenant, &entry_node, super::duration()).await?;
     ensure!(
         excluded.len() * 100 <= local.len(),

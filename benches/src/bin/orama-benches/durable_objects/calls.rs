@@ -127,8 +127,9 @@ async fn measure(
     let mut responses = [0; 3];
     for round in 0..=rounds() {
         for (i, server) in servers.iter().enumerate() {
-            let measured = load::spread(&server.addrs, &request, CONNECTIONS, duration).await;
-            let measured = measured.context(server.name)?;
+            let measured = load::spread(&server.addrs, &request, CONNECTIONS, duration)
+                .await
+                .context(server.name)?;
             responses[i] += measured.latencies.len();
             if round > 0 {
                 rates[i].push(measured.per_second);

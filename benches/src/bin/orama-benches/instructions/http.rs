@@ -39,8 +39,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     if let Some(older) = std::env::var_os("ORAMA_OLDER") {
         let older = count(older.into()).await?;
         writeln!(text, "| Older |{}", cells(&older))?;
-        let ratios = this.iter().zip(&older);
-        let ratios = ratios.map(|(this, older)| format!(" **{:.3}** |", this / older));
+        let ratios = this
+            .iter()
+            .zip(&older)
+            .map(|(this, older)| format!(" **{:.3}** |", this / older));
         writeln!(text, "| Ratio |{}", String::from_iter(ratios))?;
     }
     Ok(text)

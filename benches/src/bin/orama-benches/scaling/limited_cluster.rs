@@ -104,9 +104,11 @@ impl LimitedCluster {
         args: &[&str],
     ) -> anyhow::Result<Self> {
         let name = |node| format!("orama-bench-{}-{node}", std::process::id());
-        let groups = quotas.iter().enumerate();
-        let groups = groups.map(|(node, percent)| Cgroup::new(&name(node), *percent));
-        let groups: Result<Vec<_>, _> = groups.collect();
+        let groups: Result<Vec<_>, _> = quotas
+            .iter()
+            .enumerate()
+            .map(|(node, percent)| Cgroup::new(&name(node), *percent))
+            .collect();
         let groups = groups.context("cgroups cannot be created; this needs root")?;
         let options = Options {
             args: args.iter().map(|arg| (*arg).to_owned()).collect(),

@@ -20,8 +20,8 @@ fn point_read(tenant: &Tenant, level: &str) -> Request {
         "sql": "SELECT v FROM t WHERE id = ?",
         "args": [ROWS / 2],
         "level": level,
-    });
-    let body = body.to_string();
+    })
+    .to_string();
     Request::post("/v1/rqlite/query", &tenant.credential, body.as_bytes())
 }
 

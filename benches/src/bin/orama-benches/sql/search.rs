@@ -112,8 +112,9 @@ async fn full_text(to: SocketAddr, tenant: &Tenant) -> anyhow::Result<String> {
         let mut nanos = Vec::new();
         while started_at.elapsed() < super::duration() / 4 {
             let sent_at = Instant::now();
-            let rows = search.query_map([terms], |row| Ok((row.get(0)?, row.get(1)?)))?;
-            let rows: Vec<(i64, String)> = rows.collect::<Result<_, _>>()?;
+            let rows: Vec<(i64, String)> = search
+                .query_map([terms], |row| Ok((row.get(0)?, row.get(1)?)))?
+                .collect::<Result<_, _>>()?;
             nanos.push(u64::try_from(sent_at.elapsed().as_nanos())?);
             let as_json = |(id, snippet): &(i64, String)| json!({ "id": id, "snippet": snippet });
             let expected: Vec<Value> = rows.iter().map(as_json).collect();

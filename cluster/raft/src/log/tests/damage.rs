@@ -163,8 +163,9 @@ fn only_the_last_frame_may_be_torn_and_only_by_whole_sectors() {
         assert_eq!(reopened[0].0[&12], entry(7, 12, 3));
         // After a clean close, the same missing sectors are corruption.
         if let Some(torn) = tear(&closed).filter(|t| *t != closed) {
-            let error = engine(&Backend::from_image(torn), SMALL).err();
-            let error = error.unwrap_or_else(|| panic!("lost {lost_sectors:b}"));
+            let error = engine(&Backend::from_image(torn), SMALL)
+                .err()
+                .unwrap_or_else(|| panic!("lost {lost_sectors:b}"));
             assert!(error.to_string().contains("damaged"), "{error}");
         }
     }
@@ -187,8 +188,10 @@ fn error_names_a_missing_truncated_or_swapped_segment() {
     let good = backend.synced();
     let numbers: Vec<_> = good.keys().copied().collect();
     let assert_rejected = |image: Image, case: &str| {
-        let error = engine(&Backend::from_image(image), SMALL).err();
-        let error = error.unwrap_or_else(|| panic!("{case}")).to_string();
+        let error = engine(&Backend::from_image(image), SMALL)
+            .err()
+            .unwrap_or_else(|| panic!("{case}"))
+            .to_string();
         assert!(
             error.contains(".log") && error.contains("damaged"),
             "{case}: {error}"

@@ -66,8 +66,10 @@ async fn weak_reads_use_the_leader_lease_and_replicas_report_staleness() {
         );
         CallOutcome::Arrives
     });
-    let follower = nodes.iter().find(|n| n.group.view().leader != Some(n.id));
-    let follower = follower.unwrap();
+    let follower = nodes
+        .iter()
+        .find(|n| n.group.view().leader != Some(n.id))
+        .unwrap();
     let reads = (0..200).map(|_| follower.group.weak_index(deadline_in(10)));
     for read in futures::future::join_all(reads).await {
         read.unwrap();

@@ -66,8 +66,10 @@ async fn corrupt_snapshot_is_set_aside_and_a_valid_snapshot_is_sent() {
         assert!(nodes[1].purged() > 0, "the learner installed a snapshot");
         assert!(!nodes[0].group.view().stopped);
         let set_aside = nodes[0].dir.path().join("snapshots");
-        let set_aside = fs::read_dir(set_aside).unwrap().flatten();
-        let set_aside = set_aside.filter(|e| e.path().extension().is_some_and(|x| x == "damaged"));
+        let set_aside = fs::read_dir(set_aside)
+            .unwrap()
+            .flatten()
+            .filter(|e| e.path().extension().is_some_and(|x| x == "damaged"));
         assert_eq!(set_aside.count(), 1);
     }
 }

@@ -274,15 +274,21 @@ impl Units {
                 return None;
             }
             // Clauses after the column list may refer to its aliases, which copies their expressions.
-            let aliases = part.items.iter().filter_map(|item| item.last.as_ref());
-            let aliases: BTreeSet<&Name> = aliases.collect();
+            let aliases: BTreeSet<&Name> = part
+                .items
+                .iter()
+                .filter_map(|item| item.last.as_ref())
+                .collect();
             let mut inner = part.rest.units.iter();
             if inner.any(|inner| aliases.iter().any(|name| self.occurs_in(name, *inner))) {
                 return None;
             }
-            let alias_uses = part.rest.names.iter();
-            let alias_uses = alias_uses.filter(|(name, _)| aliases.contains(name));
-            let alias_uses = alias_uses.fold(1u64, |sum, (_, times)| sum.saturating_add(*times));
+            let alias_uses = part
+                .rest
+                .names
+                .iter()
+                .filter(|(name, _)| aliases.contains(name))
+                .fold(1u64, |sum, (_, times)| sum.saturating_add(*times));
             for item in part.items.iter().chain([&part.rest]) {
                 let times = item.names.get(name).copied().unwrap_or(0);
                 sum = sum.saturating_add(times.saturating_mul(alias_uses));

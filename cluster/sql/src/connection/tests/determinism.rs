@@ -85,8 +85,8 @@ type Outcome = (Result<(Vec<Vec<Value>>, u128), String>, u64);
 fn outcome(conn: &Connection, number: u64, sql: &str) -> Outcome {
     let now = [Value::Text("now".into())];
     let args: &[Value] = if sql.contains("?1") { &now } else { &[] };
-    let result = entry_with(conn, number, &LIMITS, &[(sql, args)]);
-    let result = result.map_err(|failure| format!("{failure:?}"));
+    let result =
+        entry_with(conn, number, &LIMITS, &[(sql, args)]).map_err(|failure| format!("{failure:?}"));
     (result, meter::left())
 }
 
@@ -166,11 +166,13 @@ fn plans_do_not_depend_on_connection_history() {
         ] {
             let sql = format!("EXPLAIN {query}");
             let mut statement = conn.sql().prepare(&sql).unwrap();
-            let rows = statement.query_map([], |row| {
-                let row: rusqlite::Result<Vec<Value>> = (0..7).map(|i| row.get(i)).collect();
-                Ok(format!("{:?}", row?))
-            });
-            let rows = rows.unwrap().map(Result::unwrap);
+            let rows = statement
+                .query_map([], |row| {
+                    let row: rusqlite::Result<Vec<Value>> = (0..7).map(|i| row.get(i)).collect();
+                    Ok(format!("{:?}", row?))
+                })
+                .unwrap()
+                .map(Result::unwrap);
             // Ignore the Transaction opcode, which includes a count of schema loads.
             let rows = rows.filter(|row| !row.contains("\"Transaction\""));
             plans.push(rows.collect::<Vec<_>>());

@@ -121,8 +121,8 @@ fn memory_limit_is_equal_on_fresh_and_warm_connections() {
             let read = false;
             conn.memory.set(raw::Allowance { bytes, read });
             let limits = SqlLimits { steps, ..LIMITS };
-            let result = entry_with(conn, number, &limits, &[(sql, &[])]);
-            let result = result.map_err(|failure| format!("{failure:?}"));
+            let result = entry_with(conn, number, &limits, &[(sql, &[])])
+                .map_err(|failure| format!("{failure:?}"));
             (result, meter::left(), raw::last_watched())
         };
         let first = run(&warm);

@@ -262,21 +262,22 @@ impl Histories<'_> {
             disk::make_subdir(&staged)?;
             let temp_path = staged.join(layout::staged_name());
             let space = &self.state.space;
-            let written = space.copy(&self.state.dir, pin.bytes, || pin.write(&temp_path));
-            let written = written.and_then(|(bytes, sum)| {
-                let damage = self
-                    .databases
-                    .find_damage(&temp_path)
-                    .map_err(super::io_error)?;
-                if let Some(why) = damage.as_ref().filter(|_| !slot.retired()) {
-                    self.databases.record_damage(&slot.id, why);
-                }
-                self.with_store(slot, |store| match damage {
-                    None => store.place_base(index, &temp_path, bytes, sum),
-                    Some(_) => store.withdraw_base(index),
+            let written = space
+                .copy(&self.state.dir, pin.bytes, || pin.write(&temp_path))
+                .and_then(|(bytes, sum)| {
+                    let damage = self
+                        .databases
+                        .find_damage(&temp_path)
+                        .map_err(super::io_error)?;
+                    if let Some(why) = damage.as_ref().filter(|_| !slot.retired()) {
+                        self.databases.record_damage(&slot.id, why);
+                    }
+                    self.with_store(slot, |store| match damage {
+                        None => store.place_base(index, &temp_path, bytes, sum),
+                        Some(_) => store.withdraw_base(index),
+                    });
+                    Ok(())
                 });
-                Ok(())
-            });
             files::remove(&temp_path)?;
             written?;
         }

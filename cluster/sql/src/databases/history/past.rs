@@ -202,8 +202,11 @@ impl Histories<'_> {
 /// base is taken right after it.
 fn skip_failed(writer: Writer, restore: &Record<'_>, path: &Path) -> Result<Writer, PastError> {
     let is_next_entry = restore.previous == writer.mark().applied;
-    let hash = restore.hash.filter(|_| restore.failed && is_next_entry);
-    let hash = hash.ok_or_else(gap)?.to_be_bytes();
+    let hash = restore
+        .hash
+        .filter(|_| restore.failed && is_next_entry)
+        .ok_or_else(gap)?
+        .to_be_bytes();
     drop(writer);
     let sql = "UPDATE _orama_state SET applied = ?1, hash = ?2 WHERE id = 1";
     let updated = files::open(path, true)?.execute(sql, (restore.index.cast_signed(), hash));

@@ -47,8 +47,10 @@ fn run_out(dir: &Path, items: &[Item<'_>]) -> Databases {
 
 fn mark_and_checksum(databases: &Databases) -> (Mark, u128) {
     let dir = tempfile::tempdir().unwrap();
-    let backup = databases.backup(&id("shop"), &dir.path().join("copy.db"));
-    let backup = backup.unwrap().unwrap();
+    let backup = databases
+        .backup(&id("shop"), &dir.path().join("copy.db"))
+        .unwrap()
+        .unwrap();
     (backup.mark, backup.sum)
 }
 

@@ -277,8 +277,11 @@ fn reapplied_entries_ignore_rolled_back_statistics() {
         drop(db.writer);
         let conn = rusqlite::Connection::open(db.dir.path().join("a.db")).unwrap();
         let mut statement = conn.prepare("SELECT c FROM u ORDER BY id").unwrap();
-        let rows = statement.query_map([], |row| row.get::<_, i64>(0)).unwrap();
-        let rows: Vec<i64> = rows.map(Result::unwrap).collect();
+        let rows: Vec<i64> = statement
+            .query_map([], |row| row.get::<_, i64>(0))
+            .unwrap()
+            .map(Result::unwrap)
+            .collect();
         (hash, rows)
     };
     let unbatched = run(1);

@@ -57,8 +57,9 @@ fn the_last_copy_of_a_fenced_database_outlives_snapshots_without_it() {
     let two = id("two");
     let backups = || {
         let dir = dir.path().join("00000001").join("backups");
-        let names = std::fs::read_dir(dir).unwrap();
-        let names = names.map(|e| e.unwrap().file_name().to_string_lossy().into_owned());
+        let names = std::fs::read_dir(dir)
+            .unwrap()
+            .map(|e| e.unwrap().file_name().to_string_lossy().into_owned());
         names.filter(|name| name.starts_with("one-")).count()
     };
     for id in [&one, &two] {

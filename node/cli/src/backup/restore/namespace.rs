@@ -109,8 +109,11 @@ impl Target<'_> {
                     bytes.extend(self.store.get(id, &self.owner(&module))?);
                 }
                 let path = ["admin", "restore", "modules"];
-                let request = self.client.build_request(Method::POST, &path, &[])?;
-                let request = request.timeout(TRANSFER_TIMEOUT).body(bytes);
+                let request = self
+                    .client
+                    .build_request(Method::POST, &path, &[])?
+                    .timeout(TRANSFER_TIMEOUT)
+                    .body(bytes);
                 self.client.send(request).await
             };
             match retrying(upload).await {
@@ -171,8 +174,9 @@ impl Target<'_> {
             }
         });
         let path = self.path(&["database"]);
-        let request = self.client.build_request(Method::POST, &path, &[])?;
-        let request = request
+        let request = self
+            .client
+            .build_request(Method::POST, &path, &[])?
             .header(CONTENT_LENGTH, bytes)
             .timeout(TRANSFER_TIMEOUT);
         let body = Body::wrap_stream(stream::iter(blocks));
@@ -186,11 +190,12 @@ impl Target<'_> {
         files: Vec<StoredFile>,
         unread: &Unread,
     ) -> Result<Vec<StoredFile>> {
-        let uploads = stream::iter(files).map(async |file| {
-            let uploaded = retrying(async || self.file(&file).await).await;
-            (file, uploaded)
-        });
-        let mut uploads = uploads.buffer_unordered(UPLOADS);
+        let mut uploads = stream::iter(files)
+            .map(async |file| {
+                let uploaded = retrying(async || self.file(&file).await).await;
+                (file, uploaded)
+            })
+            .buffer_unordered(UPLOADS);
         let mut lost = Vec::new();
         while let Some((file, uploaded)) = uploads.next().await {
             match uploaded {
@@ -218,8 +223,9 @@ impl Target<'_> {
         // The database knows which files are parts, and an upload cannot have their name.
         let name = file.name.replace(PART_FILE_NAME, "");
         let part = Part::stream_with_length(chunks, file.bytes).file_name(name);
-        let form = Form::new().part("file", part);
-        let form = form.text("pin", file.pinned.to_string());
+        let form = Form::new()
+            .part("file", part)
+            .text("pin", file.pinned.to_string());
         let path = self.path(&["files"]);
         let response = self.client.form(&path, &[], form, TRANSFER_TIMEOUT);
         let stored: Uploaded = response.await?.parse()?;

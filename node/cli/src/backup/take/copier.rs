@@ -125,16 +125,18 @@ impl Copier<'_> {
         let query = known.map(|version| ("unless_version", version));
         let request = self
             .client
-            .build_request(Method::GET, path, query.as_slice())?;
-        let request = request.timeout(TRANSFER_TIMEOUT);
+            .build_request(Method::GET, path, query.as_slice())?
+            .timeout(TRANSFER_TIMEOUT);
         let mut chunks = ChunkWriter::new(self.store);
         let saved = self
             .client
             .save(request, &mut chunks, Path::new("the backup"));
         let (bytes, headers) = saved.await?;
         self.bytes_read += bytes;
-        let version = headers.get(VERSION_HEADER).and_then(|it| it.to_str().ok());
-        let version = version.map(str::to_owned);
+        let version = headers
+            .get(VERSION_HEADER)
+            .and_then(|it| it.to_str().ok())
+            .map(str::to_owned);
         if bytes == 0 {
             let unchanged = previous.filter(|it| it.version == version);
             return unchanged.ok_or_else(|| self.client.bad_response("it is empty".into()));
@@ -341,8 +343,10 @@ impl Copier<'_> {
 
     /// Requests a record in which the node has wrapped keys with the backup's key.
     pub(super) async fn record<T: DeserializeOwned>(&mut self, path: &[&str]) -> Result<T> {
-        let request = self.client.build_request(Method::GET, path, &[])?;
-        let request = request.header(KEY_HEADER, self.store.key().header()?);
+        let request = self
+            .client
+            .build_request(Method::GET, path, &[])?
+            .header(KEY_HEADER, self.store.key().header()?);
         let response = self.client.send(request).await?;
         self.bytes_read += response.body.len() as u64;
         record::decode(BACKUP_VERSION, &response.body)

@@ -190,8 +190,11 @@ impl CsvFile {
         if record.is_blank() {
             return Ok(());
         }
-        let names = record.cells.iter().map(|cell| cell.text.trim().to_owned());
-        let names: Vec<String> = names.collect();
+        let names: Vec<String> = record
+            .cells
+            .iter()
+            .map(|cell| cell.text.trim().to_owned())
+            .collect();
         for (index, name) in names.iter().enumerate() {
             let before = names.get(..index).unwrap_or_default();
             if !name.is_empty() && before.iter().any(|other| other.eq_ignore_ascii_case(name)) {
@@ -351,8 +354,11 @@ impl CsvFile {
                 Column::with_type(name, declared, not_null, self.keeps_empty_strings, commas);
             Ok(column.with_thousands(&stats.thousands))
         };
-        let named = self.names.iter().zip(&self.stats);
-        let named = named.filter(|(name, _)| !name.is_empty());
+        let named = self
+            .names
+            .iter()
+            .zip(&self.stats)
+            .filter(|(name, _)| !name.is_empty());
         let columns: Vec<Column> = named.map(column).collect::<Result<_, _>>()?;
         self.check(&columns)?;
         Ok(columns)

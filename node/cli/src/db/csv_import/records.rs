@@ -109,8 +109,11 @@ impl<'a> Records<'a> {
         let text = self.buffer.get(..written).unwrap_or_default();
         let mut text = String::from_utf8_lossy(text).into_owned();
         if quoted {
-            let after_quote = read.rsplit('"').next().unwrap_or_default();
-            let after_quote = after_quote.trim_end_matches([self.separator, '\r', '\n']);
+            let after_quote = read
+                .rsplit('"')
+                .next()
+                .unwrap_or_default()
+                .trim_end_matches([self.separator, '\r', '\n']);
             if !after_quote.is_empty() && after_quote.chars().all(|c| padding.contains(c)) {
                 text.truncate(text.len() - after_quote.len());
             }

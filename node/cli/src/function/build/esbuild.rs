@@ -128,8 +128,10 @@ pub async fn bundle(project: &Project, entry: &str, reason: &str) -> Result<Bund
         // If Node.js has failed, its exit status says so.
         let _ = stdin.write_all(files.as_bytes()).await;
     }
-    let output = child.wait_with_output().await;
-    let output = output.map_err(CliError::file("cannot run", "node"))?;
+    let output = child
+        .wait_with_output()
+        .await
+        .map_err(CliError::file("cannot run", "node"))?;
     group.ended();
     if !output.status.success() {
         return Err(CliError::Build(format!(

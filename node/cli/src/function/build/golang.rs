@@ -177,8 +177,10 @@ impl<'a> Compiler<'a> {
         let flags = &project.manifest.build.flags;
         let environment = self.environment(project).await?;
         let go_env = |name: &str| environment.get(name).and_then(Value::as_str).unwrap_or("");
-        let all_flags = flags.iter().map(String::as_str);
-        let mut all_flags = all_flags.chain(go_env("GOFLAGS").split_whitespace());
+        let mut all_flags = flags
+            .iter()
+            .map(String::as_str)
+            .chain(go_env("GOFLAGS").split_whitespace());
         let packages = self.packages(project).await?;
         // C files may include any others.
         if all_flags.any(|flag| flag_refers_to_file(project, flag))
@@ -241,8 +243,10 @@ impl<'a> Compiler<'a> {
         args.extend(project.manifest.build.flags.iter().map(String::as_str));
         args.push(".");
         let output = self.capture_output(self.program, project, &args).await?;
-        let packages = serde_json::Deserializer::from_slice(&output).into_iter::<Package>();
-        let mut packages: Vec<Package> = packages.collect::<Result<_, _>>().ok()?;
+        let mut packages: Vec<Package> = serde_json::Deserializer::from_slice(&output)
+            .into_iter::<Package>()
+            .collect::<Result<_, _>>()
+            .ok()?;
         packages.retain(|package| !package.standard);
         (!packages.is_empty()).then_some(packages)
     }

@@ -106,8 +106,11 @@ pub async fn build_worker(project: &Project, module: &Path, out: &mut Output) ->
 
 /// Writes the module of the bundle that `build.command` made.
 pub fn pack_bundle(project: &Project, module: &Path) -> Result<()> {
-    let map = project.has(SOURCE_MAP).then(|| project.read(SOURCE_MAP));
-    let map = map.transpose().map_err(CliError::Build)?;
+    let map = project
+        .has(SOURCE_MAP)
+        .then(|| project.read(SOURCE_MAP))
+        .transpose()
+        .map_err(CliError::Build)?;
     let script = read_bundle(&WithNodeEnv(project))?;
     write(project, script, map.as_deref(), module)
 }

@@ -94,8 +94,11 @@ impl Invocation {
     }
 
     pub(super) async fn call(&mut self, call: &HostCall) -> Result<HostAnswer> {
-        let raw = call.bytes.iter().map(|it| BASE64.decode(it.as_bytes()));
-        let raw = raw.collect::<Result<Vec<_>, _>>()?;
+        let raw = call
+            .bytes
+            .iter()
+            .map(|it| BASE64.decode(it.as_bytes()))
+            .collect::<Result<Vec<_>, _>>()?;
         let texts = Vec::from_iter(raw.iter().map(|it| String::from_utf8_lossy(it)));
         let args: Vec<&str> = texts.iter().map(AsRef::as_ref).collect();
         // The payload is always the last argument, and may be binary.

@@ -34,8 +34,10 @@ pub fn directory(config: &Config) -> Result<PathBuf> {
     } else {
         "assets.directory"
     };
-    let dir = config.pages_dir().or_else(|| config.assets_dir());
-    let dir = dir.filter(|dir| dir.is_dir());
+    let dir = config
+        .pages_dir()
+        .or_else(|| config.assets_dir())
+        .filter(|dir| dir.is_dir());
     dir.ok_or_else(|| config.invalid(key, "there is no such directory; build the project first"))
 }
 

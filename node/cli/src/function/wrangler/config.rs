@@ -293,8 +293,10 @@ fn select(
         }
         findings.warn(conflict);
     }
-    let built_for = environments.target_environment.take();
-    let built_for = built_for.filter(|name| !name.is_empty());
+    let built_for = environments
+        .target_environment
+        .take()
+        .filter(|name| !name.is_empty());
     let wanted = named.as_deref().or(target);
     let Some(name) = wanted.filter(|_| wanted != built_for.as_deref()) else {
         return Ok(built_for);

@@ -47,13 +47,15 @@ pub(crate) fn migrations(project: &Project) -> Result<Option<Migrations>> {
         .iter()
         .find_map(|it| it.migrations_pattern.as_deref());
     let table = entries.iter().find_map(|it| it.migrations_table.clone());
-    let pattern = pattern.map(|pattern| {
-        let dir = named.unwrap_or(DEFAULT_DIR);
-        let problem =
-            format!("migrations_pattern {pattern:?} must start with the migrations_dir {dir:?}");
-        pattern_within(dir, pattern).ok_or_else(|| config.invalid(KEY, problem))
-    });
-    let pattern = pattern.transpose()?;
+    let pattern = pattern
+        .map(|pattern| {
+            let dir = named.unwrap_or(DEFAULT_DIR);
+            let problem = format!(
+                "migrations_pattern {pattern:?} must start with the migrations_dir {dir:?}"
+            );
+            pattern_within(dir, pattern).ok_or_else(|| config.invalid(KEY, problem))
+        })
+        .transpose()?;
     Ok(has_database(&config).then(|| Migrations {
         dir: named.map_or_else(|| project.dir.join(DEFAULT_DIR), |path| config.path(path)),
         d1: Some(D1Rules { pattern, table }),

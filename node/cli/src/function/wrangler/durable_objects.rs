@@ -63,11 +63,13 @@ fn from_migrations(migrations: &[Migration]) -> Classes {
     for migration in migrations {
         // With `--skip-unsupported`, a transferred class starts empty.
         let transferred = migration.transferred_classes.iter().map(|it| &it.to);
-        let new = migration
+        let new: Vec<String> = migration
             .new_classes
             .iter()
-            .chain(&migration.new_sqlite_classes);
-        let new: Vec<String> = new.chain(transferred).cloned().collect();
+            .chain(&migration.new_sqlite_classes)
+            .chain(transferred)
+            .cloned()
+            .collect();
         for name in &migration.deleted_classes {
             classes.names.remove(name);
         }

@@ -54,8 +54,11 @@ impl PackageJson {
                 continue;
             }
             for prefix in ["pre", "", "post"] {
-                let script = self.scripts.get(&format!("{prefix}{name}"));
-                let script = script.and_then(Value::as_str).unwrap_or_default();
+                let script = self
+                    .scripts
+                    .get(&format!("{prefix}{name}"))
+                    .and_then(Value::as_str)
+                    .unwrap_or_default();
                 for word in script.split(|c: char| c.is_whitespace() || "&|;()'\"".contains(c)) {
                     let program = word.rsplit("bin/").next().unwrap_or(word);
                     if DEPLOYING_WORDS.contains(&program) {

@@ -106,8 +106,8 @@ pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
     let return_results = fields.flag("return_results").map_err(to_api_error)?;
     let statements = fields
         .texts("statements", SQL_TRANSACTION_OPS_MAX)
-        .map_err(to_api_error)?;
-    let statements = statements.unwrap_or_default();
+        .map_err(to_api_error)?
+        .unwrap_or_default();
     let ops = fields.raw("ops").filter(|ops| !is_empty(ops));
     let ops = match (ops, statements.is_empty()) {
         (Some(_), false) => Err(ApiError::validation(

@@ -155,8 +155,13 @@ fn documented_fields_match_parsed_fields() {
         let (_, read) = error.message.split_once("known are ").unwrap();
         let mut read: Vec<&str> = read.split(", ").collect();
         let schema = schema_for!(T);
-        let fields = schema.get("properties").and_then(|all| all.as_object());
-        let mut fields: Vec<&str> = fields.unwrap().keys().map(String::as_str).collect();
+        let mut fields: Vec<&str> = schema
+            .get("properties")
+            .and_then(|all| all.as_object())
+            .unwrap()
+            .keys()
+            .map(String::as_str)
+            .collect();
         read.sort_unstable();
         fields.sort_unstable();
         assert_eq!(fields, read, "{}", T::schema_name());

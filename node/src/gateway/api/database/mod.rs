@@ -119,8 +119,14 @@ impl Api {
     }
 
     pub(super) async fn db_statements(&self, call: &Call) -> HttpResult {
-        let statements = self.platform.admin().statements(&call.namespace()?).await?;
-        let statements: Vec<StatementInfo> = statements.into_iter().map(Into::into).collect();
+        let statements: Vec<StatementInfo> = self
+            .platform
+            .admin()
+            .statements(&call.namespace()?)
+            .await?
+            .into_iter()
+            .map(Into::into)
+            .collect();
         respond::ok(&StatementList {
             count: statements.len(),
             statements,

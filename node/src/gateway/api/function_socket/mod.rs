@@ -86,8 +86,10 @@ impl Api {
             .sockets
             .open(&namespace, &call.request, call.body, limit, &protocols);
         let (response, socket) = opened.await?;
-        let protocol = response.headers().get(SEC_WEBSOCKET_PROTOCOL);
-        let protocol = protocol.and_then(|name| name.to_str().ok().map(str::to_owned));
+        let protocol = response
+            .headers()
+            .get(SEC_WEBSOCKET_PROTOCOL)
+            .and_then(|name| name.to_str().ok().map(str::to_owned));
         let user = call
             .principal
             .end_user()

@@ -82,8 +82,11 @@ async fn connect(rules: Rules) -> Connected {
             }
         }))
     });
-    let server = server.workers(1).disable_signals().bind("127.0.0.1:0");
-    let server = server.unwrap();
+    let server = server
+        .workers(1)
+        .disable_signals()
+        .bind("127.0.0.1:0")
+        .unwrap();
     let addr = server.addrs()[0];
     actix_web::rt::spawn(server.run());
     let stream = TcpStream::connect(addr).await.unwrap();

@@ -162,8 +162,10 @@ impl<T> Class<T> {
             Some("call") => self.call_method(instance, &message),
             Some("get") => Err("an object in Rust has no properties: call a method".into()),
             Some("request") => {
-                let handler = self.fetch.as_ref();
-                let handler = handler.ok_or_else(|| self.lacks("fetch handler"))?;
+                let handler = self
+                    .fetch
+                    .as_ref()
+                    .ok_or_else(|| self.lacks("fetch handler"))?;
                 http::serve(event, message, |request| handler(instance, request))
             }
             _ => Err(UNKNOWN_MESSAGE.into()),

@@ -47,8 +47,9 @@ pub fn serve(classes: &[&dyn AnyClass]) {
 }
 
 fn construct<'a>(class: &'a dyn AnyClass, description: &Json) -> EventHandler<'a> {
-    let handler = class.construct(Object::new(description));
-    let handler = handler.unwrap_or_else(|problem| abort(&problem));
+    let handler = class
+        .construct(Object::new(description))
+        .unwrap_or_else(|problem| abort(&problem));
     seal(false);
     handler
 }

@@ -197,8 +197,11 @@ impl Stub {
         }
         let (response, socket) = self.exchange(&head, &incoming_url(&head), body.as_ref())?;
         let Some(socket) = socket else {
-            let headers = response.headers.iter();
-            let headers: Vec<_> = headers.map(|(name, value)| (&**name, &**value)).collect();
+            let headers: Vec<_> = response
+                .headers
+                .iter()
+                .map(|(name, value)| (&**name, &**value))
+                .collect();
             crate::set_response(response.status, &headers, &response.body)?;
             return Ok(());
         };

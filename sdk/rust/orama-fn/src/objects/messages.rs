@@ -57,8 +57,10 @@ pub(super) struct Message {
 
 impl Message {
     pub(super) fn parse(data: &[u8]) -> Result<Self, String> {
-        let end = data.iter().position(|byte| *byte == b'\n');
-        let end = end.ok_or(UNKNOWN_MESSAGE)?;
+        let end = data
+            .iter()
+            .position(|byte| *byte == b'\n')
+            .ok_or(UNKNOWN_MESSAGE)?;
         Ok(Self {
             head: Json::parse(&data[..end]).map_err(|_| UNKNOWN_MESSAGE)?,
             payload: data[end + 1..].to_vec(),

@@ -111,10 +111,12 @@ impl ObjectSocket {
 
     /// The value of [`Self::set_attachment`].
     pub fn attachment<T: FromJson>(self) -> Result<Option<T>> {
-        let message = self.describe();
-        let message = message.filter(|message| !message.payload.is_empty());
-        let value = message.map(|message| unpack("the attachment", &message.payload));
-        let value = value.transpose();
+        let message = self
+            .describe()
+            .filter(|message| !message.payload.is_empty());
+        let value = message
+            .map(|message| unpack("the attachment", &message.payload))
+            .transpose();
         value.map_err(|problem| Error::new("attachment", problem))
     }
 

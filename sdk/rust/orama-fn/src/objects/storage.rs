@@ -66,8 +66,9 @@ impl Object {
     /// The value of a key.
     pub fn get<T: FromJson>(&self, key: &str) -> Result<Option<T>> {
         let packed = take_result(call!(durable_get(key)));
-        let value = (!packed.is_empty()).then(|| unpack("the stored value", &packed));
-        let value = value.transpose();
+        let value = (!packed.is_empty())
+            .then(|| unpack("the stored value", &packed))
+            .transpose();
         value.map_err(|problem| Error::new("get", problem))
     }
 

@@ -102,10 +102,12 @@ fn lists_match_a_sorted_set() {
             let fields = keys.flat_map(|key| [field(key.as_bytes()), field(b"\x007")]);
             std::iter::once(1).chain(fields.flatten()).collect()
         });
-        let expected = range(start.as_bytes(), end.as_bytes()).into_iter();
-        let expected = expected.filter(|key| key.starts_with(&prefix));
-        let expected = expected.take(options.limit.unwrap_or(u32::MAX) as usize);
-        let expected = expected.map(|key| (key.clone(), 7)).collect();
+        let expected = range(start.as_bytes(), end.as_bytes())
+            .into_iter()
+            .filter(|key| key.starts_with(&prefix))
+            .take(options.limit.unwrap_or(u32::MAX) as usize)
+            .map(|key| (key.clone(), 7))
+            .collect();
         assert_eq!(entries, Ok(expected), "{options:?}");
     }
 }
@@ -127,8 +129,9 @@ fn methods_get_typed_arguments() {
     ] {
         let head = object! { "type": "call", "path": [method] };
         let event = format!("\0\0\0\0\x01\0{head}\n{arguments}");
-        let reply = class.handle(&mut (), &Event::parse(event.as_bytes()).unwrap());
-        let reply = reply.map_or_else(|e| e, |reply| String::from_utf8(reply.message).unwrap());
+        let reply = class
+            .handle(&mut (), &Event::parse(event.as_bytes()).unwrap())
+            .map_or_else(|e| e, |reply| String::from_utf8(reply.message).unwrap());
         assert!(reply.contains(expected), "{reply}");
     }
 }

@@ -27,8 +27,9 @@ fn object_fails_over_within_ten_seconds() {
         for (owner, outage) in cluster.outages().into_iter().enumerate() {
             let survivor = (owner + 1) % 3;
             let prefix = format!("{outage:?}");
-            let counter = Object::counter_owned_by(cluster.node(owner), &shop, &prefix).await;
-            let counter = counter.via(cluster.node(survivor));
+            let counter = Object::counter_owned_by(cluster.node(owner), &shop, &prefix)
+                .await
+                .via(cluster.node(survivor));
             // In the worst case, the failover has to wait for elections.
             for group in [0, group] {
                 cluster.make_leader(survivor, group, owner).await;

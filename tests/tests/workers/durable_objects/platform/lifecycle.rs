@@ -126,8 +126,10 @@ async fn each_event_has_its_own_record_and_limits() {
 
     // An older CLI could not parse a page with this trigger.
     for path in ["/v1/logs", "/v1/functions/app/logs"] {
-        let request = app.tenant.request(reqwest::Method::GET, path);
-        let request = request.header("user-agent", "orama-cli/0.2.18");
+        let request = app
+            .tenant
+            .request(reqwest::Method::GET, path)
+            .header("user-agent", "orama-cli/0.2.18");
         let page = request.send().await.unwrap().text().await.unwrap();
         assert!(page.contains(r#""trigger_type":"function""#), "{path}");
         assert!(!page.contains(r#""trigger_type":"object""#), "{path}");

@@ -245,8 +245,8 @@ fn routine_statements_do_not_evict_a_whole_table_change() {
         .describe(&fixture.id)
         .unwrap()
         .changes;
-    let listed = changes.iter();
-    let listed: Vec<_> = listed
+    let listed: Vec<_> = changes
+        .iter()
         .map(|c| (c.kind, c.rows_affected, c.statement.as_str()))
         .collect();
     let mistake = (ChangeKind::Rows, 1, "UPDATE t SET v = ?");

@@ -66,8 +66,9 @@ impl Random {
 
     fn statement(&mut self) -> SqlOp {
         let sql = STATEMENTS[self.below(STATEMENTS.len())];
-        let words = (0..self.below(30)).map(|_| format!("w{} ", self.below(40)));
-        let words: String = words.collect();
+        let words: String = (0..self.below(30))
+            .map(|_| format!("w{} ", self.below(40)))
+            .collect();
         let number = self.below(12).to_string();
         exec(&sql.replace('#', &number).replace('$', &words))
     }
