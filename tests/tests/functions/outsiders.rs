@@ -141,6 +141,9 @@ async fn a_frame_from_another_origin_has_no_cookie() {
         .metadata("own_auth", json!(true))
         .metadata("own_cors", json!(true));
     owner.deploy(head).await;
+    // With a credential in the query, `Authorization` may be the function's own.
+    let user = node.user(&owner, "eve", json!({})).await;
+    let path = format!("/v1/functions/head/ws?token={}", user.credential);
     let own = node.url();
     for (origin, is_own) in [
         (None, true),
@@ -152,7 +155,9 @@ async fn a_frame_from_another_origin_has_no_cookie() {
         for (authorization, is_sent_by_browser) in [("basic YTpi", true), ("Bearer own", false)] {
             let mut headers = vec![("cookie", "session=ada"), ("authorization", authorization)];
             headers.extend(origin.map(|origin| ("origin", origin)));
-            let seen = &reply(&node, "head", &headers, "order").await["output"]["headers"];
+            let (mut socket, _) = Socket::with_headers(&own, &path, &headers).await.unwrap();
+            socket.send("order").await;
+            let seen = &socket.json().await["output"]["headers"];
             assert_eq!(seen["Cookie"].is_array(), is_own, "{seen}");
             assert_eq!(
                 seen["Authorization"].is_array(),
