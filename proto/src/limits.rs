@@ -176,9 +176,9 @@ pub const SQL_READ_MAX_SECS: u64 = 10;
 pub const SQL_WRITE_MAX_SECS: u64 = 10;
 /// Most steps of SQLite's virtual machine in a transaction: about half a second of simple work.
 pub const SQL_STEPS_MAX: u64 = 20_000_000;
-/// The step limit of a transaction that only builds an index, which cannot be split up.
+/// The step limit of a migration, and of a transaction that only builds an index. Neither can be split up.
 pub const SQL_INDEX_STEPS_MAX: u64 = 100_000_000;
-/// The timeout of building an index, in seconds.
+/// The timeout of a migration or of building an index, in seconds.
 pub const SQL_INDEX_MAX_SECS: u64 = 60;
 /// Largest database of a namespace: default.
 pub const DATABASE_MAX_BYTES: usize = 1024 * MIB;

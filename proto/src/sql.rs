@@ -4,6 +4,7 @@
 //! afterwards.
 
 mod database_id;
+mod migration_checks;
 
 use std::fmt;
 use std::time::Duration;
@@ -14,6 +15,7 @@ use crate::limits::{SQL_INDEX_MAX_SECS, SQL_STEPS_MAX, SQL_WRITE_MAX_SECS};
 use crate::topology::Release;
 use crate::{RequestId, Timestamp};
 pub use database_id::DatabaseId;
+pub use migration_checks::MigrationChecks;
 
 /// An argument of a statement.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -151,16 +153,19 @@ pub enum SqlRules {
     DurableObjects,
     /// An entry can replace a database with the file from a backup. Since release 0.3.4.
     Adoption,
+    /// A transaction may end with [`MigrationChecks`]. Since release 0.3.17.
+    Migrations,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::Adoption;
+    pub const NEWEST: Self = Self::Migrations;
 
     /// The newest rules that a member of this version knows. Every member runs at least [`Release::OLDEST`], so earlier
     /// rules occur only in stored entries.
     pub fn known_by(version: &str) -> Self {
         match Release::from_version(version) {
+            release if release >= Release::MIGRATIONS => Self::Migrations,
             release if release >= Release::ADOPTION => Self::Adoption,
             release if release >= Release::DURABLE_OBJECTS => Self::DurableObjects,
             release if release >= Release::BINDINGS => Self::Objects,
@@ -461,7 +466,8 @@ mod tests {
             ("0.2.17", SqlRules::Sessions),
             ("0.3.2", SqlRules::Objects),
             ("0.3.3", SqlRules::DurableObjects),
-            ("1.0.0", SqlRules::Adoption),
+            ("0.3.16", SqlRules::Adoption),
+            ("1.0.0", SqlRules::Migrations),
             ("dev", SqlRules::Search),
             ("", SqlRules::Search),
         ] {

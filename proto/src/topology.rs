@@ -109,6 +109,8 @@ gates! {
     SHARED_CODE = (0, 3, 14);
     /// `ws_events`, `ws_ping`, commands for a user's sockets, and request heads in the event queue.
     SOCKET_EVENTS = (0, 3, 15);
+    /// Checks a migration inside its transaction.
+    MIGRATIONS = (0, 3, 17);
 }
 
 impl Release {

@@ -26,12 +26,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_cluster::{DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
-use orama_cluster::{explain_limit_failure, rewrite_limit};
+use orama_cluster::{MIGRATION_CHECKS_UNAVAILABLE, explain_limit_failure, rewrite_limit};
 use orama_proto::invocation::Fence;
-use orama_proto::limits::{SQL_READ_MAX_SECS, SQL_STEPS_MAX};
+use orama_proto::limits::{SQL_INDEX_STEPS_MAX, SQL_READ_MAX_SECS, SQL_STEPS_MAX};
 use orama_proto::sql::{
-    DatabaseId, OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlLimits, SqlOp, SqlOutcome,
-    SqlTransaction,
+    DatabaseId, MigrationChecks, OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlLimits,
+    SqlOp, SqlOutcome, SqlRules, SqlTransaction,
 };
 use orama_proto::{Namespace, RequestId};
 use prometheus::Registry;
@@ -81,6 +81,8 @@ pub struct SqlCaller<'a> {
     pub session: Option<&'a SqlSession>,
     /// The format of the rows that the tenant's statements return.
     pub format: RowFormat,
+    /// Set if the caller's transaction is a migration.
+    pub migration: Option<MigrationChecks>,
 }
 
 impl<'a> SqlCaller<'a> {
@@ -92,6 +94,7 @@ impl<'a> SqlCaller<'a> {
             fence: None,
             session: None,
             format: RowFormat::Objects,
+            migration: None,
         }
     }
 
@@ -150,7 +153,9 @@ impl Sql {
     ) -> Result<Written, SqlError> {
         let started_at = Instant::now();
         let limits = SqlLimits {
-            steps: check::steps(&ops),
+            steps: caller
+                .migration
+                .map_or_else(|| check::steps(&ops), |_| SQL_INDEX_STEPS_MAX),
             ..self.limits_of(caller.namespace)
         };
         let deadline = deadline.min(started_at + limits.time());
@@ -180,6 +185,12 @@ impl Sql {
         deadline: Instant,
     ) -> Result<Written, SqlError> {
         check::statements(ops.iter().map(|op| (&*op.sql, &*op.args)))?;
+        if caller.migration.is_some() && self.0.databases.rules() < SqlRules::Migrations {
+            return Err(SqlError::new(
+                SqlCode::Unavailable,
+                MIGRATION_CHECKS_UNAVAILABLE,
+            ));
+        }
         let database = self.database(caller.namespace, deadline).await?;
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
@@ -193,6 +204,7 @@ impl Sql {
         set_row_format(caller.format, tenant_ops.map(|op| &mut op.sql));
         let count = ops.len();
         ops.extend(caller.fence.map(fence::check_attempt));
+        ops.extend(caller.migration.map(MigrationChecks::op));
         let transaction = SqlTransaction {
             database,
             request_id: caller.request_id.clone(),

@@ -24,6 +24,7 @@ mod inline;
 mod scope;
 mod search;
 mod setup;
+mod table_use;
 #[cfg(test)]
 mod tests;
 mod verify;

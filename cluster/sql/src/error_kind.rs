@@ -5,6 +5,12 @@
 
 use crate::{authorizer, reader};
 
+/// The start of a migration's error, before the name of the table.
+pub(crate) const CASCADING_DROP: &str = "DROP TABLE would delete or change rows of another table";
+/// The error of a migration that an older member could not check.
+pub const MIGRATION_CHECKS_UNAVAILABLE: &str =
+    "migrations are checked once all members run release 0.3.17; nothing was changed";
+
 /// An error of a statement that a caller reacts to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SqlErrorKind<'a> {
@@ -22,6 +28,10 @@ pub enum SqlErrorKind<'a> {
     UnusableRowid,
     /// A query would change the database.
     WriteInQuery,
+    /// A migration's `DROP TABLE` reaches another table through a foreign key.
+    CascadingDrop,
+    /// The gateway or a member is too old to check a migration.
+    NoMigrationChecks,
 }
 
 impl<'a> SqlErrorKind<'a> {
@@ -35,6 +45,9 @@ impl<'a> SqlErrorKind<'a> {
             ("FOREIGN KEY constraint failed", _) => Some(Self::ForeignKey),
             // A hint may follow, which names the call to use instead.
             (authorizer::CHANGES | reader::CHANGES, _) => Some(Self::WriteInQuery),
+            (CASCADING_DROP, _) => Some(Self::CascadingDrop),
+            (MIGRATION_CHECKS_UNAVAILABLE, _) => Some(Self::NoMigrationChecks),
+            _ if detail.starts_with("unknown field \"migration\"") => Some(Self::NoMigrationChecks),
             _ if head.starts_with("error in ") => Some(Self::BrokenDependent),
             _ if is_duplicate && head.starts_with("table ") => Some(Self::TableExists),
             _ if is_duplicate => Some(Self::NameInUse),

@@ -7,6 +7,7 @@
 //! have used. The earlier entries are then applied again, the offending entry runs in its own transaction, and the
 //! batch continues. An entry that uses a full-text table is the last of its transaction.
 
+mod drop_guard;
 mod entry;
 mod integrity;
 mod restore;

@@ -48,6 +48,8 @@ const VERSION_OBJECTS: u8 = 14;
 const VERSION_DURABLE_OBJECTS: u8 = 15;
 /// Version of transactions under [`SqlRules::Adoption`].
 const VERSION_ADOPTION: u8 = 16;
+/// Version of transactions under [`SqlRules::Migrations`].
+const VERSION_MIGRATIONS: u8 = 17;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -152,6 +154,7 @@ fn rules(version: u8) -> Result<SqlRules, CommandError> {
         VERSION_OBJECTS => SqlRules::Objects,
         VERSION_DURABLE_OBJECTS => SqlRules::DurableObjects,
         VERSION_ADOPTION => SqlRules::Adoption,
+        VERSION_MIGRATIONS => SqlRules::Migrations,
         other => return Err(CommandError::Version(other)),
     })
 }
@@ -267,6 +270,7 @@ impl Stamper {
                 SqlRules::Objects => VERSION_OBJECTS,
                 SqlRules::DurableObjects => VERSION_DURABLE_OBJECTS,
                 SqlRules::Adoption => VERSION_ADOPTION,
+                SqlRules::Migrations => VERSION_MIGRATIONS,
             };
         }
     }

@@ -167,6 +167,7 @@ fn golden_entries() {
         (14, SqlRules::Objects, "transaction-objects"),
         (15, SqlRules::DurableObjects, "transaction-durable-objects"),
         (16, SqlRules::Adoption, "transaction-adoption"),
+        (17, SqlRules::Migrations, "transaction-migrations"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

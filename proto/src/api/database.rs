@@ -145,6 +145,17 @@ pub struct TransactionRequest {
     pub stop_on_error: Option<bool>,
     /// Has no effect: a failed transaction changes nothing.
     pub partial_results: Option<bool>,
+    /// Makes the transaction a migration, with the limits of building an index. It gets 503 until all members run
+    /// release 0.3.17.
+    pub migration: Option<MigrationOptions>,
+}
+
+/// How a migration is checked.
+#[derive(Debug, JsonSchema)]
+#[schemars(deny_unknown_fields)]
+pub struct MigrationOptions {
+    /// Whether `DROP TABLE` may delete or change rows of a table that outlives the transaction. The default is false.
+    pub allow_data_loss: Option<bool>,
 }
 
 /// One statement of a transaction.

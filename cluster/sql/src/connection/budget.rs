@@ -1,6 +1,7 @@
 //! State that a connection shares with its callbacks: whose statement is being prepared, the remaining step budget,
 //! and the deadline.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU8, AtomicU32, AtomicU64, Ordering::Relaxed};
 use std::time::Instant;
@@ -46,6 +47,8 @@ pub(super) struct Shared {
     denied: Mutex<Option<String>>,
     /// The table that the statement makes, and whether a SELECT fills it.
     created_table: Mutex<Option<(String, bool)>>,
+    /// The tables that compiled statements read, while somebody asks for them.
+    pub(super) read_tables: Mutex<Option<BTreeSet<String>>>,
     references_left: AtomicU32,
     selects_left: AtomicU32,
     /// Pages of the database when an ALTER began.
@@ -218,6 +221,11 @@ impl Shared {
             AuthAction::CreateTable { table_name } => {
                 let created_table = || (table_name.to_owned(), false);
                 self.created_table.lock().get_or_insert_with(created_table);
+            }
+            AuthAction::Read { table_name, .. } => {
+                if let Some(tables) = &mut *self.read_tables.lock() {
+                    tables.insert(table_name.to_ascii_lowercase());
+                }
             }
             AuthAction::Select => {
                 if let Some((_, filled)) = &mut *self.created_table.lock() {

@@ -1,5 +1,7 @@
 //! A checksum of the rows that an entry changed. It is equal on replicas that made the same changes.
 
+use std::collections::BTreeSet;
+
 use orama_proto::sql::SqlRules;
 use rusqlite::types::ValueRef;
 use xxhash_rust::xxh3::xxh3_128;
@@ -18,6 +20,8 @@ pub(super) struct Changes {
     pub(super) largest_rowid: bool,
     /// A row could not be read.
     pub(super) lost: bool,
+    /// The tables with a changed row, while somebody asks for them.
+    pub(super) tables: Option<BTreeSet<Vec<u8>>>,
 }
 
 /// How much of the buffer is kept between two entries.
@@ -54,6 +58,11 @@ impl RowObserver for Changes {
     fn row(&mut self, change: &RowChange<'_>) {
         if change.table == super::STATE_TABLE.as_bytes() {
             return;
+        }
+        if let Some(tables) = &mut self.tables
+            && !tables.contains(change.table)
+        {
+            tables.insert(change.table.to_vec());
         }
         let (old_rowid, new_rowid) = match self.rules {
             SqlRules::First => (change.old_rowid, change.new_rowid),

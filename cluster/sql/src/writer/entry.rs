@@ -4,11 +4,13 @@ use std::time::Instant;
 
 use orama_proto::limits::{SQL_ROWS_MAX, SQL_TRANSACTION_RESULT_MAX_BYTES};
 use orama_proto::sql::{
-    OpDone, OpKind, RowFormat, Rows, SessionState, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules,
+    MigrationChecks, OpDone, OpKind, RowFormat, Rows, SessionState, SqlCode, SqlError, SqlOp,
+    SqlOutcome, SqlRules,
 };
 use rusqlite::Statement;
 
 use super::Item;
+use super::drop_guard::DropGuard;
 use crate::EngineFault;
 use crate::connection::{Connection, Failure};
 use crate::dump::{KeyPragma, inserts_document};
@@ -163,6 +165,10 @@ fn handle_key_pragma(
 }
 
 fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult, EngineFault> {
+    let (migration, ops) = MigrationChecks::of(ops, rules);
+    let mut drop_guard = migration
+        .filter(|checks| !checks.allows_data_loss)
+        .map(|_| DropGuard::default());
     if rules < SqlRules::Sessions && keys_off_position(ops, rules).is_some() {
         conn.enforce_foreign_keys(false)?;
     }
@@ -184,7 +190,13 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
         }
         let op_result = match handle_key_pragma(conn, (ops, at), &mut is_off, rules).transpose() {
             Some(result) => result,
-            None => run_op(conn, op, rules, is_off, &mut bytes_left),
+            None => {
+                let mut run = || run_op(conn, op, rules, is_off, &mut bytes_left);
+                match &mut drop_guard {
+                    Some(guard) => guard.watch(conn, at, statement_of(op, rules).2, run),
+                    None => run(),
+                }
+            }
         };
         let verified = |done| verify_before_platform(conn, &ops[at..], rules).map(|()| done);
         match op_result.and_then(verified) {
@@ -193,10 +205,17 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
             Err(Failure::Fault(fault)) => return Err(fault),
         }
     }
+    if error.is_none()
+        && let Some((at, violation)) = drop_guard.and_then(|guard| guard.violation())
+    {
+        results.truncate(at);
+        error = Some(violation);
+    }
     let mut failed = results.len() as u32;
     if error.is_none() {
+        let recounted = migration.map_or(Ok(()), |_| recount_violations(conn, rules));
         // Check now, because a failing COMMIT would fail every entry of the batch.
-        match conn.verify_entry() {
+        match recounted.and_then(|()| conn.verify_entry()) {
             Ok(()) => {}
             Err(Failure::Statement(e)) => {
                 failed = failed.saturating_sub(1);
@@ -242,6 +261,25 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
         effects: 0,
         scratch_exhausted,
     })
+}
+
+/// Clears SQLite's count of deferred violations if the rows have none. Dropping a parent raises that count, and renaming
+/// its copy into place does not lower it. That is how migrations for D1 rebuild a table.
+fn recount_violations(conn: &Connection, rules: SqlRules) -> Result<(), Failure> {
+    if !raw::foreign_keys_violated(conn.sql()) {
+        return Ok(());
+    }
+    let check = SqlOp {
+        kind: OpKind::Exec,
+        sql: "SELECT 1 FROM pragma_foreign_key_check LIMIT 1".to_owned(),
+        args: Vec::new(),
+    };
+    let mut bytes_left = SQL_TRANSACTION_RESULT_MAX_BYTES;
+    let found = run_op(conn, &check, rules, false, &mut bytes_left)?;
+    if found.rows.is_some_and(|rows| rows.count == 0) {
+        conn.settle_foreign_keys()?;
+    }
+    Ok(())
 }
 
 /// Checks the schema if the first of `ops` is the tenant's, and the next is the platform's. That one is not authorized,

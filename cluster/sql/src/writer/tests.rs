@@ -7,6 +7,7 @@ mod faults;
 mod hostile;
 mod keys;
 mod memory;
+mod migrations;
 mod own;
 mod scrub;
 mod search;

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use orama_actors::database::{Fields, TransactionRequest, UnknownFields};
 use orama_cluster::{SqlQuery, first_word};
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
-use orama_proto::sql::{OpKind, SqlError, SqlOp};
+use orama_proto::sql::{MigrationChecks, OpKind, SqlError, SqlOp};
 use orama_proto::{ApiError, Timestamp};
 use serde_json::value::RawValue;
 
@@ -94,12 +94,20 @@ pub(super) fn select(body: &[u8]) -> Result<(SqlQuery, RequestedFreshness, bool)
     Ok((query, RequestedFreshness::read(&fields)?, select.one))
 }
 
-/// Parses the body of `transaction`. The flag is true if the response should include each op's result.
-pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
+#[derive(Debug)]
+pub(super) struct Transaction {
+    pub(super) ops: Vec<SqlOp>,
+    /// Whether the response includes each op's result.
+    pub(super) return_results: bool,
+    pub(super) migration: Option<MigrationChecks>,
+}
+
+/// Parses the body of `transaction`.
+pub(super) fn transaction(body: &[u8]) -> Result<Transaction, ApiError> {
     // Orama clients send the last two flags, which have no effect: a transaction always stops at the first error and
     // rolls back completely.
     let flags = &["return_results", "stop_on_error", "partial_results"];
-    let fields = request(body, &[&["ops", "statements"], flags])?;
+    let fields = request(body, &[&["ops", "statements", "migration"], flags])?;
     for flag in flags {
         fields.flag(flag).map_err(to_api_error)?;
     }
@@ -127,7 +135,28 @@ pub(super) fn transaction(body: &[u8]) -> Result<(Vec<SqlOp>, bool), ApiError> {
             statements.into_iter().enumerate().map(op).collect()
         }
     };
-    Ok((ops?, return_results.unwrap_or_default()))
+    Ok(Transaction {
+        ops: ops?,
+        return_results: return_results.unwrap_or_default(),
+        migration: fields
+            .raw("migration")
+            .map(migration)
+            .transpose()
+            .map_err(to_api_error)?,
+    })
+}
+
+fn migration(raw: &RawValue) -> Result<MigrationChecks, SqlError> {
+    let known_fields: &[&[&str]] = &[&["allow_data_loss"]];
+    let fields = Fields::from_object(
+        raw,
+        "migration".to_owned(),
+        known_fields,
+        UnknownFields::Rejected,
+    )?;
+    Ok(MigrationChecks {
+        allows_data_loss: fields.flag("allow_data_loss")?.unwrap_or_default(),
+    })
 }
 
 /// Parses the body of `create-table`, which accepts any `CREATE` statement.

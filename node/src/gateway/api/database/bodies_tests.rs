@@ -5,7 +5,7 @@ use orama_proto::sql::SqlValue;
 use super::*;
 
 fn transaction(body: &str) -> Result<Vec<SqlOp>, ApiError> {
-    super::transaction(body.as_bytes()).map(|(ops, _)| ops)
+    super::transaction(body.as_bytes()).map(|transaction| transaction.ops)
 }
 
 #[test]
@@ -139,9 +139,10 @@ fn transaction_flags_must_be_booleans() {
         let error = transaction(&body(flag)).unwrap_err();
         assert!(error.message.contains(flag), "{error}");
     }
-    let (_, results) =
-        super::transaction(br#"{"statements":["A"],"return_results":true}"#).unwrap();
-    assert!(results);
+    let body =
+        br#"{"statements":["A"],"return_results":true,"migration":{"allow_data_loss":true}}"#;
+    let parsed = super::transaction(body).unwrap();
+    assert!(parsed.return_results && parsed.migration.unwrap().allows_data_loss);
 }
 
 /// These bodies are parsed by hand, and the types that describe them are only for the reference.

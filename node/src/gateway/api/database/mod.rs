@@ -20,7 +20,9 @@ use orama_proto::api::database::{
     DatabaseInfo, DatabaseList, DatabaseScrubbed, StatementInfo, StatementList,
 };
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_INDEX_MAX_SECS, SQL_READ_MAX_SECS};
-use orama_proto::sql::{OpDone, ReadOptions, Rows, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome};
+use orama_proto::sql::{
+    MigrationChecks, OpDone, ReadOptions, Rows, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome,
+};
 use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
 
 use super::cluster::parse_group;
@@ -155,9 +157,14 @@ impl Api {
 
     pub(super) async fn db_transaction(&self, mut call: Call) -> HttpResult {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
-        let (ops, return_results) = bodies::transaction(&body)?;
-        match self.execute(&call, ops).await? {
-            SqlOutcome::Committed(op_results) => responses::committed(op_results, return_results),
+        let transaction = bodies::transaction(&body)?;
+        match self
+            .execute(&call, transaction.ops, transaction.migration)
+            .await?
+        {
+            SqlOutcome::Committed(op_results) => {
+                responses::committed(op_results, transaction.return_results)
+            }
             // Not reported as a rollback, because no statement is at fault: the namespace was just deleted.
             SqlOutcome::RolledBack { error, .. } if error.code == SqlCode::Unavailable => {
                 Err(to_api_error(error))
@@ -223,11 +230,19 @@ impl Api {
         }
     }
 
-    async fn execute(&self, call: &Call, ops: Vec<SqlOp>) -> Result<SqlOutcome, ApiError> {
+    async fn execute(
+        &self,
+        call: &Call,
+        ops: Vec<SqlOp>,
+        migration: Option<MigrationChecks>,
+    ) -> Result<SqlOutcome, ApiError> {
         let namespace = call.namespace()?;
-        let caller = SqlCaller::new(&namespace, &call.request_id);
+        let caller = SqlCaller {
+            migration,
+            ..SqlCaller::new(&namespace, &call.request_id)
+        };
         schema_audit::describe(&ops);
-        // Uses the longest time limit, which is for building an index. Most transactions get a shorter limit later.
+        // Uses the longest time limit, which is for migrations and indexes. Most transactions get a shorter limit later.
         let deadline = deadline_in(SQL_INDEX_MAX_SECS);
         let written = self.platform.sql().execute(caller, ops, deadline).await;
         Ok(written.map_err(to_api_error)?.outcome)
@@ -235,7 +250,7 @@ impl Api {
 
     /// Runs one statement. If it fails, so does the request.
     async fn execute_one(&self, call: &Call, op: SqlOp) -> Result<OpDone, ApiError> {
-        match self.execute(call, vec![op]).await? {
+        match self.execute(call, vec![op], None).await? {
             SqlOutcome::Committed(mut done) => done
                 .pop()
                 .ok_or_else(|| ApiError::new(ErrorCode::Internal, "no result came back")),
