@@ -68,6 +68,15 @@ impl ApiFailure {
         SqlErrorKind::of(&self.message)
     }
 
+    /// Whether a foreign key may have failed the statement.
+    pub fn is_from_foreign_key(&self) -> bool {
+        match self.sql_kind() {
+            // SQLite names the schema if the missing table is a foreign key's parent.
+            Some(SqlErrorKind::NoSuchTable(table)) => table.starts_with("main."),
+            kind => kind == Some(SqlErrorKind::ForeignKey),
+        }
+    }
+
     /// Whether it is certain that a write did not happen.
     pub fn changed_nothing(&self) -> bool {
         match self.status {

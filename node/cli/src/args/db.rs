@@ -55,9 +55,9 @@ pub enum DbCommand {
     Import(ImportArgs),
     /// Apply pending migrations from a directory
     ///
-    /// Migrations are the files NAME.sql or NAME/migration.sql, applied in name order. Each is applied atomically and
-    /// exactly once, even when several pipelines run this command concurrently. Applied migrations are recorded in the
-    /// table orama_migrations. In a Wrangler project, the files are chosen and ordered as Wrangler does it.
+    /// Migrations are the files NAME.sql, NAME/migration.sql or NAME/up.sql, in the order of their numbers or of the tool
+    /// that they are for. Down parts and undo files never run. Each is applied atomically and exactly once, even when
+    /// several pipelines run this command concurrently. Applied migrations are recorded in the table orama_migrations.
     Migrate(MigrateArgs),
     /// Show the statements with the highest total time since the nodes started, including those run by functions
     Slow {
@@ -286,9 +286,12 @@ pub struct MigrateArgs {
     /// List the pending migrations without applying them
     #[arg(long)]
     pub dry_run: bool,
-    /// Let migrations drop or empty tables with rows, although the database has no record of earlier migrations
+    /// Let DROP TABLE cascade to other tables, and let migrations drop or empty tables of a database without a record
     #[arg(long)]
     pub allow_data_loss: bool,
+    /// Record these files as applied, or all pending files if none is named, and run nothing
+    #[arg(long, value_name = "FILE", num_args = 0.., conflicts_with = "allow_data_loss")]
+    pub mark_applied: Option<Vec<PathBuf>>,
     /// Set by the Vitest plugin, whose settings do not depend on the last build
     #[arg(long, hide = true)]
     pub for_tests: bool,

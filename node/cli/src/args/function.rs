@@ -232,7 +232,7 @@ pub struct DeployAllArgs {
     /// Skip the builds and deploy each existing function.wasm
     #[arg(long)]
     pub no_build: bool,
-    /// Let migrations drop or empty tables with rows, although the database has no record of earlier migrations
+    /// Let DROP TABLE cascade to other tables, and let migrations drop or empty tables of a database without a record
     #[arg(long)]
     pub allow_data_loss: bool,
     /// Confirm a migration that deletes this Durable Object class and all its objects; may be repeated

@@ -4,7 +4,10 @@
 //! Earlier transactions stay committed, and the error says where to resume. Nothing is sent twice.
 
 mod batch;
+mod control;
+mod key_checks;
 mod replace;
+mod script;
 mod shell_dump;
 mod source;
 
@@ -15,11 +18,14 @@ use orama_sql::SqlErrorKind;
 use tokio::sync::mpsc;
 
 pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
-pub(super) use self::source::Kind;
+use self::key_checks::KeyChecks;
+pub(super) use self::key_checks::check as check_foreign_keys;
+pub(super) use self::script::{Script, TOO_LARGE, digested_form};
 use self::source::{FileSummary, OneTable, ReadError, Source};
+pub(super) use self::source::{Kind, SQL_FILE_MAX_BYTES};
 use super::csv_import::NOT_IMPORTED;
 use super::progress::{self, Progress};
-use super::{STATEMENT_TIMEOUT, Statement, csv_import, select};
+use super::{STATEMENT_TIMEOUT, csv_import};
 use crate::App;
 use crate::args::ImportArgs;
 use crate::client::Client;
@@ -27,11 +33,11 @@ use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
 
 /// The endpoint for a tenant's transactions.
-const TRANSACTION: [&str; 2] = ["rqlite", "transaction"];
+pub(super) const TRANSACTION: [&str; 2] = ["rqlite", "transaction"];
 /// Transactions that are read in advance.
 const READ_AHEAD: usize = 2;
 
-const FOREIGN_KEYS_ADVICE: &str = "if rows refer to later rows, begin the file with `PRAGMA foreign_keys=OFF;`, as \
+const FOREIGN_KEYS_ADVICE: &str = "if rows refer to later rows or tables, begin the file with `PRAGMA foreign_keys=OFF;`, as \
     sqlite3's .dump does";
 const EXISTS_ADVICE: &str = "to import one table of an SQLite file, add --table NAME; with --replace, it replaces the \
     existing table";
@@ -100,15 +106,22 @@ pub(super) async fn run(
     // Replace atomically, unless the import is chunked or resumes a chunked import with `--from`.
     if args.replace && !args.chunked && args.from <= 1 {
         let transactions = replace::run(app, client, source, summary.statements, interrupt).await?;
-        check_foreign_keys(app, client).await;
+        key_checks::check(app, client, None).await?;
         return report(app, summary, summary.statements, transactions, false);
     }
+    // A file that only defers its checks must add no violation. One that turns them off may.
+    let tolerated = match summary.key_checks {
+        // A resumed import cannot tell its own rows from others.
+        KeyChecks::AtEnd if args.from > 1 => Some(0),
+        KeyChecks::AtEnd => key_checks::violations(app, client).await,
+        KeyChecks::AsWritten(_) => None,
+    };
     let mut import = Import::new(client, &TRANSACTION, summary);
     import.from = args.from;
     import.can_resume = !args.is_temporary;
     import.send_all(app, &args.file, source, interrupt).await?;
     if import.skipped_foreign_keys {
-        check_foreign_keys(app, client).await;
+        key_checks::check(app, client, tolerated).await?;
     }
     report(app, summary, import.statements, import.transactions, false)
 }
@@ -128,18 +141,6 @@ pub(crate) async fn import_through(
     import
         .send_all(app, file, source, &mut Interrupt::Elsewhere)
         .await
-}
-
-/// Reads a file of SQL as one transaction. Blocks.
-pub(super) fn read_transaction(file: &Path) -> Result<Batch> {
-    let source = Source::open(file, None, None)?;
-    let rejected = |error| CliError::in_file(file, error);
-    source.read_whole().map_err(rejected)
-}
-
-/// Reads SQL text as one transaction, without converting its line ends.
-pub(super) fn read_transaction_verbatim(text: String) -> Option<Batch> {
-    Source::Sql(text).read_whole().ok()
 }
 
 /// Opens and checks the file.
@@ -165,22 +166,6 @@ pub(super) async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work)
         .await
         .map_err(|e| CliError::Failed(format!("reading the file failed: {e}")))
-}
-
-/// Warns about foreign key violations after the import.
-async fn check_foreign_keys(app: &mut App, client: &Client) {
-    #[derive(serde::Deserialize)]
-    struct Count {
-        n: u64,
-    }
-    let statement = Statement::plain("SELECT count(*) AS n FROM pragma_foreign_key_check");
-    match select::<[Count; 1]>(client, &statement).await {
-        Ok([Count { n: 0 }]) => {}
-        Ok([Count { n }]) => app.out.warn(format_args!(
-            "{n} row(s) violate a foreign key; `orama db query 'PRAGMA foreign_key_check'` lists them"
-        )),
-        Err(error) => app.out.warn(format_args!("cannot check the foreign keys: {error}")),
-    }
 }
 
 fn report(
@@ -211,6 +196,7 @@ struct Import<'a> {
     from: usize,
     /// The number of statements in the file.
     total: usize,
+    key_checks: KeyChecks,
     statements: usize,
     transactions: usize,
     /// The position of the last statement that was committed.
@@ -230,6 +216,7 @@ impl<'a> Import<'a> {
             endpoint,
             from: 1,
             total: summary.statements,
+            key_checks: summary.key_checks,
             statements: 0,
             transactions: 0,
             last: None,
@@ -248,8 +235,10 @@ impl<'a> Import<'a> {
     ) -> Result<()> {
         let (sender, mut batches) = mpsc::channel(READ_AHEAD);
         let from = self.from;
+        let key_checks = self.key_checks;
         let mut progress = Progress::begin(app, "statements", self.total);
-        let reader_task = tokio::task::spawn_blocking(move || source.read(from, &sender));
+        let reader_task =
+            tokio::task::spawn_blocking(move || source.read(from, key_checks, &sender));
         loop {
             let batch = tokio::select! {
                 batch = batches.recv(), if !self.is_interrupted => batch,
@@ -351,7 +340,7 @@ impl<'a> Import<'a> {
             None => format!("{first} to {last}"),
         };
         failure.advice = match failure.sql_kind() {
-            Some(SqlErrorKind::ForeignKey) if !keys.off => Some(FOREIGN_KEYS_ADVICE.to_owned()),
+            _ if !keys.off && failure.is_from_foreign_key() => Some(FOREIGN_KEYS_ADVICE.to_owned()),
             Some(SqlErrorKind::TableExists) => Some(EXISTS_ADVICE.to_owned()),
             _ => None,
         };

@@ -9,12 +9,14 @@ mod history;
 mod import;
 mod large_csv;
 mod line_ends;
+mod markers;
 pub(crate) mod migrate;
 mod progress;
 mod response;
 mod scrub;
 mod shell;
 mod slow;
+mod sql_tokens;
 mod staging;
 mod values;
 

@@ -12,7 +12,7 @@ use crate::db::STATEMENT_TIMEOUT;
 use crate::error::Result;
 
 /// The size limit of the SQL and values in one transaction, which is below the server's limit.
-const BATCH_MAX_BYTES: usize = 900 << 10;
+pub(super) const BATCH_MAX_BYTES: usize = 900 << 10;
 /// The same limit for JSON, where a character may take six bytes.
 pub(super) const BATCH_MAX_JSON_BYTES: usize = SQL_BODY_MAX_BYTES - (64 << 10);
 
@@ -47,6 +47,11 @@ pub(in crate::db) struct ForeignKeys {
 }
 
 impl ForeignKeys {
+    pub(super) const OFF: Self = Self {
+        off: true,
+        deferred: false,
+    };
+
     /// Applies a pragma of the file.
     pub(super) fn apply_pragma(&mut self, pragma: KeyPragma) {
         match pragma {
@@ -56,15 +61,15 @@ impl ForeignKeys {
     }
 
     /// The statements that set this state at the beginning of a transaction.
-    fn ops(self) -> impl Iterator<Item = &'static str> {
+    pub(super) fn ops(self) -> impl Iterator<Item = &'static str> {
         let deferred = self.deferred.then_some(KEYS_DEFERRED);
         deferred.into_iter().chain(self.off.then_some(KEYS_OFF))
     }
 }
 
 const KEYS_OFF: &str = r#"{"kind":"exec","sql":"PRAGMA foreign_keys=OFF"}"#;
-const KEYS_ON: &str = r#"{"kind":"exec","sql":"PRAGMA foreign_keys=ON"}"#;
-const KEYS_DEFERRED: &str = r#"{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"}"#;
+pub(super) const KEYS_ON: &str = r#"{"kind":"exec","sql":"PRAGMA foreign_keys=ON"}"#;
+pub(super) const KEYS_DEFERRED: &str = r#"{"kind":"exec","sql":"PRAGMA defer_foreign_keys=ON"}"#;
 
 /// A transaction that is being filled.
 #[derive(Debug)]
@@ -102,11 +107,6 @@ impl Batch {
             ops_max: SQL_TRANSACTION_OPS_MAX - 2,
             ..Self::new(keys)
         }
-    }
-
-    /// Whether the transaction begins by turning foreign keys off.
-    pub(in crate::db) fn ignores_foreign_keys(&self) -> bool {
-        self.keys.off
     }
 
     /// The number of statements that do not come from the file.
@@ -187,9 +187,10 @@ impl Batch {
         self.positions.push(position);
     }
 
-    /// The transaction so far.
-    pub(in crate::db) fn json(&self) -> &str {
-        &self.json
+    /// The body of a request that runs the transaction as a migration.
+    pub(in crate::db) fn into_migration_body(mut self, allow_data_loss: bool) -> Vec<u8> {
+        self.json += &format!("],\"migration\":{{\"allow_data_loss\":{allow_data_loss}}}}}");
+        self.json.into_bytes()
     }
 
     pub(in crate::db) fn into_body(mut self) -> Vec<u8> {
@@ -237,10 +238,7 @@ mod tests {
 
     use super::*;
 
-    const OFF: ForeignKeys = ForeignKeys {
-        off: true,
-        deferred: false,
-    };
+    const OFF: ForeignKeys = ForeignKeys::OFF;
 
     fn at(number: usize) -> StatementPosition {
         StatementPosition { number, line: None }

@@ -8,7 +8,7 @@ use orama_proto::sql::{OpKind, SqlOp};
 use orama_sql::KeyPragma;
 use tokio::sync::mpsc;
 
-use super::source::{FilePart, ReadError, Source};
+use super::source::{FilePart, ReadError, Reading, Source};
 use super::{Batch, ForeignKeys, READ_AHEAD, StatementPosition};
 use crate::App;
 use crate::client::Client;
@@ -117,7 +117,7 @@ fn split(source: &Source, stage: &str, sender: &mpsc::Sender<Batch>) -> Result<B
     let staged_chunks = format!("{stage}_pieces");
     let mut chunk_table_name = None::<String>;
     let mut has_rows = false;
-    source.each(|part| {
+    source.each(Reading::Import, |part| {
         let FilePart::Statement(position, mut op) = part else {
             return Ok(());
         };

@@ -14,17 +14,19 @@ use orama_sql::{
 use tokio::sync::mpsc;
 
 use super::batch::{BATCH_MAX_JSON_BYTES, Batch, ForeignKeys, StatementPosition, encoded};
+use super::control::{self, Control};
+use super::key_checks::{KeyChecks, Survey};
 use super::shell_dump::{
     is_dump_with_virtual_tables, reset_dumped_counters, resets_counters, starts_with_words,
     writes_schema,
 };
-use crate::db::line_ends;
+use crate::db::{line_ends, markers};
 use crate::error::{CliError, Result};
 use crate::prompt::file_bytes;
 use crate::text::{ENCODING_HINT, into_text};
 
 /// The size limit of an SQL file, which is read into memory.
-const SQL_FILE_MAX_BYTES: usize = 1 << 30;
+pub(in crate::db) const SQL_FILE_MAX_BYTES: usize = 1 << 30;
 /// The beginning of every SQLite file, unless it is encrypted.
 const MAGIC: &[u8; 16] = b"SQLite format 3\0";
 /// The beginning of dumps by the sqlite3 shell.
@@ -39,8 +41,8 @@ const UNSUPPORTED: [&str; 6] = [
     "rollback",
 ];
 
-const TOO_LARGE: &str = "the migration exceeds the size of one transaction here: split the file, and load data with \
-    `orama db import`";
+const DOWN_PART: &str =
+    "it is a migration with a down part, which an import would run too: use `orama db migrate`";
 
 const SCHEMA_WRITE: &str = "only a complete dump of the sqlite3 shell, up to its COMMIT, may write the schema table: \
     import the database file instead";
@@ -74,7 +76,7 @@ impl Kind {
 
 /// Why reading ended.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum ReadError {
+pub(in crate::db) enum ReadError {
     #[error("{0}")]
     Dump(#[from] DumpError),
     /// A statement cannot be imported.
@@ -91,12 +93,38 @@ pub(super) struct FileSummary {
     pub(super) statements: usize,
     /// Statements that are left out, such as BEGIN and COMMIT.
     pub(super) skipped: usize,
+    pub(super) key_checks: KeyChecks,
+}
+
+/// What a file is read for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Reading {
+    Import,
+    Migration {
+        /// Whether the file's tool has foreign keys off by default.
+        assumes_keys_off: bool,
+    },
+    /// The digest of a migration, which checks nothing, and leaves out what the first release left out.
+    Digest,
+}
+
+impl Reading {
+    fn classify(self, parsed: &SqlSpan<'_>) -> Result<Option<Control>, String> {
+        if self != Self::Digest {
+            return control::classify(parsed.sql);
+        }
+        Ok(KeyPragma::parse(parsed.sql)
+            .map(Control::ForeignKeys)
+            .or_else(|| parsed.is_dump_frame().then_some(Control::Frame)))
+    }
 }
 
 /// The next part of a file.
 pub(super) enum FilePart {
     Statement(StatementPosition, SqlOp),
     ForeignKeys(KeyPragma),
+    /// The line of a migration's statement that only tunes SQLite.
+    Tuning(usize),
 }
 
 /// The only table to import from an SQLite file.
@@ -143,13 +171,8 @@ impl Source {
             Kind::Sql => {
                 let bytes = file_bytes(file, SQL_FILE_MAX_BYTES)?;
                 match into_text(bytes, encoding.unwrap_or(UTF_8)).map(line_ends::script) {
-                    Ok(Ok(text)) if is_dump_with_virtual_tables(&text) => {
-                        match Dump::from_shell_dump(&text) {
-                            Ok(dump) => Ok(Self::Database(Box::new(dump), None)),
-                            Err(error) => rejected(error.to_string()),
-                        }
-                    }
-                    Ok(Ok(text)) => Ok(Self::Sql(text)),
+                    Ok(Ok(text)) if markers::has_down_part(&text) => rejected(DOWN_PART.into()),
+                    Ok(Ok(text)) => Self::from_text(text).or_else(|error| rejected(error.to_string())),
                     Ok(Err(error)) => rejected(error.to_string()),
                     Err(error) => rejected(format!("{error}; {ENCODING_HINT}")),
                 }
@@ -165,6 +188,15 @@ impl Source {
                 Ok(dump) => Ok(Self::Database(Box::new(dump), table)),
                 Err(error) => rejected(error.to_string()),
             },
+        }
+    }
+
+    /// Takes SQL text whose line ends are converted.
+    pub(super) fn from_text(text: String) -> Result<Self, DumpError> {
+        if is_dump_with_virtual_tables(&text) {
+            Dump::from_shell_dump(&text).map(|dump| Self::Database(Box::new(dump), None))
+        } else {
+            Ok(Self::Sql(text))
         }
     }
 
@@ -185,16 +217,25 @@ impl Source {
     /// When something in the file cannot be imported.
     pub(super) fn check(&self) -> Result<FileSummary, ReadError> {
         let mut statements = 0;
-        let skipped = self.each(|part| match part {
-            FilePart::Statement(position, op) => {
-                statements = position.number;
-                encode_checked(position, &op).map(drop)
+        let mut survey = match self {
+            Self::Sql(text) => Survey::of_text(text),
+            Self::Database(..) => Survey::default(),
+        };
+        let skipped = self.each(Reading::Import, |part| {
+            match part {
+                FilePart::Statement(position, op) => {
+                    statements = position.number;
+                    survey.statement(&op.sql, encode_checked(position, &op)?.0.len());
+                }
+                FilePart::ForeignKeys(pragma) => survey.pragma(pragma),
+                FilePart::Tuning(_) => {}
             }
-            FilePart::ForeignKeys(_) => Ok(()),
+            Ok(())
         })?;
         Ok(FileSummary {
             statements,
             skipped,
+            key_checks: survey.checks(),
         })
     }
 
@@ -203,18 +244,28 @@ impl Source {
     ///
     /// # Errors
     /// When the file cannot be read, or the receiver has ended.
-    pub(super) fn read(&self, from: usize, sender: &mpsc::Sender<Batch>) -> Result<(), ReadError> {
-        let mut keys = ForeignKeys::default();
+    pub(super) fn read(
+        &self,
+        from: usize,
+        key_checks: KeyChecks,
+        sender: &mpsc::Sender<Batch>,
+    ) -> Result<(), ReadError> {
+        let mut keys = match key_checks {
+            KeyChecks::AsWritten(keys) => keys,
+            KeyChecks::AtEnd => ForeignKeys::OFF,
+        };
         let mut batch = Batch::new(keys);
         let flush = |batch: &mut Batch, keys| {
             sender
                 .blocking_send(std::mem::replace(batch, Batch::new(keys)))
                 .map_err(|_| ReadError::Closed)
         };
-        self.each(|part| {
+        self.each(Reading::Import, |part| {
             let (position, op) = match part {
                 FilePart::Statement(position, _) if position.number < from => return Ok(()),
                 FilePart::Statement(position, op) => (position, op),
+                FilePart::Tuning(_) => return Ok(()),
+                FilePart::ForeignKeys(_) if key_checks == KeyChecks::AtEnd => return Ok(()),
                 FilePart::ForeignKeys(pragma) => {
                     keys.apply_pragma(pragma);
                     return if batch.apply_pragma(pragma) {
@@ -243,54 +294,10 @@ impl Source {
         sender.blocking_send(batch).map_err(|_| ReadError::Closed)
     }
 
-    /// Reads all statements as one transaction. If the file turns foreign keys off anywhere, they are off from the
-    /// start, because the pragma has no effect later.
-    ///
-    /// # Errors
-    /// When something cannot be imported, or does not fit into one transaction.
-    pub(super) fn read_whole(&self) -> Result<Batch, ReadError> {
-        let mut keys = ForeignKeys::default();
-        let mut saw_statement = false;
-        self.each(|part| {
-            match part {
-                FilePart::Statement(..) => saw_statement = true,
-                FilePart::ForeignKeys(pragma)
-                    if !saw_statement || pragma == KeyPragma::Enforce(false) =>
-                {
-                    keys.apply_pragma(pragma);
-                }
-                FilePart::ForeignKeys(_) => {}
-            }
-            Ok(())
-        })?;
-        let mut batch = Batch::with_max_size(keys);
-        let too_large = |position| Err(ReadError::Rejected(position, TOO_LARGE.into()));
-        self.each(|part| {
-            match part {
-                FilePart::ForeignKeys(pragma) => {
-                    let has_room =
-                        batch.apply_pragma(pragma) || pragma == KeyPragma::Enforce(false);
-                    // A pragma before the first statement is already part of `keys`.
-                    if let (false, Some(last)) = (has_room, batch.positions.last()) {
-                        return too_large(*last);
-                    }
-                }
-                FilePart::Statement(position, op) => {
-                    let (json, bytes) = encode_checked(position, &op)?;
-                    if !batch.has_room_for(&json, bytes) {
-                        return too_large(position);
-                    }
-                    batch.push(&json, bytes, position);
-                }
-            }
-            Ok(())
-        })?;
-        Ok(batch)
-    }
-
     /// Visits all statements in order. Returns how many were skipped.
     pub(super) fn each(
         &self,
+        reading: Reading,
         mut visit: impl FnMut(FilePart) -> Result<(), ReadError>,
     ) -> Result<usize, ReadError> {
         let mut number = 0;
@@ -304,21 +311,55 @@ impl Source {
         match self {
             Self::Sql(text) => {
                 let is_dump = self.is_dump();
+                let mut is_off = matches!(
+                    reading,
+                    Reading::Migration {
+                        assumes_keys_off: true
+                    }
+                );
+                let mut was_off = is_off;
+                if is_off {
+                    visit(FilePart::ForeignKeys(KeyPragma::Enforce(false)))?;
+                }
                 for parsed in sql_statements(text) {
-                    if let Some(pragma) = KeyPragma::parse(parsed.sql) {
-                        visit(FilePart::ForeignKeys(pragma))?;
-                        continue;
-                    }
-                    if parsed.is_dump_frame() {
-                        skipped += 1;
-                        continue;
-                    }
-                    let op = if is_dump && resets_counters(&parsed) {
-                        bounded_op(&reset_dumped_counters(text))
-                    } else {
-                        import_op(&parsed)
+                    let op = match reading.classify(&parsed) {
+                        Ok(Some(Control::ForeignKeys(pragma))) => {
+                            if let KeyPragma::Enforce(is_on) = pragma {
+                                is_off = !is_on;
+                                was_off |= is_off;
+                            }
+                            visit(FilePart::ForeignKeys(pragma))?;
+                            continue;
+                        }
+                        Ok(Some(Control::Frame)) => {
+                            skipped += 1;
+                            continue;
+                        }
+                        Ok(Some(Control::Tuning))
+                            if matches!(reading, Reading::Migration { .. }) =>
+                        {
+                            visit(FilePart::Tuning(parsed.line))?;
+                            continue;
+                        }
+                        Err(reason) => Err(reason),
+                        _ if is_dump && resets_counters(&parsed) => {
+                            bounded_op(&reset_dumped_counters(text))
+                        }
+                        _ if reading == Reading::Digest => bounded_op(parsed.sql),
+                        _ => import_op(&parsed),
                     };
+                    // Drizzle turns foreign keys on again after the first of several tables that it rebuilds.
+                    let must_not_cascade = was_off
+                        && !is_off
+                        && reading != Reading::Digest
+                        && starts_with_words(&parsed, &["drop", "table"], 2);
+                    if must_not_cascade {
+                        visit(FilePart::ForeignKeys(KeyPragma::Enforce(false)))?;
+                    }
                     visit(numbered(Some(parsed.line), op)?)?;
+                    if must_not_cascade {
+                        visit(FilePart::ForeignKeys(KeyPragma::Enforce(true)))?;
+                    }
                 }
             }
             Self::Database(dump, table) => {
@@ -348,7 +389,10 @@ fn is_finite(value: &SqlValue) -> bool {
 }
 
 /// A statement as JSON with its size, if it fits into one transaction.
-fn encode_checked(position: StatementPosition, op: &SqlOp) -> Result<(String, usize), ReadError> {
+pub(super) fn encode_checked(
+    position: StatementPosition,
+    op: &SqlOp,
+) -> Result<(String, usize), ReadError> {
     let (json, bytes) = encoded(op);
     let subject = match table_of(&op.sql) {
         Some(table) => format!("the row of table {table}"),

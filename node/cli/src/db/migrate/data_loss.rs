@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use orama_proto::sql::quote_identifier;
-use serde::Deserialize;
 use serde::de::IgnoredAny;
 
 use crate::client::Client;
 use crate::db::csv_import::query_rows;
-use crate::db::import::Batch;
-use crate::error::{CliError, Result};
+use crate::db::import::Script;
+use crate::db::sql_tokens::{tokens, unquoted};
+use crate::error::Result;
 
 /// What a statement does to the rows of a table. Names are in lower case.
 #[derive(Debug, PartialEq, Eq)]
@@ -45,18 +45,27 @@ pub(super) struct Tracker<'a> {
 impl<'a> Tracker<'a> {
     /// `tables` has the names of the existing tables, in lower case.
     pub(super) fn new(client: &'a Client, tables: &BTreeSet<String>) -> Self {
-        let own = tables.iter().filter(|name| !name.starts_with("sqlite_"));
-        let origins = own.map(|name| (name.clone(), name.clone())).collect();
+        let origins = tables
+            .iter()
+            .map(|name| (name.clone(), name.clone()))
+            .collect();
         Self { client, origins }
     }
 
     /// A table that would lose all its rows in the next migration.
-    pub(super) async fn lost_table(&mut self, migration: &Batch) -> Result<Option<String>> {
+    pub(super) async fn lost_table(&mut self, migration: &Script) -> Result<Option<String>> {
         let mut dropped = Vec::new();
-        for effect in statements(migration)?.iter().filter_map(|sql| effect(sql)) {
+        for step in &migration.steps {
+            let Some(effect) = effect(&step.op.sql) else {
+                continue;
+            };
             match effect {
                 Effect::Drop(table) => {
-                    dropped.extend(self.origins.remove(&table).map(|origin| (table, origin)));
+                    dropped.extend(
+                        self.origins
+                            .remove(&table)
+                            .map(|origin| (table, origin, step.has_keys_off)),
+                    );
                 }
                 Effect::Delete { table, rows } => {
                     if let Some(origin) = self.origins.get(&table)
@@ -79,10 +88,9 @@ impl<'a> Tracker<'a> {
                 }
             }
         }
-        for (table, origin) in dropped {
+        for (table, origin, has_keys_off) in dropped {
             // Prisma and Drizzle alter a table by replacing it with a copy. With foreign keys on, the drop would cascade.
-            let is_replaced =
-                migration.ignores_foreign_keys() && self.origins.get(&table) == Some(&origin);
+            let is_replaced = has_keys_off && self.origins.get(&table) == Some(&origin);
             if !is_replaced && self.has_rows(&origin).await? {
                 return Ok(Some(origin));
             }
@@ -117,27 +125,21 @@ impl<'a> Tracker<'a> {
     }
 
     async fn has_all_columns(&self, table: &str, selected: &[String]) -> Result<bool> {
-        let columns = super::column_names(self.client, table).await?;
+        let columns = super::database::column_names(self.client, table).await?;
         Ok(selected == ["*"] || columns.iter().all(|it| selected.contains(it)))
     }
 }
 
-fn statements(batch: &Batch) -> Result<Vec<String>> {
-    #[derive(Deserialize)]
-    struct Op {
-        sql: String,
+/// The table that a statement drops, in lower case.
+pub(super) fn dropped_table(sql: &str) -> Option<String> {
+    match effect(sql)? {
+        Effect::Drop(table) => Some(table),
+        _ => None,
     }
-    #[derive(Deserialize)]
-    struct Body {
-        ops: Vec<Op>,
-    }
-    let body: Body = serde_json::from_str(&format!("{}]}}", batch.json()))
-        .map_err(|e| CliError::Failed(format!("cannot check a migration: {e}")))?;
-    Ok(body.ops.into_iter().map(|op| op.sql).collect())
 }
 
 fn effect(sql: &str) -> Option<Effect> {
-    let (offsets, tokens): (Vec<usize>, Vec<String>) = tokens(sql).into_iter().unzip();
+    let (offsets, tokens): (Vec<usize>, Vec<String>) = tokens(sql).unzip();
     let words: Vec<&str> = tokens.iter().map(String::as_str).collect();
     let position = |keyword| words.iter().position(|word| *word == keyword);
     match words.as_slice() {
@@ -178,53 +180,6 @@ fn table_name<'a>(words: &'a [&'a str]) -> Option<(String, &'a [&'a str])> {
         [_, ".", name, rest @ ..] | [name, rest @ ..] => Some((unquoted(name), rest)),
         [] => None,
     }
-}
-
-fn unquoted(token: &str) -> String {
-    let inner = token
-        .get(1..token.len().saturating_sub(1))
-        .unwrap_or_default();
-    match token.get(..1) {
-        Some("[") => inner.to_owned(),
-        Some(quote @ ("\"" | "'" | "`")) => inner.replace(&quote.repeat(2), quote),
-        _ => token.to_owned(),
-    }
-}
-
-/// The words, quoted texts and symbols of a statement in lower case, with their offsets.
-fn tokens(sql: &str) -> Vec<(usize, String)> {
-    let is_in_name = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '$') || !c.is_ascii();
-    let mut tokens = Vec::new();
-    let mut start = 0;
-    while let Some(first) = sql[start..].chars().next() {
-        let rest = &sql[start..];
-        let through = |from: usize, end: &str| {
-            rest[from..]
-                .find(end)
-                .map_or(rest.len(), |at| from + at + end.len())
-        };
-        let is_comment = rest.starts_with("--") || rest.starts_with("/*");
-        let length = match first {
-            '-' if is_comment => through(2, "\n"),
-            '/' if is_comment => through(2, "*/"),
-            '[' => through(1, "]"),
-            '"' | '\'' | '`' => {
-                // A doubled quote continues the text.
-                let mut length = 0;
-                while rest[length..].starts_with(first) {
-                    length = through(length + 1, &rest[..1]);
-                }
-                length
-            }
-            _ if is_in_name(first) => rest.find(|c| !is_in_name(c)).unwrap_or(rest.len()),
-            _ => 1,
-        };
-        if !is_comment && !first.is_ascii_whitespace() {
-            tokens.push((start, rest[..length].to_ascii_lowercase()));
-        }
-        start += length;
-    }
-    tokens
 }
 
 #[cfg(test)]

@@ -1,15 +1,18 @@
-//! Chooses and orders the migration files of a directory.
+//! Lists and reads the files of a directory of migrations.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-use super::glob;
+use super::contents::Contents;
+use super::{glob, layout, names};
 use crate::error::{CliError, Result};
 
-/// The suffix of down migrations, which are ignored.
-const DOWN_SUFFIX: &str = ".down.sql";
-/// The end of the path that tools with one directory per migration use.
+/// The end of the path that Prisma and Drizzle use, with one directory per migration.
 pub(super) const NESTED_FILE: &str = "/migration.sql";
+/// The same for Diesel and rusqlite_migration.
+pub(super) const NESTED_UP_FILE: &str = "/up.sql";
+/// The extensions of migrations that are programs: of goose, refinery and pop.
+const CODE_EXTENSIONS: [&str; 3] = [".go", ".rs", ".fizz"];
 /// Wrangler's default, relative to the directory.
 const DEFAULT_PATTERN: &str = "*.sql";
 
@@ -30,25 +33,45 @@ pub(crate) struct D1Rules {
     pub(crate) table: Option<String>,
 }
 
-/// A migration file.
+/// What happens to a file that the database has not recorded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Role {
+    Migration,
+    /// It runs, although Drizzle's journal does not list it.
+    Unlisted,
+    /// It never runs.
+    Undo,
+    /// Its tool leaves it out too, for this reason.
+    Ignored(&'static str),
+    /// It stops the command, for this reason.
+    Rejected(&'static str),
+}
+
+/// A file of the directory.
 pub(super) struct Migration {
     /// The name in `orama_migrations`.
     pub(super) name: String,
     /// The path within the directory, which Wrangler records and sorts by.
     pub(super) relative: String,
-    pub(super) path: PathBuf,
+    pub(super) role: Role,
+    pub(super) contents: Contents,
 }
 
 impl Migration {
-    fn new(dir: &Path, relative: String) -> Self {
-        Self {
+    fn read(dir: &Path, relative: String) -> Result<Self> {
+        Ok(Self {
             name: relative
                 .strip_suffix(NESTED_FILE)
                 .unwrap_or(&relative)
                 .to_owned(),
-            path: dir.join(&relative),
+            role: Role::Migration,
+            contents: Contents::read(&dir.join(&relative))?,
             relative,
-        }
+        })
+    }
+
+    pub(super) fn is_sql(&self) -> bool {
+        is_sql(&self.relative)
     }
 }
 
@@ -60,35 +83,52 @@ pub(super) struct Found {
 }
 
 impl Found {
-    /// The migrations in order, and the omitted files. Those are migrations too if the project relies on them: it has
-    /// no others, or the database already has one of them.
-    pub(super) fn select(
-        mut self,
-        applied: &BTreeMap<String, String>,
-    ) -> (Vec<Migration>, Vec<Migration>) {
-        let is_relied_on =
-            self.chosen.is_empty() || self.omitted.iter().any(|it| applied.contains_key(&it.name));
-        if is_relied_on && !self.omitted.is_empty() {
-            self.chosen.append(&mut self.omitted);
-            sort_like_wrangler(&mut self.chosen);
+    /// The files in order. The omitted ones are migrations too if the project relies on them: it has no others, or the
+    /// database already has one of them.
+    pub(super) fn select(mut self, applied: &BTreeMap<String, String>) -> Vec<Migration> {
+        if self.omitted.is_empty() {
+            return self.chosen;
         }
-        (self.chosen, self.omitted)
+        let is_relied_on = self.chosen.iter().all(|it| it.role == Role::Undo)
+            || self.omitted.iter().any(|it| applied.contains_key(&it.name));
+        for file in self
+            .omitted
+            .iter_mut()
+            .filter(|it| !is_relied_on && it.role != Role::Undo)
+        {
+            file.role = Role::Ignored(
+                "as in Wrangler: without a migrations_pattern, migrations are the regular files *.sql",
+            );
+        }
+        self.chosen.append(&mut self.omitted);
+        sort_like_wrangler(&mut self.chosen);
+        self.chosen
     }
 }
 
 impl Migrations {
-    /// Lists the directory. Blocks.
+    /// Lists and reads the directory. Blocks.
     pub(super) fn find(&self) -> Result<Found> {
         let dir = &self.dir;
+        let read_all = |paths: Vec<String>| -> Result<Vec<Migration>> {
+            let files: Result<Vec<_>> = paths
+                .into_iter()
+                .map(|path| Migration::read(dir, path))
+                .collect();
+            let mut files = files?;
+            layout::mark_undo_files(&mut files);
+            Ok(files)
+        };
         let mut omitted = Vec::new();
         let Some(rules) = &self.d1 else {
-            let chosen = in_name_order(dir)?;
-            if chosen.is_empty() {
+            let mut chosen = read_all(list_migrations(dir)?)?;
+            if !chosen.iter().any(|it| it.is_sql() && it.role != Role::Undo) {
                 return Err(CliError::Usage(format!(
                     "{} has no migrations: expected files such as 001_users.sql",
                     dir.display()
                 )));
             }
+            layout::arrange(dir, &mut chosen)?;
             return Ok(Found { chosen, omitted });
         };
         let pattern = rules.pattern.as_deref().unwrap_or(DEFAULT_PATTERN);
@@ -105,33 +145,52 @@ impl Migrations {
         };
         let mut paths = Vec::new();
         list_files(dir, "", depth, &mut paths)?;
-        paths.retain(|path| glob::matches(pattern, path) && !path.ends_with(DOWN_SUFFIX));
+        paths.retain(|path| glob::matches(pattern, path));
         if rules.pattern.is_none() {
-            omitted = in_name_order(dir)?;
-            omitted.retain(|it| !paths.contains(&it.relative) && !it.name.starts_with('.'));
+            let mut others = list_migrations(dir)?;
+            others.retain(|it| is_sql(it) && !paths.contains(it) && !it.starts_with('.'));
+            omitted = read_all(others)?;
         }
-        let mut chosen = Vec::from_iter(paths.into_iter().map(|path| Migration::new(dir, path)));
+        let mut chosen = read_all(paths)?;
         sort_like_wrangler(&mut chosen);
         Ok(Found { chosen, omitted })
     }
 }
 
-/// The files `NAME.sql` and `NAME/migration.sql`, in the order of their names.
-fn in_name_order(dir: &Path) -> Result<Vec<Migration>> {
+fn is_sql(path: &str) -> bool {
+    path.to_ascii_lowercase().ends_with(".sql")
+}
+
+fn is_code(name: &str) -> bool {
+    (names::version(name).is_some() || names::lettered_version(name).is_some())
+        && CODE_EXTENSIONS
+            .iter()
+            .any(|extension| name.ends_with(extension))
+        && !name.ends_with("_test.go")
+        && !name.ends_with(".down.fizz")
+}
+
+/// The paths `NAME.sql`, `NAME/migration.sql` and `NAME/up.sql`, and those of migrations that are programs.
+fn list_migrations(dir: &Path) -> Result<Vec<String>> {
     let read_error = || CliError::file("cannot read", dir);
     let mut found = Vec::new();
     for entry in std::fs::read_dir(dir).map_err(read_error())? {
-        let Ok(name) = entry.map_err(read_error())?.file_name().into_string() else {
-            continue;
-        };
-        let nested = format!("{name}{NESTED_FILE}");
-        if name.to_ascii_lowercase().ends_with(".sql") && !name.ends_with(DOWN_SUFFIX) {
-            found.push(Migration::new(dir, name));
-        } else if dir.join(&nested).is_file() {
-            found.push(Migration::new(dir, nested));
+        let name = entry
+            .map_err(read_error())?
+            .file_name()
+            .to_string_lossy()
+            .into_owned();
+        if is_sql(&name) || is_code(&name) {
+            found.push(name);
+        } else {
+            let up_file = names::version(&name).map(|_| NESTED_UP_FILE);
+            let mut nested = [NESTED_FILE]
+                .into_iter()
+                .chain(up_file)
+                .map(|file| format!("{name}{file}"));
+            found.extend(nested.find(|path| dir.join(path).is_file()));
         }
     }
-    found.sort_by(|a, b| a.name.cmp(&b.name));
     Ok(found)
 }
 
@@ -156,10 +215,6 @@ fn list_files(dir: &Path, prefix: &str, depth: usize, paths: &mut Vec<String>) -
 /// Sorts by each part of the path: by its leading number, so that 9 precedes 10, and then by its text. Parts without a
 /// number come last.
 fn sort_like_wrangler(migrations: &mut [Migration]) {
-    let key = |part: &str| {
-        let digits = part.split(|c: char| !c.is_ascii_digit()).next();
-        let number = digits.and_then(|digits| digits.parse::<u128>().ok());
-        (number.unwrap_or(u128::MAX), part.to_owned())
-    };
+    let key = |part: &str| (names::version(part).unwrap_or(u128::MAX), part.to_owned());
     migrations.sort_by_cached_key(|it| Vec::from_iter(it.relative.split('/').map(key)));
 }

@@ -123,3 +123,66 @@ async fn modified_or_invalid_migration_changes_nothing() {
     .await;
     assert_eq!(dry_run.out, "To be applied: 1.sql\n");
 }
+
+#[tokio::test]
+async fn after_an_unknown_outcome_the_record_is_read_behind_the_write() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("1.sql"), "CREATE TABLE t(\nn);\n").unwrap();
+    let command = ["db", "migrate", dir.path().to_str().unwrap()];
+    let unknown = (
+        503,
+        r#"{"error":"not known","code":"SERVICE_UNAVAILABLE","retryable":false}"#,
+    );
+    let digest = "fb71b1e24d3d0c17a81e60fdfbc92d2712fb9afded731c53957eee39dd99092f";
+    let record = format!(r#"{{"items":[{{"name":"1.sql","digest":"{digest}"}}]}}"#);
+    let committed = run_mocked(
+        &command,
+        vec![NONE_YET, NO_ROWS, unknown, unknown, OK, (200, &record)],
+    )
+    .await;
+    assert_eq!(committed.out, "Applied 1.sql\n", "{:?}", committed.result);
+    assert!(committed.requests[4].contains("/v1/rqlite/exec"));
+    for barrier in [OK, (502, "")] {
+        let lost = run_mocked(
+            &command,
+            vec![NONE_YET, NO_ROWS, (504, ""), barrier, NONE_YET],
+        )
+        .await;
+        let error = lost.result.unwrap_err().to_string();
+        assert!(
+            error.contains("unknown whether") && !error.contains("rolled back"),
+            "{error}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn the_cli_guards_a_drop_itself_if_the_cluster_cannot() {
+    let dir = tempfile::tempdir().unwrap();
+    std::fs::write(dir.path().join("1.sql"), "SELECT 1;\nDROP TABLE parent;").unwrap();
+    let command = ["db", "migrate", dir.path().to_str().unwrap()];
+    let tables = (200, r#"{"items":[{"name":"child"}]}"#);
+    let old_gateway = r#"{"error":"the request: unknown field \"migration\"; known are ops","code":"VALIDATION_FAILED"}"#;
+    let old_member = format!(
+        r#"{{"error":"{}","code":"SERVICE_UNAVAILABLE"}}"#,
+        orama_sql::MIGRATION_CHECKS_UNAVAILABLE
+    );
+    let overflow = (
+        409,
+        r#"{"status":"rollback","failed_index":1,"error":"integer overflow"}"#,
+    );
+    for rejection in [(400, old_gateway), (503, &old_member)] {
+        let outcome = run_mocked(
+            &command,
+            vec![NONE_YET, tables, NO_ROWS, rejection, overflow, NONE_YET],
+        )
+        .await;
+        assert!(outcome.requests[3].contains(r#""migration":{"allow_data_loss":false}"#));
+        assert!(outcome.requests[4].contains("pragma_foreign_key_list"));
+        let error = outcome.result.unwrap_err().to_string();
+        assert!(
+            error.contains("1.sql, line 2: DROP TABLE may delete"),
+            "{error}"
+        );
+    }
+}
