@@ -22,6 +22,7 @@ mod leader;
 mod limits;
 mod logs;
 mod mesh_admission;
+mod migrations;
 mod missing_peers;
 mod network;
 mod older_clusters;

@@ -1,6 +1,13 @@
 //! Migrations from Prisma and Drizzle have the same effect through `orama db import`, `orama db shell` and an HTTP
 //! transaction.
 
+mod drops;
+mod dumps;
+mod folders;
+mod generated;
+mod project;
+mod records;
+
 use orama_tests::{Node, Orama, Tenant};
 use reqwest::Method;
 use serde_json::{Value, json};
