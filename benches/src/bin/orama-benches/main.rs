@@ -96,6 +96,7 @@ const BY_NAME: &[Benchmark] = &[
     ("languages", || Box::pin(languages::section())),
     ("javascript/many", || Box::pin(javascript::many_scripts())),
     ("websockets", || Box::pin(websockets::section())),
+    ("sql/migration", || Box::pin(sql::migration::section())),
     ("sql/reads", || Box::pin(sql::reads::section())),
     ("sql/search", || Box::pin(sql::search::section())),
     ("workflows/steps", || Box::pin(workflows::steps())),

@@ -3,6 +3,7 @@
 //! `SQL_SECONDS` (2) is the time for each measurement, and `SQL_NAMESPACES` (2000) the size of `sql/databases`.
 
 pub(crate) mod databases;
+pub(crate) mod migration;
 pub(crate) mod older;
 pub(crate) mod reads;
 pub(crate) mod search;
