@@ -131,9 +131,13 @@ async fn a_line_that_cannot_be_obeyed_stops_all_pending_files() {
 async fn a_migration_has_the_budget_of_an_index() {
     let node = Node::start().await;
     let project = Project::new(&node, "large").await;
-    let count = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 3000000) SELECT count(*) FROM n";
-    let (_, error) = project.database.exec(count, Vec::new()).await.failed();
-    assert!(error.to_string().contains("steps"), "{error}");
+    let count = "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 2000000) SELECT count(*) FROM n";
+    let ordinary = project
+        .orama
+        .run(&["db", "exec", count])
+        .await
+        .expect_code(1);
+    assert!(ordinary.stderr.contains("steps"), "{ordinary:?}");
     let rows = size(10_000, 1_200_000);
     let fill = format!(
         "WITH n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT {rows}) INSERT INTO users SELECT i FROM n"
