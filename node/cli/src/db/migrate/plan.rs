@@ -186,17 +186,20 @@ impl Renames {
             else {
                 continue;
             };
+            // All files without statements are equal, and it does no harm to apply one again.
+            if file
+                .contents
+                .script()
+                .is_ok_and(|script| script.steps.is_empty())
+            {
+                continue;
+            }
             match candidates[..] {
                 [old_name] if taken.insert(old_name) => drop(
                     renames
                         .old_names
                         .insert(file.name.clone(), old_name.clone()),
                 ),
-                // It does no harm to apply a file without statements again.
-                _ if file
-                    .contents
-                    .script()
-                    .is_ok_and(|script| script.steps.is_empty()) => {}
                 _ => {
                     renames.doubt.get_or_insert(format!(
                         "{} has the statements of {}, which was applied and is gone, but so does another file. \
