@@ -229,6 +229,17 @@ fn removed_worker_rejoins_without_losing_or_repeating_messages() {
         for subscriber in &mut subscribers {
             expect_message(subscriber, "before").await;
         }
+        // A worker that already knows of a missing change would count as behind on its return, and close its sockets.
+        let applied = async |node: usize| {
+            cluster
+                .node(node)
+                .metric("orama_raft_applied_index{group=\"meta\"}")
+                .await
+        };
+        until("the worker has all metadata", async || {
+            applied(3).await >= applied(0).await
+        })
+        .await;
         cluster.isolate(3);
         let texts = ["from the member", "from the worker"];
         let is_removed = |status: &ClusterStatus| {
