@@ -111,6 +111,9 @@ gates! {
     SOCKET_EVENTS = (0, 3, 15);
     /// Checks a migration inside its transaction.
     MIGRATIONS = (0, 3, 17);
+    /// Compares committed entries with the leader, reports a diverged member or a wrong clock, and finds a time in a
+    /// history that a wrong clock has dated.
+    RESTORED_MACHINES = (0, 3, 18);
 }
 
 impl Release {
@@ -234,6 +237,12 @@ impl Topology {
         self.nodes
             .values()
             .all(|member| member.release() >= release)
+    }
+
+    /// Whether a node is a member or worker that runs at least this release.
+    pub fn node_supports(&self, node: NodeId, release: Release) -> bool {
+        let known = self.nodes.get(&node).or_else(|| self.workers.get(&node));
+        known.is_some_and(|known| known.release() >= release)
     }
 
     /// Whether every member and worker has this release or a later one.
