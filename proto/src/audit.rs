@@ -78,7 +78,7 @@ impl AuditRecord {
     #[must_use]
     pub fn stamped(mut self) -> Self {
         let truncate = |text: &mut String, limit| text.truncate(text.floor_char_boundary(limit));
-        self.id = uuid::Uuid::now_v7().to_string();
+        self.id = crate::time_ordered_id();
         self.at = Timestamp::now();
         for text in [&mut self.label, &mut self.resource, &mut self.user_agent] {
             truncate(text, TEXT_MAX_BYTES);

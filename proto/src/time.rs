@@ -2,27 +2,52 @@
 
 use std::borrow::Cow;
 use std::fmt;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use ::time::OffsetDateTime;
 use ::time::format_description::well_known::Rfc3339;
 use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::clock;
+
 /// Microseconds since the Unix epoch, UTC. RFC 3339 text in JSON, a number in binary records.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Timestamp(pub u64);
 
 impl Timestamp {
-    /// The current time of this machine's clock.
+    /// The current time: that of the machine's clock, unless the node [knows better](crate::clock).
     pub fn now() -> Self {
-        let since = UNIX_EPOCH.elapsed().unwrap_or_default();
-        Self(u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
+        Self::from_duration(clock::now())
+    }
+    /// The current time, without a jump forward that may still be corrected. Whatever deletes data by age uses this.
+    pub fn settled() -> Self {
+        Self::from_duration(clock::settled())
+    }
+    /// The time of the machine's clock, for comparing it with other clocks.
+    pub fn of_machine() -> Self {
+        Self::from_duration(clock::machine())
+    }
+    pub(crate) fn from_duration(since_epoch: Duration) -> Self {
+        Self(u64::try_from(since_epoch.as_micros()).unwrap_or(u64::MAX))
+    }
+    /// Whether this time is so far after `now` that it was read from a wrong clock.
+    pub fn is_far_ahead_of(self, now: Self) -> bool {
+        Duration::from_micros(self.0.saturating_sub(now.0)) > clock::JUMP_MIN
+    }
+    /// The age of a file by the settled time. It is zero for a modification time in the future.
+    pub fn age_of_file(modified: SystemTime) -> Duration {
+        let now = clock::settled().min(clock::machine());
+        now.saturating_sub(modified.duration_since(UNIX_EPOCH).unwrap_or_default())
     }
     /// The time `age` before now, but not before the epoch.
     pub fn ago(age: Duration) -> Self {
-        let micros = u64::try_from(age.as_micros()).unwrap_or(u64::MAX);
-        Self(Self::now().0.saturating_sub(micros))
+        Self::now().minus(age)
+    }
+    /// The time `age` before this one, but not before the epoch.
+    #[must_use]
+    pub fn minus(self, age: Duration) -> Self {
+        Self(self.0.saturating_sub(Self::from_duration(age).0))
     }
 
     /// Whole seconds since the epoch.

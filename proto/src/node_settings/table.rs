@@ -175,6 +175,8 @@ settings! {
         unless_off(duration(secs(5)..secs(DAY + 1), "must be off, or a duration from 5s to 24h such as 1m"));
     /// Erase deleted namespaces and scrubbed rows from this node's files within this time
     erasure_deadline: flag("TIME").default("1h") => Duration, at_least_a_second;
+    /// Delete nothing by a jump of the clock, or by the time of an outage, until the new time has held for this long
+    clock_settle_time: flag("TIME").default("10m") => Duration, at_least_a_second;
     /// Database size limit per namespace, in bytes or with KiB, MiB, GiB
     // SQLite counts pages of 4 KiB with 32 bits; a new database has a few.
     database_max_bytes: flag("SIZE").default("1GiB") => u64,
