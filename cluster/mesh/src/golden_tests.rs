@@ -23,6 +23,7 @@ fn golden_greetings() {
         ("ping", ControlMessage::Ping),
         ("retire", ControlMessage::Retire),
         ("expected-member", ControlMessage::ExpectedMember),
+        ("already-running", ControlMessage::AlreadyRunning),
     ];
     has_every_variant(messages.iter().map(|(_, it)| it));
     for (sample, message) in messages {

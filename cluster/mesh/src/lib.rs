@@ -7,6 +7,7 @@
 mod addresses;
 mod admission;
 pub mod channel;
+mod duplicate_process;
 #[cfg(test)]
 pub mod fake_network;
 mod frame;
@@ -205,6 +206,10 @@ impl Mesh {
     /// When a node of another cluster with the same secret last looked for one of its members at this node's address.
     pub fn sought_by_other_cluster_at(&self) -> Option<Instant> {
         *self.shared.sought_at.lock()
+    }
+    /// When a peer last rejected this process, because another one with the same key was running.
+    pub fn rejected_as_duplicate_at(&self) -> Option<Instant> {
+        *self.shared.rejected_at.lock()
     }
     /// Whether calls can be sent to the node now, on its own link or through a relay.
     pub fn linked(&self, node: NodeId) -> bool {

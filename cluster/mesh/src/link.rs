@@ -3,8 +3,8 @@
 //! The handshake is complete when all lanes are open, the peer has sent its hello, and it has acknowledged ours.
 //! Outbound calls wait for that. Inbound calls are accepted only after the peer's hello.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -87,6 +87,12 @@ impl CloseReason {
     pub(super) fn other_cluster() -> Self {
         Self::failure(Self::OTHER_CLUSTER, DialError::OtherCluster.to_string())
     }
+    pub(super) fn duplicate_process() -> Self {
+        Self::failure(
+            "refused",
+            "another process with this node's identity is running",
+        )
+    }
     pub(super) fn silent() -> Self {
         Self::failure("silent", "the peer does not respond")
     }
@@ -124,6 +130,8 @@ pub(super) struct Link {
     pub(super) connection: ConnectionId,
     pub(super) node: NodeId,
     pub(super) address: Multiaddr,
+    /// The peer's [`Shared::process_id`], once it has acknowledged this node's hello.
+    pub(super) process_id: OnceLock<Bytes>,
     clients: [Client; 4],
     servers: [Arc<Server>; 4],
     handshake: Mutex<Handshake>,
@@ -162,6 +170,7 @@ impl Link {
             connection,
             node,
             address,
+            process_id: OnceLock::new(),
             clients: Lane::ALL.map(|lane| Client::new(lane, metrics.lane(lane).clone())),
             servers: Lane::ALL.map(|lane| Arc::new(Server::new(lane, metrics))),
             handshake: Mutex::default(),

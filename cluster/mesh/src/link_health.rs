@@ -225,7 +225,7 @@ impl LinkHealth {
 
     pub(super) fn clocks_ahead_ms(&self) -> BTreeMap<NodeId, i64> {
         let peers = self.peers.lock();
-        let now = Timestamp::now();
+        let now = Timestamp::of_machine();
         let up = peers.iter().filter(|(_, peer)| peer.is_up);
         let ahead = up.filter_map(|(node, peer)| {
             let (at, clock) = peer.clock?;
@@ -261,7 +261,7 @@ impl LinkHealth {
     pub(super) fn respond(&self, request: &[u8]) -> BoxFuture<'static, Result<Bytes, Declined>> {
         let report = Report {
             links: self.states(),
-            clock: Timestamp::now(),
+            clock: Timestamp::of_machine(),
             has_lagged: self.has_lagged_within(STALL_DELAY),
             padding: vec![0; request.len().min(PADDING_BYTES)],
         };

@@ -18,7 +18,9 @@ use super::lane::Failure;
 use super::link::{CloseReason, Link};
 use super::shared::Shared;
 use super::transport::{Command, Direction, Opened};
-use super::{BoxFuture, Declined, Incoming, Lane, Peer, Service, link_health, relay};
+use super::{
+    BoxFuture, Declined, Incoming, Lane, Peer, Service, duplicate_process, link_health, relay,
+};
 
 /// The interval between probes, and the length of a tick.
 const PROBE_INTERVAL: Duration = Duration::from_millis(500);
@@ -255,7 +257,10 @@ async fn send_hellos(link: Arc<Link>, shared: Arc<Shared>) {
         let client = link.client(Lane::Heartbeat);
         let deadline = Instant::now() + HANDSHAKE_TIMEOUT;
         match client.call(Service::Hello, bytes.into(), deadline).await {
-            Ok(_) => link.advance(&shared, |handshake| handshake.hello_acknowledged = true),
+            Ok(process_id) => {
+                link.process_id.get_or_init(|| process_id);
+                link.advance(&shared, |handshake| handshake.hello_acknowledged = true);
+            }
             Err(Failure::Declined(why)) => {
                 return close_soon(&link, CloseReason::failure("refused", why));
             }
@@ -278,7 +283,11 @@ fn handle_control_message(
     incoming: &Incoming,
 ) -> BoxFuture<'static, Result<Bytes, Declined>> {
     let response = match ControlMessage::decode(&incoming.body) {
-        Ok(ControlMessage::Ping) => Ok(Bytes::new()),
+        Ok(ControlMessage::Ping) => Ok(shared.process_id.clone()),
+        Ok(ControlMessage::AlreadyRunning) => {
+            *shared.rejected_at.lock() = Some(Instant::now());
+            Ok(Bytes::new())
+        }
         Ok(ControlMessage::ExpectedMember) => {
             *shared.sought_at.lock() = Some(Instant::now());
             Ok(Bytes::new())
@@ -294,7 +303,9 @@ fn handle_control_message(
                 has_other_link && link.is_idle(),
             )]))
         }
-        Ok(ControlMessage::Hello(hello)) => handle_hello(link, shared, hello),
+        Ok(ControlMessage::Hello(hello)) => {
+            return Box::pin(handle_hello(Arc::clone(link), Arc::clone(shared), hello));
+        }
         Err(error) => {
             let label = "greeting_malformed";
             log_violation(link, Lane::Heartbeat, &error.to_string(), label, shared);
@@ -305,18 +316,23 @@ fn handle_control_message(
     Box::pin(std::future::ready(response))
 }
 
-fn handle_hello(link: &Arc<Link>, shared: &Arc<Shared>, hello: Hello) -> Result<Bytes, Declined> {
+async fn handle_hello(
+    link: Arc<Link>,
+    shared: Arc<Shared>,
+    hello: Hello,
+) -> Result<Bytes, Declined> {
     let theirs = hello.cluster;
-    if reject_other_cluster(link, shared.cluster(), theirs, shared) {
+    if reject_other_cluster(&link, shared.cluster(), theirs, &shared) {
         return Err(Declined("this node belongs to another cluster".to_owned()));
     }
-    check_release(link, shared, &hello)?;
+    check_release(&link, &shared, &hello)?;
+    check_process(&link, &shared).await?;
     // Record the addresses before the link is used, because it may close at any moment.
     if let Some(redialler) = shared.rediallers.lock().get(&link.node) {
         redialler.learn(&hello.addresses);
     }
     let mut has_changed = false;
-    link.advance(shared, |handshake| {
+    link.advance(&shared, |handshake| {
         let hello = Some(Arc::new(hello));
         has_changed = handshake.hello.is_some() && handshake.hello != hello;
         handshake.hello = hello;
@@ -324,7 +340,30 @@ fn handle_hello(link: &Arc<Link>, shared: &Arc<Shared>, hello: Hello) -> Result<
     if has_changed {
         shared.links.changed();
     }
-    Ok(Bytes::new())
+    Ok(shared.process_id.clone())
+}
+
+/// Closes a new link if another process with the peer's key still responds.
+async fn check_process(link: &Arc<Link>, shared: &Shared) -> Result<(), Declined> {
+    let others = duplicate_process::other_links(link, shared);
+    if link.has_peer_hello() || others.is_empty() {
+        return Ok(());
+    }
+    let Err(reason) = duplicate_process::check(link, others).await else {
+        return Ok(());
+    };
+    if reason == CloseReason::duplicate_process()
+        && let Some(suppressed) = shared.log_limiter.due_for((link.node, "duplicate"))
+    {
+        tracing::warn!(
+            node = %link.node, address = %link.address, suppressed,
+            "a second process has the identity of a running node, so it runs on a copy of its data directory; its link \
+             is closed"
+        );
+    }
+    let why = Declined(reason.text.clone());
+    close_soon(link, reason);
+    Err(why)
 }
 
 /// Closes the link if the peer's release is too old. The peer logs the error, which is all that its operator sees there.

@@ -7,7 +7,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use libp2p::Multiaddr;
 use orama_proto::log_limiter::LogLimiter;
-use orama_proto::{ClusterId, NodeId};
+use orama_proto::{ClusterId, NodeId, RequestId};
 use parking_lot::{Mutex, RwLock};
 use tokio::sync::{mpsc, watch};
 
@@ -26,6 +26,8 @@ const ATTEMPTS_MAX: usize = 3;
 
 pub(super) struct Shared {
     pub(super) id: NodeId,
+    /// Tells this process from others with the same key.
+    pub(super) process_id: Bytes,
     pub(super) name: String,
     pub(super) version: String,
     /// The configured addresses to advertise. If empty, the listen addresses are advertised.
@@ -40,6 +42,8 @@ pub(super) struct Shared {
     pub(super) impaired: watch::Sender<Vec<NodeId>>,
     /// See [`super::Mesh::sought_by_other_cluster_at`].
     pub(super) sought_at: Mutex<Option<Instant>>,
+    /// See [`super::Mesh::rejected_as_duplicate_at`].
+    pub(super) rejected_at: Mutex<Option<Instant>>,
     pub(super) rediallers: Mutex<HashMap<NodeId, Redialler>>,
     /// The peers that were last rejected for their release, oldest first.
     pub(super) outdated: Mutex<VecDeque<Peer>>,
@@ -69,6 +73,7 @@ impl Shared {
         };
         Self {
             id,
+            process_id: Bytes::from(RequestId::random().to_string()),
             name,
             version,
             advertise,
@@ -79,6 +84,7 @@ impl Shared {
             health: LinkHealth::new(),
             impaired: watch::Sender::default(),
             sought_at: Mutex::default(),
+            rejected_at: Mutex::default(),
             rediallers: Mutex::default(),
             outdated: Mutex::default(),
             commands,
