@@ -6,10 +6,11 @@ use serde::de::DeserializeOwned;
 use serde_bytes::ByteBuf;
 
 use super::container::{self, Header};
+use super::terms::Terms;
 use super::types::{Command, EntryRecord, PayloadRecord, RaftEntry, RaftMembership, VoteRecord};
 use super::wire::{
-    self, Append, Appended, Ballot, Chunk, GroupRequest, GroupResponse, RaftRequest, RaftResponse,
-    SnapshotId, Transfer,
+    self, Append, Appended, Ballot, Chunk, EntryId, GroupRequest, GroupResponse, Lookup,
+    RaftRequest, RaftResponse, SnapshotId, Transfer,
 };
 use crate::golden::{Golden, has_every_variant};
 use crate::testing::{AT, membership};
@@ -69,6 +70,15 @@ fn golden_snapshot_files() {
         assert_eq!(container::take(&mut rest).unwrap(), pairs[0].0);
         assert_eq!(container::take(&mut rest).unwrap(), pairs[0].1);
         write(&header, &body)
+    });
+}
+
+#[test]
+fn golden_terms_of_purged_entries() {
+    let mut terms = Terms::default();
+    terms.extend(AT.index, AT.index, |_| Ok(Some(AT))).unwrap();
+    Golden::open("terms").holds("terms", &terms.encode().unwrap(), |bytes| {
+        Terms::decode(bytes).unwrap().encode().unwrap()
     });
 }
 
@@ -182,6 +192,13 @@ fn golden_messages_to_the_leader() {
             "vouched-index",
             GroupRequest::VouchedIndex(VoteRecord::new(3, 9, true)),
         ),
+        (
+            "lookup",
+            GroupRequest::Lookup {
+                index: 300,
+                vote: VoteRecord::new(3, 9, true),
+            },
+        ),
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
     for (sample, request) in requests {
@@ -191,7 +208,15 @@ fn golden_messages_to_the_leader() {
         index: 300,
         reply: ByteBuf::from(b"reply".to_vec()),
     };
+    let found = Lookup::Found(EntryId {
+        at: AT,
+        sum: Some(4),
+    });
     let responses = [
+        ("lookup-found", GroupResponse::Lookup(found)),
+        ("lookup-ends", GroupResponse::Lookup(Lookup::EndsAt(AT))),
+        ("lookup-unknown", GroupResponse::Lookup(Lookup::Unknown)),
+        ("lookup-later", GroupResponse::Lookup(Lookup::Later)),
         ("committed", committed),
         ("index", GroupResponse::ReadIndex(300)),
         ("not-leader", GroupResponse::NotLeader),

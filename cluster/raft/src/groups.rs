@@ -13,6 +13,7 @@ use tokio::sync::{Semaphore, watch};
 use super::apply_pool::ApplyPool;
 use super::commit_notices::CommitInResponses;
 use super::disk_machine::Backend;
+use super::divergence::LogDivergence;
 use super::fault::{OpenFault, StorageFault};
 use super::group::{Group, GroupOptions, Shared, close};
 use super::link::Links;
@@ -218,6 +219,12 @@ impl Groups {
         running
             .values()
             .any(|group| group.inner.acks.has_lost_entries(node))
+    }
+
+    /// The groups that have lost entries which are committed on this node.
+    pub fn divergences(&self) -> Vec<LogDivergence> {
+        let running = self.inner.running.lock();
+        running.values().filter_map(Group::divergence).collect()
     }
 
     /// Stops a group and deletes its data. The replica must already be removed from both the group and the topology.

@@ -52,6 +52,7 @@ mod snapshot;
 mod start;
 #[cfg(test)]
 mod suite;
+mod terms;
 #[doc(hidden)]
 pub mod testing;
 #[cfg(test)]
@@ -78,6 +79,7 @@ pub use offline_storage::{LogEnd, OfflineStorage};
 pub use pairs_state::Change;
 pub use quorum_recovery::QuorumRecovery;
 pub use recover::Paths;
+pub use terms::Terms;
 pub use timing::{HEARTBEAT_DEFAULT, HEARTBEAT_MAX};
 pub use types::{MembershipRecord, Position};
 pub use wire::APPEND_MAX_BYTES;

@@ -12,6 +12,7 @@ use super::log::LogView;
 use super::machine::{Machine, load_pairs};
 use super::recover::{Paths, reject_lost_log};
 use super::snapshot::{SnapshotFile, SnapshotStore};
+use super::terms::Terms;
 use super::types::Position;
 
 /// The end of a replica's log.
@@ -49,6 +50,18 @@ impl OfflineStorage {
             last,
             newest_command: newest,
         }))
+    }
+
+    /// The terms of the entries that are known to be committed.
+    pub fn terms(&self, group: GroupId) -> Result<Terms, StorageFault> {
+        let mut terms = Terms::read(&self.snapshots, group);
+        if let Some(committed) = self.log.committed(group)? {
+            let first = self.log.ends(group)?.0.map_or(0, |purged| purged.index);
+            terms.extend(first, committed.index, |index| {
+                self.log.position(group, index)
+            })?;
+        }
+        Ok(terms)
     }
 
     /// Loads the group's newest snapshot into `machine`, and replays the log after it.

@@ -240,9 +240,9 @@ impl Group {
                 usize::try_from(bytes).unwrap_or(usize::MAX),
             ))),
             Ok(GroupResponse::Unknown(why)) => Attempt::Done(Err(ProposeFault::Unknown(why))),
-            Ok(GroupResponse::ReadIndex(_)) => Attempt::Done(Err(ProposeFault::Unknown(
-                "the leader sent an unexpected response type".into(),
-            ))),
+            Ok(GroupResponse::ReadIndex(_) | GroupResponse::Lookup(_)) => Attempt::Done(Err(
+                ProposeFault::Unknown("the leader sent an unexpected response type".into()),
+            )),
             Err(error) if error.maybe_handled() => {
                 Attempt::Done(Err(ProposeFault::Unknown(error.to_string())))
             }

@@ -22,8 +22,8 @@ use super::receive::ReceiveError;
 use super::snapshot::SnapshotFile;
 use super::types::{Position, RaftVote, Types, VoteRecord};
 use super::wire::{
-    self, Append, Appended, Ballot, Chunk, GroupRequest, GroupResponse, RaftRequest, RaftResponse,
-    SnapshotId, Transfer, WithCommit,
+    self, Append, Appended, Ballot, Chunk, GroupRequest, GroupResponse, Lookup, RaftRequest,
+    RaftResponse, SnapshotId, Transfer, WithCommit,
 };
 use orama_mesh::{BoxFuture, Declined, Handler, Incoming};
 
@@ -65,7 +65,12 @@ impl Handler for GroupService {
         let groups = self.0.clone();
         Box::pin(async move {
             let (id, message) = wire::read_request::<GroupRequest>(&incoming.body)?;
-            let group = find(&groups, id)?;
+            let group = match (find(&groups, id), &message) {
+                (Err(_), GroupRequest::Lookup { .. }) => {
+                    return wire::response(&GroupResponse::Lookup(Lookup::Later));
+                }
+                (group, _) => group?,
+            };
             let response = match message {
                 // The proposal is spawned, so that it completes even if the caller's link breaks.
                 GroupRequest::Propose(command) => {
@@ -80,6 +85,9 @@ impl Handler for GroupService {
                 GroupRequest::WeakIndex => group.serve_index(ReadConfirmation::Lease).await,
                 GroupRequest::VouchedIndex(vote) => {
                     group.serve_vouched_index(incoming.from, vote).await
+                }
+                GroupRequest::Lookup { index, vote } => {
+                    GroupResponse::Lookup(group.serve_lookup(index, vote).await)
                 }
             };
             if wire::wants_commit(&incoming.body) {
@@ -159,7 +167,7 @@ impl Group {
             RaftRequest::Offer(vote, id) => match self.obsolete_snapshot_response(vote, id) {
                 Some(response) => Ok(response),
                 None => {
-                    self.compare_positions(vote, id.at.into_iter()).await?;
+                    self.compare_with_sender(vote).await?;
                     self.receive(move |incoming| incoming.offer(id)).await
                 }
             },

@@ -120,7 +120,7 @@ impl Group {
                 .map_err(|e| StorageFault::start(id, e))?;
         }
         let (_, last) = recovered.log.ends();
-        let history = History::new(&recovered);
+        let history = History::new(recovered.log.clone(), storage.paths.snapshots.clone());
         let acks = Arc::<AckTracker>::default();
         let published = Arc::new(Published {
             pool: shared.pool.clone(),

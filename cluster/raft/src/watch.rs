@@ -13,9 +13,10 @@ use orama_proto::NodeId;
 use super::apply_queues::State;
 use super::group::{Group, Inner};
 use super::log::{GroupLog, PurgeLimit};
-use super::machine::Published;
+use super::machine::{Published, blocking};
 use super::members::CHANGE_TIMEOUT;
 use super::metrics::Metrics;
+use super::terms;
 use super::types::{Position, Types};
 
 /// A snapshot is also triggered after this many bytes of commands. Large commands would otherwise leave a log that
@@ -133,6 +134,10 @@ impl Observer {
                     _ = ticks.tick() => {
                         let Some(inner) = inner.upgrade() else { return };
                         Group { inner: Arc::clone(&inner) }.check_quorum_contact();
+                        // After a crash, only the commit mark tells acknowledged entries from an uncommitted tail.
+                        if inner.shared.links.is_some() {
+                            observer.log.write_commit_mark();
+                        }
                         if observer.is_stuck_in_joint_config(&changes.borrow_watched()) {
                             tokio::spawn(async move { Group { inner }.complete_joint_change().await });
                         } else if has_disk_machine && is_due(&inner).await {
@@ -165,8 +170,19 @@ impl Observer {
         let PurgeLimit::Snapshot(Some(purge_limit)) = self.log.purge_limit() else {
             return;
         };
+        if purge_limit.index <= self.purged {
+            return;
+        }
+        let dir = inner.history.snapshot_dir.clone();
+        let log = self.log.clone();
+        let group = inner.id;
+        let record = move || terms::record_purged(&dir, group, &log, purge_limit);
+        // The log is purged anyway, because that frees space on a full disk.
+        if let Err(error) = blocking(record).await {
+            tracing::warn!(%group, %error, "cannot store the terms of the entries that are purged");
+        }
         let trigger = inner.raft.trigger();
-        if purge_limit.index > self.purged && trigger.purge_log(purge_limit.index).await.is_ok() {
+        if trigger.purge_log(purge_limit.index).await.is_ok() {
             self.purged = purge_limit.index;
         }
     }

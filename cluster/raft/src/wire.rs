@@ -135,6 +135,32 @@ pub(super) enum GroupRequest {
     WeakIndex,
     /// Requests a read index, with the voter's vote as of the start of the read (see `read.rs`).
     VouchedIndex(VoteRecord),
+    /// Requests the receiver's entry at an index that is committed on the caller, which has this vote. Any replica
+    /// serves it. Releases before 0.3.18 decline it, and later ones never do.
+    Lookup {
+        index: u64,
+        vote: VoteRecord,
+    },
+}
+
+/// Identifies an entry.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct EntryId {
+    pub(super) at: Position,
+    /// xxh3 of its command, if it has one that is not purged.
+    pub(super) sum: Option<u64>,
+}
+
+/// The result of [`GroupRequest::Lookup`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) enum Lookup {
+    Found(EntryId),
+    /// The receiver leads, and its log ends before that index.
+    EndsAt(Position),
+    /// The receiver does not know that entry's term.
+    Unknown,
+    /// The receiver cannot speak for the group now.
+    Later,
 }
 
 /// The response to a [`GroupRequest`].
@@ -158,6 +184,7 @@ pub(super) enum GroupResponse {
     /// The command was throttled and not appended. Contains the retry delay in milliseconds. Older releases treat this
     /// response as an unknown outcome.
     Busy(u64),
+    Lookup(Lookup),
 }
 
 /// A response, and the last entry that the responding node knew to be committed afterwards.

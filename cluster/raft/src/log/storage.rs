@@ -79,6 +79,11 @@ impl GroupLog {
         self.tail.lock().committed
     }
 
+    /// Has a deferred commit mark written, without waiting for that.
+    pub fn write_commit_mark(&self) {
+        self.queue.wake();
+    }
+
     /// Whether nothing was ever written for this group.
     pub fn is_pristine(&self) -> bool {
         let tail = self.tail.lock();

@@ -42,6 +42,24 @@ impl LogView {
         Ok((tail.purged, tail.last))
     }
 
+    /// The last entry that is known to be committed.
+    pub fn committed(&self, group: GroupId) -> Result<Option<Position>, StorageFault> {
+        let tail = self.0.tail(group)?;
+        Ok(tail.committed.max(tail.purged))
+    }
+
+    /// The position of an entry, or of the last purged one. Blocks.
+    pub fn position(&self, group: GroupId, index: u64) -> Result<Option<Position>, StorageFault> {
+        let mut found = self.ends(group)?.0.filter(|at| at.index == index);
+        if found.is_none() {
+            self.0.visit(group, index, index + 1, |entry, _| {
+                found = Some(entry.log_id.into());
+                false
+            })?;
+        }
+        Ok(found)
+    }
+
     /// Visits a group's entries from this index on, until `visit` returns false. Blocks.
     pub fn visit(
         &self,

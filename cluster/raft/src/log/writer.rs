@@ -82,10 +82,15 @@ impl Queue {
         let is_lazy = matches!(&request, Request::Write { done, .. } if matches!(done, Done::Lazy));
         self.requests.send(request).await.map_err(drop)?;
         if !is_lazy || self.requests.capacity() < QUEUE_LEN / 2 {
-            // If the channel is full, a wake-up is already pending.
-            let _ = self.wake.try_send(());
+            self.wake();
         }
         Ok(())
+    }
+
+    /// Makes the writer take what is queued, if anything.
+    pub(super) fn wake(&self) {
+        // If the channel is full, a wake-up is already pending.
+        let _ = self.wake.try_send(());
     }
 }
 

@@ -151,7 +151,7 @@ async fn replica_rejects_a_leader_that_lacks_committed_entries() {
     })
     .await;
     let why = third.group.divergence().unwrap().to_string();
-    assert!(why.contains("orama node recover"), "{why}");
+    assert!(why.contains("is committed on this node"), "{why}");
     write(&nodes, "c").await;
     assert_eq!(third.file_machine.get("lost19").as_deref(), Some("x"));
     assert_eq!(
