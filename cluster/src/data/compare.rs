@@ -183,6 +183,13 @@ impl DataGroups {
     }
 
     async fn fence_diverged(&self, group: GroupId, replica: &Replica, point: Point) {
+        // If the logs differ too, this replica may be the only one with acknowledged writes.
+        let Some(leader) = replica.group.view().leader else {
+            return;
+        };
+        if !replica.group.agrees_with(leader).await {
+            return;
+        }
         let Point { id, mark, .. } = point;
         let machine = Arc::clone(&replica.machine);
         let applied = mark.applied;

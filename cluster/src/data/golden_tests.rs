@@ -423,6 +423,8 @@ fn golden_data_responses() {
         ("history", Response::History(history)),
         ("before", Response::Before(Some(Timestamp(300)))),
         ("rejected", Response::Rejected(error(SqlCode::Internal))),
+        ("ambiguous-time", Response::AmbiguousTime),
+        ("future-time", Response::FutureTime),
         ("restored", Response::Restored(Timestamp(300))),
         ("value", Response::Value(Some("v".into()))),
         ("done", Response::Done),

@@ -196,6 +196,9 @@ pub(super) enum Response {
     /// The results of a session's read, and its bookmark. Since release 0.2.18.
     SessionRows(Vec<Result<Rows, SqlError>>, u64),
     Leader(Option<NodeId>),
+    /// The receiver cannot tell what its database held at that time. This and the next exist since release 0.3.18.
+    AmbiguousTime,
+    FutureTime,
 }
 
 pub(super) fn encode<T: Serialize>(value: &T) -> Result<Bytes, String> {

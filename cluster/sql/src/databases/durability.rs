@@ -169,7 +169,8 @@ impl Databases {
             return Ok(());
         };
         self.check_open()?;
-        self.histories().maintain(Timestamp::now());
+        self.histories().check_dates(Timestamp::now());
+        self.histories().maintain(Timestamp::settled());
         self.table.group_db(|group_db| group_db.checkpoint())?;
         for slot in self.table.dirty() {
             let is_long = {

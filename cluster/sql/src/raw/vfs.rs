@@ -18,7 +18,6 @@ thread_local! {
 
 /// The methods that were replaced.
 struct Original {
-    now: unsafe extern "C" fn(*mut ffi::sqlite3_vfs, *mut ffi::sqlite3_int64) -> c_int,
     sleep: unsafe extern "C" fn(*mut ffi::sqlite3_vfs, c_int) -> c_int,
     open: unsafe extern "C" fn(
         *mut ffi::sqlite3_vfs,
@@ -31,7 +30,7 @@ struct Original {
 
 static ORIGINAL: OnceLock<Original> = OnceLock::new();
 
-/// Sets `now`, in Unix milliseconds, for statements on this thread. `None` selects the system clock.
+/// Sets `now`, in Unix milliseconds, for statements on this thread. `None` selects the node's clock.
 pub(crate) fn set_clock(millis: Option<i64>) {
     CLOCK.set(millis);
 }
@@ -44,14 +43,13 @@ pub(crate) fn set_clock(millis: Option<i64>) {
 pub(super) unsafe fn register(default: *mut ffi::sqlite3_vfs) -> Result<(), EngineFault> {
     // SAFETY: by the caller's promise; a VFS is plain data and meant to be copied like this.
     let mut copy = unsafe { default.read() };
-    let (Some(now), Some(sleep), Some(open)) = (copy.xCurrentTimeInt64, copy.xSleep, copy.xOpen)
-    else {
-        return Err(EngineFault::Io("SQLite's file system has no clock".into()));
+    let (Some(sleep), Some(open)) = (copy.xSleep, copy.xOpen) else {
+        return Err(EngineFault::Io("SQLite's file system is incomplete".into()));
     };
     if copy.iVersion < 2 || usize::try_from(copy.szOsFile).unwrap_or(0) < scratch::FILE_BYTES {
         return Err(EngineFault::Io("SQLite's file system is too old".into()));
     }
-    let _ = ORIGINAL.set(Original { now, sleep, open });
+    let _ = ORIGINAL.set(Original { sleep, open });
     copy.pNext = std::ptr::null_mut();
     copy.zName = VFS.as_ptr();
     copy.xCurrentTime = Some(current_time);
@@ -69,19 +67,14 @@ pub(super) unsafe fn register(default: *mut ffi::sqlite3_vfs) -> Result<(), Engi
 }
 
 unsafe extern "C" fn current_time_int64(
-    vfs: *mut ffi::sqlite3_vfs,
+    _: *mut ffi::sqlite3_vfs,
     out: *mut ffi::sqlite3_int64,
 ) -> c_int {
-    if let Some(millis) = CLOCK.get() {
-        // SAFETY: SQLite passes a valid output pointer.
-        unsafe { *out = millis.saturating_add(EPOCH_MILLIS) };
-        return ffi::SQLITE_OK;
-    }
-    match ORIGINAL.get() {
-        // SAFETY: the original of this method, called as SQLite called us.
-        Some(original) => unsafe { (original.now)(vfs, out) },
-        None => ffi::SQLITE_ERROR,
-    }
+    let now = || (orama_proto::Timestamp::now().0 / 1_000).cast_signed();
+    let millis = CLOCK.get().unwrap_or_else(now);
+    // SAFETY: SQLite passes a valid output pointer.
+    unsafe { *out = millis.saturating_add(EPOCH_MILLIS) };
+    ffi::SQLITE_OK
 }
 
 unsafe extern "C" fn current_time(vfs: *mut ffi::sqlite3_vfs, out: *mut f64) -> c_int {

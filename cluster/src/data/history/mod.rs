@@ -6,8 +6,10 @@ pub(super) mod restore;
 
 use std::time::{Duration, Instant};
 
+use orama_proto::limits::CLOCK_SKEW_MAX_MS;
 use orama_proto::sql::{DatabaseId, ReadOptions, SqlError, SqlLimits};
 use orama_proto::sql_history::DatabaseHistory;
+use orama_proto::topology::Release;
 use orama_proto::{GroupId, NodeId, Timestamp};
 use orama_sql::Databases;
 
@@ -22,6 +24,11 @@ const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 pub enum HistoryError {
     #[error("the time is in the future")]
     Future,
+    #[error(
+        "a clock was wrong around that time, so the history cannot tell what the database held then. Choose an \
+         earlier or a later time, or the exact time of a change that `orama db history` lists"
+    )]
+    Ambiguous,
     /// No reachable replica has a history that old. Carries the earliest available time, if any.
     #[error("the history does not reach back to that time")]
     Before(Option<Timestamp>),
@@ -141,9 +148,12 @@ impl Histories<'_> {
         purpose: PointInTimeOperation,
         deadline: Instant,
     ) -> Result<(Response, NodeId), HistoryError> {
-        if at > Timestamp::now() {
-            return Err(HistoryError::Future);
-        }
+        // A time far ahead may name a change or a restore that a wrong clock has dated.
+        let mut refusal = match at.0.saturating_sub(Timestamp::now().0).div_ceil(1_000) {
+            0 => None,
+            1..=CLOCK_SKEW_MAX_MS => return Err(HistoryError::Future),
+            _ => Some(HistoryError::Future),
+        };
         let group = self.groups.group_of(database)?;
         let local_node = self.groups.0.node;
         let is_restore = matches!(purpose, PointInTimeOperation::Restore { .. });
@@ -157,10 +167,14 @@ impl Histories<'_> {
         let local = self.groups.replica(group).map(|_| local_node);
         let mut last_error = None;
         let mut earliest_times = Vec::new();
-        let peers = self.groups.peers_with_replica(group);
+        let mut peers = self.groups.peers_with_replica(group);
+        peers.sort_by_key(|node| !self.knows_wrong_clocks(*node));
         for node in local.into_iter().chain(peers) {
             if Instant::now() >= deadline {
                 break;
+            }
+            if refusal.is_some() && !self.knows_wrong_clocks(node) {
+                continue;
             }
             let response = if node == local_node {
                 self.past_here(group, database, at, &purpose, local_node, deadline)
@@ -181,6 +195,9 @@ impl Histories<'_> {
             };
             match response {
                 Ok(Response::Before(since)) => earliest_times.push(since),
+                // Another replica may have noticed the wrong clock in time.
+                Ok(Response::AmbiguousTime) => refusal = Some(HistoryError::Ambiguous),
+                Ok(Response::FutureTime) => refusal = refusal.or(Some(HistoryError::Future)),
                 Ok(Response::Rejected(error)) => return Err(HistoryError::Rejected(error)),
                 Ok(response) => return Ok((response, node)),
                 // Do not try another replica. After `Unknown` the restore may have been applied, and repeating it would
@@ -192,11 +209,18 @@ impl Histories<'_> {
             }
         }
         // Report a failure rather than `Before`, because the failed replica may have a long enough history.
-        Err(match last_error {
-            Some(error) => error.into(),
-            None if earliest_times.is_empty() => DataError::Unavailable(group).into(),
-            None => HistoryError::Before(earliest_times.into_iter().flatten().min()),
+        Err(match (refusal, last_error) {
+            (Some(refusal), _) => refusal,
+            (None, Some(error)) => error.into(),
+            (None, None) if earliest_times.is_empty() => DataError::Unavailable(group).into(),
+            (None, None) => HistoryError::Before(earliest_times.into_iter().flatten().min()),
         })
+    }
+
+    /// Whether a node checks a time against the dates in its history. An older one selects some state for any time.
+    fn knows_wrong_clocks(self, node: NodeId) -> bool {
+        let topology = self.groups.0.meta.topology();
+        node == self.groups.0.node || topology.node_supports(node, Release::RESTORED_MACHINES)
     }
 
     /// Waits until the local replica has applied all acknowledged writes to the database. Fails if it is fenced.

@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::DatabaseId;
+use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use orama_sql::{Databases, PastError, disk, make_plain, make_readable, read_copy};
 use parking_lot::Mutex;
 
-use super::Histories;
+use super::{Histories, HistoryError};
 use crate::data::copies::TempCopy;
 use crate::data::limiter::Permit;
 use crate::data::reads::{CancelOnDrop, engine_queries};
@@ -33,8 +33,8 @@ pub(in crate::data) struct CachedCopy {
     expires: Instant,
 }
 
-/// The copy, or the history's earliest time if the requested time is before it.
-type BuildResult = Result<TempCopy, Option<Timestamp>>;
+/// The copy, or the response that says why the history has none for that time.
+type BuildResult = Result<TempCopy, Response>;
 
 impl Histories<'_> {
     /// Serves a point-in-time request of the node `to` from the local replica.
@@ -65,7 +65,7 @@ impl Histories<'_> {
                 Some(copy) => copy,
                 None => match self.build_past(&replica, id, at, &slot).await? {
                     Ok(copy) => copy,
-                    Err(since) => return Ok(Response::Before(since)),
+                    Err(refusal) => return Ok(self.readable_by(to, refusal)),
                 },
             };
             match purpose {
@@ -98,6 +98,17 @@ impl Histories<'_> {
             PointInTimeOperation::Restore { .. } => Err(DataError::Unknown(group)),
             _ => Err(unavailable()),
         })
+    }
+
+    /// Turns a response that an older node cannot decode into one that it passes on to its client.
+    fn readable_by(self, node: NodeId, response: Response) -> Response {
+        let error = match response {
+            _ if self.knows_wrong_clocks(node) => return response,
+            Response::AmbiguousTime => HistoryError::Ambiguous,
+            Response::FutureTime => HistoryError::Future,
+            other => return other,
+        };
+        Response::Rejected(SqlError::invalid(error.to_string()))
     }
 
     /// Runs blocking work for a database on a thread with SQLite's stack size, and bills its time.
@@ -155,7 +166,9 @@ impl Histories<'_> {
             let histories = databases.histories();
             match histories.write_past(&id, at, copy.path(), &cancelled) {
                 Ok(_) => make_readable(copy.path()).map(|_| Ok(copy)),
-                Err(PastError::Before(since)) => Ok(Err(since)),
+                Err(PastError::Before(since)) => Ok(Err(Response::Before(since))),
+                Err(PastError::Ambiguous) => Ok(Err(Response::AmbiguousTime)),
+                Err(PastError::Future) => Ok(Err(Response::FutureTime)),
                 Err(PastError::Io(error)) => Err(error),
                 Err(error) => Err(io::Error::other(error)),
             }

@@ -280,7 +280,7 @@ impl Restores<'_> {
         let Some(replica) = self.groups.replica(group) else {
             return Ok(());
         };
-        let now = Timestamp::now();
+        let now = Timestamp::settled();
         let unneeded = || {
             let machine = Arc::clone(&replica.machine);
             tokio::task::spawn_blocking(move || {

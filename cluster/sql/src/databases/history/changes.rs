@@ -111,9 +111,11 @@ impl Changes {
 
     /// Removes the changes before a time, and returns whether there were any.
     pub(super) fn expire(&mut self, since: Timestamp) -> bool {
-        let expired = self.0.partition_point(|listed| listed.change.at < since);
-        self.0.drain(..expired);
-        expired > 0
+        // A change from a wrong clock goes with the changes after it.
+        let last_expired = self.0.iter().rposition(|listed| listed.change.at < since);
+        self.0
+            .drain(..last_expired.map_or(0, |position| position + 1));
+        last_expired.is_some()
     }
 
     /// The changes that can still be undone, newest first.

@@ -4,9 +4,11 @@
 //! `OVERVIEW.md` explains the files and what happens in a crash.
 
 mod changes;
+mod corrections;
 mod past;
 mod record;
 mod segment;
+mod selection;
 mod space;
 mod store;
 
@@ -147,10 +149,10 @@ impl Histories<'_> {
         if !self.is_enabled(id) || self.databases.is_fenced(id) {
             return Ok(DatabaseHistory::default());
         }
-        let horizon = self.state.options.horizon(Timestamp::now());
+        let horizon = self.state.options.horizon(Timestamp::settled());
         let Some(slot) = self.databases.table.get(id) else {
             return Ok(DatabaseHistory {
-                since: Some(id.created_at.max(horizon)),
+                since: Some(id.created_at.min(Timestamp::now()).max(horizon)),
                 ..DatabaseHistory::default()
             });
         };
@@ -166,7 +168,7 @@ impl Histories<'_> {
     /// The earliest time to which this replica can restore each database. It is zero for a history that covers the whole
     /// retention or the database's whole life, so that replicas can be compared whatever their clocks say.
     pub fn starts(&self) -> BTreeMap<DatabaseId, Timestamp> {
-        let horizon = self.state.options.horizon(Timestamp::now());
+        let horizon = self.state.options.horizon(Timestamp::settled());
         let mut starts = BTreeMap::new();
         for slot in self.databases.table.all() {
             if self.is_enabled(&slot.id) && slot.info.lock().damage().is_none() {
@@ -280,6 +282,15 @@ impl Histories<'_> {
                 });
             files::remove(&temp_path)?;
             written?;
+        }
+    }
+
+    /// Notices the histories whose last entries a wrong clock has dated in the future.
+    pub(super) fn check_dates(&self, now: Timestamp) {
+        for slot in self.databases.table.all() {
+            if self.is_enabled(&slot.id) {
+                self.store(&slot).check_dates(now);
+            }
         }
     }
 

@@ -12,6 +12,7 @@ use super::super::durability::LOG_BYTES;
 use super::super::slot::Slot;
 use super::super::{SaveFault, files, io_error};
 use super::segment::{self, Record};
+use super::selection::{Dates, Selection, Selector, is_beyond_skew};
 use super::store::Base;
 use super::{Histories, gap, no_space};
 use crate::{EngineFault, Mark, Writer, disk, restores};
@@ -27,6 +28,10 @@ pub enum PastError {
     /// The time is before the history, which begins at the given time if there is one.
     #[error("the history does not reach that far back")]
     Before(Option<Timestamp>),
+    #[error("the time is in the future")]
+    Future,
+    #[error("a wrong clock has dated the entries around that time")]
+    Ambiguous,
     /// Replaying this entry had another effect than applying it had.
     #[error("entry {0} had a different effect when it was replayed")]
     Diverged(u64),
@@ -42,14 +47,24 @@ impl From<EngineFault> for PastError {
     }
 }
 
+fn check_range(at: Timestamp, since: Timestamp) -> Result<(), PastError> {
+    if at < since {
+        Err(PastError::Before(Some(since)))
+    } else if is_beyond_skew(at, Timestamp::now()) {
+        Err(PastError::Future)
+    } else {
+        Ok(())
+    }
+}
+
 /// The files that lead to a past state.
 struct Replay {
     base: Base,
     /// The base copy, kept open so that it stays readable if it expires.
     file: File,
     segments: Vec<PathBuf>,
-    /// The last entry in the segments.
-    last: u64,
+    /// The last entry to replay.
+    target: u64,
 }
 
 impl Histories<'_> {
@@ -63,13 +78,10 @@ impl Histories<'_> {
         cancelled: &AtomicBool,
     ) -> Result<Mark, PastError> {
         for _ in 0..ATTEMPTS {
-            let since = self.describe(id)?.since;
-            if since.is_none_or(|since| at < since) {
-                return Err(PastError::Before(since));
-            }
+            let since = self.describe(id)?.since.ok_or(PastError::Before(None))?;
             let built = match self.databases.table.get(id) {
                 Some(slot) => self.build_past(&slot, at, to, cancelled),
-                None => self.write_empty(to).map(Some),
+                None => check_range(at, since).and_then(|()| self.write_empty(to).map(Some)),
             };
             if let Ok(Some(mark)) = built {
                 return Ok(mark);
@@ -95,17 +107,18 @@ impl Histories<'_> {
         cancelled: &AtomicBool,
     ) -> Result<Option<Mark>, PastError> {
         self.sync(slot);
-        let mut store = self.store(slot);
-        if let Err(error) = store.flush() {
-            self.discard_after_error(slot, &mut store, &error);
-        }
-        if at < store.since() {
+        let Some(target) = self.select(slot, at, cancelled)? else {
             return Ok(None);
-        }
-        let last = store.last;
-        let Some(base) = store.bases.iter().rfind(|base| base.since <= at).copied() else {
+        };
+        let store = self.store(slot);
+        let Some(base) = store
+            .bases
+            .iter()
+            .rfind(|base| base.index <= target)
+            .copied()
+        else {
             drop(store);
-            return self.copy_unchanged(slot, last, to);
+            return self.copy_unchanged(slot, target, to);
         };
         if base.sum.is_none() {
             return Ok(None);
@@ -115,12 +128,68 @@ impl Histories<'_> {
             base,
             file: File::open(base.path(&store.dir))?,
             segments: segments.map(|s| s.path(&store.dir)).collect(),
-            last,
+            target,
         };
         drop(store);
-        match self.replay(replay, at, to, cancelled) {
+        match self.replay(replay, to, cancelled) {
             Err(PastError::Io(error)) if error.kind() == ErrorKind::NotFound => Ok(None),
             built => built.map(Some),
+        }
+    }
+
+    /// The entry that the database had reached at a time. It reads all segments, because a later entry can show that
+    /// the earlier dates are wrong. `None`: the entries around that time cannot be read.
+    fn select(
+        &self,
+        slot: &Slot,
+        at: Timestamp,
+        cancelled: &AtomicBool,
+    ) -> Result<Option<u64>, PastError> {
+        let mut store = self.store(slot);
+        store.check_dates(Timestamp::now());
+        if let Err(error) = store.flush() {
+            self.discard_after_error(slot, &mut store, &error);
+        }
+        let horizon = self.state.options.horizon(Timestamp::settled());
+        let since = store.since().max(horizon);
+        let last = store.last;
+        let first = store.bases.first().map_or(last, |base| base.index);
+        let earlier_base = store.bases.iter().rfind(|base| store.since_of(base) <= at);
+        let earlier_base = earlier_base.map(|base| base.index);
+        let segments = Vec::from_iter(store.segments.iter().map(|s| s.path(&store.dir)));
+        let corrections = store.corrections.clone();
+        drop(store);
+
+        let mut selector = Selector::new(at, horizon, &corrections, first);
+        for path in segments {
+            if cancelled.load(Ordering::Relaxed) {
+                return Err(PastError::Cancelled);
+            }
+            let bytes = match fs::read(path) {
+                // It has just expired.
+                Err(error) if error.kind() == ErrorKind::NotFound => continue,
+                bytes => bytes?,
+            };
+            let mut rest = &bytes[..];
+            let records = std::iter::from_fn(|| segment::read::<Record<'_>>(&mut rest));
+            for record in records.take_while(|record| record.index <= last) {
+                selector.add(Dates {
+                    previous: record.previous,
+                    index: record.index,
+                    at: record.at,
+                    clock: record.stamp.0,
+                    is_restore: restores(&record.transaction),
+                });
+            }
+        }
+        let selection = selector.finish(last);
+        if !matches!(selection, Selection::Named(_)) {
+            check_range(at, since)?;
+        }
+        match selection {
+            Selection::Named(index) | Selection::Dated(index) => Ok(Some(index)),
+            Selection::AfterGap(index) => Ok(earlier_base.filter(|base| *base == index)),
+            Selection::Ambiguous => Err(PastError::Ambiguous),
         }
     }
 
@@ -138,7 +207,6 @@ impl Histories<'_> {
     fn replay(
         &self,
         mut replay: Replay,
-        at: Timestamp,
         to: &Path,
         cancelled: &AtomicBool,
     ) -> Result<Mark, PastError> {
@@ -156,14 +224,15 @@ impl Histories<'_> {
             }
         }
         let mut writer = Writer::open(to, false)?;
-        let mut reached_target = false;
         for path in &replay.segments {
+            if writer.mark().applied >= replay.target {
+                break;
+            }
             let bytes = fs::read(path)?;
             let mut rest = &bytes[..];
-            let mut records: Vec<Record<'_>> =
-                std::iter::from_fn(|| segment::read(&mut rest)).collect();
-            let replay_count = records.partition_point(|record| record.at < at);
-            let next = records.drain(replay_count..).next();
+            let records = std::iter::from_fn(|| segment::read::<Record<'_>>(&mut rest));
+            let records =
+                Vec::from_iter(records.take_while(|record| record.index <= replay.target));
             let is_replayable = |record: &Record<'_>| !restores(&record.transaction);
             let runs = records.chunk_by(|a, b| is_replayable(a) && is_replayable(b));
             for batch in runs.flat_map(|run| run.chunks(BATCH)) {
@@ -183,13 +252,9 @@ impl Histories<'_> {
                     }
                 }
             }
-            if let Some(next) = next {
-                reached_target = next.previous == writer.mark().applied;
-                break;
-            }
         }
         let mark = writer.mark();
-        if !reached_target && mark.applied < replay.last {
+        if mark.applied != replay.target {
             return Err(gap().into());
         }
         drop(writer);

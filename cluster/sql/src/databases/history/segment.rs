@@ -20,7 +20,7 @@ pub(super) struct Record<'a> {
     /// The database's previous entry.
     pub(super) previous: u64,
     pub(super) index: u64,
-    /// The leader's clock, moved forward if necessary so that it increases with every entry.
+    /// The leader's clock, moved forward if necessary so that it increases with every entry between two corrections.
     pub(super) at: Timestamp,
     pub(super) stamp: (Timestamp, [u8; 16], SqlRules),
     /// The hash after it. Unknown if it was recorded by the replay after a crash.

@@ -4,7 +4,11 @@
 //! INDEX.SINCE.SUM.base   the database after the entry INDEX, as it was from the time SINCE; empty if INDEX is 0
 //! INDEX.log              a segment: the entries that follow the entry INDEX; a new one begins at every base
 //! changes                the list of notable changes
+//! corrections            when entries were found to be dated in the future
 //! ```
+
+mod dates;
+mod load;
 
 use std::borrow::Cow;
 use std::collections::BTreeSet;
@@ -15,13 +19,14 @@ use std::time::{Duration, Instant};
 
 use orama_proto::Timestamp;
 use orama_proto::sql::SqlOutcome;
+use serde::Serialize;
 
 use super::super::group_db::Saved;
-use super::super::layout;
 use super::changes::Changes;
+use super::corrections::Corrections;
 use super::record::Pin;
 use super::segment::{self, Record};
-use super::{HistoryOptions, gap, no_space};
+use super::{HistoryOptions, no_space};
 use crate::{Applied, Item, Mark, disk};
 
 /// Entries are buffered until the next maintenance, or until they have this size.
@@ -35,6 +40,7 @@ const REPLAY_TIME: Duration = Duration::from_secs(10);
 /// Bases are not taken for age or replay time beyond this number.
 const BASES_MAX: usize = 64;
 const CHANGES: &str = "changes";
+const CORRECTIONS: &str = "corrections";
 
 /// Where a new base comes from.
 pub(super) enum Source<'a> {
@@ -92,6 +98,12 @@ pub(super) struct Store {
     pub(super) bases: Vec<Base>,
     pub(super) segments: Vec<Segment>,
     pub(super) changes: Changes,
+    pub(super) corrections: Corrections,
+    corrections_unwritten: bool,
+    /// The clock at the last check of the dates.
+    checked_at: Option<Timestamp>,
+    /// The first entry since a jump of the clock that may still be corrected, and the last reading of that clock.
+    unsettled: Option<(u64, Timestamp)>,
     /// Files and directories that were changed since the last sync.
     pub(super) unsynced: BTreeSet<PathBuf>,
     /// Set from a failure until recording starts again.
@@ -119,86 +131,14 @@ impl Store {
         }
     }
 
-    /// Reads the files, and truncates records that a crash left incomplete. Fails if the records end before the entry
-    /// given to [`Self::new`].
-    pub(super) fn load(&mut self) -> io::Result<()> {
-        let names = layout::names(&self.dir)?;
-        for name in &names {
-            let bytes = fs::metadata(self.dir.join(name))?.len();
-            self.bases.extend(Base::parse(name, bytes));
-            let after = name.strip_suffix(".log").and_then(|n| n.parse().ok());
-            self.segments
-                .extend(after.map(|after| Segment { after, bytes }));
-        }
-        self.bases.sort_by_key(|base| base.index);
-        self.segments.sort_by_key(|segment| segment.after);
-        // Segments before the durable entry were synced, and are not read.
-        let durable = self.last;
-        let base = self.bases.iter().rfind(|base| base.index <= durable);
-        let Some(base) = base.or(self.bases.first()).copied() else {
-            return if names.is_empty() {
-                Ok(())
-            } else {
-                self.clear()
-            };
-        };
-        let mut position = self.segments.partition_point(|s| s.after < base.index);
-        let mut last = base.index;
-        let mut next_at = base.since;
-        if let Some(later) = self.segments[position..]
-            .iter()
-            .rposition(|s| s.after < durable)
-        {
-            position += later;
-            last = self.segments[position].after;
-        }
-        while let Some(segment) = self.segments.get_mut(position).filter(|s| s.after == last) {
-            let path = segment.path(&self.dir);
-            let bytes = fs::read(&path)?;
-            let mut rest = &bytes[..];
-            while let Some(record) = segment::read::<Record<'_>>(&mut rest) {
-                last = record.index;
-                next_at = Timestamp(record.at.0.saturating_add(1));
-            }
-            if !rest.is_empty() {
-                segment.bytes = (bytes.len() - rest.len()) as u64;
-                let file = OpenOptions::new().write(true).open(&path)?;
-                file.set_len(segment.bytes)?;
-            }
-            self.unsynced.insert(path);
-            position += 1;
-        }
-        if last < durable {
-            return Err(gap());
-        }
-        for segment in self.segments.drain(position..) {
-            disk::remove_file(&segment.path(&self.dir))?;
-        }
-        let first = self.bases[0].index;
-        for segment in self.segments.extract_if(.., |s| s.after < first) {
-            disk::remove_file(&segment.path(&self.dir))?;
-        }
-        let valid_bases = self.bases.partition_point(|base| base.index <= last);
-        for base in self.bases.drain(valid_bases..) {
-            disk::remove_file(&base.path(&self.dir))?;
-        }
-        self.last = last;
-        self.last_written = last;
-        self.next_at = next_at;
-        self.last_base_at = self.bases.last().map_or(next_at, |base| base.since);
-        let changes = fs::read(self.dir.join(CHANGES)).unwrap_or_default();
-        self.changes = segment::read(&mut &changes[..]).unwrap_or_default();
-        self.dir_changed();
-        Ok(())
-    }
-
     pub(super) fn is_recording(&self) -> bool {
         !self.bases.is_empty()
     }
 
     /// The earliest time whose state is known.
     pub(super) fn since(&self) -> Timestamp {
-        self.bases.first().map_or(self.next_at, |base| base.since)
+        let first = self.bases.first();
+        first.map_or(self.next_at, |base| self.since_of(base))
     }
 
     pub(super) fn bytes(&self) -> u64 {
@@ -229,11 +169,12 @@ impl Store {
         mark: Mark,
     ) -> io::Result<()> {
         let mut result = Ok(());
+        let confidence = orama_proto::clock::confidence();
         for (item, applied) in items.iter().zip(applied) {
             if item.index <= self.last {
                 continue;
             }
-            let at = self.next_at.max(item.stamp.clock);
+            let at = self.date(item.index, item.stamp.clock, confidence);
             let previous = std::mem::replace(&mut self.last, item.index);
             self.next_at = Timestamp(at.0.saturating_add(1));
             if !self.is_recording() || result.is_err() {
@@ -265,13 +206,12 @@ impl Store {
     pub(super) fn flush(&mut self) -> io::Result<()> {
         // Write the change list before the entries: replay after a crash cannot recover its row counts.
         if std::mem::take(&mut self.changes_unwritten) {
-            let path = self.dir.join(CHANGES);
-            let mut bytes = Vec::new();
-            segment::write(&self.changes, &mut bytes)?;
-            let part = path.with_extension("part");
-            fs::write(&part, bytes)?;
-            fs::rename(part, &path)?;
-            self.unsynced.extend([path, self.dir.clone()]);
+            self.unsynced
+                .extend(replace_file(&self.dir, CHANGES, &self.changes)?);
+        }
+        if std::mem::take(&mut self.corrections_unwritten) {
+            self.unsynced
+                .extend(replace_file(&self.dir, CORRECTIONS, &self.corrections)?);
         }
         self.write_buffer()?;
         self.buffer = Vec::new();
@@ -416,7 +356,8 @@ impl Store {
         let horizon = options.horizon(now);
         let mut expired = Vec::new();
         while let Some(second) = self.bases.get(1) {
-            if second.since > horizon && !self.exceeds_limit(options) {
+            // A base that was taken while the clock was behind is no older than the one before it.
+            if self.since_of(second).max(self.since()) > horizon && !self.exceeds_limit(options) {
                 break;
             }
             if second.sum.is_none() {
@@ -466,6 +407,7 @@ impl Store {
         self.pins.retain(|(index, _)| *index != base.index);
         paths.push(base.path(&self.dir));
         let next = self.bases.first().map_or(u64::MAX, |base| base.index);
+        self.corrections.keep_between(next, self.last);
         let older = self.segments.partition_point(|s| s.after < next);
         paths.extend(self.segments.drain(..older).map(|s| s.path(&self.dir)));
     }
@@ -491,6 +433,17 @@ impl Store {
         let dirs = self.dir.ancestors().take(3);
         self.unsynced.extend(dirs.map(Path::to_owned));
     }
+}
+
+/// Replaces a file of one frame. Returns the paths that need a sync.
+fn replace_file(dir: &Path, name: &str, value: &impl Serialize) -> io::Result<[PathBuf; 2]> {
+    let path = dir.join(name);
+    let mut bytes = Vec::new();
+    segment::write(value, &mut bytes)?;
+    let part = path.with_extension("part");
+    fs::write(&part, bytes)?;
+    fs::rename(part, &path)?;
+    Ok([path, dir.to_owned()])
 }
 
 #[cfg(test)]

@@ -178,6 +178,7 @@ fn diverging_replay_is_rejected() {
 #[test]
 fn deleted_rows_leave_the_history_on_expiry_or_scrub() {
     let mut fixture = Fixture::new(HistoryOptions::default());
+    fixture.clock -= 7 * HOUR;
     fixture.write(&[CREATE]);
     fixture.write(&["INSERT INTO t VALUES (1, 'secret')"]);
     let deleted = fixture.write(&["UPDATE t SET v = 'public' WHERE n = 1"]);
