@@ -5,9 +5,8 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
-use orama_proto::Timestamp;
 use parking_lot::Mutex;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -20,7 +19,7 @@ pub(crate) type Deletions = [u64; 2];
 #[derive(Debug, Clone)]
 pub struct Erasure {
     deadline: Duration,
-    pending: Arc<Mutex<BTreeMap<String, Timestamp>>>,
+    pending: Arc<Mutex<BTreeMap<String, Instant>>>,
 }
 
 impl Erasure {
@@ -40,7 +39,7 @@ impl Erasure {
     }
 
     /// Records the time of a store's oldest pending deletion, or `None` if it has none. `store` is shown to operators.
-    pub fn set_pending(&self, store: &str, since: Option<Timestamp>) {
+    pub fn set_pending(&self, store: &str, since: Option<Instant>) {
         let mut pending = self.pending.lock();
         match since {
             Some(since) => pending.insert(store.to_owned(), since),
@@ -50,10 +49,10 @@ impl Erasure {
 
     /// The stores that have held deleted data for longer than the deadline.
     pub fn overdue(&self) -> Vec<String> {
-        let now = Timestamp::now();
-        let age = |since: Timestamp| Duration::from_micros(now.0.saturating_sub(since.0));
         let pending = self.pending.lock();
-        let late = pending.iter().filter(|(_, at)| age(**at) > self.deadline);
+        let late = pending
+            .iter()
+            .filter(|(_, at)| at.elapsed() > self.deadline);
         late.map(|(store, _)| store.clone()).collect()
     }
 

@@ -16,10 +16,10 @@ use orama_proto::{GroupId, Namespace, NodeId, Timestamp};
 
 pub use force_new::force_new_cluster;
 
-use crate::data_dir::{DataDir, DataDirError, recovery_marker};
+use crate::data_dir::{DataDir, DataDirError, divergence_marker, recovery_marker};
 use crate::meta::MetaMachine;
 use crate::{data, meta};
-use orama_raft::{OfflineStorage, StorageFault};
+use orama_raft::{OfflineStorage, StorageFault, Terms};
 
 /// A directory cannot be inspected, or its node cannot be recovered.
 #[derive(Debug, thiserror::Error)]
@@ -41,6 +41,15 @@ pub enum RecoveryError {
         ours: String,
         other: PathBuf,
         theirs: String,
+    },
+    /// The directories to import a group from have different histories.
+    #[error(
+        "{one} and {other} have diverged in {group}: pass only the one whose changes you want to keep"
+    )]
+    Diverged {
+        group: GroupId,
+        one: PathBuf,
+        other: PathBuf,
     },
     /// Some of the cluster's groups are in none of the directories.
     #[error(
@@ -88,6 +97,9 @@ pub struct GroupReport {
     pub formed: bool,
     /// The namespaces whose databases are in this group.
     pub namespaces: Vec<Namespace>,
+    /// Whether the node has stopped, because the group had lost entries that are committed in this directory.
+    pub is_marked: bool,
+    terms: Terms,
 }
 
 /// The result of inspecting a data directory.
@@ -102,8 +114,33 @@ pub struct DirectoryReport {
 }
 
 impl DirectoryReport {
-    fn progress(&self, group: GroupId) -> Option<ReplicaProgress> {
-        self.groups.iter().find(|g| g.group == group)?.progress
+    fn replica(&self, group: GroupId) -> Option<&GroupReport> {
+        let report = self.groups.iter().find(|g| g.group == group);
+        report.filter(|report| report.progress.is_some())
+    }
+
+    /// `None` if the directory has no replica of the group.
+    pub fn progress(&self, group: GroupId) -> Option<ReplicaProgress> {
+        self.replica(group)?.progress
+    }
+
+    /// Whether the two directories have different histories of a group, so that neither is the more recent one.
+    pub fn has_diverged_from(&self, other: &Self, group: GroupId) -> bool {
+        let (Some(ours), Some(theirs)) = (self.replica(group), other.replica(group)) else {
+            return false;
+        };
+        ours.terms.conflict_with(&theirs.terms)
+            || (ours.is_marked != theirs.is_marked && ours.progress != theirs.progress)
+            || self.has_lost_entries_of(other, group)
+            || other.has_lost_entries_of(self, group)
+    }
+
+    /// Whether this directory ends before the committed entries of a diverged one. That node has stopped at the first
+    /// group, perhaps before this group had a leader again.
+    fn has_lost_entries_of(&self, diverged: &Self, group: GroupId) -> bool {
+        let committed = diverged.replica(group).and_then(|it| it.terms.last_index());
+        diverged.groups.iter().any(|it| it.is_marked)
+            && self.progress(group).map(|it| it.index) < committed
     }
 }
 
@@ -121,6 +158,7 @@ fn inspect_dir(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
     if topology.cluster.is_none() {
         return Err(RecoveryError::NoCluster(path));
     }
+    let marked = divergence_marker::groups(&path)?;
     let mut groups = Vec::new();
     for group in (0..=topology.data_groups).map(GroupId) {
         let copy = storage.log_end(group)?;
@@ -139,6 +177,8 @@ fn inspect_dir(dir: &DataDir) -> Result<DirectoryReport, RecoveryError> {
             }),
             formed: group == GroupId::META || placement.is_some_and(|p| p.formed),
             namespaces: in_group.map(|(name, _)| name.clone()).collect(),
+            is_marked: marked.contains(&group),
+            terms: storage.terms(group)?,
         });
     }
     Ok(DirectoryReport {
@@ -166,6 +206,47 @@ pub fn most_recent(reports: &[DirectoryReport], group: GroupId) -> Option<&Direc
         .rev()
         .filter(|report| report.progress(group).is_some());
     source.max_by_key(|report| report.progress(group))
+}
+
+/// The groups in which some of the directories have diverged from each other.
+pub fn diverged_groups(reports: &[DirectoryReport]) -> BTreeSet<GroupId> {
+    let all = Vec::from_iter(reports);
+    let groups = reports.iter().flat_map(|report| &report.groups);
+    let groups = groups.map(|report| report.group);
+    groups
+        .filter(|group| diverged_pair(&all, *group).is_some())
+        .collect()
+}
+
+fn diverged_pair<'a>(
+    reports: &[&'a DirectoryReport],
+    group: GroupId,
+) -> Option<[&'a DirectoryReport; 2]> {
+    let mut pairs = reports
+        .iter()
+        .flat_map(|one| reports.iter().map(|other| [*one, *other]));
+    pairs.find(|[one, other]| one.has_diverged_from(other, group))
+}
+
+/// The directory from which a recovery of `target` takes a group: the most recent one on the side of `target`.
+fn source_of<'a>(
+    target: &DirectoryReport,
+    reports: &'a [DirectoryReport],
+    group: GroupId,
+) -> Result<Option<&'a DirectoryReport>, RecoveryError> {
+    let same_side = Vec::from_iter(reports.iter().filter(|report| {
+        report.progress(group).is_some() && !report.has_diverged_from(target, group)
+    }));
+    if let Some([one, other]) = diverged_pair(&same_side, group) {
+        return Err(RecoveryError::Diverged {
+            group,
+            one: one.path.clone(),
+            other: other.path.clone(),
+        });
+    }
+    // The first directory wins a tie.
+    let last_to_first = same_side.into_iter().rev();
+    Ok(last_to_first.max_by_key(|report| report.progress(group)))
 }
 
 fn require_same_cluster(reports: &[DirectoryReport]) -> Result<(), RecoveryError> {

@@ -452,6 +452,30 @@ tests:
               description: >-
                 The node responds, but cannot do its work. `orama cluster status` describes the fault, and says whether
                 the other members have taken over.
+  # One of the two remaining members was down when the third reported.
+  - interval: 1m
+    input_series:
+      - series: orama_node_info{instance="1",cluster_id="a",name="n1",role="member"}
+        values: 1x3
+      - series: orama_node_info{instance="2",cluster_id="a",name="n2",role="member"}
+        values: 1x3
+      - series: orama_cluster_members_diverged{instance="1"}
+        values: 0 0 1 1
+      - series: orama_cluster_members_diverged{instance="2"}
+        values: 0x3
+    alert_rule_test:
+      - alertname: OramaMemberDiverged
+        eval_time: 1m
+      - alertname: OramaMemberDiverged
+        eval_time: 3m
+        exp_alerts:
+          - exp_labels: {severity: page, cluster_id: a}
+            exp_annotations:
+              runbook_url: docs/operations/restored-machines.md#a-member-has-diverged
+              summary: "A member has acknowledged changes that the rest of the cluster has lost"
+              description: >-
+                The other members were restored from older copies. Do not empty the data directory of the member that
+                has stopped: it may have the only copy. `orama cluster status` names it.
   # Only the cluster a has the faults of Durable Objects.
   - interval: 1m
     input_series:

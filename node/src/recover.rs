@@ -86,8 +86,13 @@ fn compare(reports: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
         Ok(best) => best,
         Err(error) => return Ok(error.to_string()),
     };
+    let diverged = recovery::diverged_groups(reports);
     for report in reports {
-        describe(&mut text, report, reports)?;
+        describe(&mut text, report, reports, &diverged)?;
+    }
+    if !diverged.is_empty() {
+        describe_sides(&mut text, reports, &diverged)?;
+        return Ok(text);
     }
     let Some(best) = best else { return Ok(text) };
     let dir = best.path.display();
@@ -119,16 +124,66 @@ fn compare(reports: &[DirectoryReport]) -> Result<String, std::fmt::Error> {
     Ok(text)
 }
 
+/// Says which directories have the same history of each diverged group. It recommends none, because each side may have
+/// acknowledged changes.
+fn describe_sides(
+    text: &mut String,
+    reports: &[DirectoryReport],
+    diverged: &BTreeSet<GroupId>,
+) -> std::fmt::Result {
+    writeln!(
+        text,
+        "These directories have diverged, and do not have the same committed entries in these groups:"
+    )?;
+    for group in diverged {
+        let mut sides: Vec<Vec<&DirectoryReport>> = Vec::new();
+        for report in reports.iter().filter(|it| it.progress(*group).is_some()) {
+            let agrees = |other: &&DirectoryReport| !report.has_diverged_from(other, *group);
+            match sides.iter_mut().find(|side| side.iter().all(agrees)) {
+                Some(side) => side.push(report),
+                None => sides.push(vec![report]),
+            }
+        }
+        let listed = reports.iter().flat_map(|report| &report.groups);
+        let longest = listed
+            .filter(|it| it.group == *group)
+            .max_by_key(|it| it.namespaces.len());
+        let contents = if *group == GroupId::META {
+            ": members, namespaces, functions, keys and secrets".to_owned()
+        } else {
+            longest.map(namespaces).unwrap_or_default()
+        };
+        writeln!(text, "  {group}{contents}")?;
+        for side in sides {
+            let paths = Vec::from_iter(side.iter().map(|it| it.path.display().to_string()));
+            if let Some(last) = side.iter().filter_map(|it| it.progress(*group)).max() {
+                let paths = paths.join(", ");
+                writeln!(
+                    text,
+                    "    up to entry {} of term {}: {paths}",
+                    last.index, last.term
+                )?;
+            }
+        }
+    }
+    writeln!(
+        text,
+        "Nothing was changed. A higher entry or term does not tell which side has the changes that you need.
+Back up the directories. Then export the databases of one side and keep the other, as the manual describes in
+\"Restored and cloned machines\". This command keeps the side of DIRECTORY:
+  orama node recover --yes --data-dir DIRECTORY [OTHER DIRECTORIES]"
+    )
+}
+
 fn is_as_recent(one: &DirectoryReport, other: &DirectoryReport, group: GroupId) -> bool {
-    let progress =
-        |report: &DirectoryReport| report.groups.iter().find(|g| g.group == group)?.progress;
-    progress(one) >= progress(other)
+    one.progress(group) >= other.progress(group)
 }
 
 fn describe(
     text: &mut String,
     report: &DirectoryReport,
     reports: &[DirectoryReport],
+    diverged: &BTreeSet<GroupId>,
 ) -> std::fmt::Result {
     let topology = &report.topology;
     let name = topology.nodes.get(&report.node).map_or("?", |m| &m.name);
@@ -152,9 +207,16 @@ fn describe(
             continue;
         };
         let is_most_recent = reports.len() > 1
+            && diverged.is_empty()
             && recovery::most_recent(reports, group.group)
                 .is_some_and(|best| is_as_recent(report, best, group.group));
-        let mark = if is_most_recent { ", furthest" } else { "" };
+        let mark = if group.is_marked || diverged.contains(&group.group) {
+            ", DIVERGED"
+        } else if is_most_recent {
+            ", furthest"
+        } else {
+            ""
+        };
         let at = progress.at.map_or_else(
             || "no change in its log".into(),
             |at| format!("newest change {}", Timestamp(at.secs() * 1_000_000)),

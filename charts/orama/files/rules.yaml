@@ -131,7 +131,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          runbook_url: docs/operations/network-faults.md#wrong-clocks
+          runbook_url: docs/operations/clocks.md
           summary: "Clock skew between nodes is {{ $value | humanizeDuration }}"
           description: >-
             Nodes may reject each other's tokens. Synchronize the clocks with NTP.
@@ -231,6 +231,16 @@ groups:
           description: >-
             File uploads are rejected, or soon will be. Below 32 MiB all writes are rejected, except the
             deletion of a namespace. Expand the disk, or delete files and tables before then.
+      - alert: OramaMemberDiverged
+        expr: >-
+          max by (cluster_id) (orama_cluster_members_diverged * on (instance) group_left (cluster_id) orama:node) > 0
+        labels: {severity: page}
+        annotations:
+          runbook_url: docs/operations/restored-machines.md#a-member-has-diverged
+          summary: "A member has acknowledged changes that the rest of the cluster has lost"
+          description: >-
+            The other members were restored from older copies. Do not empty the data directory of the member that
+            has stopped: it may have the only copy. `orama cluster status` names it.
       - alert: OramaNodeFault
         expr: orama_cluster_node_fault == 1
         for: 1m

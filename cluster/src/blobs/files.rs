@@ -351,9 +351,7 @@ impl Files {
             Ok(at) => at,
             Err(e) => return ignore_missing(e),
         };
-        // An mtime in the future (the clock was set back) counts as age zero.
-        let age = modified.elapsed().unwrap_or_default();
-        if age < min_age {
+        if orama_proto::Timestamp::age_of_file(modified) < min_age {
             return Ok(false);
         }
         fs::remove_file(path).map_or_else(ignore_missing, |()| Ok(true))

@@ -11,12 +11,17 @@
 //! left         the node has left its cluster permanently, and other nodes have its data
 //! erased       the deletions of namespaces that are erased here (see `membership`)
 //! recovered    the node was recovered from quorum loss (see `recovery_marker`)
+//! diverged     the cluster has lost entries that are committed here (see `divergence_marker`)
+//! diverged-members   the other members that have reported that (see `membership`)
+//! clock        the last time that the node trusted (see `clock_file`)
 //! raft/ state/ snapshots/ databases/ blobs/ files/ compiled/ journal.redb    see the methods
 //! ```
 //!
 //! A directory without `FORMAT` is new, or its creation was interrupted. A directory with `FORMAT` but without a
 //! readable key is rejected, because a node that returned under a new identity would vote twice.
 
+pub mod clock_file;
+pub(crate) mod divergence_marker;
 pub(crate) mod recovery_marker;
 #[cfg(test)]
 mod tests;
@@ -79,6 +84,12 @@ pub enum DataDirError {
         "a recovery moved the data in {path} to another node: start this node with an empty directory"
     )]
     Transferred { path: PathBuf },
+    /// The cluster has lost entries that are committed in this directory.
+    #[error(
+        "the data directory {path} has diverged ({findings}): {}",
+        divergence_marker::ADVICE
+    )]
+    Diverged { path: PathBuf, findings: String },
     /// A worker was started on the directory of a node with data, or the other way round.
     #[error("the data directory {path} belongs to a {}: choose another directory", if *worker { "worker, which holds no data" } else { "node with data, which a worker would delete" })]
     OtherKind { path: PathBuf, worker: bool },
@@ -113,6 +124,7 @@ impl DataDir {
     pub fn open(path: &Path) -> Result<Self, DataDirError> {
         let dir = Self::lock_and_open(path, false)?;
         recovery_marker::check(path)?;
+        divergence_marker::check(path)?;
         Ok(dir)
     }
 

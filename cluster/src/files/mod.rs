@@ -225,8 +225,7 @@ impl Files {
     }
 }
 
-/// An mtime in the future (the clock was set back) counts as age zero.
 fn is_older(path: &Path, age: Duration) -> bool {
     let modified = fs::metadata(path).and_then(|metadata| metadata.modified());
-    modified.is_ok_and(|at| at.elapsed().unwrap_or_default() >= age)
+    modified.is_ok_and(|at| orama_proto::Timestamp::age_of_file(at) >= age)
 }

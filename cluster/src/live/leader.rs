@@ -291,7 +291,9 @@ impl<S: LeaderEnv> Leader<'_, S> {
             let budget = self.local.budget();
             let evictions = replica.contents.evictions(budget, REMOVALS_MAX);
             let now = self.env.now();
-            let expired = replica.contents.expired(now, REMOVALS_MAX);
+            let expired = replica
+                .contents
+                .expired(now.min(Timestamp::settled()), REMOVALS_MAX);
             let counted = evictions.iter().filter(|key| !key.is_response());
             self.metrics.evicted.inc_by(counted.count() as u64);
             self.metrics.expired.inc_by(expired.len() as u64);

@@ -16,6 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::ClusterOptions;
+use super::diverged::DivergedNode;
 use super::handover::Handovers;
 use super::locations;
 use super::metrics::Metrics;
@@ -70,7 +71,11 @@ pub(super) struct Core {
     pub(super) metrics: Metrics,
     /// A directory on the disk that holds the node's data.
     pub(super) disk: PathBuf,
+    /// The data directory.
+    pub(super) dir: PathBuf,
     pub(super) starts: Starts,
+    /// The other members that have stopped, because this cluster has lost entries that they have committed.
+    pub(super) diverged_members: Mutex<BTreeMap<NodeId, DivergedNode>>,
     pub(super) erasure: Erasure,
     pub(super) locations: locations::LocationCache,
     pub(super) removed: watch::Sender<bool>,
@@ -224,6 +229,13 @@ impl Core {
         contact
             .get(&node)
             .map_or(Duration::ZERO, |it| it.last.elapsed())
+    }
+
+    /// For how long a member or worker has been reachable without a break.
+    pub(super) fn linked_for(&self, node: NodeId) -> Duration {
+        let contact = self.contact.lock();
+        let since = contact.get(&node).and_then(|it| it.linked_since);
+        since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
     /// The members that have been unreachable long enough to be replaced. Only the time after `since` counts.

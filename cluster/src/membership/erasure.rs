@@ -42,10 +42,10 @@ struct Eraser {
     /// The contents of [`FILE`]: the last erased deletion marker of each group with a local replica.
     erased: BTreeMap<GroupId, Deletions>,
     /// When each replica was last seen to be up to date. This is the earliest possible time of a newly seen deletion.
-    current_at: BTreeMap<GroupId, Timestamp>,
+    current_at: BTreeMap<GroupId, Instant>,
     /// The time of the oldest pending deletion in each group.
-    pending: BTreeMap<GroupId, Timestamp>,
-    undropped: BTreeMap<DatabaseId, Timestamp>,
+    pending: BTreeMap<GroupId, Instant>,
+    undropped: BTreeMap<DatabaseId, Instant>,
 }
 
 pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
@@ -70,8 +70,12 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
     loop {
         tokio::time::sleep((deadline / 60).clamp(CHECK_INTERVAL_MIN, CHECK_INTERVAL_MAX)).await;
         let work = eraser.find_work();
-        let due_before = Timestamp::ago(deadline / 2);
-        let is_due = |id: &GroupId| eraser.pending.get(id).is_some_and(|at| *at <= due_before);
+        let is_due = |id: &GroupId| {
+            eraser
+                .pending
+                .get(id)
+                .is_some_and(|at| at.elapsed() >= deadline / 2)
+        };
         if Instant::now() >= retry_at && work.iter().any(|(id, _)| is_due(id)) {
             if let Err(error) = eraser.pass(work).await {
                 tracing::warn!(%error, "cannot erase deleted data yet; will retry");
@@ -120,9 +124,9 @@ impl Eraser {
     /// The groups with deletions that are not erased yet. `None` marks a group whose replica was removed.
     fn find_work(&mut self) -> Vec<(GroupId, Option<Deletions>)> {
         let core = Arc::clone(&self.core);
-        let now = Timestamp::now();
+        let now = Instant::now();
         // After a start, the age of a deletion is unknown, so it is due at once.
-        let assumed_since = Timestamp::ago(core.erasure.deadline() / 2);
+        let assumed_since = now.checked_sub(core.erasure.deadline() / 2).unwrap_or(now);
         let mut work = Vec::new();
         for id in (0..=core.meta.topology().data_groups).map(GroupId) {
             let is_current = core.groups.get(id).is_some_and(|group| {

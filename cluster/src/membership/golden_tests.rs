@@ -86,6 +86,7 @@ fn golden_membership_messages() {
         ("handovers", Request::Handovers),
         ("progress", Request::Progress),
         ("damage", Request::Damage),
+        ("diverged", Request::Diverged),
         ("histories", Request::Histories),
         (
             "snapshot",

@@ -53,7 +53,7 @@ pub(super) async fn gather(core: &Core, within: Duration) -> BTreeMap<NodeId, He
 
 async fn disk_and_clock(core: &Core, node: NodeId, within: Duration) -> Health {
     let began = Instant::now();
-    let sent_at = Timestamp::now();
+    let sent_at = Timestamp::of_machine();
     match core.call(node, &Request::Health, within).await {
         Ok(Response::Health { free_bytes, now }) => {
             // Assume that the peer read its clock halfway through the round trip.

@@ -10,6 +10,7 @@ use orama_proto::topology::Release;
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
 use tokio::sync::watch;
+use tokio::task::spawn_blocking;
 
 use super::core::Core;
 use super::wire::{MemberStatus, Request, Response};
@@ -27,6 +28,8 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a removed node's links may stay open for running invocations: as long as the longest
 /// invocation.
 const CLOSE_LINKS_TIMEOUT: Duration = Duration::from_secs(300);
+/// A peer that rejects this process as a duplicate does so again with each dial, within this time.
+const REJECTION_TTL: Duration = Duration::from_secs(10);
 /// The delay before a failed update of this node's record is retried.
 const RECORD_RETRY_DELAY: Duration = Duration::from_secs(3);
 
@@ -35,7 +38,9 @@ const STALE_DATA_DIR: &str = "its data directory is an older copy and lacks chan
     empty one; it copies its data from the others. If most nodes report this, stop all nodes and \
     first compare their directories with `orama node recover`";
 
-const DIVERGED: &str = "its metadata has changes that the leader lacks: see the previous error";
+pub(super) const ALREADY_RUNNING: &str = "another process with this node's identity is running, so one of the two was \
+    started from a copy of the other's data directory. Stop the copy, and do not let it restart. To make another \
+    cluster with the same data, restore a backup into it";
 
 /// Runs as long as the node. It sets `idle` while all members are linked, which pauses the seed search.
 pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<bool>>) {
@@ -51,8 +56,12 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         let is_upgraded =
             topology.knows(core.node) && topology.members_support(Release::COMMIT_IN_RESPONSES);
         core.groups.set_commit_in_responses(is_upgraded);
-        if core.meta_group.divergence().is_some() {
-            core.expel(DIVERGED);
+        // Copies of other nodes reject this one too, but then its own peers still have links to it.
+        let rejected_at = mesh.rejected_as_duplicate_at();
+        if rejected_at.is_some_and(|at| at.elapsed() < REJECTION_TTL)
+            && core.linked_others(&topology).is_empty()
+        {
+            core.expel(ALREADY_RUNNING);
         }
         core.metrics.topology(&topology, &core.options);
         keep(&core, &mesh, &topology, &mut link_addresses);
@@ -75,7 +84,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
                 announce_start(&core, &topology)
             );
         }
-        if core.expelled.get().is_some() {
+        if core.expelled.get().is_some() || !core.groups.divergences().is_empty() {
             core.groups.set_votes(false);
         } else if core.may_vote(&topology) {
             core.groups.set_votes(true);
@@ -135,7 +144,7 @@ async fn close_links_when_idle(mesh: Mesh, meta: MetaStore, node: NodeId) {
 }
 
 /// Exchanges known addresses with the linked members.
-async fn probe(core: &Core, mesh: &Mesh, topology: &Topology) {
+async fn probe(core: &Arc<Core>, mesh: &Mesh, topology: &Topology) {
     let request = Request::Probe {
         known: core.known_addresses(),
     };
@@ -152,35 +161,60 @@ async fn probe(core: &Core, mesh: &Mesh, topology: &Topology) {
             // record is missing, the node was removed.
             match status {
                 MemberStatus::NotMember => {
+                    if has_diverged(core, topology).await {
+                        return;
+                    }
                     // A removed member stops, and must finish its requests.
                     if core.options.worker {
                         core.meta.resync().request();
                     }
                     core.mark_removed();
                 }
-                MemberStatus::StaleDataDir => core.expel(STALE_DATA_DIR),
+                MemberStatus::StaleDataDir => reject_start(core).await,
                 MemberStatus::Member | MemberStatus::Unknown => {}
             }
         }
     }
 }
 
+/// Whether the members do not know this node because they were restored from before it joined. No leader sends it
+/// entries then, so it has to ask.
+async fn has_diverged(core: &Core, topology: &Topology) -> bool {
+    if core.options.worker {
+        return false;
+    }
+    let members = core.linked_others(topology).into_iter();
+    futures::future::join_all(members.map(|node| core.meta_group.agrees_with(node))).await;
+    core.meta_group.divergence().is_some()
+}
+
 /// Announces this node's current start to the linked members.
-async fn announce_start(core: &Core, topology: &Topology) {
+async fn announce_start(core: &Arc<Core>, topology: &Topology) {
     let Some(start) = core.starts.own() else {
         return;
     };
     let others = core.linked_others(topology);
     let request = Request::Started(start);
     let responses = core.call_all(&others, &request, PROBE_TIMEOUT).await;
-    // All members must confirm. A member that is still starting may know of a later start, so it is retried.
-    if !responses.is_empty() && responses.iter().all(|a| matches!(a, Ok(Response::Done))) {
-        core.starts.mark_confirmed();
-    }
     let mut received = responses.iter().flatten();
-    if received.any(|response| matches!(response, Response::Rejected(_))) {
-        core.expel(STALE_DATA_DIR);
+    let is_rejected = received.any(|response| matches!(response, Response::Rejected(_)));
+    // All members must confirm. A member that is still starting may know of a later start, so it is retried.
+    let is_confirmed = !responses.is_empty()
+        && responses.iter().all(|it| matches!(it, Ok(Response::Done)))
+        && core.expelled.get().is_none();
+    if is_rejected {
+        reject_start(core).await;
+    } else if is_confirmed && !core.starts.is_counted() {
+        let core = Arc::clone(core);
+        let _ = spawn_blocking(move || core.starts.confirm()).await;
     }
+}
+
+/// Stops a node whose data directory is an older copy.
+async fn reject_start(core: &Arc<Core>) {
+    let stale = Arc::clone(core);
+    let _ = spawn_blocking(move || stale.starts.withdraw()).await;
+    core.expel(STALE_DATA_DIR);
 }
 
 /// Proposes this node's record if it differs from the topology.

@@ -37,6 +37,8 @@ orama_proto::metrics! {
         pub(super) link_states: IntGaugeVec("orama_cluster_link_state", &["peer"]),
         /// Members whose metadata has diverged from this node's. Reported by the metadata leader.
         pub(super) metadata_differ: IntGauge("orama_cluster_metadata_differ"),
+        /// Members that have stopped, because they have acknowledged changes that the rest of the cluster has lost.
+        pub(super) diverged_members: IntGauge("orama_cluster_members_diverged"),
         /// Clock skew between members, as measured by the metadata leader.
         pub(super) clocks_apart: Gauge("orama_cluster_clocks_apart_seconds"),
         /// Point-in-time histories whose longest replica this node, as leader, moved for a leave or to another zone or machine.

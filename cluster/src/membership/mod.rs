@@ -8,6 +8,7 @@ mod bootstrap;
 mod controller;
 mod core;
 mod damage;
+mod diverged;
 mod erased;
 mod erasure;
 #[cfg(test)]
@@ -377,6 +378,10 @@ impl Cluster {
     pub fn replaceable_members(&self) -> std::collections::BTreeSet<NodeId> {
         self.core.replaceable(&self.topology(), None)
     }
+    /// Whether this node is the leader of the metadata group.
+    pub fn leads_metadata(&self) -> bool {
+        self.core.meta_group.leader() == Some(self.core.node)
+    }
     /// The voters of the metadata group, this node included when it is one.
     pub fn voters(&self) -> Vec<NodeId> {
         let voters = self.core.meta_group.view().voters;
@@ -390,6 +395,11 @@ impl Cluster {
     /// Whether this node has left the cluster, so that other nodes have its data.
     pub fn has_left(&self) -> bool {
         self.core.expelled.get() == Some(&core::REMOVED)
+    }
+    /// Why this node must stop although it has not left, for example because its data directory is an older copy.
+    pub fn rejection(&self) -> Option<ClusterError> {
+        let why = self.core.expelled.get().filter(|_| !self.has_left())?;
+        Some(ClusterError::Rejected((*why).to_owned()))
     }
     /// The state of the cluster, gathered from all reachable members. It omits the nodes' `load`.
     #[boxed_future]

@@ -14,8 +14,8 @@ use super::seed_search::SeedSearch;
 use super::server::{self, MembershipServer, State};
 use super::start::{StartingNode, random_cluster_id, storage};
 use super::{
-    Cluster, ClusterError, LinkOptions, controller, handover, health, join, link_maintenance,
-    network_health, older_members, replicas, staleness, workers,
+    Cluster, ClusterError, LinkOptions, controller, diverged, handover, health, join,
+    link_maintenance, network_health, older_members, replicas, staleness, workers,
 };
 use crate::meta::ConfirmError;
 use orama_mesh::Mesh;
@@ -143,6 +143,7 @@ async fn become_member(
         mesh.clone(),
         Arc::clone(idle),
     ));
+    core.spawn(diverged::run(Arc::clone(core)));
     core.spawn(controller::run(Arc::clone(core)));
     core.spawn(handover::run(Arc::clone(core)));
     core.spawn(health::run(Arc::clone(core)));
@@ -222,8 +223,9 @@ async fn wait_until_member(
             Some(why) => return Err(ClusterError::Rejected((*why).to_owned())),
             None => {}
         }
-        if let Some(divergence) = core.meta_group.divergence() {
-            return Err(storage(divergence));
+        if mesh.rejected_as_duplicate_at().is_some() {
+            let why = link_maintenance::ALREADY_RUNNING;
+            return Err(ClusterError::Rejected(why.to_owned()));
         }
         let why = match &confirmed {
             Ok(()) if !is_member => "admission to the cluster".to_owned(),

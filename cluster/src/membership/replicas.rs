@@ -228,11 +228,15 @@ async fn drop_replicas(core: &Core) -> bool {
         if !is_removed || !is_placed_elsewhere(&topology, group) {
             continue;
         }
-        if core
-            .groups
-            .get(group)
-            .is_some_and(|running| running.is_stopped())
-        {
+        let leader = views.get(&group).and_then(|view| view.leader);
+        let (Some(running), Some(leader)) = (core.groups.get(group), leader) else {
+            continue;
+        };
+        // The group may have been moved by nodes that were restored without this replica's entries.
+        if !running.agrees_with(leader).await {
+            continue;
+        }
+        if running.is_stopped() {
             core.failed_replicas.lock().insert(group, Instant::now());
         }
         match core.data.remove(group).await {

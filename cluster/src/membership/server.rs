@@ -11,7 +11,8 @@ use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
 use super::{
-    damage, handover, histories, join, network_health, progress, replicas, reports, status, workers,
+    damage, diverged, handover, histories, join, network_health, progress, replicas, reports,
+    status, workers,
 };
 use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
@@ -137,7 +138,13 @@ impl MembershipServer {
                 tokio::spawn(work).await.map_err(|e| e.to_string())
             }
             (Request::Views, Some(core)) => Ok(Response::Views(status::local_views(&core))),
-            (Request::Progress, Some(core)) => Ok(Response::Progress(progress::own(&core))),
+            (Request::Progress, Some(core)) => {
+                Ok(Response::Progress(progress::report_for(&core, from)))
+            }
+            (Request::Diverged, Some(core)) => {
+                diverged::record(&core, from);
+                Ok(Response::Done)
+            }
             (Request::Histories, Some(core)) => {
                 Ok(Response::Histories(histories::own(&core).await))
             }
@@ -151,7 +158,7 @@ impl MembershipServer {
             (Request::Network, Some(core)) => Ok(network_health::own(&core, &self.mesh)),
             (Request::Health, Some(core)) => Ok(Response::Health {
                 free_bytes: free_bytes(&core.disk),
-                now: Timestamp::now(),
+                now: Timestamp::of_machine(),
             }),
             (Request::Started(start), Some(core)) => {
                 let record_start = move || core.starts.record(from, start, &core.meta.topology());

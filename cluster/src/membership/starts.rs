@@ -3,6 +3,9 @@
 //! A node counts its starts in its data directory, tags each with a random mark, and announces it. The other nodes
 //! store these announcements. A restored node, or a second node started from a copy, repeats a known start number with
 //! a different mark. This needs no leader state and still works after all nodes have restarted.
+//!
+//! A start counts only once the members have confirmed it. Until then the next start repeats its number and its mark, so
+//! a crash does no harm, and a rejected directory never overtakes the known start by restarting.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write;
@@ -23,6 +26,8 @@ use crate::data_dir::write_atomically;
 /// The file in the data directory: a line for each node, with its id, the number of its start, and the
 /// start's mark. This node's own line is the first.
 const NAME: &str = "starts";
+/// A line with this id repeats this node's start while that is not confirmed. Older releases take it for another node's.
+const UNCONFIRMED: NodeId = NodeId(0);
 
 /// One start of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,10 +56,13 @@ pub(super) struct Starts {
     /// `None` if this start could not be stored. It is then not announced, because the next start would repeat its
     /// number.
     own: Option<Start>,
+    /// The other lines of the file.
     others: Mutex<BTreeMap<NodeId, Start>>,
     /// Nodes that are running on an older copy of their data directory.
     stale: Mutex<BTreeSet<NodeId>>,
     confirmed: AtomicBool,
+    /// Whether the others' starts are no longer recorded.
+    is_closed: AtomicBool,
     /// When the wait for confirmation began. It excludes opening the storage, which may take long.
     waiting_since: OnceLock<Instant>,
 }
@@ -84,6 +92,7 @@ impl Starts {
             others: Mutex::new(others.unwrap_or_default()),
             stale: Mutex::default(),
             confirmed: AtomicBool::new(false),
+            is_closed: AtomicBool::new(false),
             waiting_since: OnceLock::new(),
         }
     }
@@ -93,15 +102,42 @@ impl Starts {
         self.own
     }
 
-    /// Records that no reachable member knows of a later start of this node.
-    pub(super) fn mark_confirmed(&self) {
+    /// Records that no reachable member knows of a later start of this node. Blocks.
+    pub(super) fn confirm(&self) {
+        let mut others = self.others.lock();
+        if others.remove(&UNCONFIRMED).is_some() {
+            self.store(&others);
+        }
         self.confirmed.store(true, Ordering::Relaxed);
+    }
+
+    /// Makes the next start repeat this one, because a member has rejected it. Others may have confirmed it. Blocks.
+    pub(super) fn withdraw(&self) {
+        let mut others = self.others.lock();
+        if let Some(own) = self.own
+            && others.insert(UNCONFIRMED, own).is_none()
+        {
+            self.store(&others);
+        }
+    }
+
+    /// Forgets the starts of members that were restored, so that their newer directories can be put back. Blocks.
+    pub(super) fn forget_others(&self) {
+        let mut others = self.others.lock();
+        self.is_closed.store(true, Ordering::Relaxed);
+        others.retain(|node, _| *node == UNCONFIRMED);
+        self.store(&others);
+    }
+
+    /// Whether the members have confirmed this start.
+    pub(super) fn is_counted(&self) -> bool {
+        self.confirmed.load(Ordering::Relaxed)
     }
 
     /// Whether this start is confirmed, or the wait for that has timed out.
     pub(super) fn is_confirmed(&self, within: Duration) -> bool {
         self.own.is_none()
-            || self.confirmed.load(Ordering::Relaxed)
+            || self.is_counted()
             || self.waiting_since.get_or_init(Instant::now).elapsed() >= within
     }
 
@@ -127,38 +163,45 @@ impl Starts {
         match others.get(&node) {
             Some(known) if *known == start => return true,
             Some(known) if known.number >= start.number => return false,
+            _ if self.is_closed.load(Ordering::Relaxed) => return true,
             _ => {}
         }
-        others.retain(|other, _| topology.nodes.contains_key(other));
-        if others.len() < limits::MEMBERS_MAX {
+        others.retain(|other, _| *other == UNCONFIRMED || topology.nodes.contains_key(other));
+        if others.len() <= limits::MEMBERS_MAX {
             others.insert(node, start);
         }
-        if let Some(own) = self.own
-            && let Err(error) = write(&self.dir, self.node, own, &others)
-        {
-            tracing::warn!(%node, %error, "cannot store another node's start counter; it is kept in memory only");
-        }
+        self.store(&others);
         true
+    }
+
+    fn store(&self, others: &BTreeMap<NodeId, Start>) {
+        if let Some(own) = self.own
+            && let Err(error) = write(&self.dir, self.node, own, others)
+        {
+            tracing::warn!(%error, "cannot store the start counters; they are kept in memory only");
+        }
     }
 }
 
 fn count(dir: &Path, node: NodeId) -> io::Result<(Start, BTreeMap<NodeId, Start>)> {
-    let (known, previous_number) = match fs::read_to_string(dir.join(NAME)) {
+    let (mut known, previous) = match fs::read_to_string(dir.join(NAME)) {
         Ok(text) => {
             let mut known = parse(&text).ok_or_else(damaged)?;
             let own = known.remove(&node).ok_or_else(damaged)?;
-            (known, own.number)
+            (known, Some(own))
         }
         // The directory is new, or was written by a release that did not count starts.
-        Err(e) if e.kind() == ErrorKind::NotFound => (BTreeMap::new(), 0),
+        Err(e) if e.kind() == ErrorKind::NotFound => (BTreeMap::new(), None),
         Err(e) => return Err(e),
     };
-    let mut mark = [0; 8];
-    getrandom::fill(&mut mark)?;
+    if let Some(previous) = previous.filter(|start| known.get(&UNCONFIRMED) == Some(start)) {
+        return Ok((previous, known));
+    }
     let own = Start {
-        number: previous_number + 1,
-        mark: u64::from_be_bytes(mark),
+        number: previous.map_or(0, |start| start.number) + 1,
+        mark: getrandom::u64()?,
     };
+    known.insert(UNCONFIRMED, own);
     write(dir, node, own, &known)?;
     Ok((own, known))
 }
@@ -201,20 +244,38 @@ mod tests {
         let a = tempfile::tempdir().unwrap();
         let b = tempfile::tempdir().unwrap();
         let topology = Topology::default();
-        let is_accepted = |start: &Starts| {
+        let announce = |start: &Starts| {
             // The other node restarts before each announcement.
             let other = Starts::count(b.path(), B);
             other.record(A, start.own().unwrap(), &topology)
+        };
+        let is_accepted = |start: &Starts| {
+            let is_accepted = announce(start);
+            if is_accepted {
+                start.confirm();
+            }
+            is_accepted
         };
         assert!(is_accepted(&Starts::count(a.path(), A)));
         let old = fs::read(a.path().join(NAME)).unwrap();
         let current = Starts::count(a.path(), A);
         assert!(is_accepted(&current) && is_accepted(&current));
+        let latest = fs::read(a.path().join(NAME)).unwrap();
         fs::write(a.path().join(NAME), old).unwrap();
-        assert!(!is_accepted(&Starts::count(a.path(), A)));
+        for _ in 0..3 {
+            let stale = Starts::count(a.path(), A);
+            // A member that has missed the later start confirms this one first.
+            stale.confirm();
+            assert!(!announce(&stale));
+            stale.withdraw();
+            assert!(!is_accepted(&Starts::count(a.path(), A)));
+        }
         assert!(is_accepted(&current));
-        // A start that was never announced does no harm.
+        // A crash before the announcement, or before its confirmation is stored, does no harm.
+        fs::write(a.path().join(NAME), latest).unwrap();
         Starts::count(a.path(), A);
+        assert!(announce(&Starts::count(a.path(), A)));
+        assert!(is_accepted(&Starts::count(a.path(), A)));
         assert!(is_accepted(&Starts::count(a.path(), A)));
     }
 

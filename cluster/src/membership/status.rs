@@ -273,7 +273,9 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let name = |n: &NodeId| topology.nodes.get(n).map(|m| m.name.clone());
     let mut silent: Vec<String> = silent.iter().filter_map(name).collect();
     silent.sort();
+    let diverged = core.diverged_members.lock().clone();
     ClusterStatus {
+        diverged: diverged.into_values().map(|node| node.name).collect(),
         cluster_id: match (&core.mesh, topology.cluster) {
             (Some(_), Some(cluster)) => cluster.to_string(),
             _ => String::new(),

@@ -115,6 +115,8 @@ pub(super) enum Request {
     Histories,
     /// Requests the damaged and lost data that the node knows of. Since release 0.3.13.
     Damage,
+    /// Announces that the caller stops, because a group has lost entries that it has committed. Since release 0.3.18.
+    Diverged,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -9,16 +9,16 @@ use std::{fs, io};
 use orama_proto::{GroupId, NodeId, boxed_future};
 
 use super::{
-    DirectoryReport, RecoveryError, inspect_dir, missing, most_recent, require_same_cluster,
+    DirectoryReport, RecoveryError, inspect_dir, missing, require_same_cluster, source_of,
 };
-use crate::data_dir::{DataDir, DataDirError, recovery_marker};
+use crate::data_dir::{DataDir, DataDirError, divergence_marker, recovery_marker};
 use crate::membership::random_cluster_id;
 use crate::meta::MetaMachine;
 use crate::{data, meta};
 use orama_raft::{ExportedGroups, Metrics, QuorumRecovery};
 
 /// Starts a new single-node cluster from the directory `path`, and imports the data groups that are more recent in
-/// `others`. Those other nodes can then only rejoin with empty directories. Groups without any replica restart empty,
+/// `others`, unless they have diverged from it. Those other nodes can then only rejoin with empty directories. Groups without any replica restart empty,
 /// and must be listed in `accepted_losses`. After a failure, call it again. Needs a tokio runtime.
 #[boxed_future(?Send)]
 pub async fn force_new_cluster(
@@ -46,7 +46,7 @@ pub async fn force_new_cluster(
     let mut groups_by_source: BTreeMap<&Path, Vec<GroupId>> = BTreeMap::new();
     for group in report.groups.iter().map(|g| g.group) {
         if group != GroupId::META
-            && let Some(source) = most_recent(&reports, group)
+            && let Some(source) = source_of(report, &reports, group)?
         {
             available_groups.insert(group);
             // A tie goes to the first directory, which is the node's own.
@@ -87,6 +87,7 @@ pub async fn force_new_cluster(
         .reset_pairs_group(GroupId::META, machine, rewrite)
         .await?;
     recovery.finish().await?;
+    divergence_marker::remove(path)?;
     recovery_marker::end(path)?;
     for dir in &dirs[1..] {
         recovery_marker::set_transferred(dir.path())?;

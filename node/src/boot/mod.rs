@@ -5,6 +5,7 @@
 //! reverse order.
 
 mod announce;
+mod clock;
 mod dev;
 mod dev_cluster;
 mod failure;

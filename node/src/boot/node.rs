@@ -116,6 +116,9 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
             parts.health.set_draining();
             reason = hand_over(pod, cluster, times.delay, &mut removed, &mut signals).await;
         }
+        if reason == Reason::Removed && cluster.rejection().is_some() {
+            reason = Reason::Rejected;
+        }
         stop::stop(&parts, reason, times, &mut signals).await;
         anyhow::Ok(reason)
     };
@@ -134,6 +137,9 @@ pub(super) async fn serve(config: Config, watched: Option<Watched>) -> anyhow::R
         && cluster.has_left()
     {
         pod.finish_departure().map_err(without_source)?;
+    }
+    if let Some(rejection) = cluster.rejection().filter(|_| reason == Reason::Rejected) {
+        return Err(without_source(rejection));
     }
     if is_worker && reason == Reason::Removed {
         // Exits with an error, so that the supervisor restarts the worker.

@@ -60,6 +60,8 @@ pub(super) async fn start(
         DataDir::open(&config.settings.data_dir)
     };
     let dir = dir.map_err(without_source)?;
+    super::clock::start(dir.path(), settings.clock_settle_time)
+        .context("cannot start the thread that watches the clock")?;
     let addr = config.metrics_addr;
     let base_domain = settings.base_domain.clone();
     let metrics = metrics::start(addr, base_domain, health.clone(), &registry, dir.path())

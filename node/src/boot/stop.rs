@@ -23,14 +23,16 @@ pub(super) enum Reason {
     Signal(StopSignal),
     /// It was removed from its cluster.
     Removed,
+    /// Its cluster rejects it, for example because a copy of it has taken its place.
+    Rejected,
 }
 
 impl Reason {
     /// How long clients are still accepted. After Ctrl-C this is 0, because a user is waiting and there is no load
-    /// balancer.
+    /// balancer. A rejected node would serve outdated data.
     fn delay(self, configured: Duration) -> Duration {
         match self {
-            Self::Signal(StopSignal::Interrupt) => Duration::ZERO,
+            Self::Signal(StopSignal::Interrupt) | Self::Rejected => Duration::ZERO,
             Self::Signal(StopSignal::Terminate) | Self::Removed => configured,
         }
     }
@@ -74,9 +76,10 @@ pub(super) async fn stop(
             );
             parts.health.set_removed();
         }
+        Reason::Rejected => parts.health.set_draining(),
     }
     // After a removal, the first signal does not force an exit, because the operator may also stop the removed node.
-    let mut is_signalled = reason != Reason::Removed;
+    let mut is_signalled = matches!(reason, Reason::Signal(_));
     // Leadership is not transferred yet, because the cluster would assign it back to a node that still serves.
     if !delay.is_zero() {
         tokio::select! {
@@ -132,7 +135,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_ctrl_c_skips_the_drain_delay() {
+    fn only_ctrl_c_and_a_rejection_skip_the_drain_delay() {
         let delay = Duration::from_secs(5);
         let delay_for = |reason: Reason| reason.delay(delay);
         assert_eq!(
@@ -141,5 +144,6 @@ mod tests {
         );
         assert_eq!(delay_for(Reason::Signal(StopSignal::Terminate)), delay);
         assert_eq!(delay_for(Reason::Removed), delay);
+        assert_eq!(delay_for(Reason::Rejected), Duration::ZERO);
     }
 }

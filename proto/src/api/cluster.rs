@@ -47,6 +47,9 @@ pub struct ClusterStatus {
     pub groups: Vec<ClusterGroup>,
     /// The members that did not respond in time, by name. The data shown for them may be stale.
     pub silent: Vec<String>,
+    /// The names of the nodes that have stopped, because they have acknowledged changes that the members lack.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub diverged: Vec<String>,
     /// The problems of the network between reachable nodes.
     #[serde(default)]
     pub network: NetworkProblems,

@@ -36,6 +36,7 @@ pub fn short_id(id: &str) -> String {
 /// The kind of a problem or note, which selects its advice. The strings are node names.
 #[derive(Debug, PartialEq, Eq)]
 enum Cause {
+    Diverged,
     NoLeader,
     Unreachable(String),
     Lost,
@@ -77,6 +78,7 @@ impl Verdict {
             nodes.iter().filter(|n| is_unreachable(status, n)).collect();
         let responding = nodes.len() - unreachable.len();
         let mut problems = Vec::new();
+        problems.extend(diverged(status).map(|text| (text, Cause::Diverged)));
         problems.extend(leaderless(status).map(|text| (text, Cause::NoLeader)));
         problems.extend(lost(status).map(|text| (text, Cause::Lost)));
         if let Some(first) = unreachable.first() {
@@ -99,8 +101,8 @@ impl Verdict {
         problems.extend(faults(status).map(|text| (text, Cause::NoProgress)));
         problems.extend(at_risk(status).map(|text| (text, Cause::AtRisk)));
         problems.extend(network(status).map(|text| (text, Cause::Network)));
-        let diverged = nodes.iter().filter(|n| n.metadata_differ);
-        problems.extend(diverged.map(|n| {
+        let differing = nodes.iter().filter(|n| n.metadata_differ);
+        problems.extend(differing.map(|n| {
             let text = format!(
                 "the metadata of {} differs from that of the responding node: restart \
             one of them with an empty data directory",
@@ -173,6 +175,15 @@ impl Verdict {
 pub fn defect(group: &ClusterGroup, id: &str) -> Option<ReplicaDefect> {
     let replica = group.unusable.iter().find(|replica| replica.node == id);
     replica.map(|replica| replica.defect)
+}
+
+fn diverged(status: &ClusterStatus) -> impl Iterator<Item = String> {
+    status.diverged.iter().map(|name| {
+        format!(
+            "{name} has stopped, because it has acknowledged changes that the other members lack: do not empty its \
+             data directory before you have compared it with `orama node recover`"
+        )
+    })
 }
 
 fn lost(status: &ClusterStatus) -> Option<String> {

@@ -47,6 +47,7 @@ fn group(id: u32, leader: Option<u8>) -> ClusterGroup {
 
 fn three_nodes() -> ClusterStatus {
     ClusterStatus {
+        diverged: Vec::new(),
         cluster_id: "c0ffee".into(),
         epoch: 7,
         answered_by: "n1".into(),

@@ -57,6 +57,9 @@ pub fn cluster_warnings(status: &ClusterStatus, backup: LastBackup) -> WarningLi
             Cause::Unreachable(_) if lacks_quorum => {
                 ("Start the node again, or check its network.", None)
             }
+            Cause::Unreachable(_) if !status.diverged.is_empty() => {
+                ("Do not remove or empty a member that has diverged.", None)
+            }
             _ => remedy(cause),
         };
         Warning {
@@ -89,6 +92,7 @@ fn sentence(text: &str, status: &ClusterStatus) -> String {
 /// The stable name by which clients recognise a kind of warning.
 fn code(cause: &Cause) -> &'static str {
     match cause {
+        Cause::Diverged => "MEMBER_DIVERGED",
         Cause::NoLeader => "NO_LEADER",
         Cause::Unreachable(_) => "NODE_UNREACHABLE",
         Cause::Lost => "DATABASE_LOST",
@@ -116,6 +120,10 @@ fn code(cause: &Cause) -> &'static str {
 fn remedy(cause: &Cause) -> (&'static str, Option<String>) {
     let orama = |words: &str| Some(format!("orama {words}"));
     match cause {
+        Cause::Diverged => (
+            "The other members were restored from older copies. Stop all nodes, compare their directories with this dry run, and choose a side.",
+            orama("node recover"),
+        ),
         Cause::NoLeader => (
             "Start the missing nodes. If most are lost for good, stop a survivor and inspect it with this dry run.",
             orama("node recover"),

@@ -6,6 +6,7 @@
 mod disk_probe;
 mod second_cluster;
 mod verdict;
+mod wrong_clock;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -136,10 +137,12 @@ pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> 
         reports: Arc::clone(&reports),
         missing: BTreeMap::new(),
     };
+    // The first verdict comes before anything is served, because the clock may be wrong.
+    monitor.update();
     core.spawn(async move {
         loop {
-            monitor.update();
             tokio::time::sleep(JUDGE_INTERVAL).await;
+            monitor.update();
         }
     });
     if core.mesh.is_some() {
@@ -149,7 +152,20 @@ pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> 
 }
 
 /// The response to [`Request::Progress`].
-pub(super) fn own(core: &Core) -> ProgressReport {
+pub(super) fn report_for(core: &Core, caller: NodeId) -> ProgressReport {
+    let mut report = own(core);
+    // An older release cannot decode this cause.
+    report.cause.take_if(|cause| {
+        *cause == Cause::WrongClock
+            && !core
+                .meta
+                .topology()
+                .node_supports(caller, Release::RESTORED_MACHINES)
+    });
+    report
+}
+
+fn own(core: &Core) -> ProgressReport {
     ProgressReport {
         applied: core.meta_group.applied_index(),
         ..*core.progress.report.lock()
@@ -262,6 +278,10 @@ impl Monitor {
             (now < *at + REPORT_TTL).then_some(*report)
         }));
         let mut report = self.judge.judge(now, delay, syncs, &members);
+        if wrong_clock::detect(&core, &topology) {
+            report.cause = report.cause.or(Some(Cause::WrongClock));
+            report.is_impaired = true;
+        }
         if second_cluster::detect(&core, &topology, core.progress.is_second_cluster()) {
             report.cause = Some(Cause::SecondCluster);
             report.is_impaired = true;
@@ -284,7 +304,9 @@ impl Monitor {
         }
         let own = topology.nodes.contains_key(&core.node).then_some(&report);
         let known = members.iter().flatten().chain(own);
-        let faulty = known.clone().filter(|it| it.cause.is_some()).count();
+        // A member with a wrong clock still votes and writes.
+        let is_faulty = |it: &&ProgressReport| it.cause.is_some_and(|it| it != Cause::WrongClock);
+        let faulty = known.clone().filter(is_faulty).count();
         let working = known.count() - faulty;
         progress.is_quorum_faulty.store(
             faulty > 0 && 2 * working <= members.len(),

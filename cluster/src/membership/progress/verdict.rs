@@ -29,10 +29,12 @@ pub(in crate::membership) enum Cause {
     DirectoryMissing,
     MetadataBehind,
     SecondCluster,
+    /// Since release 0.3.18.
+    WrongClock,
 }
 
 impl Cause {
-    pub(super) const ALL: [Self; 7] = [
+    pub(super) const ALL: [Self; 8] = [
         Self::DiskHung,
         Self::DiskFull,
         Self::DiskFailing,
@@ -40,6 +42,7 @@ impl Cause {
         Self::DirectoryMissing,
         Self::MetadataBehind,
         Self::SecondCluster,
+        Self::WrongClock,
     ];
 
     pub(super) fn label(self) -> &'static str {
@@ -51,6 +54,7 @@ impl Cause {
             Self::DirectoryMissing => "directory_missing",
             Self::MetadataBehind => "metadata_behind",
             Self::SecondCluster => "second_cluster",
+            Self::WrongClock => "wrong_clock",
         }
     }
 
@@ -62,6 +66,7 @@ impl Cause {
             Self::DiskSlow => "its disk is much slower than those of the other members",
             Self::DirectoryMissing => "its data directory is missing",
             Self::MetadataBehind => "it lacks changes of the metadata that other members have",
+            Self::WrongClock => "its clock is more than a minute away from those of most members",
             Self::SecondCluster => {
                 "it has founded a second cluster at the address of a member of another one. To rejoin that one, move its \
                  data directory aside, and start it with --join and without --bootstrap-expect"

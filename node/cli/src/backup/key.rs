@@ -35,8 +35,8 @@ impl BackupKey {
     pub fn from_variables(vars: &Variables) -> Result<Self> {
         let text = vars.backup_key.as_ref().ok_or_else(|| {
             CliError::Usage(
-                "set ORAMA_BACKUP_KEY to the backup key; `openssl rand -base64 32` generates a new key, which you \
-                 should store outside the cluster"
+                "set ORAMA_BACKUP_KEY to the backup key. For a first backup, `openssl rand -base64 32` generates \
+                 one, which you should store outside the cluster"
                     .into(),
             )
         })?;

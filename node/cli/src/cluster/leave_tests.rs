@@ -36,6 +36,7 @@ fn status(answered_by: &str, nodes: &[(&str, &str)]) -> ClusterStatus {
         lacks_master_key: false,
     };
     ClusterStatus {
+        diverged: Vec::new(),
         answered_by: answered_by.into(),
         nodes: nodes.iter().map(node).collect(),
         ..ClusterStatus::default()

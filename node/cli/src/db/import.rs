@@ -40,7 +40,7 @@ const READ_AHEAD: usize = 2;
 const FOREIGN_KEYS_ADVICE: &str = "if rows refer to later rows or tables, begin the file with `PRAGMA foreign_keys=OFF;`, as \
     sqlite3's .dump does";
 const EXISTS_ADVICE: &str = "to import one table of an SQLite file, add --table NAME; with --replace, it replaces the \
-    existing table";
+    existing table and deletes its rows. To add rows instead, import a CSV file";
 
 pub(super) async fn run(
     app: &mut App,
