@@ -123,6 +123,7 @@ fn history_error(
             "{at} is in the future; the cluster's time is {}",
             Timestamp::now()
         )),
+        HistoryError::Ambiguous => ApiError::validation(format!("{at} is ambiguous: {error}")),
         HistoryError::Before(Some(since)) => ApiError::validation(format!(
             "{at} is before the database's history, which reaches back to {since}"
         )),

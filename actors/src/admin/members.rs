@@ -248,6 +248,7 @@ mod tests {
             lacks_master_key: false,
         };
         let status = ClusterStatus {
+            diverged: Vec::new(),
             nodes: vec![node(1), node(0xab)],
             ..ClusterStatus::default()
         };

@@ -14,6 +14,7 @@ use zeroize::Zeroizing;
 use super::Admin;
 use crate::instrumentation::journal::FLUSH_TIMEOUT;
 use crate::instrumentation::metering::Metering;
+use crate::metadata::record_start;
 use crate::secrets::vault::DataKeys;
 use crate::{errors, secrets};
 
@@ -34,7 +35,14 @@ impl Admin {
         };
         // Do not wait for the other nodes here: the caller waits after its last command.
         let result = self.meta.propose(request_id, command).await;
-        result.map(drop).map_err(errors::propose)
+        result.map_err(errors::propose)?;
+        // After a failure the leader corrects it, a little later.
+        if let Some(entry) = self.meta.namespace(&namespace.unbound())
+            && let Err(error) = record_start::correct(&self.meta, &entry).await
+        {
+            tracing::debug!(%namespace, %error, "cannot correct the start of its logs");
+        }
+        Ok(())
     }
 
     /// Like [`Self::create_namespace_by`], for a namespace that the node creates itself.

@@ -211,7 +211,11 @@ impl Admin {
         for (name, value) in record.settings {
             // Skip domains that are in use, so that a copy does not take them from the original namespace.
             let is_taken = |domain: Domain| self.meta.domain(domain.as_str()).is_some();
-            if NamespaceFlag::pauses(&name) || Domain::from_setting(&name).is_some_and(is_taken) {
+            let is_of_original = NamespaceFlag::RECORD_START.name().as_ref() == Some(&name);
+            if is_of_original
+                || NamespaceFlag::pauses(&name)
+                || Domain::from_setting(&name).is_some_and(is_taken)
+            {
                 continue;
             }
             if value.nonce.is_empty() {

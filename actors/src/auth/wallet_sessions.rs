@@ -69,7 +69,7 @@ impl Sessions<'_> {
     /// Starts a session. Returns false if the id was used before.
     pub(super) async fn begin(&self, id: &str, wallet: &str) -> Result<bool, ApiError> {
         let expires_at = in_secs(SESSION_TTL_SECS);
-        let sweep = exec_op(SWEEP, params![in_secs(0)]);
+        let sweep = exec_op(SWEEP, params![Timestamp::settled().secs().cast_signed()]);
         let begin = exec_op(BEGIN, params![id, wallet, expires_at]);
         let results = self.write(vec![sweep, begin]).await?;
         Ok(results

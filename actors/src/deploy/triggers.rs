@@ -109,7 +109,7 @@ impl Deployer {
 
 pub(super) fn new_trigger(source: TriggerSource) -> NewTrigger {
     NewTrigger {
-        id: uuid::Uuid::now_v7().to_string(),
+        id: orama_proto::time_ordered_id(),
         source,
     }
 }

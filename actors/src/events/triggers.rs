@@ -61,7 +61,7 @@ impl Triggers {
         check_trigger(&source)?;
         self.queue.expect_events(namespace).await?;
         let trigger = TriggerRecord {
-            id: uuid::Uuid::now_v7().to_string(),
+            id: orama_proto::time_ordered_id(),
             namespace: namespace.clone(),
             function: function.clone(),
             source,

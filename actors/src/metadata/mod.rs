@@ -5,6 +5,7 @@
 
 mod namespace_flag;
 mod provenance;
+pub(crate) mod record_start;
 mod visibility;
 
 use std::ops::Deref;

@@ -30,6 +30,8 @@ impl NamespaceFlag {
     pub(crate) const RESTORING: Self = Self(orama_cluster::meta::RESTORING);
     /// The namespace is a restored copy, and accepts only its own API keys.
     pub(crate) const OFFLINE: Self = Self(orama_cluster::meta::OFFLINE);
+    /// The flag's version is a time: see [`super::record_start`].
+    pub(crate) const RECORD_START: Self = Self("record-start");
 
     /// Whether a setting is one of the two flags that pause a namespace.
     pub(crate) fn pauses(name: &SecretName) -> bool {

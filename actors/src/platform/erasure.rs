@@ -6,16 +6,16 @@
 //! still within the deadline. Late records, for example from a partitioned worker, also trigger a pass.
 
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use orama_cluster::Cluster;
-use orama_proto::Timestamp;
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
 
 use crate::admin::Admin;
 use crate::deploy::Deployer;
 use crate::instrumentation::journal::FLUSH_TIMEOUT;
+use crate::metadata::record_start;
 
 const RETRY_DELAY: Duration = Duration::from_millis(200);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
@@ -41,7 +41,7 @@ impl Eraser {
         let mut was_down = cluster.deletions() != erased;
         loop {
             let deletions = cluster.deletions();
-            let began = Timestamp::now();
+            let began = Instant::now();
             let is_pending = pending.iter().any(Option::is_some);
             if deletions == erased && !is_pending && !self.has_late_records().await {
                 sleep((deadline / 60).clamp(RETRY_DELAY, CHECK_INTERVAL_MAX)).await;
@@ -132,7 +132,7 @@ impl Eraser {
         let store = self.admin.journal_store.clone();
         self.blocking(move |cluster| {
             let meta = cluster.meta();
-            let erased = store.erase(|name| meta.namespace(name).map(|entry| entry.created_at));
+            let erased = store.erase(|name| record_start::of(meta, name));
             erased.map_err(std::io::Error::other)
         })
         .await

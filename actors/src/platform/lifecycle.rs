@@ -30,6 +30,7 @@ impl Platform {
             Arc::downgrade(&services.admin),
             self.metering().clone(),
         );
+        let record_starts = crate::metadata::record_start::correct_all(services.cluster.clone());
         let receipts = push::api::follow_receipts(Arc::clone(&services.push));
         let quotas = self.quotas().clone();
         let metering = self.metering().clone();
@@ -51,6 +52,7 @@ impl Platform {
         tasks.extend([
             tokio::spawn(warm_up).abort_handle(),
             tokio::spawn(namespaces).abort_handle(),
+            tokio::spawn(record_starts).abort_handle(),
             tokio::spawn(eraser.run()).abort_handle(),
             tokio::spawn(receipts).abort_handle(),
             tokio::spawn(idle_instances).abort_handle(),

@@ -225,7 +225,7 @@ impl Inner {
         if sets.is_empty() {
             return Ok(Totals::default());
         }
-        let now = params![Timestamp::now()];
+        let now = params![Timestamp::settled()];
         let expired: Vec<Row> = self.rows(caller, EXPIRED, now.clone()).await?;
         // A restore would upload an expired file again, as a new one.
         let is_restoring = self

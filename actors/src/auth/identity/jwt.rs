@@ -101,8 +101,8 @@ impl Tokens {
         let digest = ring::digest::digest(&ring::digest::SHA256, &public);
         // The provider also verifies RS256 and ES256. This restricts the cluster's own tokens to EdDSA.
         let mut validation = Validation::new(Algorithm::EdDSA);
-        validation.leeway = LEEWAY_SECS;
-        validation.validate_nbf = true;
+        // The library would read the machine's clock instead of the node's.
+        validation.validate_exp = false;
         validation.set_audience(&[AUDIENCE, LIMITED_AUDIENCE]);
         validation.set_issuer(&[ISSUER]);
         validation.set_required_spec_claims(&["exp", "nbf", "aud", "iss", "sub"]);
@@ -158,11 +158,15 @@ impl Tokens {
     /// The claims of a token, if this key signed it and it is valid now. Expiry is reported only for a token with a
     /// valid signature.
     pub(super) fn check(&self, token: &str) -> Result<Claims, Rejection> {
-        match jsonwebtoken::decode::<Claims>(token, &self.verifying, &self.validation) {
-            Ok(data) if data.header.kid.as_deref() == Some(&*self.kid) => Ok(data.claims),
-            Err(error) if *error.kind() == ErrorKind::ExpiredSignature => Err(Rejection::Expired),
-            _ => Err(Rejection::Invalid),
+        let decoded = jsonwebtoken::decode::<Claims>(token, &self.verifying, &self.validation);
+        let token = decoded.map_err(|_| Rejection::Invalid)?;
+        let now = Timestamp::now().secs();
+        if token.claims.exp.saturating_add(LEEWAY_SECS) < now {
+            return Err(Rejection::Expired);
         }
+        let is_valid = token.claims.nbf <= now.saturating_add(LEEWAY_SECS)
+            && token.header.kid.as_deref() == Some(&*self.kid);
+        is_valid.then_some(token.claims).ok_or(Rejection::Invalid)
     }
 
     pub(super) fn jwk(&self) -> serde_json::Value {

@@ -183,7 +183,7 @@ impl PlatformKeys {
 
     fn with_token_key(mut self, created_at: Option<Timestamp>) -> Self {
         self.tokens = vec![SigningKey::generate(created_at)];
-        self.drop_retired(Timestamp::now());
+        self.drop_retired(Timestamp::settled());
         self
     }
 

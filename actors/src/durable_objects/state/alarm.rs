@@ -156,6 +156,7 @@ impl ObjectState {
 
     /// Schedules an exhausted alarm again, or deletes it once it has expired. Call it between turns.
     pub(crate) fn settle_exhausted_alarm(&self, is_retried: bool, now: i64) {
+        let now = now.min((Timestamp::settled().0 / 1000).cast_signed());
         self.update(|turns| {
             let exhausted = turns.overlay.alarm().alarm.filter(|it| it.is_exhausted());
             if let Some(Alarm { time, .. }) = exhausted.filter(|it| is_retried || it.due <= now) {

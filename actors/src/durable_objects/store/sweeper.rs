@@ -144,7 +144,7 @@ impl Store {
         let mut read = linearizable();
         let mut rows = BATCH_ROWS;
         loop {
-            let now = expiry.max(Timestamp::now().0 / 1_000_000);
+            let now = expiry.max(Timestamp::settled().0 / 1_000_000);
             let Some(work) = self.find_work(database, now, read).await? else {
                 return Ok(true);
             };

@@ -137,7 +137,10 @@ impl Dispatcher {
     /// When a function was last enabled or deployed.
     fn changed_at(&self, namespace: &Namespace, function: &FunctionName) -> Timestamp {
         let version = self.meta.resolve(namespace, function, None);
-        version.map_or(Timestamp(0), |version| version.updated_at)
+        let changed_at = version.map(|version| version.updated_at);
+        // A time from a wrong clock would make every event look older than the function.
+        let changed_at = changed_at.filter(|at| !at.is_far_ahead_of(Timestamp::now()));
+        changed_at.unwrap_or_default()
     }
 }
 
@@ -192,7 +195,8 @@ impl Scan<'_> {
     /// Selects the events of a function that become dead letters without an attempt.
     async fn expire(&mut self, backlog: &FunctionEvents, is_held: bool) -> Result<(), SqlError> {
         let dispatcher = self.dispatcher;
-        let Some(expiry) = expiry_of(backlog, is_held, self.max_bytes, self.now) else {
+        let now = Timestamp::settled();
+        let Some(expiry) = expiry_of(backlog, is_held, self.max_bytes, now) else {
             return Ok(());
         };
         let events = dispatcher.queue.oldest(

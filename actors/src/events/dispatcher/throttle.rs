@@ -57,6 +57,16 @@ impl Throttle {
         self.failed.len() == FAILURE_THRESHOLD
     }
 
+    fn is_from_wrong_clock(&self, now: Timestamp) -> bool {
+        let times = [
+            self.updated_at,
+            self.paused_until,
+            self.recovered_at,
+            self.released.0,
+        ];
+        times.iter().any(|at| at.is_far_ahead_of(now))
+    }
+
     fn is_rate_limited(&self, now: Timestamp) -> bool {
         self.released.0 > now && self.released.1 >= RELEASED_PER_WINDOW
     }
@@ -72,6 +82,7 @@ impl Throttles {
     ) -> Held {
         self.0.retain(|function, throttle| {
             after(throttle.updated_at, STATE_TTL) > now
+                && !throttle.is_from_wrong_clock(now)
                 && (changed_at(function) <= throttle.updated_at || !throttle.is_failing())
         });
         let mut held = Held::default();

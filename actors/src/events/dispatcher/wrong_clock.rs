@@ -14,10 +14,21 @@ use crate::events::time::{CLOCK_ERROR_MIN, is_ahead};
 /// How often due times are corrected while another node's clock is wrong, since that node keeps publishing events.
 const CORRECTION_INTERVAL: Duration = Duration::from_secs(10);
 
-/// For each table, a query for rows that were written after `?1`, and the statement that makes them due at `?2`.
+/// Matches the retries that are due later than any pause allows: a day for a queue's message, and ten minutes otherwise.
+macro_rules! late_retries {
+    () => {
+        concat!(
+            "due > ?1 + 600000000 AND due < ",
+            platform_sql!(BLOCKED_DUE),
+            " AND (kind <> 'queue' OR due > ?1 + 86400000000)"
+        )
+    };
+}
+
+/// Queries for rows that were written after `?1`, each with the statement that makes them due at `?2`.
 /// Delayed invocations are not changed, because their time may be absolute. Waking a workflow run early is safe: it
 /// goes back to sleep. An event that waits for an earlier event with the same key stays blocked.
-const CORRECTIONS: [(&str, &str); 2] = [
+const CORRECTIONS: [(&str, &str); 3] = [
     (
         "SELECT id FROM _orama_events WHERE due > ?1 AND at > ?1 LIMIT 1",
         concat!(
@@ -26,6 +37,14 @@ const CORRECTIONS: [(&str, &str); 2] = [
             " THEN due ELSE ?2 END \
              WHERE due > ?1 AND at > ?1"
         ),
+    ),
+    (
+        concat!(
+            "SELECT id FROM _orama_events WHERE ",
+            late_retries!(),
+            " LIMIT 1"
+        ),
+        concat!("UPDATE _orama_events SET due = ?2 WHERE ", late_retries!()),
     ),
     (
         "SELECT id FROM _orama_timers WHERE due > ?1 AND at > ?1 AND kind = 'workflow' LIMIT 1",

@@ -23,7 +23,7 @@ pub(super) fn reserve_id(
     [
         platform_op(
             "DELETE FROM _orama_invocation_ids WHERE function = ?1 AND id = ?2 AND expires < ?3",
-            params![function, id, now],
+            params![function, id, now.min(Timestamp::settled())],
         ),
         platform_op(
             "INSERT INTO _orama_invocation_ids (function, id, event, expires) VALUES (?1, ?2, ?3, ?4)",

@@ -111,7 +111,7 @@ impl AsyncInvocations {
 
     /// Deletes expired results. A failure is only logged, because the next sweep tries again.
     pub(crate) async fn delete_expired(&self, database: &DatabaseId) {
-        let cutoff = expiry_cutoff(Timestamp::now()).into_sql_value();
+        let cutoff = expiry_cutoff(Timestamp::settled()).into_sql_value();
         let deleted = self.delete_in_batches(database, results_where!("at < ?1"), cutoff);
         if let Err(error) = deleted.await {
             tracing::debug!(namespace = %database.namespace, error = error.message, "expired results were not deleted");

@@ -61,7 +61,7 @@ impl Workflows {
     /// The stable version's setting applies to all runs of a function, so that a deploy can free a full quota.
     pub(super) async fn delete_expired_runs(&self, database: &DatabaseId) -> Result<(), ApiError> {
         let namespace = &database.namespace;
-        let now = Timestamp::now().0;
+        let now = Timestamp::settled().0;
         let cutoff = |seconds: u64| now.saturating_sub(seconds * 1_000_000);
         let default = cutoff(RUN_KEPT_DAYS * 86_400);
         let mut by_function = BTreeMap::new();

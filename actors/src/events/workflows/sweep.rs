@@ -62,7 +62,7 @@ impl Workflows {
             "DELETE FROM _orama_invocation_ids",
             "SELECT rowid FROM _orama_invocation_ids WHERE expires < ?1 LIMIT 1000"
         );
-        self.run_in_batches(database, delete_ids, params![now])
+        self.run_in_batches(database, delete_ids, params![Timestamp::settled()])
             .await?;
         self.delete_expired_runs(database).await?;
 

@@ -108,7 +108,7 @@ impl PendingBatch {
             return;
         };
         for record in records.iter_mut().filter(|record| record.id.is_empty()) {
-            record.id = uuid::Uuid::now_v7().to_string();
+            record.id = orama_proto::time_ordered_id();
         }
         #[cfg(test)]
         assert!(
@@ -208,7 +208,7 @@ pub(super) async fn supervise(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
 
 /// Deletes records beyond the retention period or the size limit.
 async fn prune(shared: Arc<Shared>, sink: Arc<dyn Sink>) {
-    let cutoff = Timestamp::ago(shared.options.retention);
+    let cutoff = Timestamp::settled().minus(shared.options.retention);
     match tokio::task::spawn_blocking(move || sink.prune(cutoff)).await {
         Ok(Ok(removed)) => {
             shared.metrics.pruned.inc_by(removed);

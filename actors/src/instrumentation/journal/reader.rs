@@ -13,7 +13,7 @@ use orama_proto::{ApiError, FunctionName, Namespace, Timestamp, boxed_future};
 
 use super::Gather;
 use crate::errors;
-use crate::metadata::Metadata;
+use crate::metadata::{Metadata, record_start};
 
 pub struct LogReader {
     pub(crate) cluster: Cluster,
@@ -58,7 +58,7 @@ impl LogReader {
         let uses = self.gather.uses(&self.cluster, namespace).await;
         let (mut uses, silent) = uses.map_err(|error| errors::journal(&error))?;
         // Drop entries of a deleted namespace that had the same name.
-        let created_at = self.meta.namespace(namespace).map(|e| e.created_at);
+        let created_at = record_start::of(&self.meta, namespace);
         uses.retain(|_, at| Some(*at) >= created_at);
         Ok((uses, silent))
     }
@@ -83,7 +83,7 @@ impl LogReader {
         }
         // A new namespace must not show records of an earlier one with the same name, which a node that was
         // offline may still have on disk.
-        let created_at = self.meta.namespace(&query.namespace).map(|e| e.created_at);
+        let created_at = record_start::of(&self.meta, &query.namespace);
         let first_id = created_at.map(|at| first_id_at(at.0 / 1_000));
         query.after = query.after.max(first_id);
         let namespace = query.namespace.clone();

@@ -105,7 +105,7 @@ impl AuditLog {
     async fn prune(&self) -> Result<(), SqlError> {
         let query = platform_query(table::POOLS, Vec::new());
         let pools = self.db.rows(query).await?;
-        for statements in table::prune(&pools, Timestamp::now()).chunks(10) {
+        for statements in table::prune(&pools, Timestamp::settled()).chunks(10) {
             self.db.execute(statements.to_vec()).await?;
         }
         Ok(())

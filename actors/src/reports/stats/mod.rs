@@ -194,8 +194,9 @@ impl Statistics {
         let now = minute_of(Timestamp::now());
         let first = (now + 1).saturating_sub(minutes);
         // Skip samples from before the namespace was created: they belong to a deleted namespace with the same name.
-        let entry = query.namespace.as_ref().and_then(|it| meta.namespace(it));
-        let created = entry.map_or(0, |entry| minute_of(entry.created_at));
+        let namespace = query.namespace.as_ref();
+        let created = namespace.and_then(|it| crate::metadata::record_start::of(meta, it));
+        let created = created.map_or(0, minute_of);
         let selection = &Selection {
             namespace: query.namespace,
             function: query.function,

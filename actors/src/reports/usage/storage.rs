@@ -5,8 +5,9 @@ use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_proto::RequestId;
+use orama_proto::api::usage::Month;
 use orama_proto::sql::{DatabaseId, SqlError};
+use orama_proto::{RequestId, Timestamp};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -111,7 +112,8 @@ impl Usage {
         }
         // Prune even after an error, because the database may be full.
         if !progress.pruned {
-            self.prune(month_of(hour), ROWS_MAX).await?;
+            let month = month_of(hour).min(Month::containing(Timestamp::settled()));
+            self.prune(month, ROWS_MAX).await?;
             progress.pruned = true;
         }
         recorded

@@ -1,7 +1,6 @@
 //! `clock_res_get` and `clock_time_get`.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
+use orama_proto::clock;
 use wasmtime::Caller;
 
 use super::{Errno, to_errno};
@@ -38,10 +37,7 @@ impl Clock {
     pub(super) fn now(self, guest: &Guest) -> u64 {
         let elapsed = || u64::try_from(guest.started.elapsed().as_nanos()).unwrap_or(u64::MAX);
         match self {
-            Self::Realtime => {
-                let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
-                u64::try_from(since_epoch.unwrap_or_default().as_nanos()).unwrap_or(u64::MAX)
-            }
+            Self::Realtime => u64::try_from(clock::now().as_nanos()).unwrap_or(u64::MAX),
             Self::Monotonic => elapsed().saturating_add(guest.monotonic_start),
             Self::Cpu => elapsed(),
         }

@@ -107,7 +107,7 @@ impl Inner {
         }
         let request_id = RequestId::random();
         let caller = SqlCaller::new(&database.namespace, &request_id);
-        let args = params![now_millis(), DELETE_BATCH];
+        let args = params![Timestamp::settled().0 / 1000, DELETE_BATCH];
         let deadline = Instant::now() + EXPIRY_TIMEOUT;
         while Instant::now() < deadline {
             let expired: Vec<IgnoredAny> = self.rows(caller, EXPIRED, args.clone()).await?;
