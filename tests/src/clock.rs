@@ -4,9 +4,11 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::process::Command;
 
+use orama_proto::Timestamp;
 use tempfile::TempDir;
 
-use crate::NodeBuilder;
+use crate::wait::eventually;
+use crate::{Node, NodeBuilder};
 
 pub struct Clock {
     dir: TempDir,
@@ -32,6 +34,24 @@ impl Default for Clock {
 }
 
 impl Clock {
+    /// Makes a node read this clock, and delete by it a second after a jump.
+    pub fn install_trusted(&self, builder: NodeBuilder) -> NodeBuilder {
+        self.install(builder).env("ORAMA_CLOCK_SETTLE_TIME", "1s")
+    }
+
+    /// Sets the clock of a node from [`Self::install_trusted`], and waits until it has stored the new time.
+    pub async fn skip_ahead(&self, node: &Node, seconds: i64) {
+        let target = Timestamp::now().secs().saturating_add_signed(seconds);
+        self.set_ahead(seconds);
+        eventually(async || {
+            let stored = std::fs::read_to_string(node.data_dir().join("clock")).unwrap_or_default();
+            let time = stored.split(' ').next().and_then(Timestamp::parse);
+            let has_settled = time.is_some_and(|time| time.secs() + 1 >= target);
+            has_settled.then_some(()).ok_or(stored)
+        })
+        .await;
+    }
+
     /// Makes a node read this clock.
     pub fn install(&self, builder: NodeBuilder) -> NodeBuilder {
         let variables = self.env().into_iter();

@@ -147,7 +147,7 @@ async fn sole_survivor_recovers_and_new_nodes_join_it() {
     assert_serves_all(&cluster, 0, &tenants, &file).await;
 }
 
-fn copy(from: &Path, to: &Path) {
+pub(crate) fn copy(from: &Path, to: &Path) {
     std::fs::create_dir_all(to).unwrap();
     for entry in std::fs::read_dir(from).unwrap().flatten() {
         let to = to.join(entry.file_name());
@@ -159,12 +159,12 @@ fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Copies the data directory of a stopped node.
-fn save_copy(cluster: &Cluster, i: usize, to: &Path) {
+/// Copies the data directory of a stopped or paused node.
+pub(crate) fn save_copy(cluster: &Cluster, i: usize, to: &Path) {
     copy(cluster.node(i).data_dir(), &to.join(cluster.name(i)));
 }
 
-fn restore_copy(cluster: &Cluster, i: usize, from: &Path) {
+pub(crate) fn restore_copy(cluster: &Cluster, i: usize, from: &Path) {
     let dir = cluster.node(i).data_dir();
     std::fs::remove_dir_all(dir).unwrap();
     copy(&from.join(cluster.name(i)), dir);
@@ -195,6 +195,7 @@ async fn node_with_newer_metadata_does_not_join_a_quorum_restored_from_old_copie
     }
     // The data groups may have diverged too.
     cluster.allow_error("has diverged from its leader");
+    cluster.allow_error("has acknowledged changes");
     cluster.spawn(0);
     cluster.spawn(1);
     cluster.await_ready(0).await;
@@ -203,11 +204,15 @@ async fn node_with_newer_metadata_does_not_join_a_quorum_restored_from_old_copie
     let failure = cluster.try_start_node(SURVIVOR).await.unwrap_err();
     let reason = "`orama node recover` compares their directories";
     assert!(failure.stderr.contains(reason), "{}", failure.stderr);
-    // The recovery report recommends the directory to start from.
+    // The recovery report recommends neither side.
     let dirs = [0, 1].map(|i| cluster.node(i).data_dir().to_str().unwrap().to_owned());
     cluster.kill_all();
     let dry_run = recover(&cluster, &[&dirs[0], &dirs[1]]).await;
-    assert!(dry_run.expect_code(0).stdout.contains("Start from"));
+    let report = dry_run.expect_code(0).stdout;
+    assert!(
+        report.contains("have diverged") && !report.contains("Start from"),
+        "{report}"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -231,9 +236,12 @@ async fn outdated_data_directory_is_rejected() {
     cluster.await_ready(0).await;
     cluster.await_ready(1).await;
     restore_copy(&cluster, SURVIVOR, old_copies.path());
-    let failure = cluster.try_start_node(SURVIVOR).await.unwrap_err();
-    let reason = "its data directory is an older copy";
-    assert!(failure.stderr.contains(reason), "{}", failure.stderr);
+    // A supervisor starts it again.
+    for _ in 0..3 {
+        let failure = cluster.try_start_node(SURVIVOR).await.unwrap_err();
+        let reason = "its data directory is an older copy";
+        assert!(failure.stderr.contains(reason), "{}", failure.stderr);
+    }
     // Following the error's advice fixes the node.
     cluster.wipe(SURVIVOR);
     cluster.start_node(SURVIVOR).await;

@@ -269,7 +269,7 @@ async fn routes_need_a_key_of_the_namespace_with_the_right_scope() {
 async fn quotas_hold_and_expiry_frees_space() {
     let clock = Clock::default();
     let builder = Node::builder().env("ORAMA_STORAGE_MAX_BYTES", "1MiB");
-    let mut node = clock.install(builder).start().await;
+    let mut node = clock.install_trusted(builder).start().await;
     let shop = node.tenant("shop").await;
     let value = vec![1u8; 400_000];
     set_limits(&node, json!({"database_bytes": "1MiB"})).await;
@@ -303,7 +303,7 @@ async fn quotas_hold_and_expiry_frees_space() {
     delete(&shop, "0").await;
 
     // A node checks for expired keys when it starts, and then only every minute.
-    clock.set_ahead(7200);
+    clock.skip_ahead(&node, 7200).await;
     assert!(get(&shop, key).await.is_none());
     node.crash_and_restart().await;
     until("the space is free", async || {
@@ -319,7 +319,7 @@ async fn quotas_hold_and_expiry_frees_space() {
 #[tokio::test(flavor = "multi_thread")]
 async fn worker_writes_are_atomic_and_abandoned_uploads_expire() {
     let clock = Clock::default();
-    let mut node = clock.install(Node::builder()).start().await;
+    let mut node = clock.install_trusted(Node::builder()).start().await;
     let shop = node.tenant("shop").await;
     deploy_worker(&shop).await;
     for (case, expected) in [
@@ -336,7 +336,7 @@ async fn worker_writes_are_atomic_and_abandoned_uploads_expire() {
     }
     let joined = [vec![1u8; 5 << 20], vec![2; 2]].concat();
     assert_eq!(used(&shop).await, joined.len() + 1000 + 3 * SALT);
-    clock.set_ahead(8 * 86_400);
+    clock.skip_ahead(&node, 8 * 86_400).await;
     node.crash_and_restart().await;
     until("the upload expires", async || {
         used(&shop).await == joined.len() + 2 * SALT

@@ -86,7 +86,7 @@ async fn alarms_wait_for_a_working_release_and_can_be_retried_when_exhausted() {
     const UNSTARTED: &str = "orama_durable_object_alarms_unstarted_total";
     const EXHAUSTED: &str = "orama_durable_object_alarms_abandoned_total";
     let clock = Clock::default();
-    let node = clock.install(Node::builder()).start().await;
+    let node = clock.install_trusted(Node::builder()).start().await;
     let app = App::create(&node, "shop").await;
     let mut seconds = 3600;
     let mut skip_ahead_until = async |metric: &str, added: f64| {
