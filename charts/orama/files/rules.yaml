@@ -131,7 +131,7 @@ groups:
         for: 5m
         labels: {severity: ticket}
         annotations:
-          runbook_url: docs/operations/clocks.md
+          runbook_url: docs/operations/clocks.md#a-clock-that-differs-from-the-other-members
           summary: "Clock skew between nodes is {{ $value | humanizeDuration }}"
           description: >-
             Nodes may reject each other's tokens. Synchronize the clocks with NTP.

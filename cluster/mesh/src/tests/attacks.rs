@@ -81,12 +81,13 @@ impl Member {
         });
         let frame = request(0, Service::Hello, &hello.encode().unwrap());
         self.write(Lane::Heartbeat, &frame).await;
-        let mut response = [0; 8];
+        // A response that succeeds, with the id of the victim's process.
+        let mut response = [0; 44];
         self.lane(Lane::Heartbeat)
             .read_exact(&mut response)
             .await
             .unwrap();
-        assert_eq!(response, [4, 0, 0, 0, 1, 1, 0, 0]);
+        assert_eq!(response[..8], [40, 0, 0, 0, 1, 1, 0, 0]);
         self.acknowledge_hello().await;
     }
 

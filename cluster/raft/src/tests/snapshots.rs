@@ -57,11 +57,11 @@ async fn snapshot_transfer_resumes_after_lost_and_corrupt_chunks() {
     let node = nodes.remove(1);
     let dir = node.stop().await;
     let remaining_files = std::fs::read_dir(dir.path().join("snapshots")).unwrap();
-    assert!(
-        remaining_files
-            .flatten()
-            .all(|e| e.path().extension().is_some_and(|x| x == "snap"))
-    );
+    assert!(remaining_files.flatten().all(|e| {
+        e.path()
+            .extension()
+            .is_some_and(|x| x == "snap" || x == "terms")
+    }));
     nodes.push(Node::start_in(dir, &net, NodeId(2), StartMode::Wait, 15).await);
     nodes[1].set("after", "1").await.unwrap();
     assert_same_state(&nodes).await;

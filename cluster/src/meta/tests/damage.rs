@@ -76,7 +76,9 @@ async fn snapshots_shrink_the_log_and_a_damaged_snapshot_is_skipped() {
     let hash = meta.state_hash();
     meta.shutdown().await;
     drop(meta);
-    assert_eq!(fs::read_dir(node.paths().snapshots).unwrap().count(), 2);
+    let files = fs::read_dir(node.paths().snapshots).unwrap().flatten();
+    let snapshots = files.filter(|file| file.path().extension().is_some_and(|it| it == "snap"));
+    assert_eq!(snapshots.count(), 2);
     // The log starts after the older snapshot, which is at least one interval behind the newest. It therefore has every
     // entry since that snapshot.
     let (purged, last) = log_ends(&node.copy().paths().log).unwrap();

@@ -130,7 +130,7 @@ async fn corrupt_snapshot_never_loses_data_silently() {
     // Enough changes for two snapshots: the log is compacted up to the older one.
     let snapshots = node.data_dir().join("snapshots");
     let mut changes = 0;
-    while files_under(&snapshots).len() < 2 {
+    while snapshot_files(&snapshots).len() < 2 {
         let batch = (0..64).map(|n| {
             let tenant = &tenant;
             async move {
@@ -147,7 +147,7 @@ async fn corrupt_snapshot_never_loses_data_silently() {
     tokio::time::sleep(Duration::from_millis(500)).await;
     println!(
         "two snapshots after {changes} changes: {:?}",
-        files_under(&snapshots)
+        snapshot_files(&snapshots)
     );
     let before = state(&tenant).await;
     node.stop().await;
@@ -158,7 +158,7 @@ async fn corrupt_snapshot_never_loses_data_silently() {
             if n > 0 {
                 std::fs::remove_dir_all(dir.join("state")).unwrap();
             }
-            let mut files = files_under(&dir.join("snapshots"));
+            let mut files = snapshot_files(&dir.join("snapshots"));
             // Damage either the newest snapshot or all of them.
             if n < 4 {
                 files = files.split_off(files.len() - 1);
@@ -179,4 +179,10 @@ async fn corrupt_snapshot_never_loses_data_silently() {
         failed >= 4,
         "a compacted log needs an intact snapshot: {failed}"
     );
+}
+
+fn snapshot_files(dir: &Path) -> Vec<std::path::PathBuf> {
+    let mut files = files_under(dir);
+    files.retain(|file| file.extension().is_some_and(|it| it == "snap"));
+    files
 }
