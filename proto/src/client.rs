@@ -6,6 +6,7 @@ use derive_more::Display;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
+use crate::host_error::HostError;
 use crate::{Namespace, NodeId, Timestamp, Topic};
 
 /// The version of [`ClientRequest`] and [`ClientResponse`] on the wire.
@@ -94,8 +95,9 @@ pub enum ClientResponse {
     Done,
     /// Nothing was done, because the client's queue is full.
     Full,
-    /// Nothing was done. The text is for the function's log.
+    /// A failure without a code, between nodes of which one is older than `Release::LAST_ERROR`.
     Rejected(String),
+    Failed(HostError),
 }
 
 /// A request to every node, for the clients of one end user.

@@ -37,6 +37,7 @@ pub mod gather;
 mod golden;
 #[cfg(test)]
 mod golden_tests;
+pub mod host_error;
 pub mod http;
 pub mod id;
 pub mod invocation;

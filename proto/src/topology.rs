@@ -114,6 +114,9 @@ gates! {
     /// Compares committed entries with the leader, reports a diverged member or a wrong clock, and finds a time in a
     /// history that a wrong clock has dated.
     RESTORED_MACHINES = (0, 3, 18);
+    /// Has `last_error` and the named socket and log functions, reports the codes of socket commands, and links the
+    /// unknown imports of a JavaScript engine to stubs.
+    LAST_ERROR = (0, 3, 19);
 }
 
 impl Release {

@@ -3,6 +3,8 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+use crate::host_error::HostError;
+
 /// A call to a host function.
 #[derive(Clone, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
@@ -27,4 +29,7 @@ pub struct HostAnswer {
     /// If the call failed: the warning that would have been written to the function's log.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
+    /// If the call failed: what the host function `last_error` would return.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub last_error: Option<HostError>,
 }

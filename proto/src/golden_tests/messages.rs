@@ -13,6 +13,7 @@ use crate::gather::{
     VisibleRequest, VisibleResponse,
 };
 use crate::golden::{Golden, has_every_variant};
+use crate::host_error::HostError;
 use crate::invocation::InvocationStatus;
 use crate::journal::{
     FunctionCalls, HttpFilter, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange,
@@ -129,6 +130,10 @@ fn golden_messages_between_nodes() {
         ("client-done", ClientResponse::Done),
         ("client-full", ClientResponse::Full),
         ("client-refused", ClientResponse::Rejected("why".into())),
+        (
+            "client-failed",
+            ClientResponse::Failed(HostError::unavailable("why").with_unknown_outcome()),
+        ),
     ];
     has_every_variant(responses.iter().map(|(_, it)| it));
     for (sample, response) in responses {
