@@ -17,7 +17,7 @@ use orama_cluster::{LiveError, LiveState};
 use orama_proto::Namespace;
 use orama_proto::limits::{
     CACHE_KEY_MAX_BYTES, CACHE_KEYS_MAX, CACHE_MAP_MAX_BYTES, CACHE_SCAN_MAX, CACHE_TTL_MAX_SECS,
-    CACHE_VALUE_MAX_BYTES,
+    CACHE_VALUE_MAX_BYTES, SQL_WRITE_MAX_SECS,
 };
 use orama_proto::sql::SqlError;
 use prometheus::Registry;
@@ -32,8 +32,8 @@ use metrics::Metrics;
 
 /// The map for functions, and for requests that name no map.
 pub const DEFAULT_MAP: &str = "default";
-/// The timeout of one call.
-const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout of one call, which waits for a new leader as long as SQL does.
+const CALL_TIMEOUT: Duration = Duration::from_secs(SQL_WRITE_MAX_SECS);
 /// The number of concurrent deletions in [`Cache::clear`].
 const CONCURRENT_DELETIONS: usize = 256;
 /// The memory for a compiled regular expression, which also bounds the time that a match takes.

@@ -203,15 +203,7 @@ impl Group {
         let deadline =
             caller_deadline.min(Instant::now() + timeout_for(caller_deadline, RESPONSE_TIMEOUT));
         let call = self.call_leader(leader, &message, deadline);
-        tokio::pin!(call);
-        let response = tokio::select! {
-            response = &mut call => response,
-            // Wait only briefly after a leader change: the old leader may be dead, and any response is already in
-            // flight.
-            () = self.superseded(leader) => tokio::time::timeout(SUPERSEDED_TIMEOUT, call)
-                .await
-                .unwrap_or(Err(CallError::Lost(leader))),
-        };
+        let response = self.while_leading(leader, call).await;
         let attempt = match response {
             Ok(GroupResponse::Committed { index, reply }) => {
                 // A replica with a full disk cannot append the entry, so waiting is pointless.
@@ -260,6 +252,23 @@ impl Group {
         let forwarded = &self.inner.shared.metrics.forwarded;
         forwarded.with_label_values(&labels).inc();
         attempt
+    }
+
+    /// Awaits a call to a leader, but only briefly after a leader change: the old leader may be dead, and any response
+    /// is already in flight.
+    pub async fn while_leading<T>(
+        &self,
+        leader: NodeId,
+        call: impl Future<Output = Result<T, CallError>>,
+    ) -> Result<T, CallError> {
+        tokio::pin!(call);
+        tokio::select! {
+            biased;
+            response = &mut call => response,
+            () = self.superseded(leader) => tokio::time::timeout(SUPERSEDED_TIMEOUT, call)
+                .await
+                .unwrap_or(Err(CallError::Lost(leader))),
+        }
     }
 
     /// Sends a request to the group's leader. An undecodable response counts as lost.

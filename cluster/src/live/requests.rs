@@ -283,7 +283,14 @@ impl Inner {
         let Some(mesh) = &self.mesh else {
             return Response::NotLeader(None);
         };
-        match wire::RPC.call(mesh, node, request, deadline).await {
+        let call = wire::RPC.call(mesh, node, request, deadline);
+        let replica = self.groups.get(request.group);
+        // A hint may name a newer leader than this replica knows, whose response must be awaited.
+        let response = match replica.filter(|replica| replica.leader() == Some(node)) {
+            Some(replica) => replica.while_leading(node, call).await,
+            None => call.await,
+        };
+        match response {
             Ok(response) => response,
             Err(orama_mesh::CallError::Undecodable(_)) => Response::Unknown,
             Err(error) if error.maybe_handled() && changes => Response::Unknown,
