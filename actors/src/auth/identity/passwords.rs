@@ -21,6 +21,8 @@ use crate::keyed_semaphore::KeyedSemaphore;
 /// The maximum memory and passes of a hash. An imported hash has its own parameters.
 const MEMORY_MAX_KIB: u32 = (64 * MIB / KIB) as u32;
 const PASSES_MAX: u32 = 4;
+/// This cost takes about a second. Supabase uses 10.
+const BCRYPT_COST_MAX: u32 = 14;
 /// A dummy hash for unknown users, with the default parameters and a digest that no password produces.
 const DUMMY_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA";
 
@@ -31,7 +33,7 @@ pub(crate) enum PasswordError {
     #[error("a password has at most {PASSWORD_MAX_BYTES} bytes")]
     TooLong,
     #[error(
-        "the hash must come from `hash_password`, or be an Argon2 hash with up to 64 MiB and 4 passes"
+        "the hash must come from `hash_password`, be an Argon2 hash with up to 64 MiB and 4 passes, or be a bcrypt hash with a cost of up to {BCRYPT_COST_MAX}"
     )]
     InvalidHash,
     #[error("{0}")]
@@ -40,6 +42,48 @@ pub(crate) enum PasswordError {
     ShuttingDown,
     #[error("the computation was interrupted")]
     Interrupted,
+}
+
+/// A hash whose cost is within the limits.
+enum StoredHash {
+    Argon2(Box<PasswordHash>),
+    Bcrypt(String),
+}
+
+impl StoredHash {
+    fn parse(text: &str) -> Result<Self, PasswordError> {
+        // `$2x$` marks the hashes of a faulty implementation, which the library would compute differently.
+        if ["$2a$", "$2b$", "$2y$"]
+            .iter()
+            .any(|prefix| text.starts_with(prefix))
+        {
+            let parts: bcrypt::HashParts = text.parse().map_err(|_| PasswordError::InvalidHash)?;
+            let is_within_limits = (4..=BCRYPT_COST_MAX).contains(&parts.get_cost());
+            return is_within_limits
+                .then(|| Self::Bcrypt(text.to_owned()))
+                .ok_or(PasswordError::InvalidHash);
+        }
+        let hash = PasswordHash::new(text).map_err(|_| PasswordError::InvalidHash)?;
+        let params = Params::try_from(&hash).map_err(|_| PasswordError::InvalidHash)?;
+        let is_argon2 =
+            argon2::Algorithm::try_from(hash.algorithm.as_str()).is_ok() && hash.hash.is_some();
+        if !is_argon2 || params.m_cost() > MEMORY_MAX_KIB || params.t_cost() > PASSES_MAX {
+            return Err(PasswordError::InvalidHash);
+        }
+        Ok(Self::Argon2(Box::new(hash)))
+    }
+
+    fn matches(&self, password: &[u8]) -> bool {
+        match self {
+            Self::Argon2(hash) => Argon2::default().verify_password(password, &**hash).is_ok(),
+            // It fails only for a format or a cost that `parse` has rejected.
+            Self::Bcrypt(hash) => {
+                // bcrypt repeats its key after a NUL, so that "a\0a" would match the hash of "a".
+                !password.contains(&0)
+                    && bcrypt::verify(password, hash).is_ok_and(|matches| matches)
+            }
+        }
+    }
 }
 
 pub(crate) struct Passwords {
@@ -85,22 +129,15 @@ impl Passwords {
         password: Zeroizing<String>,
         hash: String,
     ) -> Result<bool, PasswordError> {
-        check_length(&password)?;
-        let hash = if hash.is_empty() { DUMMY_HASH } else { &hash };
-        let parsed = PasswordHash::new(hash).ok().and_then(|hash| {
-            let params = Params::try_from(&hash).ok()?;
-            let is_within_limits =
-                params.m_cost() <= MEMORY_MAX_KIB && params.t_cost() <= PASSES_MAX;
-            is_within_limits.then_some(hash)
-        });
-        let hash = parsed.ok_or(PasswordError::InvalidHash)?;
+        let hash = StoredHash::parse(if hash.is_empty() { DUMMY_HASH } else { &hash })?;
+        // Such a password cannot be set. It is a wrong input of an end user, and no failure.
+        if check_length(&password).is_err() {
+            return Ok(false);
+        }
         let check = move || {
             let forms = unicode_forms(&password);
             let mut distinct = (0..forms.len()).filter(|&at| !forms[..at].contains(&forms[at]));
-            distinct.any(|at| {
-                let verified = Argon2::default().verify_password(forms[at].as_bytes(), &hash);
-                verified.is_ok()
-            })
+            distinct.any(|at| hash.matches(forms[at].as_bytes()))
         };
         self.compute(namespace, check).await
     }
@@ -187,6 +224,37 @@ mod tests {
         }
         assert!(passwords.hash(&ns, text("")).await.is_err());
         assert!(passwords.hash(&ns, text(&"x".repeat(1_025))).await.is_err());
+    }
+
+    #[tokio::test]
+    async fn bcrypt_is_verified_up_to_a_cost() {
+        let passwords = Passwords::new(Metering::default());
+        let ns = Namespace::parse("shop").unwrap();
+        let check = async |password: &str, hash: &str| {
+            let password = Zeroizing::new(password.to_owned());
+            passwords.check(&ns, password, hash.to_owned()).await
+        };
+        // A test vector of Openwall's crypt_blowfish.
+        let hash = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
+        for version in ["$2a", "$2b", "$2y"] {
+            assert_eq!(check("U*U", &hash.replace("$2a", version)).await, Ok(true));
+        }
+        for wrong in ["U*U*", "U*U\0U*U", "", &"x".repeat(2_000)] {
+            assert_eq!(check(wrong, hash).await, Ok(false));
+        }
+        for invalid in [
+            &hash.replace("$05", "$15"),
+            &hash.replace("$05", "$03"),
+            &hash.replace("$2a", "$2x"),
+            &hash[..59],
+            "$scrypt$m=19456,t=2,p=1$AAAAAAAAAAAAAAAAAAAAAA$AAAAAAAAAAAAAAAAAAAAAA",
+        ] {
+            assert_eq!(
+                check("U*U", invalid).await,
+                Err(PasswordError::InvalidHash),
+                "{invalid}"
+            );
+        }
     }
 
     #[tokio::test]
