@@ -245,21 +245,27 @@ impl Event {
         seconds: u64,
     ) -> String {
         let text = std::str::from_utf8(&self.input);
-        let (data, base64) = match text {
+        let (data, exact) = match text {
             Ok(text) if serde_json::from_str::<IgnoredAny>(text).is_ok() => {
-                (Cow::Borrowed(text), None)
+                // A parser drops the white space around a value, and cannot tell a JSON string from plain text.
+                let is_ambiguous = text.starts_with('"') || text.trim_ascii().len() < text.len();
+                let exact = is_ambiguous.then(|| format!(r#","data_text":{}"#, Value::from(text)));
+                (Cow::Borrowed(text), exact)
             }
             Ok(text) => (Cow::Owned(Value::from(text).to_string()), None),
-            Err(_) => (Cow::Borrowed("null"), Some(STANDARD.encode(&self.input))),
+            Err(_) => {
+                let exact = format!(r#","data_base64":"{}""#, STANDARD.encode(&self.input));
+                (Cow::Borrowed("null"), Some(exact))
+            }
         };
         let topic = Value::from(topic);
         let event = Value::from(self.event.as_str());
-        let base64 = base64.map_or(String::new(), |text| format!(r#","data_base64":"{text}""#));
+        let exact = exact.unwrap_or_default();
         let sender = sender.map_or(String::new(), |sender| {
             format!(r#","sender":{}"#, Value::from(sender))
         });
         format!(
-            r#"{{"topic":{topic},"data":{data}{base64},"namespace":"{namespace}","trigger_depth":{},"timestamp":{seconds},"event_id":{event}{sender}}}"#,
+            r#"{{"topic":{topic},"data":{data}{exact},"namespace":"{namespace}","trigger_depth":{},"timestamp":{seconds},"event_id":{event}{sender}}}"#,
             self.depth
         )
     }
@@ -313,12 +319,17 @@ pub(crate) mod tests {
                 r#"{{"topic":"calls:\"invite\"","data":{data},"namespace":"my-namespace","trigger_depth":1,"timestamp":1708972800,"event_id":"e-1"}}"#
             )
         };
-        for json in [
-            r#"{"b":1.10,"a":12345678901234567890123}"#,
-            "null",
-            " [1]",
-            "\"x\"",
+        for (json, exact) in [
+            (" [1]", r#"" [1]""#),
+            ("1\n", r#""1\n""#),
+            ("\"x\"", r#""\"x\"""#),
         ] {
+            assert_eq!(
+                function_input(Trigger::Pubsub, json.as_bytes()),
+                wrapped(&format!(r#"{json},"data_text":{exact}"#))
+            );
+        }
+        for json in [r#"{"b":1.10,"a":12345678901234567890123}"#, "null"] {
             assert_eq!(
                 function_input(Trigger::Pubsub, json.as_bytes()),
                 wrapped(json)
