@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hashlink::LruCache;
 use orama_proto::ContentId;
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::KIB;
 use orama_proto::topology::Release;
 use serde_json::json;
@@ -12,7 +13,8 @@ use wasmtime::Caller;
 use super::response::headers;
 use super::routing::{AssetRequest, AssetResponse, decode};
 use super::{AssetCache, Assets, Content};
-use crate::hostfn::bytes::{name, or_warn, return_bytes};
+use crate::hostfn::bytes::{name, return_bytes};
+use crate::hostfn::last_error::{fail, or_fail};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -36,17 +38,17 @@ type Cache = Arc<AssetCache>;
 pub(crate) const FAMILY: &[Import<Cache>] = &[
     // Looks up a path and query in the version's [static assets](../guides/web-apps.md). Returns JSON with `status`,
     // `headers`, and the `file` and `size` of the body.
-    import!([no_effect: js] bytes assets_fetch(method: Slice, target: Slice) = fetch(cache))
+    import!([no_effect, last_error: js] bytes assets_fetch(method: Slice, target: Slice) = fetch(cache))
         .since(Release::BINDINGS),
     // Up to 256 KiB of a `file` that `assets_fetch` has named.
-    import!([no_effect: js] bytes assets_read(file: Slice, from: i64) = read(cache))
+    import!([no_effect, last_error: js] bytes assets_read(file: Slice, from: i64) = read(cache))
         .since(Release::BINDINGS),
 ];
 
 async fn load(caller: &mut Caller<'_, Guest>, cache: &AssetCache, path: &str) -> Option<Assets> {
     let function = Arc::clone(&caller.data().function);
     let loaded = slices::wait(caller, Box::pin(cache.for_path(&function, path))).await;
-    or_warn(caller, "assets", loaded.map_err(|error| error.to_string()))
+    or_fail(caller, "assets", loaded)
 }
 
 async fn fetch(
@@ -86,11 +88,15 @@ async fn fetch(
 }
 
 async fn read(mut caller: Caller<'_, Guest>, cache: Cache, file: Slice, from: i64) -> HostResult {
-    let file = name(&mut caller, "assets_read", file).unwrap_or_default();
+    let Some(file) = name(&mut caller, "assets_read", file) else {
+        return Ok(0);
+    };
     let Some(assets) = load(&mut caller, &cache, &format!("/{file}")).await else {
         return Ok(0);
     };
     let Some((_, asset)) = assets.file(&file) else {
+        let error = HostError::new(HostErrorCode::NotFound, "there is no such file");
+        fail(&mut caller, "assets_read", error);
         return Ok(0);
     };
     let key = (asset.archive.cid, asset.offset);
@@ -105,11 +111,7 @@ async fn read(mut caller: Caller<'_, Guest>, cache: Cache, file: Slice, from: i6
         None => {
             let content =
                 slices::wait_in_session(&mut caller, Box::pin(cache.content(asset))).await;
-            or_warn(
-                &mut caller,
-                "assets",
-                content.map_err(|error| error.to_string()),
-            )
+            or_fail(&mut caller, "assets", content)
         }
     };
     let rest = content

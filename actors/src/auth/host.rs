@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use orama_proto::api::TokenResponse;
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{JSON_BODY_MAX_BYTES, PASSWORD_MAX_BYTES};
 use orama_proto::{ApiError, Namespace};
 use orama_web::Request;
@@ -12,19 +13,20 @@ use zeroize::Zeroizing;
 
 use super::identity::PasswordError;
 use super::{EndUsers, tokens};
-use crate::hostfn::bytes::{or_warn, return_bytes, text, warn};
+use crate::hostfn::bytes::{return_bytes, text};
+use crate::hostfn::last_error::{fail, or_fail};
 use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 
-/// Why a call has failed. The guest gets the text, or its log does.
+/// Why a call has failed.
 #[derive(Debug, thiserror::Error)]
 enum CallError {
     /// An argument cannot be read, or has an invalid value.
-    #[error("{0}")]
-    Argument(String),
+    #[error(transparent)]
+    Argument(HostError),
     #[error("an argument is not within the function's memory")]
     OutOfBounds,
     #[error("the options are too long")]
@@ -39,21 +41,46 @@ enum CallError {
     Password(#[from] PasswordError),
 }
 
+impl From<CallError> for HostError {
+    fn from(error: CallError) -> Self {
+        let code = match error {
+            CallError::Argument(error) => return error,
+            CallError::TokenRejected(error) => return error.into(),
+            CallError::OutOfBounds
+            | CallError::InvalidRequest(_)
+            | CallError::Password(PasswordError::Empty | PasswordError::InvalidHash) => {
+                HostErrorCode::InvalidArgument
+            }
+            CallError::OptionsTooLong | CallError::Password(PasswordError::TooLong) => {
+                HostErrorCode::PayloadTooLarge
+            }
+            CallError::NoMemory | CallError::Password(PasswordError::ShuttingDown) => {
+                HostErrorCode::Unavailable
+            }
+            CallError::Password(PasswordError::Argon2(_) | PasswordError::Interrupted) => {
+                HostErrorCode::Internal
+            }
+        };
+        Self::new(code, error.to_string())
+    }
+}
+
 /// A password hash computation, which is too slow to run on a function's thread.
 type SlowHash = Box<dyn FnOnce() -> Result<Vec<u8>, CallError> + Send>;
 
 pub(crate) const FAMILY: &[Import<Arc<EndUsers>>] = &[
     // Issues a JWT. Takes `{"subject","custom","expires_in"}` and returns `{"access_token",…}`, as in the [HTTP
     // API](http-api.md), or `{"error"}`.
-    import!([waits: go rust js] bytes issue_token(request: Slice) = issue(end_users)),
+    import!([waits, in_result: go rust js] bytes issue_token(request: Slice) = issue(end_users)),
     // A [password hash](../guides/authentication.md) to store. Empty if the password is empty or longer than 1 KiB.
-    import!([no_effect: go rust js] bytes hash_password(password: Slice) = hash(end_users)),
-    // 1 if the password matches the hash, in Unicode form NFC or NFD. An empty hash takes as long, and gives 0.
-    import!([no_effect: go rust js] async check_password(password: Slice, hash: Slice) -> u32 = check(end_users)),
+    import!([no_effect, last_error: go rust js] bytes hash_password(password: Slice) = hash(end_users)),
+    // 1 if the password matches an Argon2 or bcrypt hash, in Unicode form NFC or NFD. An empty hash takes as long as
+    // one of `hash_password`, and gives 0.
+    import!([no_effect, last_error: go rust js] async check_password(password: Slice, hash: Slice) -> u32 = check(end_users)),
     // The byte 0 and a hash, or the byte 1 and an error message. `options` is
     // `{"pbkdf2":{"hash":"SHA-256","iterations":…,"length":…}}`, `{"scrypt":{"n":…,"r":…,"p":…,"length":…}}` or
     // `{"bcrypt":{"cost":…}}`, within [limits](web-apis.md#password-hashes).
-    import!([no_effect: js] bytes derive_from_password(options: Slice, password: Slice, salt: Slice) = derive(end_users)),
+    import!([no_effect, in_result: js] bytes derive_from_password(options: Slice, password: Slice, salt: Slice) = derive(end_users)),
 ];
 
 /// Returns the same JSON as `POST /v1/auth/tokens`, or `{"error": …}`.
@@ -70,8 +97,9 @@ async fn issue(
     let response = match issued {
         Ok(token) => serde_json::to_vec(&token),
         Err(problem) => {
-            warn(&mut caller, &format!("issue_token: {problem}"));
-            serde_json::to_vec(&serde_json::json!({"error": problem.to_string()}))
+            let envelope = serde_json::json!({"error": problem.to_string()});
+            fail(&mut caller, "issue_token", problem.into());
+            serde_json::to_vec(&envelope)
         }
     };
     let response = Zeroizing::new(response.unwrap_or_default());
@@ -96,7 +124,7 @@ fn issued(
     issued.map_err(CallError::TokenRejected)
 }
 
-/// Returns the hash to store. On failure, logs a warning and returns 0.
+/// Returns the hash to store.
 async fn hash(
     mut caller: Caller<'_, Guest>,
     end_users: Arc<EndUsers>,
@@ -112,7 +140,7 @@ async fn hash(
         }
         Err(problem) => Err(problem),
     };
-    let hash = or_warn(&mut caller, "hash_password", hashed);
+    let hash = or_fail(&mut caller, "hash_password", hashed);
     return_bytes(&mut caller, hash.unwrap_or_default().as_bytes()).await
 }
 
@@ -124,6 +152,10 @@ async fn check(
     hash: Slice,
 ) -> HostResult<u32> {
     let function = Arc::clone(&caller.data().function);
+    // No password is that long, and an end user's input is no failure of the call.
+    if password.len as usize > PASSWORD_MAX_BYTES {
+        return Ok(0);
+    }
     let password = read(&mut caller, password);
     let hash = text(&mut caller, "the hash", hash, PASSWORD_MAX_BYTES).map_err(CallError::Argument);
     let checked = match password.and_then(|password| Ok((password, hash?))) {
@@ -137,7 +169,7 @@ async fn check(
         }
         Err(problem) => Err(problem),
     };
-    Ok(or_warn(&mut caller, "check_password", checked).map_or(0, u32::from))
+    Ok(or_fail(&mut caller, "check_password", checked).map_or(0, u32::from))
 }
 
 /// Computes PBKDF2, scrypt or bcrypt. Returns the byte 0 and the hash, or the byte 1 and an error message.
@@ -181,7 +213,7 @@ fn slow_hash(caller: &mut Caller<'_, Guest>, ranges: [Slice; 3]) -> Result<SlowH
         first,
         second,
     })
-    .map_err(|error| CallError::Argument(error.message))?;
+    .map_err(|error| CallError::Argument(HostError::invalid(error.message)))?;
     let reservation = guest.account.separate_reservation();
     Ok(Box::new(move || {
         // Reserved only now, so that a hash holds no memory while it waits for its turn.
@@ -205,26 +237,26 @@ pub(crate) async fn call_natively(end_users: &EndUsers, call: NativeCall<'_>) ->
         ("issue_token", [request], []) => {
             let issuer = call.context.principal.key_id();
             let token = issued(end_users, namespace, issuer, native::text(request)?);
-            let response = match token {
-                Ok(token) => serde_json::to_vec(&token),
+            Ok(match token {
+                Ok(token) => native::bytes(serde_json::to_vec(&token).unwrap_or_default()),
                 Err(problem) => {
-                    serde_json::to_vec(&serde_json::json!({"error": problem.to_string()}))
+                    let envelope = serde_json::json!({"error": problem.to_string()});
+                    let mut response = native::bytes(envelope.to_string());
+                    response.last_error = Some(problem.into());
+                    response
                 }
-            };
-            Ok(native::bytes(response.unwrap_or_default()))
+            })
         }
         ("hash_password", [password], []) => {
             let password = Zeroizing::new(native::text(password)?.to_owned());
             let hashed = end_users.passwords.hash(namespace, password).await;
-            Ok(native::bytes(hashed.map_err(|error| error.to_string())?))
+            Ok(native::bytes(hashed.map_err(CallError::from)?))
         }
         ("check_password", [password, hash], []) => {
             let password = Zeroizing::new(native::text(password)?.to_owned());
             let hash = native::text(hash)?.to_owned();
             let checked = end_users.passwords.check(namespace, password, hash).await;
-            Ok(native::number(
-                checked.map_err(|error| error.to_string())?.into(),
-            ))
+            Ok(native::number(checked.map_err(CallError::from)?.into()))
         }
         _ => Err(native::not_offered()),
     }

@@ -1,5 +1,6 @@
 //! Errors of the cache, for clients.
 
+use orama_proto::host_error::HostError;
 use orama_proto::{ApiError, ErrorCode};
 
 use super::CacheError;
@@ -16,5 +17,11 @@ pub fn api_error(error: CacheError) -> ApiError {
         }
         CacheError::Namespace(error) => database::api_error(&error),
         CacheError::Live(error) => live(&error),
+    }
+}
+
+impl From<CacheError> for HostError {
+    fn from(error: CacheError) -> Self {
+        api_error(error).into()
     }
 }

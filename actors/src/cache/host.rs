@@ -7,22 +7,24 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use orama_cluster::live::LiveValue;
 use orama_proto::Namespace;
+use orama_proto::host_error::HostError;
 use orama_proto::limits::{CACHE_TTL_MAX_SECS, CACHE_VALUE_MAX_BYTES};
 use wasmtime::Caller;
 
 use super::{Cache, CacheError, DEFAULT_MAP, as_bytes};
-use crate::hostfn::bytes::{bytes, name, or_warn, return_bytes};
+use crate::hostfn::bytes::{bytes, name, return_bytes};
+use crate::hostfn::last_error::{or_fail, require_call};
 use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
 use crate::runtime::slices;
 
-/// The cache operations that host functions use. Unit tests fake them. An `Err` text goes to the guest's log.
+/// The cache operations that host functions use. Unit tests fake them.
 #[async_trait]
 pub trait CacheStore: Send + Sync + 'static {
     /// Reads an entry, if it exists.
-    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String>;
+    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, HostError>;
 
     /// Sets an entry, and returns whether it did. With `if_absent`, an existing entry is kept.
     async fn set(
@@ -32,10 +34,10 @@ pub trait CacheStore: Send + Sync + 'static {
         value: Bytes,
         ttl: Option<Duration>,
         if_absent: bool,
-    ) -> Result<bool, String>;
+    ) -> Result<bool, HostError>;
 
     /// Removes an entry, if it exists.
-    async fn delete(&self, namespace: &Namespace, key: &str) -> Result<(), String>;
+    async fn delete(&self, namespace: &Namespace, key: &str) -> Result<(), HostError>;
 
     /// Increments a counter and returns the new value. The TTL applies only if this creates the counter.
     async fn add(
@@ -44,28 +46,28 @@ pub trait CacheStore: Send + Sync + 'static {
         key: &str,
         by: i64,
         ttl: Option<Duration>,
-    ) -> Result<i64, String>;
+    ) -> Result<i64, HostError>;
 }
 
 type Caches = Arc<dyn CacheStore>;
 
 pub(crate) const FAMILY: &[Import<Caches>] = &[
     // A [cache](../guides/cache.md) value, as text.
-    import!([waits: go rust js] bytes cache_get(key: Slice) = get(caches)),
+    import!([waits, last_error: go rust js] bytes cache_get(key: Slice) = get(caches)),
     // Like `cache_put`, without a result.
-    import!([waits] async cache_set(key: Slice, value: Slice, ttl: i64) = set(caches)),
+    import!([waits, last_error] async cache_set(key: Slice, value: Slice, ttl: i64) = set(caches)),
     // Sets a value with a TTL in seconds. 0 means no expiry.
-    import!([waits: go rust js] async cache_put(key: Slice, value: Slice, ttl: i64) -> u32 = put(caches)),
+    import!([waits, last_error: go rust js] async cache_put(key: Slice, value: Slice, ttl: i64) -> u32 = put(caches)),
     // 1 if the value was set. 2 if the key exists; its value is kept.
-    import!([waits: go rust js] async cache_put_if_absent(key: Slice, value: Slice, ttl: i64) -> u32 = put_if_absent(caches)),
+    import!([waits, last_error: go rust js] async cache_put_if_absent(key: Slice, value: Slice, ttl: i64) -> u32 = put_if_absent(caches)),
     // Deletes a key. 1 if the key no longer exists.
-    import!([waits: go rust js] async cache_delete(key: Slice) -> u32 = delete(caches)),
-    // Increments a counter and returns the new value. Returns 0 if the stored value is not a number.
-    import!([waits] async cache_incr(key: Slice) -> i64 = increment(caches)),
-    // Increments a counter and returns the new value. Returns 0 if the stored value is not a number.
-    import!([waits: go rust js] async cache_incr_by(key: Slice, by: i64) -> i64 = add(caches)),
+    import!([waits, last_error: go rust js] async cache_delete(key: Slice) -> u32 = delete(caches)),
+    // Increments a counter and returns the new value. After a failure, such as a value that is no number, it returns 0.
+    import!([waits, last_error] async cache_incr(key: Slice) -> i64 = increment(caches)),
+    // Increments a counter and returns the new value. After a failure, such as a value that is no number, it returns 0.
+    import!([waits, last_error: go rust js] async cache_incr_by(key: Slice, by: i64) -> i64 = add(caches)),
     // Like `cache_incr_by`. If the call creates the counter, it expires after `ttl` seconds.
-    import!([waits: go rust js] async cache_incr_ttl(key: Slice, by: i64, ttl: i64) -> i64 = add_with_ttl(caches)),
+    import!([waits, last_error: go rust js] async cache_incr_ttl(key: Slice, by: i64, ttl: i64) -> i64 = add_with_ttl(caches)),
 ];
 
 /// Returns the caller's namespace and the key, or `None` if the key is invalid or the module is initialising.
@@ -75,10 +77,7 @@ fn read_key(
     key: Slice,
 ) -> Option<(Namespace, String)> {
     let key = name(caller, function, key)?;
-    let guest = caller.data();
-    guest
-        .in_call
-        .then(|| (guest.function.namespace.clone(), key))
+    require_call(caller).then(|| (caller.data().function.namespace.clone(), key))
 }
 
 async fn get(mut caller: Caller<'_, Guest>, caches: Caches, key: Slice) -> HostResult {
@@ -86,7 +85,7 @@ async fn get(mut caller: Caller<'_, Guest>, caches: Caches, key: Slice) -> HostR
         return Ok(0);
     };
     let lookup = slices::wait(&mut caller, caches.get(&namespace, &key)).await;
-    match or_warn(&mut caller, "cache_get", lookup).flatten() {
+    match or_fail(&mut caller, "cache_get", lookup).flatten() {
         Some(value) => return_bytes(&mut caller, &value).await,
         None => Ok(0),
     }
@@ -137,22 +136,22 @@ async fn store(
     if_absent: bool,
 ) -> Option<bool> {
     let (namespace, key) = read_key(&mut caller, function, key)?;
-    let ttl = or_warn(&mut caller, function, parse_ttl(ttl))?;
+    let ttl = or_fail(&mut caller, function, parse_ttl(ttl))?;
     let value = bytes(&mut caller, value, CACHE_VALUE_MAX_BYTES);
-    let value = or_warn(&mut caller, function, value)?;
+    let value = or_fail(&mut caller, function, value)?;
     let set = caches.set(&namespace, &key, value, ttl, if_absent);
     let result = slices::wait(&mut caller, set).await;
-    or_warn(&mut caller, function, result)
+    or_fail(&mut caller, function, result)
 }
 
 /// Converts a TTL in seconds. `None` means no expiry.
-fn parse_ttl(ttl: i64) -> Result<Option<Duration>, String> {
+fn parse_ttl(ttl: i64) -> Result<Option<Duration>, HostError> {
     match u64::try_from(ttl) {
         Ok(0) => Ok(None),
         Ok(seconds) if seconds <= CACHE_TTL_MAX_SECS => Ok(Some(Duration::from_secs(seconds))),
-        _ => Err(format!(
+        _ => Err(HostError::invalid(format!(
             "the TTL must be 0 (no expiry) to {CACHE_TTL_MAX_SECS} seconds, not {ttl}"
-        )),
+        ))),
     }
 }
 
@@ -161,7 +160,7 @@ async fn delete(mut caller: Caller<'_, Guest>, caches: Caches, key: Slice) -> Ho
         return Ok(0);
     };
     let result = slices::wait(&mut caller, caches.delete(&namespace, &key)).await;
-    Ok(or_warn(&mut caller, "cache_delete", result)
+    Ok(or_fail(&mut caller, "cache_delete", result)
         .is_some()
         .into())
 }
@@ -199,16 +198,16 @@ async fn add_to(
         Ok(ttl) => slices::wait(&mut caller, caches.add(&namespace, &key, by, ttl)).await,
         Err(error) => Err(error),
     };
-    Ok(or_warn(&mut caller, function, result).unwrap_or(0))
+    Ok(or_fail(&mut caller, function, result).unwrap_or(0))
 }
 
 #[async_trait]
 impl CacheStore for Cache {
-    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String> {
+    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, HostError> {
         let keys = [key.to_owned()];
         let mut lookup = Self::get(self, namespace, DEFAULT_MAP, &keys)
             .await
-            .map_err(|error| error.to_string())?;
+            .map_err(HostError::from)?;
         Ok(lookup.pop().flatten().map(as_bytes))
     }
 
@@ -219,19 +218,19 @@ impl CacheStore for Cache {
         value: Bytes,
         ttl: Option<Duration>,
         if_absent: bool,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, HostError> {
         let value = LiveValue::bytes(value);
         let put = self.put(namespace, DEFAULT_MAP, key, value, ttl, if_absent);
         match put.await {
             Ok(()) => Ok(true),
             Err(CacheError::Exists) => Ok(false),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.into()),
         }
     }
 
-    async fn delete(&self, namespace: &Namespace, key: &str) -> Result<(), String> {
+    async fn delete(&self, namespace: &Namespace, key: &str) -> Result<(), HostError> {
         let deleted = Self::delete(self, namespace, DEFAULT_MAP, key).await;
-        deleted.map(drop).map_err(|error| error.to_string())
+        deleted.map(drop).map_err(HostError::from)
     }
 
     async fn add(
@@ -240,9 +239,9 @@ impl CacheStore for Cache {
         key: &str,
         by: i64,
         ttl: Option<Duration>,
-    ) -> Result<i64, String> {
+    ) -> Result<i64, HostError> {
         let sum = Self::add(self, namespace, DEFAULT_MAP, key, by, ttl).await;
-        sum.map_err(|error| error.to_string())
+        sum.map_err(HostError::from)
     }
 }
 

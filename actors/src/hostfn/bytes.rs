@@ -1,8 +1,10 @@
 //! Copies byte results into a guest's memory, and reads string arguments from it.
 
 use bytes::Bytes;
+use orama_proto::host_error::{HostError, HostErrorCode};
 use wasmtime::Caller;
 
+use super::last_error::fail;
 use crate::runtime::Stop;
 use crate::runtime::guest::{Allocator, Guest};
 use crate::runtime::import::HostResult;
@@ -20,7 +22,10 @@ pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -
         return Ok(0);
     }
     let Ok(len) = u32::try_from(bytes.len()) else {
-        return Ok(0);
+        return Ok(lose_result(
+            caller,
+            "a host function's result exceeds 4 GiB",
+        ));
     };
     // Mark the allocator as busy while it runs. Otherwise it could recurse without limit by calling a host function
     // that allocates.
@@ -34,23 +39,21 @@ pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -
             match typed_export {
                 Some(function) => function,
                 // Its type was checked when the module was linked.
-                None => return Ok(0),
+                None => return Ok(lose_result(caller, "the allocator has the wrong type")),
             }
         }
         state @ Allocator::None => {
             caller.data_mut().allocator = state;
-            warn(
+            return Ok(lose_result(
                 caller,
                 "the module exports no allocator (orama_alloc or malloc), so a host function returned nothing",
-            );
-            return Ok(0);
+            ));
         }
         Allocator::Busy => {
-            warn(
+            return Ok(lose_result(
                 caller,
                 "the allocator called a host function that needs the allocator; it returned nothing",
-            );
-            return Ok(0);
+            ));
         }
     };
     let allocated = allocator.call_async(&mut *caller, len).await;
@@ -63,20 +66,26 @@ pub(crate) async fn return_bytes(caller: &mut Caller<'_, Guest>, bytes: &[u8]) -
                 "the allocator trapped, so a host function returned nothing: {}",
                 e.root_cause()
             );
-            warn(caller, &text);
-            Ok(0)
+            Ok(lose_result(caller, &text))
         }
         Ok(ptr) => {
-            let (mut memory, guest) = split(caller);
-            if ptr == 0 || memory.write(ptr, bytes).is_err() {
-                guest.log.warn(&format!(
+            if ptr == 0 || split(caller).0.write(ptr, bytes).is_err() {
+                let text = format!(
                     "the allocator failed to allocate {len} bytes, so a host function returned nothing"
-                ));
-                return Ok(0);
+                );
+                return Ok(lose_result(caller, &text));
             }
             Ok(u64::from(ptr) << 32 | u64::from(len))
         }
     }
+}
+
+/// Reports a result that the guest does not get, although the call may have had its effect.
+fn lose_result(caller: &mut Caller<'_, Guest>, message: &str) -> u64 {
+    warn(caller, message);
+    let error = HostError::new(HostErrorCode::Internal, message).with_unknown_outcome();
+    caller.data_mut().set_last_error(error);
+    0
 }
 
 /// Like [`return_bytes`], for a result that may be large. Returns `None` if the guest had no memory for it, but may still have
@@ -89,10 +98,10 @@ pub(crate) async fn try_return_bytes(
     Ok((packed != 0 || bytes.len() <= SMALL_BYTES).then_some(packed))
 }
 
-/// Reads a name that the guest passes. Returns `None`, and logs a line for the guest, when the name is outside
-/// of its memory, not UTF-8 or too long.
+/// Reads a name that the guest passes. The function fails if the name is outside of the guest's memory, not UTF-8 or
+/// too long.
 pub(crate) fn name(caller: &mut Caller<'_, Guest>, function: &str, slice: Slice) -> Option<String> {
-    let (memory, guest) = split(caller);
+    let (memory, _) = split(caller);
     let problem = if slice.len > NAME_MAX_BYTES {
         "is too long"
     } else {
@@ -102,9 +111,8 @@ pub(crate) fn name(caller: &mut Caller<'_, Guest>, function: &str, slice: Slice)
             Err(_) => "is not within the guest's memory",
         }
     };
-    guest
-        .log
-        .warn(&format!("{function}: the name argument {problem}"));
+    let error = HostError::invalid(format!("the name argument {problem}"));
+    fail(caller, function, error);
     None
 }
 
@@ -114,17 +122,19 @@ pub(crate) fn text(
     label: &str,
     slice: Slice,
     limit: usize,
-) -> Result<String, String> {
+) -> Result<String, HostError> {
     if slice.len as usize > limit {
-        return Err(format!(
+        return Err(HostError::too_large(format!(
             "{label} has {} bytes, the limit is {limit}",
             slice.len
-        ));
+        )));
     }
     match split(caller).0.get(slice).map(std::str::from_utf8) {
         Ok(Ok(text)) => Ok(text.to_owned()),
-        Ok(Err(_)) => Err(format!("{label} is not UTF-8")),
-        Err(_) => Err(format!("{label} is not within the function's memory")),
+        Ok(Err(_)) => Err(HostError::invalid(format!("{label} is not UTF-8"))),
+        Err(_) => Err(HostError::invalid(format!(
+            "{label} is not within the function's memory"
+        ))),
     }
 }
 
@@ -132,32 +142,23 @@ pub(crate) fn warn(caller: &mut Caller<'_, Guest>, text: &str) {
     caller.data_mut().log.warn(text);
 }
 
-/// Returns the value, or logs the error as a warning of the host function.
-pub(crate) fn or_warn<T>(
-    caller: &mut Caller<'_, Guest>,
-    function: &str,
-    result: Result<T, impl std::fmt::Display>,
-) -> Option<T> {
-    result
-        .inspect_err(|error| warn(caller, &format!("{function}: {error}")))
-        .ok()
-}
-
 /// Copies bytes from the guest's memory.
 pub(crate) fn bytes(
     caller: &mut Caller<'_, Guest>,
     slice: Slice,
     limit: usize,
-) -> Result<Bytes, String> {
+) -> Result<Bytes, HostError> {
     if slice.len as usize > limit {
-        return Err(format!(
+        return Err(HostError::too_large(format!(
             "{} bytes were given, the limit is {limit}",
             slice.len
-        ));
+        )));
     }
     let (memory, _) = split(caller);
     match memory.get(slice) {
         Ok(bytes) => Ok(Bytes::copy_from_slice(bytes)),
-        Err(_) => Err("an argument is not within the guest's memory".into()),
+        Err(_) => Err(HostError::invalid(
+            "an argument is not within the guest's memory",
+        )),
     }
 }

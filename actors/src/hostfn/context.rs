@@ -9,18 +9,18 @@ use crate::runtime::memory::Slice;
 
 pub(crate) const FAMILY: &[Import<()>] = &[
     // The token's subject, or the namespace for an API key. Otherwise empty.
-    import!([no_effect: go rust js] bytes get_caller_wallet() = caller_wallet),
+    import!([no_effect, last_error: go rust js] bytes get_caller_wallet() = caller_wallet),
     // The JWT's `sub` claim. Empty without a token.
-    import!([no_effect: go rust js] bytes get_caller_jwt_subject() = caller_jwt_subject),
+    import!([no_effect, last_error: go rust js] bytes get_caller_jwt_subject() = caller_jwt_subject),
     // A claim from the token's `custom` map.
-    import!([no_effect: go rust js] bytes get_caller_claim(name: Slice) = caller_claim),
+    import!([no_effect, last_error: go rust js] bytes get_caller_claim(name: Slice) = caller_claim),
     // The request ID, which is also sent as `X-Request-ID`.
-    import!([no_effect: go rust js] bytes get_request_id() = request_id),
+    import!([no_effect, last_error: go rust js] bytes get_request_id() = request_id),
     // The [HTTP request](../guides/web-apps.md#reading-the-request):
     // `{"method","host","path","query","headers":{"Accept":["…"]},"client"}`, and `"prefix"` under `/v1/invoke/`.
-    import!([no_effect: go rust js] bytes get_http_request() = http_request),
+    import!([no_effect, last_error: go rust js] bytes get_http_request() = http_request),
     // A value from `env` in `function.yaml`.
-    import!([no_effect: go rust js] bytes get_env(name: Slice) = env),
+    import!([no_effect, last_error: go rust js] bytes get_env(name: Slice) = env),
 ];
 
 async fn caller_wallet(mut caller: Caller<'_, Guest>) -> HostResult {

@@ -1,12 +1,14 @@
 //! Hashes and signatures. The JavaScript engine uses `crypto_sign` for randomized signatures, and `web_call` for the
 //! rest. Scripts that were deployed before 0.2.13 use all of these functions.
 
+use orama_proto::host_error::HostError;
 use orama_proto::limits::MIB;
 use orama_web::{Error, crypto};
 use wasmtime::Caller;
 use zeroize::Zeroizing;
 
-use super::bytes::{or_warn, return_bytes};
+use super::bytes::return_bytes;
+use super::last_error::or_fail;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
@@ -16,15 +18,15 @@ const DATA_MAX_BYTES: usize = 16 * MIB;
 
 pub(crate) const FAMILY: &[Import] = &[
     // The `MD5`, `SHA-1`, `SHA-256`, `SHA-384` or `SHA-512` digest, as `name` selects.
-    import!([no_effect: js] bytes crypto_digest(name: Slice, data: Slice) = digest),
+    import!([no_effect, last_error: js] bytes crypto_digest(name: Slice, data: Slice) = digest),
     // A [signature](#signature-algorithms). `name` is the algorithm.
-    import!([no_effect: js] bytes crypto_sign(name: Slice, key: Slice, data: Slice) = sign),
+    import!([no_effect, last_error: js] bytes crypto_sign(name: Slice, key: Slice, data: Slice) = sign),
     // 1 if the signature is valid. `name` is the algorithm.
-    import!([no_effect: js] crypto_verify(name: Slice, key: Slice, data: Slice, signature: Slice) -> u32 = verify),
+    import!([no_effect, last_error: js] crypto_verify(name: Slice, key: Slice, data: Slice, signature: Slice) -> u32 = verify),
     // A new private key for `ES256` or `ES384`. `name` is the algorithm.
-    import!([no_effect: js] bytes crypto_generate_key(name: Slice) = generate_key),
+    import!([no_effect, last_error: js] bytes crypto_generate_key(name: Slice) = generate_key),
     // The public key for a 32-byte seed.
-    import!([no_effect: js] bytes crypto_ed25519_public_key(seed: Slice) = public_key),
+    import!([no_effect, last_error: js] bytes crypto_ed25519_public_key(seed: Slice) = public_key),
 ];
 
 /// Decodes an algorithm's name. Invalid UTF-8 counts as an unknown algorithm.
@@ -32,7 +34,7 @@ fn algorithm(name: &[u8]) -> &str {
     std::str::from_utf8(name).unwrap_or_default()
 }
 
-/// Runs `work` on slices of the guest's memory. On failure, logs a warning and returns `None`.
+/// Runs `work` on slices of the guest's memory. Returns `None` if the function has failed.
 fn compute<const N: usize, T>(
     caller: &mut Caller<'_, Guest>,
     function: &str,
@@ -56,7 +58,7 @@ fn compute<const N: usize, T>(
             Ok(())
         });
     let computed = read.and_then(|()| work(arguments).map_err(|error| error.message));
-    or_warn(caller, function, computed)
+    or_fail(caller, function, computed.map_err(HostError::invalid))
 }
 
 async fn return_output(mut caller: Caller<'_, Guest>, bytes: Option<Vec<u8>>) -> HostResult {

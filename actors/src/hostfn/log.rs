@@ -1,47 +1,70 @@
-//! `log_info` and `log_error`.
+//! Host functions that write to the invocation's log.
 
 use orama_proto::invocation::LogLevel;
+use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::{Slice, split};
 
-/// A prefix byte that makes `log_error` log a warning. There is no separate import, because older nodes could not link
-/// it.
+/// The prefix byte with which older SDKs make `log_error` act as `log_warn`.
 const WARNING: u8 = 0xff;
-/// A prefix byte that says that a socket's handler has failed.
+/// The same for `log_handler_failure`.
 const FAILURE: u8 = 0xfe;
 
 pub(crate) const FAMILY: &[Import] = &[
     // Writes a line to the invocation's log.
-    import!([no_effect: go rust js] log_info(message: Slice) = info),
-    // Writes a line to the invocation's log. A first byte of 0xFF makes an error a warning. 0xFE counts it as the
-    // failure of a WebSocket's handler, which keeps the socket open.
-    import!([no_effect: go rust js] log_error(message: Slice) = error),
+    import!([no_effect, never: go rust js] log_info(message: Slice) = info),
+    // Writes a warning to the invocation's log.
+    import!([no_effect, never: go rust js] log_warn(message: Slice) = warn)
+        .since(Release::LAST_ERROR),
+    // Writes an error to the invocation's log. A first byte of 0xFF makes it `log_warn`, and 0xFE `log_handler_failure`.
+    import!([no_effect, never: go rust js] log_error(message: Slice) = error),
+    // Writes an error to the log, and counts it as the failure of a WebSocket's handler. The socket stays open.
+    import!([no_effect, never: go rust js] log_handler_failure(message: Slice) = handler_failure)
+        .since(Release::LAST_ERROR),
 ];
 
+#[derive(Clone, Copy)]
+enum Line {
+    Info,
+    Warning,
+    Error,
+    HandlerFailure,
+}
+
 fn info(caller: &mut Caller<'_, Guest>, message: Slice) {
-    write(caller, LogLevel::Info, message);
+    write(caller, Line::Info, message);
+}
+
+fn warn(caller: &mut Caller<'_, Guest>, message: Slice) {
+    write(caller, Line::Warning, message);
 }
 
 fn error(caller: &mut Caller<'_, Guest>, message: Slice) {
-    write(caller, LogLevel::Error, message);
+    write(caller, Line::Error, message);
 }
 
-fn write(caller: &mut Caller<'_, Guest>, level: LogLevel, message: Slice) {
+fn handler_failure(caller: &mut Caller<'_, Guest>, message: Slice) {
+    write(caller, Line::HandlerFailure, message);
+}
+
+fn write(caller: &mut Caller<'_, Guest>, line: Line, message: Slice) {
     let (memory, guest) = split(caller);
-    match memory.get(message) {
-        Ok(&[WARNING, ref message @ ..]) if level == LogLevel::Error => {
+    let Ok(message) = memory.get(message) else {
+        let problem = "a log message is not within the guest's memory";
+        return guest.log.warn(problem);
+    };
+    match (line, message) {
+        (Line::Info, message) => guest.log.push_bytes(LogLevel::Info, message),
+        (Line::Warning, message) | (Line::Error, [WARNING, message @ ..]) => {
             guest.log.push_bytes(LogLevel::Warn, message);
         }
-        Ok(&[FAILURE, ref message @ ..]) if level == LogLevel::Error => {
-            guest.log.push_bytes(level, message);
+        (Line::HandlerFailure, message) | (Line::Error, [FAILURE, message @ ..]) => {
+            guest.log.push_bytes(LogLevel::Error, message);
             guest.report_failure(message);
         }
-        Ok(message) => guest.log.push_bytes(level, message),
-        Err(_) => guest
-            .log
-            .warn("a log message is not within the guest's memory"),
+        (Line::Error, message) => guest.log.push_bytes(LogLevel::Error, message),
     }
 }

@@ -6,6 +6,7 @@ pub(crate) mod bytes;
 mod caller_context;
 pub(crate) mod context;
 pub(crate) mod crypto;
+pub(crate) mod last_error;
 pub(crate) mod log;
 pub(crate) mod native;
 pub(crate) mod not_offered;

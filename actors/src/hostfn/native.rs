@@ -5,12 +5,13 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use orama_proto::Topic;
 use orama_proto::api::host_call::HostAnswer;
+use orama_proto::host_error::{HostError, HostErrorCode};
 
 use super::CallerContext;
 use crate::runtime::import::Import;
 
-/// The result of a host call. The calling test prints an `Err` as a warning.
-pub(crate) type NativeResult = Result<HostAnswer, String>;
+/// The result of a host call. The calling test gets an `Err` as its last error.
+pub(crate) type NativeResult = Result<HostAnswer, HostError>;
 
 pub(crate) struct NativeCall<'a> {
     pub(crate) context: &'a CallerContext,
@@ -27,16 +28,17 @@ impl NativeCall<'_> {
     }
 }
 
-pub(crate) fn not_offered() -> String {
-    "not available in native tests, or called with invalid arguments".to_owned()
+pub(crate) fn not_offered() -> HostError {
+    let message = "not available in native tests, or called with invalid arguments";
+    HostError::new(HostErrorCode::Unsupported, message)
 }
 
-pub(crate) fn text(bytes: &[u8]) -> Result<&str, String> {
-    std::str::from_utf8(bytes).map_err(|_| "an argument is not UTF-8".to_owned())
+pub(crate) fn text(bytes: &[u8]) -> Result<&str, HostError> {
+    std::str::from_utf8(bytes).map_err(|_| HostError::invalid("an argument is not UTF-8"))
 }
 
-pub(crate) fn topic(bytes: &[u8]) -> Result<Topic, String> {
-    Topic::parse(text(bytes)?).map_err(|error| error.to_string())
+pub(crate) fn topic(bytes: &[u8]) -> Result<Topic, HostError> {
+    Ok(Topic::parse(text(bytes)?)?)
 }
 
 pub(crate) fn number(number: i64) -> HostAnswer {

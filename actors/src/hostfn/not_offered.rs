@@ -1,10 +1,11 @@
 //! Stubs for host functions of Orama Network that this platform does not support: WebRTC, capability tokens, device
 //! attestation and device approval. A module that imports them can be deployed and run. Calling a stub returns 0 and
-//! logs a warning.
+//! fails with `UNSUPPORTED`.
 
+use orama_proto::host_error::{HostError, HostErrorCode};
 use wasmtime::Caller;
 
-use super::bytes::warn;
+use super::last_error::fail;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
 use crate::runtime::memory::Slice;
@@ -13,11 +14,12 @@ macro_rules! not_offered {
     ($($name:ident($($arg:ident: $ty:ident),*) -> $result:ident;)*) => {
         $(
             fn $name(caller: &mut Caller<'_, Guest>, $(_: $ty),*) -> $result {
-                warn(caller, concat!(stringify!($name), ": not offered by this platform"));
+                let error = HostError::new(HostErrorCode::Unsupported, "not offered by this platform");
+                fail(caller, stringify!($name), error);
                 0
             }
         )*
-        pub(crate) const FAMILY: &[Import] = &[$(import!([no_effect] $name($($arg: $ty),*) -> $result = $name)),*];
+        pub(crate) const FAMILY: &[Import] = &[$(import!([no_effect, last_error] $name($($arg: $ty),*) -> $result = $name)),*];
     };
 }
 

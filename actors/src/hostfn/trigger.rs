@@ -11,7 +11,7 @@ pub(crate) const FAMILY: &[Import] = &[
     // The source of the invocation: 0 HTTP, 1 WebSocket frame, 2 message, 3 schedule, 4 another function, 5 a [workflow
     // run](#workflow-steps), 6 a batch from a queue, 7 the start of a Durable Object. With `ws_events`: 8 open, 9 frame, 10
     // close, with the inputs of `ws_open`, `ws_frame` and `ws_close`. Setting the HTTP status 101 then keeps the socket open.
-    import!([no_effect: go rust js] get_trigger() -> u32 = trigger),
+    import!([no_effect, never: go rust js] get_trigger() -> u32 = trigger),
 ];
 
 fn trigger(caller: &mut Caller<'_, Guest>) -> u32 {

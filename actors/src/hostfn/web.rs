@@ -17,9 +17,9 @@ const ARGUMENT_MAX_BYTES: usize = 16 * MIB;
 pub(crate) const FAMILY: &[Import] = &[
     // For the JavaScript engine: runs an algorithm of a [Web API](web-apis.md), such as `url.parse`. Returns the length
     // of the result, or the negated length of an error `Name: message`.
-    import!([no_effect: js] web_call(operation: Slice, options: Slice, first: Slice, second: Slice) -> i64 = call),
+    import!([no_effect, in_result: js] web_call(operation: Slice, options: Slice, first: Slice, second: Slice) -> i64 = call),
     // Copies the result of `web_call` into a buffer of that length.
-    import!([no_effect: js] web_result(buffer: Slice) = copy_result),
+    import!([no_effect, never: js] web_result(buffer: Slice) = copy_result),
 ];
 
 #[derive(Default)]

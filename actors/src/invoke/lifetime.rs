@@ -12,18 +12,18 @@ use crate::runtime::{HttpExchange, ResponsePart, next_invocation, operations};
 
 pub(crate) const FAMILY: &[Import] = &[
     // 1 if the function has `compatibility: workers`, else 0.
-    import!([no_effect: js] get_compatibility() -> u32 = compatibility),
+    import!([no_effect, never: js] get_compatibility() -> u32 = compatibility),
     // With 1, sends the response or stdout now, and later failures are only logged. With 0, aborts a streaming
     // response. Needs [`compatibility: workers`](#http-responses).
-    import!([no_effect: js] finish_response(is_complete: u32) = finish),
+    import!([no_effect, never: js] finish_response(is_complete: u32) = finish),
     // The descriptor of an operation that ends when the client disconnects, or 0 if there is no client. Needs
     // [`compatibility: workers`](#http-responses).
-    import!([ticket: js] http_disconnect_start() -> u32 = disconnect),
+    import!([ticket, in_result: js] http_disconnect_start() -> u32 = disconnect),
     // The descriptor of an operation that ends when `stream_http_response` can take 32 KiB without blocking, or 0 if it
     // can now. Needs [`compatibility: workers`](#http-responses).
-    import!([ticket: js] http_writable_start() -> u32 = writable),
+    import!([ticket, in_result: js] http_writable_start() -> u32 = writable),
     // Ends the invocation of a [command](#command), and waits for the next. 0 without `reuse: true`.
-    import!([waits: go rust] async next_invocation(exit_code: u32) -> u32 = next_invocation),
+    import!([waits, never: go rust] async next_invocation(exit_code: u32) -> u32 = next_invocation),
 ];
 
 fn compatibility(caller: &mut Caller<'_, Guest>) -> u32 {

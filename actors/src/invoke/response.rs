@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
+use orama_proto::host_error::HostError;
 use orama_proto::http::{HEADERS_MAX, HttpHead};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::{KIB, OUTPUT_MAX_BYTES};
@@ -10,7 +11,8 @@ use serde::Deserialize;
 use wasmtime::Caller;
 
 use super::worker::KEEP_OPEN;
-use crate::hostfn::bytes::{or_warn, text, warn};
+use crate::hostfn::bytes::text;
+use crate::hostfn::last_error::{fail, or_fail};
 use crate::outbound::check_headers;
 use crate::runtime::guest::{Guest, GuestResponse};
 use crate::runtime::import::{HostResult, Import, import};
@@ -27,9 +29,9 @@ const CALLER_LEFT: &str = "the caller has disconnected";
 
 pub(crate) const FAMILY: &[Import] = &[
     // Sets the [HTTP response](#http-responses).
-    import!([no_effect: go rust js] set_http_response(status: u32, headers: Slice, body: Slice) -> u32 = set),
+    import!([no_effect, last_error: go rust js] set_http_response(status: u32, headers: Slice, body: Slice) -> u32 = set),
     // Appends to the response body, for [streaming](../guides/web-apps.md#streaming-responses). 1 on success.
-    import!([waits: go rust js_blocking] async stream_http_response(data: Slice) -> u32 = stream),
+    import!([waits, last_error: go rust js_blocking] async stream_http_response(data: Slice) -> u32 = stream),
 ];
 
 /// The `Content-Length` that the function set.
@@ -54,7 +56,7 @@ enum Values {
     Many(Vec<String>),
 }
 
-/// Returns 1 if the response was accepted. Otherwise logs the reason and returns 0.
+/// Returns 1 if the response was accepted.
 fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice) -> u32 {
     let guest = caller.data();
     // A function that reads the HTTP request may also set the response. A persistent socket has no use for one.
@@ -69,7 +71,7 @@ fn set(caller: &mut Caller<'_, Guest>, status: u32, headers: Slice, body: Slice)
             1
         }
         Err(problem) => {
-            warn(caller, &format!("set_http_response: {problem}"));
+            fail(caller, "set_http_response", problem);
             0
         }
     }
@@ -89,32 +91,34 @@ fn read_response(
     status: u32,
     headers: Slice,
     body: Slice,
-) -> Result<GuestResponse, String> {
+) -> Result<GuestResponse, HostError> {
     if !allowed {
-        return Err("the function is deployed without `raw_http_response: true`, and is not handling an HTTP request".into());
+        return Err(HostError::invalid(
+            "the function is deployed without `raw_http_response: true`, and is not handling an HTTP request",
+        ));
     }
     let http = caller.data().http_request.as_ref();
     if caller.data().has_responded || http.is_some_and(|http| http.has_begun()) {
-        return Err("the response has already started".into());
+        return Err(HostError::invalid("the response has already started"));
     }
     let is_socket_event = caller.data().kind.is_socket_event();
     let status = u16::try_from(status)
         .ok()
         .filter(|status| (200..600).contains(status) || (is_socket_event && *status == KEEP_OPEN))
-        .ok_or("the status must be 200 to 599")?;
+        .ok_or_else(|| HostError::invalid("the status must be 200 to 599"))?;
     let headers = read_headers(caller, headers)?;
     if body.len as usize > OUTPUT_MAX_BYTES {
-        return Err(format!(
+        return Err(HostError::too_large(format!(
             "the body has {} bytes, the limit is {OUTPUT_MAX_BYTES}",
             body.len
-        ));
+        )));
     }
     let reserved = caller.data().account.keep(body.len as usize);
-    reserved.map_err(|stop| stop.to_string())?;
+    reserved.map_err(|stop| HostError::too_large(stop.to_string()))?;
     let body = split(caller).0.get(body).map(<[u8]>::to_vec);
     Ok(GuestResponse {
         head: HttpHead { status, headers },
-        body: body.map_err(|_| NOT_IN_MEMORY)?,
+        body: body.map_err(|_| HostError::invalid(NOT_IN_MEMORY))?,
         sent: 0,
     })
 }
@@ -123,13 +127,15 @@ fn read_response(
 pub(crate) fn read_headers(
     caller: &mut Caller<'_, Guest>,
     headers: Slice,
-) -> Result<Vec<(String, String)>, String> {
+) -> Result<Vec<(String, String)>, HostError> {
     let headers = text(caller, "the JSON of headers", headers, HEADERS_MAX_BYTES)?;
     let headers = match &*headers {
         "" => None,
         json => {
             serde_json::from_str::<Option<BTreeMap<String, Values>>>(json).map_err(|error| {
-                format!("the headers must be a JSON object such as {{\"Location\":\"/\"}}: {error}")
+                HostError::invalid(format!(
+                    "the headers must be a JSON object such as {{\"Location\":\"/\"}}: {error}"
+                ))
             })?
         }
     };
@@ -143,16 +149,16 @@ pub(crate) fn read_headers(
         }
     }
     if pairs.len() > HEADERS_MAX {
-        return Err(format!(
+        return Err(HostError::too_large(format!(
             "{} headers, the limit is {HEADERS_MAX}",
             pairs.len()
-        ));
+        )));
     }
-    check_headers(&pairs).map_err(|failure| failure.to_string())?;
+    check_headers(&pairs).map_err(|failure| HostError::invalid(failure.to_string()))?;
     Ok(pairs)
 }
 
-/// Appends to the body of the response. Returns 1, or logs the error and returns 0.
+/// Appends to the body of the response. Returns 1 on success.
 async fn stream(mut caller: Caller<'_, Guest>, data: Slice) -> HostResult<u32> {
     let http = caller.data().http_request.clone();
     if begins_subscription(caller.data()) {
@@ -163,13 +169,15 @@ async fn stream(mut caller: Caller<'_, Guest>, data: Slice) -> HostResult<u32> {
     }
     let mut response = caller.data_mut().http.take();
     let appended = match (http.filter(|http| http.streams()), &mut response) {
-        (_, None) => Err("call set_http_response first, to set the status and headers".to_owned()),
-        _ if caller.data().has_responded => Err("the response is finished".to_owned()),
+        (_, None) => Err(HostError::invalid(
+            "call set_http_response first, to set the status and headers",
+        )),
+        _ if caller.data().has_responded => Err(HostError::invalid("the response is finished")),
         (Some(http), Some(response)) => send(&mut caller, &http, response, data).await,
         (None, Some(response)) => keep(&mut caller, response, data),
     };
     caller.data_mut().http = response;
-    Ok(or_warn(&mut caller, "stream_http_response", appended).map_or(0, |()| 1))
+    Ok(or_fail(&mut caller, "stream_http_response", appended).map_or(0, |()| 1))
 }
 
 /// Whether the guest is about to answer a GET with an event stream. At a limit, its client can still get a status.
@@ -197,11 +205,16 @@ async fn send(
     http: &HttpExchange,
     response: &mut GuestResponse,
     data: Slice,
-) -> Result<(), String> {
+) -> Result<(), HostError> {
     if matches!(response.head.status, 204 | 304) {
-        return Err("a response with this status cannot have a body".into());
+        return Err(HostError::invalid(
+            "a response with this status cannot have a body",
+        ));
     }
-    split(caller).0.get(data).map_err(|_| NOT_IN_MEMORY)?;
+    split(caller)
+        .0
+        .get(data)
+        .map_err(|_| HostError::invalid(NOT_IN_MEMORY))?;
     let buffered = std::mem::take(&mut response.body);
     response.sent += buffered.len() as u64 + u64::from(data.len);
     let head = (!http.has_begun()).then(|| ResponsePart::Head(response.head.clone()));
@@ -219,11 +232,13 @@ async fn send(
                 };
                 let (memory, _) = split(caller);
                 let chunk = memory.read(data.ptr + offset, CHUNK_BYTES.min(data.len - offset));
-                ResponsePart::Body(Bytes::copy_from_slice(chunk.map_err(|_| NOT_IN_MEMORY)?))
+                ResponsePart::Body(Bytes::copy_from_slice(
+                    chunk.map_err(|_| HostError::invalid(NOT_IN_MEMORY))?,
+                ))
             }
         };
         if !slices::wait_as(caller, WaitKind::Other, http.writable()).await {
-            return Err(CALLER_LEFT.into());
+            return Err(HostError::unavailable(CALLER_LEFT));
         }
         http.push(part);
     }
@@ -238,7 +253,7 @@ fn keep(
     caller: &mut Caller<'_, Guest>,
     response: &mut GuestResponse,
     data: Slice,
-) -> Result<(), String> {
+) -> Result<(), HostError> {
     let (memory, guest) = split(caller);
     let BufferingWarned(warned) = guest.host_state.get_or_default();
     if !std::mem::replace(warned, true) && !guest.function.spec.options.stream {
@@ -246,15 +261,17 @@ fn keep(
     }
     let total_bytes = response.body.len() + data.len as usize;
     if total_bytes > OUTPUT_MAX_BYTES {
-        return Err(format!(
+        return Err(HostError::too_large(format!(
             "the body would have {total_bytes} bytes, the limit is {OUTPUT_MAX_BYTES}"
-        ));
+        )));
     }
     guest
         .account
         .keep(total_bytes)
-        .map_err(|stop| stop.to_string())?;
-    let data = memory.get(data).map_err(|_| NOT_IN_MEMORY)?;
+        .map_err(|stop| HostError::too_large(stop.to_string()))?;
+    let data = memory
+        .get(data)
+        .map_err(|_| HostError::invalid(NOT_IN_MEMORY))?;
     response.body.extend_from_slice(data);
     keep_prints_private(guest, response);
     Ok(())

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use orama_cluster::{Cluster, MetaStore, NamespaceEntry, ProposeError};
 use orama_proto::command::{MetaCommand, MetaResponse};
-use orama_proto::topology::Release;
+use orama_proto::topology::{Member, Release};
 use orama_proto::{ApiError, Namespace, NodeId, RequestId, boxed_future};
 use prometheus::Registry;
 
@@ -22,6 +22,9 @@ use crate::errors;
 pub(crate) use namespace_flag::NamespaceFlag;
 pub(crate) use provenance::{Provenance, Standing};
 use visibility::Visibility;
+
+/// How many older nodes an error names.
+const NAMED_NODES_MAX: usize = 10;
 
 /// How long a reader waits for the leader to confirm that the metadata is up to date.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
@@ -92,20 +95,12 @@ impl Metadata {
 
     /// Fails with 503 until every member runs `release` or a later one.
     pub(crate) fn require(&self, release: Release) -> Result<(), ApiError> {
-        if self.store.topology().members_support(release) {
-            Ok(())
-        } else {
-            Err(errors::propose(ProposeError::UpgradeRequired(release)))
-        }
+        require_of(self.store.topology().nodes.values(), release)
     }
 
     /// Like [`Self::require`], for something that workers need too.
     pub(crate) fn require_everywhere(&self, release: Release) -> Result<(), ApiError> {
-        if self.store.topology().all_nodes_support(release) {
-            Ok(())
-        } else {
-            Err(errors::propose(ProposeError::UpgradeRequired(release)))
-        }
+        require_of(self.store.topology().all_nodes(), release)
     }
 
     /// Proposes a command, and waits briefly until the other nodes have applied it.
@@ -168,4 +163,23 @@ pub fn unconfirmed_trigger_warning(nodes: &[String]) -> Option<String> {
             nodes.join(", ")
         )
     })
+}
+
+/// Fails with the names of the nodes that are older than `release`.
+fn require_of<'a>(
+    nodes: impl Iterator<Item = &'a Member>,
+    release: Release,
+) -> Result<(), ApiError> {
+    let older = Vec::from_iter(nodes.filter(|node| node.release() < release));
+    if older.is_empty() {
+        return Ok(());
+    }
+    let named = older.iter().take(NAMED_NODES_MAX);
+    let mut names = Vec::from_iter(named.map(|node| format!("{} ({})", node.name, node.version)));
+    if older.len() > NAMED_NODES_MAX {
+        names.push(format!("{} more", older.len() - NAMED_NODES_MAX));
+    }
+    let mut error = errors::propose(ProposeError::UpgradeRequired(release));
+    error.message = format!("{}. Older nodes: {}", error.message, names.join(", "));
+    Err(error)
 }

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_MAX};
 
 use super::BlockedAddress;
@@ -111,6 +112,28 @@ impl Failure {
 /// Whether a connection ended after the request was sent and before a response began.
 pub(super) fn is_connection_lost(error: &reqwest::Error) -> bool {
     error.is_request() && !error.is_connect() && !error.is_timeout()
+}
+
+impl From<&Failure> for HostError {
+    fn from(failure: &Failure) -> Self {
+        let (code, outcome_unknown) = match failure.problem {
+            Problem::Request(_) => (HostErrorCode::InvalidArgument, false),
+            Problem::Blocked(_) | Problem::Mesh(_) | Problem::Proxy(_) | Problem::Port(..) => {
+                (HostErrorCode::AuthForbidden, false)
+            }
+            Problem::Busy => (HostErrorCode::RateLimited, false),
+            Problem::NotSetUp => (HostErrorCode::Internal, false),
+            Problem::Timeout | Problem::Stalled => (HostErrorCode::DeadlineExceeded, true),
+            Problem::TooLarge => (HostErrorCode::PayloadTooLarge, true),
+            // Even a failure to connect may follow a redirect, whose server has handled the request.
+            Problem::Redirects | Problem::Failed(_) => (HostErrorCode::Unavailable, true),
+        };
+        Self {
+            code,
+            message: failure.to_string(),
+            outcome_unknown,
+        }
+    }
 }
 
 impl From<BlockedAddress> for Failure {

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{FETCH_BODY_MAX_BYTES, KIB};
 use orama_proto::traceparent::TraceParent;
 use reqwest::header::HeaderMap;
@@ -17,7 +18,8 @@ use wasmtime::Caller;
 use super::streaming::fetch_start;
 use super::websocket::{websocket_send, websocket_start};
 use super::{Outbound, Request, Response};
-use crate::hostfn::bytes::{return_bytes, text, try_return_bytes, warn};
+use crate::hostfn::bytes::{return_bytes, text, try_return_bytes};
+use crate::hostfn::last_error;
 use crate::instrumentation::telemetry::Span;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -31,17 +33,17 @@ pub(super) const NOT_IN_CALL: &str = "requests cannot be sent while the module i
 
 pub(crate) const FAMILY: &[Import<Arc<Outbound>>] = &[
     // Sends an [outbound HTTP request](#outbound-http-requests).
-    import!([waits: go rust js_blocking] bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
+    import!([waits, in_result: go rust js_blocking] bytes http_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch(outbound)),
     // Starts a [streaming request](#streaming-requests-and-websockets), and returns its descriptor.
-    import!([ticket: rust js] async fetch_start(request: Slice, body: Slice) -> u32 = fetch_start(outbound)),
+    import!([ticket, in_result: rust js] async fetch_start(request: Slice, body: Slice) -> u32 = fetch_start(outbound)),
     // Opens a [WebSocket to a server](#streaming-requests-and-websockets), and returns its descriptor.
-    import!([ticket: js] async websocket_start(request: Slice) -> u32 = websocket_start(outbound)),
+    import!([ticket, in_result: js] async websocket_start(request: Slice) -> u32 = websocket_start(outbound)),
     // Queues a message of up to 1 MiB on a WebSocket of `websocket_start`. 1 on success.
-    import!([ticket: js] websocket_send(descriptor: u32, kind: u32, data: Slice) -> u32 = websocket_send),
+    import!([ticket, last_error: js] websocket_send(descriptor: u32, kind: u32, data: Slice) -> u32 = websocket_send),
     // Always returns an error. Exists for compatibility with Orama Network.
-    import!([no_effect] bytes anon_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
+    import!([no_effect, in_result] bytes anon_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
     // Always returns an error. Exists for compatibility with Orama Network.
-    import!([no_effect] bytes anyone_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
+    import!([no_effect, in_result] bytes anyone_fetch(method: Slice, url: Slice, headers: Slice, body: Slice) = fetch_anonymously),
 ];
 
 /// The JSON for the guest when there was a response.
@@ -73,7 +75,7 @@ async fn fetch(
     let texts = [method, url, headers];
     let mut request = match request(&mut caller, texts, body) {
         Ok(request) => request,
-        Err(problem) => return fail(&mut caller, &problem, 0).await,
+        Err(problem) => return fail(&mut caller, problem, 0).await,
     };
     let span = trace(caller.data(), &mut request);
     let function = caller.data().function.clone();
@@ -107,11 +109,16 @@ async fn fetch(
                 Some(packed) => Ok(packed),
                 None => {
                     let problem = format!("no memory for a response of {} bytes", envelope.len());
-                    fail(&mut caller, &problem, status).await
+                    fail(
+                        &mut caller,
+                        HostError::too_large(problem).with_unknown_outcome(),
+                        status,
+                    )
+                    .await
                 }
             }
         }
-        Err(failure) => fail(&mut caller, &failure.to_string(), failure.status).await,
+        Err(failure) => fail(&mut caller, HostError::from(&failure), failure.status).await,
     }
 }
 
@@ -140,16 +147,21 @@ async fn fetch_anonymously(
     _: Slice,
 ) -> HostResult {
     let problem = "anonymous requests are not offered here; http_fetch sends them directly";
-    fail(&mut caller, problem, 0).await
+    fail(
+        &mut caller,
+        HostError::new(HostErrorCode::Unsupported, problem),
+        0,
+    )
+    .await
 }
 
-async fn fail(caller: &mut Caller<'_, Guest>, problem: &str, status: u16) -> HostResult {
-    warn(caller, &format!("http_fetch: {problem}"));
-    let error = FetchError {
-        error: problem,
+async fn fail(caller: &mut Caller<'_, Guest>, error: HostError, status: u16) -> HostResult {
+    let envelope = json(&FetchError {
+        error: &error.message,
         status,
-    };
-    return_bytes(caller, &json(&error)).await
+    });
+    last_error::fail(caller, "http_fetch", error);
+    return_bytes(caller, &envelope).await
 }
 
 /// Reads a request from the guest's memory.
@@ -157,15 +169,15 @@ fn request(
     caller: &mut Caller<'_, Guest>,
     [method, url, headers]: [Slice; 3],
     body: Slice,
-) -> Result<Request, String> {
+) -> Result<Request, HostError> {
     if !caller.data().in_call {
-        return Err(NOT_IN_CALL.into());
+        return Err(HostError::invalid(NOT_IN_CALL));
     }
     let headers = text(caller, "the JSON of headers", headers, TEXT_MAX_BYTES)?;
     let headers = match &*headers {
         "" => None,
         json => serde_json::from_str::<Option<BTreeMap<String, String>>>(json).map_err(|error| {
-            format!("the headers must be a JSON object of strings such as {{\"Accept\":\"text/html\"}}: {error}")
+            HostError::invalid(format!("the headers must be a JSON object of strings such as {{\"Accept\":\"text/html\"}}: {error}"))
         })?,
     };
     let method = text(caller, "the method", method, TEXT_MAX_BYTES)?;
@@ -175,7 +187,7 @@ fn request(
             "the body has {} bytes, the limit is {FETCH_BODY_MAX_BYTES}",
             body.len
         );
-        return Err(problem);
+        return Err(HostError::too_large(problem));
     }
     let (memory, _) = split(caller);
     let body = memory.get(body);
@@ -184,7 +196,7 @@ fn request(
         url,
         headers: headers.into_iter().flatten().collect(),
         body: Bytes::copy_from_slice(
-            body.map_err(|_| "the body is not within the function's memory")?,
+            body.map_err(|_| HostError::invalid("the body is not within the function's memory"))?,
         ),
     })
 }

@@ -10,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use orama_cluster::Cluster;
 use orama_proto::Namespace;
+use orama_proto::host_error::HostError;
 use orama_proto::limits::KIB;
 use orama_proto::topology::Release;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
@@ -41,10 +42,10 @@ const SOCKET_BYTES: usize = 5 * CHUNK_MAX_BYTES;
 
 pub(crate) const FAMILY: &[Import<Arc<Tcp>>] = &[
     // Opens a [TCP socket](../guides/outbound-http.md#tcp-sockets) to `HOST:PORT` as an [operation](#operations). Frame 1 means connected.
-    import!([ticket: js] async tcp_start(address: Slice) -> u32 = start(tcp))
+    import!([ticket, in_result: js] async tcp_start(address: Slice) -> u32 = start(tcp))
         .since(Release::BINDINGS),
     // Queues a command, which a frame of its kind acknowledges: 2 reads, 3 writes up to 64 KiB, 4 ends writing, 5 starts TLS with a server name. One read and one other command may be pending. 1 on success.
-    import!([ticket: js] tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send)
+    import!([ticket, last_error: js] tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send)
         .since(Release::BINDINGS),
 ];
 
@@ -187,11 +188,18 @@ fn send(caller: &mut Caller<'_, Guest>, descriptor: u32, kind: u32, data: Slice)
         gate::ticket(caller.data())
     };
     let senders: &mut Senders = caller.data_mut().host_state.get_or_default();
-    u32::from(match (senders.get(&descriptor), u8::try_from(kind), data) {
+    let is_queued = match (senders.get(&descriptor), u8::try_from(kind), data) {
         (Some((read, _)), Ok(READ), _) => read.try_send(()).is_ok(),
         (Some((_, other)), Ok(kind @ WRITE..=START_TLS), Ok(data)) => {
             other.try_send((kind, data, ticket)).is_ok()
         }
         _ => false,
-    })
+    };
+    if !is_queued {
+        let message = "the socket is closed or busy, or the command is not valid";
+        caller
+            .data_mut()
+            .set_last_error(HostError::invalid(message));
+    }
+    is_queued.into()
 }

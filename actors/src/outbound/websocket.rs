@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::{Sink, SinkExt, Stream, StreamExt};
+use orama_proto::host_error::HostError;
 use orama_proto::limits::{KIB, MIB};
 use reqwest::StatusCode;
 use reqwest::header::{SEC_WEBSOCKET_ACCEPT, SEC_WEBSOCKET_KEY, SEC_WEBSOCKET_VERSION};
@@ -19,7 +20,8 @@ use wasmtime::Caller;
 
 use super::streaming::{Pending, head};
 use super::{Mode, Outbound};
-use crate::hostfn::bytes::{bytes, or_warn};
+use crate::hostfn::bytes::bytes;
+use crate::hostfn::last_error::or_fail;
 use crate::runtime::frames::{BINARY, CLOSE, HEAD, TEXT};
 use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;
@@ -60,7 +62,7 @@ pub(super) async fn websocket_start(
     Ok(descriptor)
 }
 
-/// Queues a message. On failure, logs the reason and returns 0. After the connection has ended, messages are discarded,
+/// Queues a message. Returns 1 on success. After the connection has ended, messages are discarded,
 /// as in a browser.
 pub(super) fn websocket_send(
     caller: &mut Caller<'_, Guest>,
@@ -79,8 +81,8 @@ pub(super) fn websocket_send(
         }
         Ok::<_, Failed>(())
     };
-    let queued = queue().map_err(|Failed(reason)| reason);
-    or_warn(caller, "websocket_send", queued).map_or(0, |()| 1)
+    let queued = queue().map_err(|Failed(reason)| HostError::invalid(reason));
+    or_fail(caller, "websocket_send", queued).map_or(0, |()| 1)
 }
 
 fn message(kind: u32, data: Bytes) -> Option<Message> {

@@ -74,6 +74,7 @@ fn table(outbound: Arc<Outbound>, node: Option<&HostServices>) -> ImportTable {
         .with_optional(transaction::FAMILY, node.map(|n| n.events.clone()))
         .with(hostfn::context::FAMILY, ())
         .with(hostfn::crypto::FAMILY, ())
+        .with(hostfn::last_error::FAMILY, ())
         .with(hostfn::log::FAMILY, ())
         .with(hostfn::not_offered::FAMILY, ())
         .with(hostfn::trigger::FAMILY, ())

@@ -71,6 +71,7 @@ impl HostForTests {
         let response = Box::pin(self.dispatch(call)).await;
         Ok(response.unwrap_or_else(|reason| HostAnswer {
             warning: Some(format!("{function}: {reason}")),
+            last_error: Some(reason),
             // Failures return 0, except in `storage_size`, where 0 is a valid size.
             ..native::number(if function == "storage_size" { -1 } else { 0 })
         }))

@@ -13,6 +13,7 @@ use orama_proto::api::push::{
 };
 use orama_proto::command::MetaCommand;
 use orama_proto::credentials::SealedSlot;
+use orama_proto::host_error::HostError;
 use orama_proto::limits::{PUSH_CONFIG_MAX_BYTES, PUSH_DEVICES_PER_USER};
 use orama_proto::sql::{OpDone, ReadOptions, SqlOp};
 use orama_proto::{ApiError, Namespace, RequestId, SecretName, Timestamp, platform_sql};
@@ -322,10 +323,10 @@ impl PushSender for Push {
         context: &CallerContext,
         user: &str,
         notification: &Notification,
-    ) -> Result<PushReport, String> {
+    ) -> Result<PushReport, HostError> {
         let caller = SqlCaller::new(context.namespace(), &context.request_id);
         let sent = self.send(caller, user, notification).await;
-        sent.map_err(|error| error.message)
+        sent.map_err(HostError::from)
     }
 }
 

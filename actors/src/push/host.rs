@@ -4,11 +4,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use orama_proto::api::push::{Notification, PushReport};
+use orama_proto::host_error::HostError;
 use orama_proto::limits::{KIB, PUSH_MESSAGE_MAX_BYTES};
 use wasmtime::Caller;
 
 use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{return_bytes, text, warn};
+use crate::hostfn::last_error::fail;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -20,20 +22,20 @@ const USER_MAX_BYTES: usize = KIB;
 /// Sends push notifications for guests. Unit tests fake it.
 #[async_trait]
 pub trait PushSender: Send + Sync + 'static {
-    /// Sends a notification to the devices of a user. The error is a text for the function's author.
+    /// Sends a notification to the devices of a user.
     async fn push(
         &self,
         context: &CallerContext,
         user: &str,
         notification: &Notification,
-    ) -> Result<PushReport, String>;
+    ) -> Result<PushReport, HostError>;
 }
 
 pub(crate) const FAMILY: &[Import<Arc<dyn PushSender>>] = &[
     // Sends a [push notification](../guides/push-notifications.md) to a user's devices.
-    import!([waits] async push_send(user: Slice, message: Slice) -> u32 = send(sender)),
+    import!([waits, last_error] async push_send(user: Slice, message: Slice) -> u32 = send(sender)),
     // Like `push_send`, and returns a delivery report.
-    import!([waits: go rust js] bytes push_send_v2(user: Slice, message: Slice) = send_and_report(sender)),
+    import!([waits, in_result: go rust js] bytes push_send_v2(user: Slice, message: Slice) = send_and_report(sender)),
 ];
 
 /// Returns 1 when no device failed, also when there is none or push is not set up.
@@ -75,13 +77,20 @@ async fn deliver(
         }
         Err(problem) => Err(problem),
     };
-    let report = report.unwrap_or_else(|problem| PushReport {
-        error: Some(problem),
-        ..PushReport::default()
-    });
-    if let Some(problem) = &report.error {
-        warn(caller, &format!("{function}: {problem}"));
+    if let Ok(PushReport {
+        error: Some(note), ..
+    }) = &report
+    {
+        warn(caller, &format!("{function}: {note}"));
     }
+    let report = report.unwrap_or_else(|error| {
+        let report = PushReport {
+            error: Some(error.message.clone()),
+            ..PushReport::default()
+        };
+        fail(caller, function, error);
+        report
+    });
     for result in &report.results {
         let reason = match (&result.message, result.success) {
             (Some(message), _) => message,
@@ -90,6 +99,13 @@ async fn deliver(
         };
         let device = &result.device_id;
         warn(caller, &format!("{function}: device {device:?}: {reason}"));
+        if !report.ok && !result.success {
+            let error = HostError::unavailable(format!("device {device:?}: {reason}"));
+            // A provider may have accepted the notification and lost its response.
+            caller
+                .data_mut()
+                .set_last_error(error.with_unknown_outcome());
+        }
     }
     report
 }
@@ -97,13 +113,16 @@ async fn deliver(
 fn read(
     caller: &mut Caller<'_, Guest>,
     [user, message]: [Slice; 2],
-) -> Result<(CallerContext, String, Notification), String> {
-    let context = CallerContext::from_guest(caller.data())
-        .ok_or("notifications cannot be sent while the module initialises")?;
+) -> Result<(CallerContext, String, Notification), HostError> {
+    let context = CallerContext::from_guest(caller.data()).ok_or_else(|| {
+        HostError::invalid("notifications cannot be sent while the module initialises")
+    })?;
     let user = text(caller, "the user", user, USER_MAX_BYTES)?;
     let message = text(caller, "the message", message, PUSH_MESSAGE_MAX_BYTES)?;
     let notification = serde_json::from_str(&message).map_err(|error| {
-        format!("the message must be JSON such as {{\"title\":\"Hello\"}}: {error}")
+        HostError::invalid(format!(
+            "the message must be JSON such as {{\"title\":\"Hello\"}}: {error}"
+        ))
     })?;
     Ok((context, user, notification))
 }

@@ -11,6 +11,7 @@ use bytes::Bytes;
 use orama_proto::RequestId;
 use orama_proto::Timestamp;
 use orama_proto::function::{Compatibility, FunctionVersion};
+use orama_proto::host_error::HostError;
 use orama_proto::http::HttpHead;
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
@@ -35,6 +36,9 @@ use super::wasi::Stdio;
 /// The first value of a guest's monotonic clock. It is not 0, because some language runtimes take 0 for "not
 /// read yet".
 pub(crate) const MONOTONIC_START_NANOS: u64 = 1_000_000_000;
+
+/// The longest message that `last_error` returns.
+const ERROR_MAX_BYTES: usize = 1024;
 
 /// A guest's deadline, and its timeout. A long request's deadline is the end of the longest time that it may last.
 #[derive(Clone, Copy)]
@@ -148,6 +152,8 @@ pub(crate) struct Guest {
     pub(crate) stderr: LineStream,
     pub(crate) stdio: Stdio,
     pub(crate) log: Log,
+    /// Why the latest host function has failed, if it has.
+    pub(crate) last_error: Option<Box<HostError>>,
     pub(crate) host_state: HostState,
     pub(crate) stacks: Stacks,
     pub(crate) operations: Operations,
@@ -185,6 +191,13 @@ impl Guest {
     /// Whether the function has `compatibility: workers`.
     pub(crate) fn is_workers(&self) -> bool {
         self.function.spec.options.compatibility == Compatibility::Workers
+    }
+
+    /// Keeps the failure of the running host function for `last_error`.
+    pub(crate) fn set_last_error(&mut self, mut error: HostError) {
+        let end = error.message.floor_char_boundary(ERROR_MAX_BYTES);
+        error.message.truncate(end);
+        self.last_error = Some(Box::new(error));
     }
 
     /// The request body, if stdin is a stream.
@@ -260,6 +273,7 @@ impl Guest {
         self.activity = None;
         self.sleeper = None;
         self.stdin = Bytes::new();
+        self.last_error = None;
         self.host_state = HostState::default();
     }
 
@@ -317,6 +331,7 @@ impl Guest {
             stderr: LineStream::new(LogLevel::Error),
             stdio: Stdio::default(),
             log: Log::default(),
+            last_error: None,
             host_state: HostState::default(),
             stacks: Stacks::default(),
             operations: Operations::default(),

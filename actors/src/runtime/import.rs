@@ -2,6 +2,7 @@
 //!
 //! The runtime itself defines only WASI. All other host functions are passed to it in an [`ImportTable`].
 
+use orama_proto::host_error::HostError;
 use orama_proto::topology::Release;
 use wasmtime::{FuncType, Linker, Val, ValType};
 
@@ -105,8 +106,8 @@ impl<S> Import<S> {
 ///
 /// An argument is a number or a [`Slice`](super::memory::Slice), which the guest passes as a pointer and a length.
 ///
-/// Each form begins with `[GATE: SDKS]`, such as `[waits: go rust js]`. `GATE` is its behaviour at the
-/// [output gate](super::gate) of a Durable Object:
+/// Each form begins with `[GATE, FAILURE: SDKS]`, such as `[waits, last_error: go rust js]`. `GATE` is its behaviour at
+/// the [output gate](super::gate) of a Durable Object:
 ///
 /// | `GATE` | The function |
 /// |---|---|
@@ -114,6 +115,14 @@ impl<S> Import<S> {
 /// | `ticket` | only starts an operation or gives it data, which takes a ticket |
 /// | `own_state` | uses only the object's own storage, mailbox or sockets |
 /// | `no_effect` | changes and reveals nothing outside an object, apart from its log |
+///
+/// | `FAILURE` | When the function fails |
+/// |---|---|
+/// | `last_error` | it returns 0, unless its comment says otherwise, and sets the guest's last error |
+/// | `in_result` | its result or its operation's frame holds the error. If it has no result, it sets the last error |
+/// | `stops` | it stops the guest |
+/// | `errno` | it returns the error number of WASI, and keeps the last error |
+/// | `never` | it cannot fail, and keeps the last error |
 ///
 /// | In `SDKS` | Gets a binding |
 /// |---|---|
@@ -126,15 +135,21 @@ impl<S> Import<S> {
 /// `tests/tests/repository/host_functions.rs` generates the SDK bindings from these entries, and the rows of the
 /// reference from the comments above them.
 macro_rules! import {
-    ([$gate:ident $(: $($sdk:ident)+)?] $name:ident($($params:tt)*) $(-> $result:ident)? = $function:expr) => {
-        import!(@params [$($params)*] [] [] $name [$($result)?] false, $gate sync $function)
+    ([$gate:ident, $failure:ident $(: $($sdk:ident)+)?] $name:ident($($params:tt)*) $(-> $result:ident)? = $function:expr) => {
+        import!(@params [$($params)*] [] [] $name [$($result)?] false, $failure $gate sync $function)
     };
-    ([$gate:ident $(: $($sdk:ident)+)?] async $name:ident($($params:tt)*) $(-> $result:ident)? = $($function:tt)+) => {
-        import!(@params [$($params)*] [] [] $name [$($result)?] false, $gate async $($function)+)
+    ([$gate:ident, $failure:ident $(: $($sdk:ident)+)?] async $name:ident($($params:tt)*) $(-> $result:ident)? = $($function:tt)+) => {
+        import!(@params [$($params)*] [] [] $name [$($result)?] false, $failure $gate async $($function)+)
     };
-    ([$gate:ident $(: $($sdk:ident)+)?] bytes $name:ident($($params:tt)*) = $($function:tt)+) => {
-        import!(@params [$($params)*] [] [] $name [u64] true, $gate async $($function)+)
+    ([$gate:ident, $failure:ident $(: $($sdk:ident)+)?] bytes $name:ident($($params:tt)*) = $($function:tt)+) => {
+        import!(@params [$($params)*] [] [] $name [u64] true, $failure $gate async $($function)+)
     };
+
+    (@clears last_error) => { true };
+    (@clears in_result) => { true };
+    (@clears stops) => { true };
+    (@clears errno) => { false };
+    (@clears never) => { false };
 
     (@waits waits) => { true };
     (@waits ticket) => { false };
@@ -166,19 +181,22 @@ macro_rules! import {
         }
     };
 
-    (@link $name:ident [$($wasm:tt)*] [$($rust:tt)*] $bytes:tt $gate:ident sync $function:expr) => {
+    (@link $name:ident [$($wasm:tt)*] [$($rust:tt)*] $bytes:tt $failure:ident $gate:ident sync $function:expr) => {
         |linker, module, _| {
             const _: () = assert!(
                 !import!(@waits $gate),
                 concat!(stringify!($name), " waits at the output gate, so it must be async"),
             );
             let call = |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, $($wasm)*| {
+                if import!(@clears $failure) {
+                    caller.data_mut().last_error = None;
+                }
                 $function(&mut caller, $($rust)*)
             };
             linker.func_wrap(module, stringify!($name), call).map(drop)
         }
     };
-    (@link $name:ident [$($arg:ident: $ty:ident,)*] [$($rust:tt)*] $bytes:tt $gate:ident async $function:ident $(($service:ident))?) => {
+    (@link $name:ident [$($arg:ident: $ty:ident,)*] [$($rust:tt)*] $bytes:tt $failure:ident $gate:ident async $function:ident $(($service:ident))?) => {
         |linker, module, _service| {
             const IS_GATED: bool = import!(@waits $gate);
             $(let $service = Clone::clone(_service);)?
@@ -187,6 +205,9 @@ macro_rules! import {
                     module,
                     stringify!($name),
                     move |mut caller: wasmtime::Caller<'_, $crate::runtime::guest::Guest>, ($($arg,)*): ($($ty,)*)| {
+                        if import!(@clears $failure) {
+                            caller.data_mut().last_error = None;
+                        }
                         if $bytes && $crate::runtime::import::cannot_return_bytes(&mut caller, stringify!($name)) {
                             return Box::new(async { Ok(Default::default()) });
                         }
@@ -215,6 +236,7 @@ pub(crate) fn cannot_return_bytes(caller: &mut wasmtime::Caller<'_, Guest>, name
             "{name} did nothing: it was called while the module's allocator ran, and needs it itself"
         );
         guest.log.warn(&text);
+        guest.set_last_error(HostError::invalid(text));
     }
     is_busy
 }
@@ -311,6 +333,11 @@ impl Imports {
         } else {
             HOST.contains(&module).then_some(&self.host.signatures)
         }
+    }
+
+    /// Whether an import names a host function that this release does not have.
+    pub(crate) fn is_unknown_host_function(&self, module: &str, name: &str) -> bool {
+        HOST.contains(&module) && self.host.signatures.iter().all(|known| known.name != name)
     }
 
     /// The imports that a script's top level may call.

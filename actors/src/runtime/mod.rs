@@ -258,7 +258,14 @@ impl Runtime {
     /// The first release whose nodes can run a module. A script's state has the imports of its engine.
     pub(crate) fn release_needed(&self, module: &PreparedModule) -> Release {
         let imports = &self.inner.modules.imports;
-        let for_imports = imports.release_needed(module.pre.module());
+        let mut for_imports = imports.release_needed(module.pre.module());
+        if let Some(script) = &module.script
+            && script::missing_imports::are_handled_by(
+                script.engine.module.exports().map(|it| it.name()),
+            )
+        {
+            for_imports = for_imports.min(Release::LAST_ERROR);
+        }
         if module
             .script
             .as_ref()

@@ -19,6 +19,7 @@ use std::task::{Context, Poll, ready};
 
 use bytes::buf::Chain;
 use bytes::{Buf, Bytes};
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{DURABLE_STREAMS_MAX, KIB};
 use tokio::sync::mpsc::error::TryRecvError;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -53,6 +54,12 @@ const FIRST_DESCRIPTOR: u32 = 3;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error, derive_more::From)]
 #[error("{0}")]
 pub(crate) struct Failed(pub(crate) String);
+
+impl From<HostError> for Failed {
+    fn from(error: HostError) -> Self {
+        Self(error.message)
+    }
+}
 
 impl From<GateBroken> for Failed {
     fn from(error: GateBroken) -> Self {
@@ -463,6 +470,8 @@ fn open(guest: &mut Guest, spawn: impl FnOnce(Frames) -> Option<AbortHandle>) ->
     // Guests treat descriptors as signed numbers.
     if open.descriptors.len() >= OPEN_MAX + streams_max || number > i32::MAX as u32 {
         metrics::rejected("descriptors");
+        let message = "too many operations are open";
+        guest.set_last_error(HostError::new(HostErrorCode::RateLimited, message));
         return 0;
     }
     let (sender, receiver) = mpsc::unbounded_channel();

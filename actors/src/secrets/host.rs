@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use orama_proto::credentials::SealedSlot;
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::journal::UsedResource;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{Namespace, SecretName};
@@ -13,7 +14,8 @@ use zeroize::Zeroizing;
 
 use super::Secrets;
 use super::vault::VaultError;
-use crate::hostfn::bytes::{name, or_warn, return_bytes, warn};
+use crate::hostfn::bytes::{name, return_bytes};
+use crate::hostfn::last_error::{fail, or_fail};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -21,12 +23,12 @@ use crate::runtime::slices;
 
 #[async_trait]
 pub trait SecretStore: Send + Sync + 'static {
-    /// A secret's plaintext, or `None` if it does not exist. An `Err` text goes to the guest's log.
+    /// A secret's plaintext, or `None` if it does not exist.
     async fn secret(
         &self,
         namespace: &Namespace,
         name: &SecretName,
-    ) -> Result<Option<Zeroizing<Vec<u8>>>, String>;
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, HostError>;
 
     /// The names of a namespace's secrets.
     fn names(&self, _: &Namespace) -> Vec<SecretName> {
@@ -40,10 +42,10 @@ pub trait SecretStore: Send + Sync + 'static {
 
 pub(crate) const FAMILY: &[Import<Arc<dyn SecretStore>>] = &[
     // The plaintext of a [secret](../guides/secrets.md) of the namespace.
-    import!([no_effect: go rust js] bytes get_secret(name: Slice) = secret(secrets)),
+    import!([no_effect, last_error: go rust js] bytes get_secret(name: Slice) = secret(secrets)),
     // A JSON object that maps each name that is set to `"variable"` or `"secret"`, or 0 if none is. `names` are
     // separated by zero bytes, and an empty list means all names.
-    import!([no_effect: js] bytes find_env(names: Slice) = find(secrets)),
+    import!([no_effect, last_error: js] bytes find_env(names: Slice) = find(secrets)),
 ];
 
 /// Returns a JSON object that maps each of the names that is set to "variable" or "secret", or nothing if none is
@@ -96,8 +98,8 @@ async fn secret(
     let Some(key) = name(&mut caller, "get_secret", key) else {
         return Ok(0);
     };
-    let key = SecretName::parse(&key).map_err(|error| error.to_string());
-    let Some(key) = or_warn(&mut caller, "get_secret", key) else {
+    let key = SecretName::parse(&key);
+    let Some(key) = or_fail(&mut caller, "get_secret", key) else {
         return Ok(0);
     };
     let function = caller.data().function.clone();
@@ -106,8 +108,8 @@ async fn secret(
     match slices::wait_in_session(&mut caller, found).await {
         Ok(Some(value)) => return_bytes(&mut caller, &value).await,
         Ok(None) => Ok(0),
-        Err(e) => {
-            warn(&mut caller, &format!("get_secret {key}: {e}"));
+        Err(error) => {
+            fail(&mut caller, &format!("get_secret {key}"), error);
             Ok(0)
         }
     }
@@ -127,7 +129,7 @@ impl SecretStore for Secrets {
         &self,
         namespace: &Namespace,
         name: &SecretName,
-    ) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, HostError> {
         let Some((entry, sealed)) = self.meta.sealed_value(namespace, SealedSlot::Secret, name)
         else {
             return Ok(None);
@@ -144,7 +146,9 @@ impl SecretStore for Secrets {
                 if LIMITER.due() {
                     tracing::warn!(%namespace, secret = %name, cause, "a secret cannot be opened now");
                 }
-                Err(format!("secret {name:?} is not available now"))
+                Err(HostError::unavailable(format!(
+                    "secret {name:?} is not available now"
+                )))
             }
             Err(error) => {
                 if LIMITER.due() {
@@ -154,7 +158,8 @@ impl SecretStore for Secrets {
                     VaultError::MasterKey { .. } => " on this node, which lacks a master key",
                     _ => "; set it again",
                 };
-                Err(format!("secret {name:?} cannot be opened{detail}"))
+                let message = format!("secret {name:?} cannot be opened{detail}");
+                Err(HostError::new(HostErrorCode::Internal, message))
             }
         }
     }

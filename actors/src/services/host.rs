@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
+use orama_proto::host_error::HostError;
 use orama_proto::invocation::Lineage;
 use orama_proto::invocation_kind::Recipient;
 use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, KIB};
@@ -17,7 +18,8 @@ use super::error::ServiceError;
 use super::message::{self, Entrypoint};
 use super::reply;
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{bytes, or_warn, text};
+use crate::hostfn::bytes::{bytes, text};
+use crate::hostfn::last_error::or_fail;
 use crate::invoke::nested::{self, CalleeId, callee_lineage, callers_slot, chain_of, check_depth};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -34,9 +36,9 @@ const SUCCEEDED: u32 = 0;
 
 pub(crate) const FAMILY: &[Import<Arc<ServiceCalls>>] = &[
     // Starts a call through a service binding, and returns its descriptor.
-    import!([ticket: js_extended] async service_call_start(request: Slice, message: Slice) -> u32 = service_call_start(calls)).since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: js_extended] async service_call_start(request: Slice, message: Slice) -> u32 = service_call_start(calls)).since(Release::DURABLE_OBJECTS),
     // Replies to a call through a service binding with a result (`outcome` 0) or an exception (1). 1 on success.
-    import!([no_effect: js_extended] service_reply(outcome: u32, message: Slice) -> u32 = service_reply).since(Release::DURABLE_OBJECTS),
+    import!([no_effect, last_error: js_extended] service_reply(outcome: u32, message: Slice) -> u32 = service_reply).since(Release::DURABLE_OBJECTS),
 ];
 
 #[derive(Deserialize)]
@@ -114,7 +116,8 @@ fn read_call(
     if size > DURABLE_MESSAGE_MAX_BYTES {
         return Err(ServiceError::MessageTooLarge(size));
     }
-    let json = text(caller, "the JSON with its props", json, JSON_MAX_BYTES).map_err(Failed)?;
+    let json =
+        text(caller, "the JSON with its props", json, JSON_MAX_BYTES).map_err(Failed::from)?;
     let request: RequestJson = serde_json::from_str(&json)?;
     let function = match &request.function {
         Some(name) => FunctionName::parse(name).map_err(ApiError::from)?,
@@ -122,7 +125,7 @@ fn read_call(
     };
     check_depth(&context)?;
     let memory = operations::hold(caller.data_mut(), size)?;
-    let message = memory.attach(bytes(caller, message, size).map_err(Failed)?);
+    let message = memory.attach(bytes(caller, message, size).map_err(Failed::from)?);
     let guest = caller.data_mut();
     let head_size = json.len() + message::head_size(&message)?;
     let head_memory = operations::hold(guest, HEAD_COPIES * head_size)?;
@@ -164,10 +167,14 @@ fn service_reply(caller: &mut Caller<'_, Guest>, outcome: u32, message: Slice) -
     let is_callee = guest.kind.recipient() == Recipient::ServiceCaller;
     let http = guest.http_request.clone();
     let Some(http) = http.filter(|http| is_callee && !http.has_begun()) else {
+        let message = "no caller waits for a reply";
+        caller
+            .data_mut()
+            .set_last_error(HostError::invalid(message));
         return 0;
     };
     let message = copy_reply(caller, message);
-    let Some(message) = or_warn(caller, "service_reply", message) else {
+    let Some(message) = or_fail(caller, "service_reply", message) else {
         return 0;
     };
     caller.data().check_body_fits();
@@ -178,10 +185,10 @@ fn service_reply(caller: &mut Caller<'_, Guest>, outcome: u32, message: Slice) -
     1
 }
 
-fn copy_reply(caller: &mut Caller<'_, Guest>, message: Slice) -> Result<Bytes, String> {
+fn copy_reply(caller: &mut Caller<'_, Guest>, message: Slice) -> Result<Bytes, HostError> {
     let size = (message.len as usize).min(DURABLE_MESSAGE_MAX_BYTES);
     let reserved = caller.data().account.keep(size);
-    reserved.map_err(|stop| stop.to_string())?;
+    reserved.map_err(|stop| HostError::too_large(stop.to_string()))?;
     let message = bytes(caller, message, DURABLE_MESSAGE_MAX_BYTES)?;
     Ok(caller.data().account.hand_over(message.into()))
 }

@@ -1,5 +1,6 @@
 //! The ends that a guest holds, by handle.
 
+use orama_proto::host_error::{HostError, HostErrorCode};
 use std::collections::HashMap;
 use std::sync::{Arc, Weak};
 
@@ -94,7 +95,12 @@ pub(super) fn hold<const N: usize>(guest: &mut Guest, ends: [SocketEnd; N]) -> O
             end.sender.close_on_drop(frame);
         }
     }
-    Held::of(guest).insert(ends)
+    let handle = Held::of(guest).insert(ends);
+    if handle.is_none() {
+        let message = "the function holds too many WebSockets";
+        guest.set_last_error(HostError::new(HostErrorCode::RateLimited, message));
+    }
+    handle
 }
 
 /// Removes an end that the guest holds and has not accepted.

@@ -1,10 +1,11 @@
 //! The host function that gives an end to the client of an upgrade.
 
+use orama_proto::host_error::HostError;
 use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::held::take;
-use crate::hostfn::bytes::or_warn;
+use crate::hostfn::last_error::or_fail;
 use crate::invoke::response::read_headers;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{Import, import};
@@ -12,33 +13,37 @@ use crate::runtime::memory::Slice;
 
 pub(crate) const FAMILY: &[Import] = &[
     // Responds to a WebSocket upgrade with status 101, and gives the client an end that is not accepted. `headers` is as
-    // in `set_http_response`. 1 on success, or else 0 with the reason in the log.
-    import!([no_effect: go rust js_extended] websocket_respond(handle: u32, headers: Slice) -> u32 = respond)
+    // in `set_http_response`. 1 on success.
+    import!([no_effect, last_error: go rust js_extended] websocket_respond(handle: u32, headers: Slice) -> u32 = respond)
         .since(Release::DURABLE_OBJECTS),
 ];
 
 fn respond(caller: &mut Caller<'_, Guest>, handle: u32, headers: Slice) -> u32 {
     let switched = switch_protocols(caller, handle, headers);
-    or_warn(caller, "websocket_respond", switched).map_or(0, |()| 1)
+    or_fail(caller, "websocket_respond", switched).map_or(0, |()| 1)
 }
 
 fn switch_protocols(
     caller: &mut Caller<'_, Guest>,
     handle: u32,
     headers: Slice,
-) -> Result<(), String> {
+) -> Result<(), HostError> {
     let http = caller
         .data()
         .http_request
         .clone()
         .filter(|http| http.is_upgrade())
-        .ok_or("the request is not a GET with the header `Upgrade: websocket`")?;
+        .ok_or_else(|| {
+            HostError::invalid("the request is not a GET with the header `Upgrade: websocket`")
+        })?;
     if caller.data().has_responded || http.has_begun() {
-        return Err("the response has already started".into());
+        return Err(HostError::invalid("the response has already started"));
     }
     let headers = read_headers(caller, headers)?;
     let guest = caller.data_mut();
-    let end = take(guest, handle).ok_or("the WebSocket has already been accepted or passed on")?;
+    let end = take(guest, handle).ok_or_else(|| {
+        HostError::invalid("the WebSocket has already been accepted or passed on")
+    })?;
     guest.http = None;
     http.switch_protocols(headers, end);
     Ok(())

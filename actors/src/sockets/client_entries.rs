@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, HashMap};
 use std::time::{Duration, Instant};
 
 use orama_cluster::live::{Change, ChangeResult, LiveMap, LiveValue, MapKind};
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{
     EPHEMERAL_KEY_MAX_BYTES, EPHEMERAL_KEYS_MAX, EPHEMERAL_PAYLOAD_MAX_BYTES,
     EPHEMERAL_TTL_MAX_SECS, EPHEMERAL_TTL_SECS,
@@ -11,6 +12,7 @@ use orama_proto::limits::{
 use orama_proto::{GroupId, Namespace, Topic};
 
 use super::{Client, Inner, LIVE_STATE_TIMEOUT};
+use crate::errors;
 
 /// An expired entry counts against the key limit for this long, to allow for clock skew and replication delay.
 const CLOCK_DIFFERENCE_MAX: Duration = Duration::from_secs(5);
@@ -29,9 +31,12 @@ pub(super) struct ClientEntries {
 impl ClientEntries {
     /// Records a group before an entry is set in it. Fails after a disconnect, because the entry would never be
     /// removed.
-    pub(super) fn record_group(&mut self, group: GroupId) -> Result<(), String> {
+    pub(super) fn record_group(&mut self, group: GroupId) -> Result<(), HostError> {
         if self.closed {
-            return Err("the client is gone".into());
+            return Err(HostError::new(
+                HostErrorCode::NotFound,
+                "the client is gone",
+            ));
         }
         self.groups.insert(group);
         Ok(())
@@ -46,13 +51,14 @@ impl ClientEntries {
     }
 
     /// Checks the limit on a client's keys. Replacing an existing entry is always allowed.
-    fn check_key_limit(&mut self, entry: &(Topic, String)) -> Result<(), String> {
+    fn check_key_limit(&mut self, entry: &(Topic, String)) -> Result<(), HostError> {
         if self.entries.len() >= EPHEMERAL_KEYS_MAX && !self.entries.contains_key(entry) {
             let now = Instant::now();
             self.entries
                 .retain(|_, expires_at| *expires_at + CLOCK_DIFFERENCE_MAX > now);
             if self.entries.len() >= EPHEMERAL_KEYS_MAX {
-                return Err(format!("a client may have {EPHEMERAL_KEYS_MAX} keys"));
+                let message = format!("a client may have {EPHEMERAL_KEYS_MAX} keys");
+                return Err(HostError::new(HostErrorCode::RateLimited, message));
             }
         }
         Ok(())
@@ -62,12 +68,12 @@ impl ClientEntries {
 pub(super) const RESERVED: &str = "topics that begin with _orama/ are reserved for the platform";
 
 /// Checks that a topic can be the name of a map.
-pub(super) fn check_map_name(topic: &Topic) -> Result<(), String> {
+pub(super) fn check_map_name(topic: &Topic) -> Result<(), HostError> {
     if topic.is_reserved() {
-        return Err(RESERVED.into());
+        return Err(HostError::invalid(RESERVED));
     }
     if topic.as_str().contains('\0') {
-        return Err("the topic has a NUL".into());
+        return Err(HostError::invalid("the topic has a NUL"));
     }
     Ok(())
 }
@@ -79,13 +85,13 @@ impl Inner {
         kind: MapKind,
         topic: &Topic,
         deadline: Instant,
-    ) -> Result<LiveMap, String> {
+    ) -> Result<LiveMap, HostError> {
         check_map_name(topic)?;
         let database = self
             .sql
             .database(namespace, deadline)
             .await
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| HostError::from(&error))?;
         Ok(LiveMap::new(&database, kind, topic.as_str()))
     }
 
@@ -97,18 +103,18 @@ impl Inner {
         key: String,
         payload: Vec<u8>,
         ttl_ms: i64,
-    ) -> Result<(), String> {
+    ) -> Result<(), HostError> {
         if key.is_empty() || key.len() > EPHEMERAL_KEY_MAX_BYTES {
             let bytes = key.len();
-            return Err(format!(
+            return Err(HostError::invalid(format!(
                 "a key has 1 to {EPHEMERAL_KEY_MAX_BYTES} bytes, not {bytes}"
-            ));
+            )));
         }
         if payload.len() > EPHEMERAL_PAYLOAD_MAX_BYTES {
             let bytes = payload.len();
-            return Err(format!(
+            return Err(HostError::too_large(format!(
                 "the payload has {bytes} bytes, the limit is {EPHEMERAL_PAYLOAD_MAX_BYTES}"
-            ));
+            )));
         }
         let ttl = match u64::try_from(ttl_ms) {
             Ok(0) | Err(_) => Duration::from_secs(EPHEMERAL_TTL_SECS),
@@ -131,10 +137,11 @@ impl Inner {
         };
         let result = self.cluster.live().change(change, deadline).await;
         owned.entries.insert(entry, Instant::now() + ttl);
-        match result.map_err(|error| error.to_string())? {
-            ChangeResult::OutOfMemory => {
-                Err("the namespace's memory for client state is full".into())
-            }
+        match result.map_err(|error| errors::live(&error))? {
+            ChangeResult::OutOfMemory => Err(HostError::new(
+                HostErrorCode::StorageQuotaExceeded,
+                "the namespace's memory for client state is full",
+            )),
             _ => Ok(()),
         }
     }
@@ -145,7 +152,7 @@ impl Inner {
         client: &Client,
         topic: Topic,
         key: String,
-    ) -> Result<(), String> {
+    ) -> Result<(), HostError> {
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
         let map = self
             .map(&client.namespace, MapKind::Ephemeral, &topic, deadline)
@@ -156,7 +163,7 @@ impl Inner {
             client: client.id,
         };
         let cleared = self.cluster.live().change(disown, deadline).await;
-        cleared.map_err(|error| error.to_string())?;
+        cleared.map_err(|error| errors::live(&error))?;
         owned.entries.remove(&(topic, key));
         Ok(())
     }
@@ -178,7 +185,7 @@ mod tests {
         }
         assert!(owned.check_key_limit(&entry(0)).is_ok());
         let rejected = owned.check_key_limit(&entry(EPHEMERAL_KEYS_MAX));
-        assert_eq!(rejected, Err("a client may have 256 keys".into()));
+        assert_eq!(rejected.unwrap_err().message, "a client may have 256 keys");
         let long_ago = Instant::now() - CLOCK_DIFFERENCE_MAX;
         owned.entries.insert(entry(7), long_ago);
         assert!(owned.check_key_limit(&entry(EPHEMERAL_KEYS_MAX)).is_ok());

@@ -7,16 +7,20 @@ use bytes::Bytes;
 use orama_cluster::live::MapKind;
 use orama_cluster::pubsub::{Message, MessageKind};
 use orama_proto::client::{ClientCommand, ClientRequest, UserCommand, UserRequest};
+use orama_proto::host_error::HostError;
 use orama_proto::limits::{
     EPHEMERAL_PAYLOAD_MAX_BYTES, KIB, LISTED_MAX, MESSAGE_MAX_BYTES, SOCKET_FRAME_MAX_BYTES,
 };
+use orama_proto::topology::Release;
 use orama_proto::{ClientId, Namespace, Timestamp, Topic};
 use serde_bytes::ByteBuf;
 use serde_json::json;
 use wasmtime::Caller;
 
 use super::{Clients, LIVE_STATE_TIMEOUT, client_entries, events};
-use crate::hostfn::bytes::{bytes, name, or_warn, return_bytes};
+use crate::errors;
+use crate::hostfn::bytes::{bytes, name, return_bytes};
+use crate::hostfn::last_error::{or_fail, require_call};
 use crate::instrumentation::metering::Quantity;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -25,32 +29,39 @@ use crate::runtime::slices;
 
 type Store = Arc<Clients>;
 
-/// In place of a client's id, this and a subject address all clients of an end user. New host functions would keep every
-/// script off older nodes, because the JavaScript engine imports them all.
+/// Older SDKs address all clients of an end user with this and a subject, in place of a client's id.
 const USER_PREFIX: &str = "user:";
+const USER_MAX_BYTES: usize = 4 * KIB;
 /// The opcode of a WebSocket's close frame.
 const CLOSE_FRAME: u32 = 8;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
     // The ID of the [WebSocket client](../guides/websockets.md) that sent the current frame.
-    import!([no_effect: go rust js] bytes get_ws_client_id() = client_id),
+    import!([no_effect, last_error: go rust js] bytes get_ws_client_id() = client_id),
     // Sends a frame to a client. An empty ID means the current client. 1 on success.
-    import!([waits: go rust] async ws_send(client: Slice, data: Slice) -> u32 = send(clients)),
-    // Sends a text frame (`binary` is 0) or a binary frame (`binary` is 1). With 8 and the client `user:SUBJECT`, closes
-    // all sockets of that end user. 1 on success.
-    import!([waits: go rust js] async ws_send_as(client: Slice, data: Slice, binary: u32) -> u32 = send_as(clients)),
+    import!([waits, last_error: go rust] async ws_send(client: Slice, data: Slice) -> u32 = send(clients)),
+    // Sends a text frame (`binary` is 0) or a binary frame (`binary` is 1). 1 on success. With 8 and the client
+    // `user:SUBJECT`, it is `ws_disconnect_user`.
+    import!([waits, last_error: go rust js] async ws_send_as(client: Slice, data: Slice, binary: u32) -> u32 = send_as(clients)),
+    // Closes all sockets of an end user. 1 on success.
+    import!([waits, last_error: go rust js] async ws_disconnect_user(subject: Slice) -> u32 = disconnect_user(clients))
+        .since(Release::LAST_ERROR),
     // Sends a frame to the clients that are subscribed to the topic. 1 on success.
-    import!([waits: go rust js] async ws_broadcast(topic: Slice, data: Slice) -> u32 = broadcast(clients)),
+    import!([waits, last_error: go rust js] async ws_broadcast(topic: Slice, data: Slice) -> u32 = broadcast(clients)),
     // Subscribes a client to a topic. 1 on success.
-    import!([waits: go rust js] async ws_pubsub_bridge(client: Slice, topic: Slice) -> u32 = bridge(clients)),
-    // Unsubscribes a client, or all clients of `user:SUBJECT`, from a topic. 1 on success.
-    import!([waits: go rust js] async ws_pubsub_unbridge(client: Slice, topic: Slice) -> u32 = unbridge(clients)),
+    import!([waits, last_error: go rust js] async ws_pubsub_bridge(client: Slice, topic: Slice) -> u32 = bridge(clients)),
+    // Unsubscribes a client from a topic. 1 on success. With the client `user:SUBJECT`, it is
+    // `ws_pubsub_unbridge_user`.
+    import!([waits, last_error: go rust js] async ws_pubsub_unbridge(client: Slice, topic: Slice) -> u32 = unbridge(clients)),
+    // Unsubscribes all clients of an end user from a topic. 1 on success.
+    import!([waits, last_error: go rust js] async ws_pubsub_unbridge_user(subject: Slice, topic: Slice) -> u32 = unbridge_user(clients))
+        .since(Release::LAST_ERROR),
     // Sets presence state that other clients can see. A TTL of 0 means one minute. 1 on success.
-    import!([waits: go rust js] async ephemeral_state_set(topic: Slice, key: Slice, payload: Slice, ttl_ms: i64) -> u32 = set(clients)),
+    import!([waits, last_error: go rust js] async ephemeral_state_set(topic: Slice, key: Slice, payload: Slice, ttl_ms: i64) -> u32 = set(clients)),
     // Removes an entry of the current client. 1 if the entry no longer exists.
-    import!([waits: go rust js] async ephemeral_state_clear(topic: Slice, key: Slice) -> u32 = clear(clients)),
+    import!([waits, last_error: go rust js] async ephemeral_state_clear(topic: Slice, key: Slice) -> u32 = clear(clients)),
     // The topic's presence state: `{"entries":[{"key","client_id","payload","expires_in_ms"}]}`.
-    import!([waits: go rust js] bytes ephemeral_state_list(topic: Slice) = list(clients)),
+    import!([waits, last_error: go rust js] bytes ephemeral_state_list(topic: Slice) = list(clients)),
 ];
 
 async fn client_id(mut caller: Caller<'_, Guest>) -> HostResult {
@@ -66,17 +77,18 @@ fn own_client(guest: &Guest) -> Option<ClientId> {
 }
 
 /// The client that a guest names. An empty id means the client whose frame it handles.
-fn parse_client(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<ClientId, String> {
+fn parse_client(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<ClientId, HostError> {
     if slice.len == 0 {
-        return own_client(caller.data()).ok_or_else(|| "this invocation has no client".into());
+        return own_client(caller.data())
+            .ok_or_else(|| HostError::invalid("this invocation has no client"));
     }
     let id = crate::hostfn::bytes::text(caller, "the client's id", slice, 128)?;
     id.parse()
-        .map_err(|_| format!("{id:?} is not a valid client ID"))
+        .map_err(|_| HostError::invalid(format!("{id:?} is not a valid client ID")))
 }
 
 fn parse_user(caller: &mut Caller<'_, Guest>, client: Slice) -> Option<String> {
-    let address = crate::hostfn::bytes::text(caller, "the user", client, 4 * KIB).ok()?;
+    let address = crate::hostfn::bytes::text(caller, "the user", client, USER_MAX_BYTES).ok()?;
     address.strip_prefix(USER_PREFIX).map(str::to_owned)
 }
 
@@ -86,14 +98,14 @@ async fn run_for_user(
     clients: Store,
     function: &str,
     user: String,
-    command: Result<UserCommand, String>,
+    command: Result<UserCommand, HostError>,
 ) -> HostResult<u32> {
-    if !caller.data().in_call {
+    if !require_call(&mut caller) {
         return Ok(0);
     }
     let namespace = caller.data().function.namespace.clone();
     let result = match command {
-        Ok(_) if user.is_empty() => Err("the user is empty".into()),
+        Ok(_) if user.is_empty() => Err(HostError::invalid("the user is empty")),
         Ok(command) => {
             let request = UserRequest {
                 created_at: namespace.binding(),
@@ -105,12 +117,12 @@ async fn run_for_user(
         }
         Err(error) => Err(error),
     };
-    Ok(or_warn(&mut caller, function, result).map_or(0, |()| 1))
+    Ok(or_fail(&mut caller, function, result).map_or(0, |()| 1))
 }
 
-fn read_topic(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<Topic, String> {
+fn read_topic(caller: &mut Caller<'_, Guest>, slice: Slice) -> Result<Topic, HostError> {
     let text = crate::hostfn::bytes::text(caller, "the topic", slice, usize::MAX)?;
-    Topic::parse(&text).map_err(|error| error.to_string())
+    Ok(Topic::parse(&text)?)
 }
 
 /// Returns 1 if the command succeeded.
@@ -118,9 +130,9 @@ async fn run_command(
     mut caller: Caller<'_, Guest>,
     clients: Store,
     function: &str,
-    parsed: Result<(ClientId, ClientCommand), String>,
+    parsed: Result<(ClientId, ClientCommand), HostError>,
 ) -> HostResult<u32> {
-    if !caller.data().in_call {
+    if !require_call(&mut caller) {
         return Ok(0);
     }
     let namespace = caller.data().function.namespace.clone();
@@ -135,7 +147,7 @@ async fn run_command(
         }
         Err(error) => Err(error),
     };
-    Ok(or_warn(&mut caller, function, result).map_or(0, |()| 1))
+    Ok(or_fail(&mut caller, function, result).map_or(0, |()| 1))
 }
 
 async fn send(
@@ -175,12 +187,43 @@ async fn send_as(
     let parsed = parse_client(&mut caller, client).and_then(|client| {
         let frame = bytes(&mut caller, data, SOCKET_FRAME_MAX_BYTES)?;
         if !binary && std::str::from_utf8(&frame).is_err() {
-            return Err("a text frame must be UTF-8".into());
+            return Err(HostError::invalid("a text frame must be UTF-8"));
         }
         let frame = ByteBuf::from(frame);
         Ok((client, ClientCommand::SendAs { frame, binary }))
     });
     run_command(caller, clients, "ws_send_as", parsed).await
+}
+
+async fn disconnect_user(
+    mut caller: Caller<'_, Guest>,
+    clients: Store,
+    subject: Slice,
+) -> HostResult<u32> {
+    let function = "ws_disconnect_user";
+    let Some(user) = read_user(&mut caller, function, subject) else {
+        return Ok(0);
+    };
+    run_for_user(caller, clients, function, user, Ok(UserCommand::Disconnect)).await
+}
+
+async fn unbridge_user(
+    mut caller: Caller<'_, Guest>,
+    clients: Store,
+    subject: Slice,
+    topic: Slice,
+) -> HostResult<u32> {
+    let function = "ws_pubsub_unbridge_user";
+    let Some(user) = read_user(&mut caller, function, subject) else {
+        return Ok(0);
+    };
+    let command = read_topic(&mut caller, topic).map(UserCommand::Unbridge);
+    run_for_user(caller, clients, function, user, command).await
+}
+
+fn read_user(caller: &mut Caller<'_, Guest>, function: &str, subject: Slice) -> Option<String> {
+    let user = crate::hostfn::bytes::text(caller, "the user", subject, USER_MAX_BYTES);
+    or_fail(caller, function, user)
 }
 
 async fn broadcast(
@@ -189,7 +232,7 @@ async fn broadcast(
     topic: Slice,
     data: Slice,
 ) -> HostResult<u32> {
-    if !caller.data().in_call {
+    if !require_call(&mut caller) {
         return Ok(0);
     }
     let parsed = read_topic(&mut caller, topic).and_then(|topic| {
@@ -204,7 +247,7 @@ async fn broadcast(
         }
         Err(error) => Err(error),
     };
-    Ok(or_warn(&mut caller, "ws_broadcast", result).map_or(0, |()| 1))
+    Ok(or_fail(&mut caller, "ws_broadcast", result).map_or(0, |()| 1))
 }
 
 async fn bridge(
@@ -274,7 +317,7 @@ async fn clear(
     };
     // Without a client there is nothing to clear, which counts as success.
     if own_client(caller.data()).is_none() {
-        return Ok(caller.data().in_call.into());
+        return Ok(require_call(&mut caller).into());
     }
     let parsed = parse_client(&mut caller, Slice::EMPTY).and_then(|client| {
         let topic = read_topic(&mut caller, topic)?;
@@ -284,7 +327,7 @@ async fn clear(
 }
 
 async fn list(mut caller: Caller<'_, Guest>, clients: Store, topic: Slice) -> HostResult {
-    if !caller.data().in_call {
+    if !require_call(&mut caller) {
         return Ok(0);
     }
     let namespace = caller.data().function.namespace.clone();
@@ -295,7 +338,7 @@ async fn list(mut caller: Caller<'_, Guest>, clients: Store, topic: Slice) -> Ho
         }
         Err(error) => Err(error),
     };
-    let json = or_warn(&mut caller, "ephemeral_state_list", listed);
+    let json = or_fail(&mut caller, "ephemeral_state_list", listed);
     return_bytes(&mut caller, &json.unwrap_or_default()).await
 }
 
@@ -306,25 +349,24 @@ impl Clients {
         namespace: &Namespace,
         topic: Topic,
         frame: Bytes,
-    ) -> Result<(), String> {
+    ) -> Result<(), HostError> {
         let message = Message {
             topic,
             data: frame,
             kind: MessageKind::Broadcast,
         };
         if message.topic.is_reserved() {
-            return Err(client_entries::RESERVED.into());
+            return Err(HostError::invalid(client_entries::RESERVED));
         }
-        let admitted = self.0.quotas.await_broadcast(namespace.as_str()).await;
-        admitted.map_err(|error| error.message)?;
+        self.0.quotas.await_broadcast(namespace.as_str()).await?;
         let published = self.0.cluster.pubsub().publish(namespace, vec![message]);
-        published.await.map_err(|error| error.to_string())?;
+        published.await.map_err(|error| errors::publish(&error))?;
         self.0.metering.add(namespace, Quantity::Messages, 1);
         Ok(())
     }
 
     /// The ephemeral entries of a topic, as JSON.
-    async fn ephemeral(&self, namespace: &Namespace, topic: &Topic) -> Result<Vec<u8>, String> {
+    async fn ephemeral(&self, namespace: &Namespace, topic: &Topic) -> Result<Vec<u8>, HostError> {
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
         let map = self
             .0
@@ -336,7 +378,7 @@ impl Clients {
             .live()
             .list(&map, LISTED_MAX, deadline)
             .await
-            .map_err(|error| error.to_string())?;
+            .map_err(|error| errors::live(&error))?;
         let now = Timestamp::now();
         let entries: Vec<_> = listed
             .into_iter()

@@ -22,6 +22,7 @@ use bytes::Bytes;
 use orama_cluster::Cluster;
 use orama_cluster::live::DisconnectedClients;
 use orama_cluster::pubsub::{Delivery, Topics};
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::SOCKET_TOPICS_MAX;
 use orama_proto::{ClientId, GroupId, Namespace, Timestamp, Topic};
 use parking_lot::Mutex;
@@ -220,9 +221,10 @@ impl Inner {
         }
     }
 
-    async fn bridge(&self, client: &Client, topic: &Topic) -> Result<(), String> {
+    async fn bridge(&self, client: &Client, topic: &Topic) -> Result<(), HostError> {
         if client.topics.len() >= SOCKET_TOPICS_MAX && !client.topics.contains(topic) {
-            return Err(format!("a client may have {SOCKET_TOPICS_MAX} topics"));
+            let message = format!("a client may have {SOCKET_TOPICS_MAX} topics");
+            return Err(HostError::new(HostErrorCode::RateLimited, message));
         }
         let (is_new, subscribed) = client.topics.subscribe(topic);
         if is_new {

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use orama_cluster::{Callers, Rpc, Service};
 use orama_proto::client::{CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse};
+use orama_proto::host_error::{HostError, HostErrorCode};
+use orama_proto::topology::Release;
 use tokio::time::timeout;
 
 use super::Inner;
@@ -19,17 +21,19 @@ const QUEUE_RETRY_DELAY: Duration = Duration::from_millis(5);
 const QUEUE_RETRY_DELAY_MAX: Duration = Duration::from_millis(200);
 
 impl Inner {
-    /// Executes a request on the client's node. An error is a message for the function's log.
-    pub(super) async fn request(&self, request: ClientRequest) -> Result<(), String> {
+    /// Executes a request on the client's node.
+    pub(super) async fn request(&self, request: ClientRequest) -> Result<(), HostError> {
         if self.cluster.meta().is_deleted(&request.namespace) {
-            return Err(NO_SUCH_CLIENT.to_owned());
+            return Err(no_such_client());
         }
         let sending = self.send_with_retries(request);
         let result = timeout(QUEUE_TIMEOUT + REQUEST_TIMEOUT, sending).await;
-        result.map_err(|_| "the client's node does not respond")?
+        result.map_err(|_| {
+            HostError::unavailable("the client's node does not respond").with_unknown_outcome()
+        })?
     }
 
-    async fn send_with_retries(&self, mut request: ClientRequest) -> Result<(), String> {
+    async fn send_with_retries(&self, mut request: ClientRequest) -> Result<(), HostError> {
         let is_local = request.client.node == self.cluster.node_id();
         let frame = match &mut request.command {
             ClientCommand::Send(frame) if is_local => Some((std::mem::take(frame), None)),
@@ -41,7 +45,7 @@ impl Inner {
         if let Some((frame, binary_override)) = frame {
             let client = self
                 .client(&request.namespace, request.client)
-                .ok_or(NO_SUCH_CLIENT)?;
+                .ok_or_else(no_such_client)?;
             let send = client.send(frame.into_vec().into(), client.is_binary(binary_override));
             let sent = timeout(QUEUE_TIMEOUT, send).await;
             return sent.map_err(|_| self.slow_client_error());
@@ -56,7 +60,10 @@ impl Inner {
             };
             match response {
                 ClientResponse::Done => return Ok(()),
-                ClientResponse::Rejected(reason) => return Err(reason),
+                ClientResponse::Failed(error) => return Err(error),
+                ClientResponse::Rejected(reason) => {
+                    return Err(HostError::new(HostErrorCode::Internal, reason));
+                }
                 // The wait happens on the sending node, so that it does not occupy the connection between the nodes.
                 ClientResponse::Full if started.elapsed() < QUEUE_TIMEOUT => {
                     tokio::time::sleep(pause).await;
@@ -67,20 +74,22 @@ impl Inner {
         }
     }
 
-    fn slow_client_error(&self) -> String {
+    fn slow_client_error(&self) -> HostError {
         self.metrics.rejected.inc();
-        "the client does not read what it is sent".into()
+        HostError::unavailable("the client does not read what it is sent")
     }
 
-    async fn call_node(&self, request: &ClientRequest) -> Result<ClientResponse, String> {
+    async fn call_node(&self, request: &ClientRequest) -> Result<ClientResponse, HostError> {
         let node = request.client.node;
         let topology = self.cluster.topology();
         let Some(mesh) = self.cluster.mesh().filter(|_| topology.knows(node)) else {
             return Ok(disconnected_response(&request.command));
         };
         let call = CLIENTS.call(mesh, node, request, Instant::now() + REQUEST_TIMEOUT);
-        call.await
-            .map_err(|error| format!("the client's node was not reached: {error}"))
+        call.await.map_err(|error| HostError {
+            outcome_unknown: error.maybe_handled(),
+            ..HostError::unavailable(format!("the client's node was not reached: {error}"))
+        })
     }
 
     /// Executes a request for a local client, without waiting for the client.
@@ -121,18 +130,20 @@ impl Inner {
         };
         match result {
             Ok(()) => ClientResponse::Done,
-            Err(reason) => ClientResponse::Rejected(reason),
+            Err(error) => ClientResponse::Failed(error),
         }
     }
 }
 
-const NO_SUCH_CLIENT: &str = "there is no such client any more";
+fn no_such_client() -> HostError {
+    HostError::new(HostErrorCode::NotFound, "there is no such client any more")
+}
 
 /// The response for a disconnected client. Removal commands succeed, because the disconnect removes its data anyway.
 fn disconnected_response(command: &ClientCommand) -> ClientResponse {
     match command {
         ClientCommand::Unbridge(_) | ClientCommand::Clear { .. } => ClientResponse::Done,
-        _ => ClientResponse::Rejected(NO_SUCH_CLIENT.into()),
+        _ => ClientResponse::Failed(no_such_client()),
     }
 }
 
@@ -140,7 +151,16 @@ pub(super) fn serve(inner: &Arc<Inner>) {
     if let Some(mesh) = inner.cluster.mesh() {
         let callers = Callers::Members(|inner: &Inner| inner.cluster.topology());
         CLIENTS.serve(mesh, inner, callers, |inner, call| async move {
-            Ok(inner.execute(call.body).await)
+            let reads_codes = inner
+                .cluster
+                .topology()
+                .node_supports(call.from, Release::LAST_ERROR);
+            Ok(match inner.execute(call.body).await {
+                ClientResponse::Failed(error) if !reads_codes => {
+                    ClientResponse::Rejected(error.message)
+                }
+                response => response,
+            })
         });
     }
 }

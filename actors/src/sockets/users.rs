@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_cluster::{Callers, Rpc, Service};
 use orama_proto::client::{CLIENT_VERSION, UserCommand, UserRequest};
+use orama_proto::host_error::HostError;
 use orama_proto::topology::Release;
 use tokio::sync::watch;
 
@@ -20,8 +21,8 @@ const TRY_AGAIN_LATER: u16 = 1013;
 pub const DISCONNECTED: &str = "a function has disconnected this user";
 
 impl Inner {
-    /// Executes a request on all nodes. An error names those that have not confirmed it, for the function's log.
-    pub(super) async fn request_for_user(&self, request: UserRequest) -> Result<(), String> {
+    /// Executes a request on all nodes. An error names those that have not confirmed it.
+    pub(super) async fn request_for_user(&self, request: UserRequest) -> Result<(), HostError> {
         self.execute_for_user(&request);
         let Some(mesh) = self.cluster.mesh() else {
             return Ok(());
@@ -46,10 +47,8 @@ impl Inner {
         if failures.is_empty() {
             Ok(())
         } else {
-            Err(format!(
-                "not confirmed by every node: {}",
-                failures.join("; ")
-            ))
+            let message = format!("not confirmed by every node: {}", failures.join("; "));
+            Err(HostError::unavailable(message).with_unknown_outcome())
         }
     }
 

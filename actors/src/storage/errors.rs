@@ -1,6 +1,7 @@
 //! Errors of file storage, for clients.
 
 use orama_cluster::FileError;
+use orama_proto::host_error::HostError;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::{ApiError, ErrorCode};
 
@@ -36,5 +37,11 @@ pub fn api_error(error: StorageError) -> ApiError {
         }
         StorageError::Record(error) => database::api_error(&error),
         StorageError::Unmarked(error) => propose(error),
+    }
+}
+
+impl From<StorageError> for HostError {
+    fn from(error: StorageError) -> Self {
+        api_error(error).into()
     }
 }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::{Bytes, BytesMut};
 use orama_cluster::files::Verification;
 use orama_proto::api::storage::FileUrlRequest;
+use orama_proto::host_error::HostError;
 use orama_proto::limits::FILE_CALL_MAX_BYTES;
 use orama_proto::topology::Release;
 use wasmtime::Caller;
@@ -13,7 +14,8 @@ use super::kv_and_r2::host::start as object_start;
 use super::{Storage, StorageError};
 use crate::database::SqlCaller;
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{bytes, name, or_warn, return_bytes};
+use crate::hostfn::bytes::{bytes, name, return_bytes};
+use crate::hostfn::last_error::{or_fail, require_context};
 use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -24,19 +26,19 @@ type Store = Arc<Storage>;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
     // Stores a [file](../guides/file-storage.md) and returns its content ID.
-    import!([waits: go rust js] bytes storage_put(name: Slice, content: Slice) = put(files)),
+    import!([waits, last_error: go rust js] bytes storage_put(name: Slice, content: Slice) = put(files)),
     // A byte range of a file. Length 0 reads to the end.
-    import!([waits: go rust js] bytes storage_get(cid: Slice, from: i64, length: i64) = get(files)),
-    // The size of a file, or -1 if it does not exist.
-    import!([waits: go rust js] async storage_size(cid: Slice) -> i64 = size(files)),
+    import!([waits, last_error: go rust js] bytes storage_get(cid: Slice, from: i64, length: i64) = get(files)),
+    // The size of a file. -1 if it does not exist, and after a failure.
+    import!([waits, last_error: go rust js] async storage_size(cid: Slice) -> i64 = size(files)),
     // A [public URL](../guides/file-storage.md) for a file, without the host. `kind` is its content type; if empty, it
     // is inferred from the file name. 0 seconds means no expiry.
-    import!([waits: go rust js] bytes storage_url(cid: Slice, kind: Slice, seconds: i64) = url(files)),
+    import!([waits, last_error: go rust js] bytes storage_url(cid: Slice, kind: Slice, seconds: i64) = url(files)),
     // Deletes a file. 1 if the file no longer exists.
-    import!([waits: go rust js] async storage_delete(cid: Slice) -> u32 = delete(files)),
+    import!([waits, last_error: go rust js] async storage_delete(cid: Slice) -> u32 = delete(files)),
     // Starts a request of the [KV and R2 bindings](../guides/kv-and-r2.md) as an operation, or
     // [stores a file from a stream](#streaming-a-file). Since 0.2.18.
-    import!([ticket: go rust js] async object_start(request: Slice, data: Slice) -> u32 = object_start(files))
+    import!([ticket, in_result: go rust js] async object_start(request: Slice, data: Slice) -> u32 = object_start(files))
         .since(Release::BINDINGS),
 ];
 
@@ -47,8 +49,7 @@ async fn put(
     content: Slice,
 ) -> HostResult {
     let file_name = name(&mut caller, "storage_put", file_name);
-    let (Some(file_name), Some(context)) = (file_name, CallerContext::from_guest(caller.data()))
-    else {
+    let (Some(file_name), Some(context)) = (file_name, require_context(&mut caller)) else {
         return Ok(0);
     };
     let stored = match bytes(&mut caller, content, FILE_CALL_MAX_BYTES) {
@@ -58,7 +59,7 @@ async fn put(
         }
         Err(error) => Err(error),
     };
-    let cid = or_warn(&mut caller, "storage_put", stored);
+    let cid = or_fail(&mut caller, "storage_put", stored);
     return_bytes(&mut caller, cid.unwrap_or_default().as_bytes()).await
 }
 
@@ -70,28 +71,28 @@ async fn get(
     length: i64,
 ) -> HostResult {
     let cid = name(&mut caller, "storage_get", cid);
-    let (Some(cid), Some(context)) = (cid, CallerContext::from_guest(caller.data())) else {
+    let (Some(cid), Some(context)) = (cid, require_context(&mut caller)) else {
         return Ok(0);
     };
-    let found = match (u64::try_from(from), u64::try_from(length)) {
-        (Ok(from), Ok(length)) => {
+    let found = match parse_range(from, length) {
+        Ok((from, length)) => {
             let get = Box::pin(files.read_range(&context, &cid, from, length));
             slices::wait(&mut caller, get).await
         }
-        _ => Err("the offset and the length must not be negative".into()),
+        Err(error) => Err(error),
     };
-    let content = or_warn(&mut caller, "storage_get", found).flatten();
+    let content = or_fail(&mut caller, "storage_get", found).flatten();
     return_bytes(&mut caller, &content.unwrap_or_default()).await
 }
 
 async fn size(mut caller: Caller<'_, Guest>, files: Store, cid: Slice) -> HostResult<i64> {
     const NONE: i64 = -1;
     let cid = name(&mut caller, "storage_size", cid);
-    let (Some(cid), Some(context)) = (cid, CallerContext::from_guest(caller.data())) else {
+    let (Some(cid), Some(context)) = (cid, require_context(&mut caller)) else {
         return Ok(NONE);
     };
     let size = slices::wait(&mut caller, Box::pin(files.file_size(&context, &cid))).await;
-    let size = or_warn(&mut caller, "storage_size", size).flatten();
+    let size = or_fail(&mut caller, "storage_size", size).flatten();
     Ok(size.map_or(NONE, u64::cast_signed))
 }
 
@@ -104,12 +105,10 @@ async fn url(
 ) -> HostResult {
     let cid = name(&mut caller, "storage_url", cid);
     let kind = name(&mut caller, "storage_url", kind);
-    let (Some(cid), Some(kind), Some(context)) =
-        (cid, kind, CallerContext::from_guest(caller.data()))
-    else {
+    let (Some(cid), Some(kind), Some(context)) = (cid, kind, require_context(&mut caller)) else {
         return Ok(0);
     };
-    let result = match u64::try_from(seconds) {
+    let result = match parse_expiry(seconds) {
         Ok(seconds) => {
             let request = FileUrlRequest {
                 cid,
@@ -122,19 +121,32 @@ async fn url(
             )
             .await
         }
-        Err(_) => Err("the expiry must not be negative".into()),
+        Err(error) => Err(error),
     };
-    let path = or_warn(&mut caller, "storage_url", result);
+    let path = or_fail(&mut caller, "storage_url", result);
     return_bytes(&mut caller, path.unwrap_or_default().as_bytes()).await
 }
 
 async fn delete(mut caller: Caller<'_, Guest>, files: Store, cid: Slice) -> HostResult<u32> {
     let cid = name(&mut caller, "storage_delete", cid);
-    let (Some(cid), Some(context)) = (cid, CallerContext::from_guest(caller.data())) else {
+    let (Some(cid), Some(context)) = (cid, require_context(&mut caller)) else {
         return Ok(0);
     };
     let result = slices::wait(&mut caller, Box::pin(files.delete_file(&context, &cid))).await;
-    Ok(or_warn(&mut caller, "storage_delete", result).map_or(0, |()| 1))
+    Ok(or_fail(&mut caller, "storage_delete", result).map_or(0, |()| 1))
+}
+
+fn parse_range(from: i64, length: i64) -> Result<(u64, u64), HostError> {
+    match (u64::try_from(from), u64::try_from(length)) {
+        (Ok(from), Ok(length)) => Ok((from, length)),
+        _ => Err(HostError::invalid(
+            "the offset and the length must not be negative",
+        )),
+    }
+}
+
+fn parse_expiry(seconds: i64) -> Result<u64, HostError> {
+    u64::try_from(seconds).map_err(|_| HostError::invalid("the expiry must not be negative"))
 }
 
 pub(super) fn caller(context: &CallerContext) -> SqlCaller<'_> {
@@ -148,17 +160,15 @@ impl Storage {
         context: &CallerContext,
         name: &str,
         content: Bytes,
-    ) -> Result<String, String> {
+    ) -> Result<String, HostError> {
         let store = async {
             let length = content.len() as u64;
             let mut upload = self.begin(caller(context), Some(length)).await?;
             upload.write(content).await?;
             upload.finish(caller(context), name, true).await
         };
-        let stored = store
-            .await
-            .map_err(|error: StorageError| error.to_string())?;
-        Ok(stored.cid)
+        let stored: Result<_, StorageError> = store.await;
+        Ok(stored?.cid)
     }
 
     /// Reads a part of a file, if it exists; with length 0 the rest of it.
@@ -168,34 +178,38 @@ impl Storage {
         cid: &str,
         from: u64,
         length: u64,
-    ) -> Result<Option<Bytes>, String> {
+    ) -> Result<Option<Bytes>, HostError> {
         let opened = self.open(caller(context), cid).await;
         let (record, file) = match opened {
             Err(StorageError::NotFound(_)) => return Ok(None),
-            opened => opened.map_err(|error| error.to_string())?,
+            opened => opened?,
         };
         self.record_read(caller(context).namespace, &record);
         let rest = file.bytes().saturating_sub(from);
         let length = if length == 0 { rest } else { length.min(rest) };
         if length > FILE_CALL_MAX_BYTES as u64 {
-            return Err(format!(
+            return Err(HostError::too_large(format!(
                 "{length} bytes were requested, one call returns at most {FILE_CALL_MAX_BYTES}: read the file in parts"
-            ));
+            )));
         }
         let mut content = BytesMut::new();
         for (chunk, begin, end) in file.range(from, from + length) {
             let part = file.part(chunk, begin..end, Verification::Fast).await;
-            content.extend_from_slice(&part.map_err(|error| error.to_string())?);
+            content.extend_from_slice(&part.map_err(StorageError::from)?);
         }
         Ok(Some(content.freeze()))
     }
 
     /// The length of a file, if it exists.
-    async fn file_size(&self, context: &CallerContext, cid: &str) -> Result<Option<u64>, String> {
+    async fn file_size(
+        &self,
+        context: &CallerContext,
+        cid: &str,
+    ) -> Result<Option<u64>, HostError> {
         match self.status(caller(context), cid).await {
             Ok(record) => Ok(Some(record.bytes)),
             Err(StorageError::NotFound(_)) => Ok(None),
-            Err(error) => Err(error.to_string()),
+            Err(error) => Err(error.into()),
         }
     }
 
@@ -205,17 +219,15 @@ impl Storage {
         context: &CallerContext,
         issuer: Option<&str>,
         request: FileUrlRequest,
-    ) -> Result<String, String> {
+    ) -> Result<String, HostError> {
         let result = self.public_url(caller(context), issuer, request).await;
-        result
-            .map(|url| url.path)
-            .map_err(|error| error.to_string())
+        result.map(|url| url.path).map_err(HostError::from)
     }
 
     /// Removes a file, if it exists.
-    async fn delete_file(&self, context: &CallerContext, cid: &str) -> Result<(), String> {
+    async fn delete_file(&self, context: &CallerContext, cid: &str) -> Result<(), HostError> {
         let removed = self.remove(caller(context), cid).await;
-        removed.map(drop).map_err(|error| error.to_string())
+        removed.map(drop).map_err(HostError::from)
     }
 }
 
@@ -227,9 +239,8 @@ pub(crate) async fn call_natively(files: &Storage, call: NativeCall<'_>) -> Nati
             .put_bytes(context, native::text(name)?, content.clone())
             .await
             .map(native::bytes),
-        ("storage_get", [cid], [from, length]) if *from >= 0 && *length >= 0 => {
-            let from = from.cast_unsigned();
-            let length = length.cast_unsigned();
+        ("storage_get", [cid], [from, length]) => {
+            let (from, length) = parse_range(*from, *length)?;
             let content = files.read_range(context, native::text(cid)?, from, length);
             content.await.map(native::optional)
         }
@@ -237,11 +248,11 @@ pub(crate) async fn call_natively(files: &Storage, call: NativeCall<'_>) -> Nati
             let size = files.file_size(context, native::text(cid)?).await?;
             Ok(native::number(size.map_or(-1, u64::cast_signed)))
         }
-        ("storage_url", [cid, kind], [seconds]) if *seconds >= 0 => {
+        ("storage_url", [cid, kind], [seconds]) => {
             let request = FileUrlRequest {
                 cid: native::text(cid)?.to_owned(),
                 content_type: Some(native::text(kind)?.to_owned()),
-                expires_in: Some(seconds.cast_unsigned()),
+                expires_in: Some(parse_expiry(*seconds)?),
             };
             let issuer = context.principal.key_id();
             files

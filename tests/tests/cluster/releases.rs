@@ -119,6 +119,13 @@ async fn rolling_upgrade(release: &str) {
             verify_and_insert(&writer, &mut rows).await;
 
             let source = format!("export default () => {rows}");
+            if upgraded == 1 && release == LAST_RELEASE {
+                let newer = Deploy::new("script", &guests::script(&source));
+                let upgraded_node = cluster.node(upgraded).client_for(&shop);
+                let refusal = upgraded_node.try_deploy(newer).await.expect(503);
+                let older = format!("Older nodes: {} ({release})", cluster.name(2));
+                assert!(refusal.text().contains(&older), "{refusal:?}");
+            }
             let script = match upgraded {
                 2 => guests::script(&source),
                 _ => guests::older_script(release, &source),

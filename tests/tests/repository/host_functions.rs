@@ -10,7 +10,7 @@ const JS_IMPORTS: &str = "sdk/js/engine/host_functions.h";
 const JS_DEFERRED: &str = "sdk/js/runtime/bindings/durable-objects/deferred-calls.js";
 const JS_FORWARDED: &str = "sdk/js/vitest/forwarded-calls.js";
 const REFERENCE: &str = "docs/reference/host-functions.md";
-const TABLE_HEADER: &str = "| Function | Result | Description |\n|---|---|---|\n";
+const TABLE_HEADER: &str = "| Function | Result | Failure | Description |\n|---|---|---|---|\n";
 /// In native tests, the SDKs forward a host function to a node if its name appears as a string literal in
 /// `call_natively`, in the same file as its `import!` entry.
 const NATIVE_HANDLER: &str = "async fn call_natively(";
@@ -50,6 +50,16 @@ fn parse_sdk(name: &str) -> Result<Sdk, String> {
     })
 }
 
+fn parse_failure(name: &str) -> Result<&'static str, String> {
+    Ok(match name {
+        "last_error" => "last error",
+        "in_result" => "in the result",
+        "stops" => "stops",
+        "never" => "never",
+        other => return Err(format!("`{other}` is not a way to fail: see `import!`")),
+    })
+}
+
 /// The type of a parameter or a result.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Type {
@@ -66,6 +76,8 @@ struct HostFunction {
     description: String,
     is_forwarded: bool,
     waits: bool,
+    /// How it fails, in the words of the reference.
+    failure: &'static str,
     sdks: Vec<Sdk>,
 }
 
@@ -86,10 +98,13 @@ fn number_type(name: &str) -> Result<Type, String> {
     }
 }
 
-/// Parses the text that follows `import!(`, such as `[waits: go] bytes cache_get(key: Slice) = get(caches))`.
+/// Parses the text that follows `import!(`, such as `[waits, last_error: go] bytes cache_get(key: Slice) = get(caches))`.
 fn parse(entry: &str) -> Result<HostFunction, String> {
-    let (tags, entry) = entry.split_once(']').ok_or("expected `[GATE: SDKS]`")?;
-    let (gate, sdks) = tags.split_once(':').unwrap_or((tags, ""));
+    let (tags, entry) = entry
+        .split_once(']')
+        .ok_or("expected `[GATE, FAILURE: SDKS]`")?;
+    let (behaviour, sdks) = tags.split_once(':').unwrap_or((tags, ""));
+    let (gate, failure) = behaviour.split_once(", ").ok_or("say how it fails")?;
     let (head, rest) = entry.split_once('(').ok_or("expected `(`")?;
     let (list, rest) = rest.split_once(')').ok_or("expected `)`")?;
     let (returns, _) = rest.split_once('=').ok_or("expected `=`")?;
@@ -120,6 +135,7 @@ fn parse(entry: &str) -> Result<HostFunction, String> {
         description: String::new(),
         is_forwarded: false,
         waits: gate == "[waits",
+        failure: parse_failure(failure)?,
         sdks: sdks
             .split_whitespace()
             .map(parse_sdk)
@@ -216,7 +232,9 @@ impl HostFunction {
         let name = &self.name;
         let params = params.join(", ");
         let result = self.result.map_or("none", type_name);
-        format!("| `{name}({params})` | {result} | {} |\n", self.description)
+        let failure = self.failure;
+        let description = &self.description;
+        format!("| `{name}({params})` | {result} | {failure} | {description} |\n")
     }
 
     fn map_params(&self, format: impl Fn(&str, Type) -> String) -> Vec<String> {
@@ -426,28 +444,28 @@ fn sdk_bindings_and_reference_are_up_to_date() {
 #[test]
 fn an_object_defers_a_function_that_waits_unless_its_row_says_otherwise() {
     let is_deferred = |tags| parse(&format!("[{tags}] async f() = f)")).map(|it| it.is_deferred());
-    assert_eq!(is_deferred("waits: go js"), Ok(true));
-    assert_eq!(is_deferred("waits: js_extended"), Ok(true));
-    assert_eq!(is_deferred("ticket: js_deferred"), Ok(true));
-    assert_eq!(is_deferred("waits: js_blocking"), Ok(false));
-    assert_eq!(is_deferred("ticket: js"), Ok(false));
-    assert!(is_deferred("waits: javascript").is_err());
+    assert_eq!(is_deferred("waits, never: go js"), Ok(true));
+    assert_eq!(is_deferred("waits, never: js_extended"), Ok(true));
+    assert_eq!(is_deferred("ticket, never: js_deferred"), Ok(true));
+    assert_eq!(is_deferred("waits, never: js_blocking"), Ok(false));
+    assert_eq!(is_deferred("ticket, never: js"), Ok(false));
+    assert!(is_deferred("waits, never: javascript").is_err());
 }
 
 #[test]
 fn comment_above_an_entry_becomes_its_reference_row() {
-    let entry = "import!([waits] bytes f(key: Slice, n: u32) = f),";
+    let entry = "import!([waits, last_error] bytes f(key: Slice, n: u32) = f),";
     let functions = parse_file(&format!("// Reads\n// a key.\n{entry}")).unwrap();
     assert_eq!(
         functions[0].reference_row(),
-        "| `f(key, n: i32)` | bytes | Reads a key. |\n"
+        "| `f(key, n: i32)` | bytes | last error | Reads a key. |\n"
     );
     assert!(parse_file(entry).is_err());
 }
 
 #[test]
 fn pointer_and_length_must_be_declared_as_a_slice() {
-    let function = parse("[waits: js] async f(key: Slice, ttl: i64) -> u32 = f)").unwrap();
+    let function = parse("[waits, never: js] async f(key: Slice, ttl: i64) -> u32 = f)").unwrap();
     assert_eq!(function.js_import(), "HOST2(I32, f, DATA, I64)\n");
     for params in [
         "ptr: u32, len: u32",
@@ -455,7 +473,9 @@ fn pointer_and_length_must_be_declared_as_a_slice() {
         "key: i64, key_len: u32",
         "key_len: u32",
     ] {
-        let problem = parse(&format!("[waits] f({params}) = f)")).err().unwrap();
+        let problem = parse(&format!("[waits, never] f({params}) = f)"))
+            .err()
+            .unwrap();
         assert!(problem.contains("NAME: Slice"), "{problem}");
     }
 }

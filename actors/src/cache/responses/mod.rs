@@ -26,7 +26,7 @@ const FOUND: u8 = 1;
 
 pub(crate) const FAMILY: &[Import<Arc<Cache>>] = &[
     // An [operation](#operations) on a cached response: a `ttl` above 0 stores it for that many seconds, 0 reads it and -1 deletes it. The last two send a frame if it exists.
-    import!([ticket: js] async response_cache_start(key: Slice, value: Slice, ttl: i64) -> u32 = start(cache))
+    import!([ticket, in_result: js] async response_cache_start(key: Slice, value: Slice, ttl: i64) -> u32 = start(cache))
         .since(Release::BINDINGS),
 ];
 

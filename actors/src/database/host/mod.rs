@@ -77,23 +77,23 @@ type Store = Arc<dyn SqlStore>;
 
 pub(crate) const FAMILY: &[Import<Store>] = &[
     // Runs one [SQL statement](../guides/database.md).
-    import!([waits] bytes db_query(sql: Slice, args: Slice) = query(store)),
+    import!([waits, last_error] bytes db_query(sql: Slice, args: Slice) = query(store)),
     // Runs one SQL statement.
-    import!([waits] async db_execute(sql: Slice, args: Slice) -> u32 = execute(store)),
+    import!([waits, last_error] async db_execute(sql: Slice, args: Slice) -> u32 = execute(store)),
     // Runs one [SQL statement](../guides/database.md).
-    import!([waits: go rust js_blocking] bytes db_query_v2(sql: Slice, args: Slice) = query_v2(store)),
+    import!([waits, in_result: go rust js_blocking] bytes db_query_v2(sql: Slice, args: Slice) = query_v2(store)),
     // Runs one [SQL statement](../guides/database.md).
-    import!([waits: go rust js_blocking] bytes db_execute_v2(sql: Slice, args: Slice) = execute_v2(store)),
+    import!([waits, in_result: go rust js_blocking] bytes db_execute_v2(sql: Slice, args: Slice) = execute_v2(store)),
     // Runs [several SQL statements](../guides/database.md).
-    import!([waits: go rust js_blocking] bytes db_transaction(ops: Slice) = transaction(store)),
+    import!([waits, in_result: go rust js_blocking] bytes db_transaction(ops: Slice) = transaction(store)),
     // Runs [several SQL statements](../guides/database.md).
-    import!([waits: go rust js_blocking] bytes db_query_batch(ops: Slice) = query_batch(store)),
+    import!([waits, in_result: go rust js_blocking] bytes db_query_batch(ops: Slice) = query_batch(store)),
     // Runs [statements of any kind](database-api.md#db_statements), and returns rows as arrays.
-    import!([waits: js_blocking] bytes db_statements(ops: Slice) = statements(store)),
+    import!([waits, in_result: js_blocking] bytes db_statements(ops: Slice) = statements(store)),
     // Starts [SQL as an operation](database-api.md#db_start-and-db_finish).
-    import!([ticket: js] async db_start(kind: u32, ops: Slice) -> u32 = start(store)),
+    import!([ticket, in_result: js] async db_start(kind: u32, ops: Slice) -> u32 = start(store)),
     // The result of the operation of `db_start`.
-    import!([ticket: js] bytes db_finish() = finish),
+    import!([ticket, in_result: js] bytes db_finish() = finish),
 ];
 
 async fn query(mut caller: Caller<'_, Guest>, store: Store, sql: Slice, args: Slice) -> HostResult {
@@ -388,8 +388,9 @@ pub(crate) fn log_write_error(
     }
 }
 
-/// Logs an error for the function's author. The message never includes argument values.
+/// Sets the last error, and logs it for the function's author. The message never includes argument values.
 fn log_error(caller: &mut Caller<'_, Guest>, function: &str, op: Option<usize>, error: &SqlError) {
+    caller.data_mut().set_last_error(error.into());
     let logged_errors = &mut database_use(caller.data_mut()).logged_errors;
     *logged_errors = logged_errors.saturating_add(1);
     let logged_errors = *logged_errors;

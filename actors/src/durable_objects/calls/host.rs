@@ -41,9 +41,9 @@ const FROM_TEXT: u32 = 2;
 
 pub(crate) const FAMILY: &[Import<Arc<Calls>>] = &[
     // Creates a Durable Object's id (`kind` 0), derives it from a name (1), or checks its text (2). Returns the byte 0 and the id, 2 and the id if the class takes only JSON, or 1 and an error.
-    import!([no_effect: go rust js_extended] bytes durable_id(binding: Slice, kind: u32, input: Slice) = durable_id(calls)).since(Release::DURABLE_OBJECTS),
+    import!([no_effect, in_result: go rust js_extended] bytes durable_id(binding: Slice, kind: u32, input: Slice) = durable_id(calls)).since(Release::DURABLE_OBJECTS),
     // Starts a call to a Durable Object, and returns its descriptor.
-    import!([ticket: go rust js_extended] async durable_call_start(request: Slice, message: Slice) -> u32 = durable_call_start(calls)).since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: go rust js_extended] async durable_call_start(request: Slice, message: Slice) -> u32 = durable_call_start(calls)).since(Release::DURABLE_OBJECTS),
 ];
 
 /// A class. Without `function`, it belongs to the caller's own function.
@@ -75,7 +75,7 @@ fn read_json<T: DeserializeOwned>(
     caller: &mut Caller<'_, Guest>,
     json: Slice,
 ) -> Result<T, RequestError> {
-    let json = text(caller, "the JSON argument", json, JSON_MAX_BYTES).map_err(Failed)?;
+    let json = text(caller, "the JSON argument", json, JSON_MAX_BYTES).map_err(Failed::from)?;
     serde_json::from_str(&json).map_err(|error| RequestError::InvalidJson(error.column()))
 }
 
@@ -122,7 +122,7 @@ async fn find_id(
 ) -> Result<(ObjectId, Arc<BoundClass>), RequestError> {
     let BindingJson { function, class } = read_json(caller, json)?;
     let binding = binding(caller.data(), function.as_deref(), class)?;
-    let input = bytes(caller, input, NAME_MAX_BYTES).map_err(Failed)?;
+    let input = bytes(caller, input, NAME_MAX_BYTES).map_err(Failed::from)?;
     let class = slices::wait_in_session(caller, calls.classes.resolve(&binding)).await?;
 
     let id = match kind {
@@ -194,7 +194,7 @@ fn read_call(
         .map(parse_instance)
         .transpose()?;
     let memory = operations::hold(caller.data_mut(), size + json.len as usize)?;
-    let message = memory.attach(bytes(caller, message, size).map_err(Failed)?);
+    let message = memory.attach(bytes(caller, message, size).map_err(Failed::from)?);
     let label = &request.label[..request.label.floor_char_boundary(LABEL_MAX_BYTES)];
     let guest = caller.data_mut();
     // Only an object that takes one event at a time has a chain of its own. Nothing else would end its wait.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use orama_proto::ApiError;
+use orama_proto::host_error::HostError;
 use orama_proto::limits::{
     DURABLE_ATTACHED_MAX_BYTES, DURABLE_ATTACHED_OPS_MAX, KIB, SQL_BODY_MAX_BYTES,
 };
@@ -29,7 +30,7 @@ const MESSAGES: u32 = 1;
 pub(crate) const FAMILY: &[Import<Arc<Events>>] = &[
     // Adds work to the commit of a Durable Object's turn. Kind 0 is statements for the namespace's database,
     // `[{"sql","args"}]`. Kind 1 is messages, `{"queue","messages":[[body, delay]]}`. Empty on success, else an error.
-    import!([own_state: go rust js_extended] bytes durable_commit_with(kind: u32, json: Slice) = commit_with(events))
+    import!([own_state, in_result: go rust js_extended] bytes durable_commit_with(kind: u32, json: Slice) = commit_with(events))
         .since(Release::DURABLE_OBJECTS),
 ];
 
@@ -80,6 +81,13 @@ async fn commit_with(
 
 async fn reject(caller: &mut Caller<'_, Guest>, rejected: Rejected) -> HostResult {
     let text = rejected.to_string();
+    let error = match rejected {
+        Rejected::NotAnObject | Rejected::Invalid(_) => HostError::invalid(&text),
+        Rejected::Statements(error) => HostError::from(&error),
+        Rejected::Messages(error) => error.into(),
+        Rejected::TurnTooLarge => HostError::too_large(&text),
+    };
+    caller.data_mut().set_last_error(error);
     return_all(caller, text.as_bytes()).await
 }
 
@@ -89,7 +97,8 @@ async fn read(
     kind: u32,
     json: Slice,
 ) -> Result<Vec<Attachment>, Rejected> {
-    let json = bytes(caller, json, SQL_BODY_MAX_BYTES).map_err(Rejected::Invalid)?;
+    let json = bytes(caller, json, SQL_BODY_MAX_BYTES)
+        .map_err(|error| Rejected::Invalid(error.message))?;
     match kind {
         STATEMENTS => {
             let ops = attached_statements(&json)?;

@@ -14,7 +14,7 @@ use crate::runtime::slices;
 
 pub(crate) const FAMILY: &[Import<Arc<Events>>] = &[
     // Invokes another function asynchronously. 1 if the invocation was accepted.
-    import!([waits: go rust js_blocking] async function_invoke_async(name: Slice, input: Slice) -> u32 = enqueue(events)),
+    import!([waits, last_error: go rust js_blocking] async function_invoke_async(name: Slice, input: Slice) -> u32 = enqueue(events)),
 ];
 
 async fn enqueue(

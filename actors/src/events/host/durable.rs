@@ -28,9 +28,9 @@ const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(crate) const FAMILY: &[Import<Arc<Events>>] = &[
     // [Schedules an invocation or controls a workflow run](#scheduling-invocations-and-controlling-runs).
-    import!([waits: go rust js] bytes durable_request(request: Slice, payload: Slice) = durable(events)),
+    import!([waits, in_result: go rust js] bytes durable_request(request: Slice, payload: Slice) = durable(events)),
     // Runs or replays a [step of a workflow](#workflow-steps).
-    import!([waits: go rust js_blocking] bytes workflow_step(request: Slice, payload: Slice) = step(events)),
+    import!([waits, in_result: go rust js_blocking] bytes workflow_step(request: Slice, payload: Slice) = step(events)),
 ];
 
 #[derive(Deserialize)]
@@ -90,7 +90,11 @@ async fn durable(
     };
     let response = match result {
         Ok(result) => json!({"result": result}),
-        Err(error) => json!({"error": error.message, "code": error.code.as_str()}),
+        Err(error) => {
+            let envelope = json!({"error": error.message, "code": error.code.as_str()});
+            caller.data_mut().set_last_error(error.into());
+            envelope
+        }
     };
     return_bytes(&mut caller, response.to_string().as_bytes()).await
 }

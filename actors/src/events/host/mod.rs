@@ -11,6 +11,7 @@ use bytes::Bytes;
 use orama_cluster::pubsub::Message;
 use orama_proto::api::events::{InvocationAccepted, InvokeOptions};
 use orama_proto::function::FunctionVersion;
+use orama_proto::host_error::HostError;
 use orama_proto::sql::{SqlCode, SqlError};
 use orama_proto::{ApiError, FunctionName, Topic};
 
@@ -88,16 +89,14 @@ impl Events {
         Ok(ops)
     }
 
-    /// Publishes messages in order. An `Err` text goes to the guest's log.
+    /// Publishes messages in order.
     async fn publish_for_guest(
         &self,
         context: &CallerContext,
         messages: Vec<Message>,
-    ) -> Result<(), String> {
-        let admitted = self.await_messages(context, messages.len()).await;
-        admitted.map_err(|error| error.message)?;
-        let published = self.topics().publish(publisher(context), messages).await;
-        published.map_err(|error| error.message)
+    ) -> Result<(), HostError> {
+        self.await_messages(context, messages.len()).await?;
+        Ok(self.topics().publish(publisher(context), messages).await?)
     }
 
     /// Commits a transaction and publishes a message, or does neither.

@@ -7,14 +7,15 @@ use base64::engine::general_purpose::STANDARD;
 use orama_cluster::pubsub::Message;
 use orama_proto::Topic;
 use orama_proto::api::events::PublishRequest;
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::{
     MESSAGE_MAX_BYTES, MESSAGES_PER_BATCH, MESSAGES_PER_INVOCATION, SQL_BODY_MAX_BYTES,
 };
 use wasmtime::Caller;
 
 use crate::events::Events;
-use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{bytes, name, or_warn};
+use crate::hostfn::bytes::{bytes, name};
+use crate::hostfn::last_error::{or_fail, require_context};
 use crate::hostfn::native::{self, NativeCall, NativeResult};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -25,9 +26,9 @@ type Topics = Arc<Events>;
 
 pub(crate) const FAMILY: &[Import<Topics>] = &[
     // Publishes a message. 1 on success.
-    import!([waits: go rust js] async pubsub_publish(topic: Slice, data: Slice) -> u32 = publish(topics)),
+    import!([waits, last_error: go rust js] async pubsub_publish(topic: Slice, data: Slice) -> u32 = publish(topics)),
     // Publishes up to 100 messages, given as `[{"topic":"…","data_base64":"…"}]`. 1 if all were published.
-    import!([waits: go rust js] async pubsub_publish_batch(messages: Slice) -> u32 = publish_batch(topics)),
+    import!([waits, last_error: go rust js] async pubsub_publish_batch(messages: Slice) -> u32 = publish_batch(topics)),
 ];
 
 /// How many messages an invocation has published.
@@ -40,11 +41,12 @@ pub(crate) fn reset_count(guest: &mut Guest) {
 }
 
 /// Counts further messages of the invocation, and rejects those over the limit.
-pub(crate) fn count(caller: &mut Caller<'_, Guest>, messages: usize) -> Result<(), String> {
+pub(crate) fn count(caller: &mut Caller<'_, Guest>, messages: usize) -> Result<(), HostError> {
     let count = &mut caller.data_mut().host_state.get_or_default::<Count>().0;
     if *count + messages > MESSAGES_PER_INVOCATION {
-        return Err(format!(
-            "an invocation may publish {MESSAGES_PER_INVOCATION} messages"
+        return Err(HostError::new(
+            HostErrorCode::RateLimited,
+            format!("an invocation may publish {MESSAGES_PER_INVOCATION} messages"),
         ));
     }
     *count += messages;
@@ -61,7 +63,7 @@ async fn publish(
         return Ok(0);
     };
     let message = Topic::parse(&topic)
-        .map_err(|error| error.to_string())
+        .map_err(HostError::from)
         .and_then(|topic| {
             let data = bytes(&mut caller, data, MESSAGE_MAX_BYTES)?;
             Ok(vec![Message::new(topic, data)])
@@ -74,8 +76,8 @@ async fn publish_batch(
     topics: Topics,
     messages: Slice,
 ) -> HostResult<u32> {
-    let messages =
-        bytes(&mut caller, messages, SQL_BODY_MAX_BYTES).and_then(|json| read_batch(&json));
+    let messages = bytes(&mut caller, messages, SQL_BODY_MAX_BYTES)
+        .and_then(|json| read_batch(&json).map_err(HostError::invalid));
     send(caller, topics, "pubsub_publish_batch", messages).await
 }
 
@@ -100,9 +102,9 @@ async fn send(
     mut caller: Caller<'_, Guest>,
     topics: Topics,
     function: &str,
-    messages: Result<Vec<Message>, String>,
+    messages: Result<Vec<Message>, HostError>,
 ) -> HostResult<u32> {
-    let Some(context) = CallerContext::from_guest(caller.data()) else {
+    let Some(context) = require_context(&mut caller) else {
         return Ok(0);
     };
     let messages = messages.and_then(|messages| {
@@ -116,7 +118,7 @@ async fn send(
         }
         Err(error) => Err(error),
     };
-    Ok(or_warn(&mut caller, function, published).map_or(0, |()| 1))
+    Ok(or_fail(&mut caller, function, published).map_or(0, |()| 1))
 }
 
 /// Serves the calls that the SDKs forward from native tests.
@@ -125,7 +127,7 @@ pub(crate) async fn call_natively(events: &Events, call: NativeCall<'_>) -> Nati
         ("pubsub_publish", [topic, data], []) => {
             vec![Message::new(native::topic(topic)?, data.clone())]
         }
-        ("pubsub_publish_batch", [batch], []) => read_batch(batch)?,
+        ("pubsub_publish_batch", [batch], []) => read_batch(batch).map_err(HostError::invalid)?,
         _ => return Err(native::not_offered()),
     };
     let published = events.publish_for_guest(call.context, messages).await;

@@ -24,7 +24,7 @@ type Topics = Arc<Events>;
 
 pub(crate) const FAMILY: &[Import<Topics>] = &[
     // Commits a [transaction and publishes a message](#transactional-publish).
-    import!([waits: go rust js_blocking] bytes exec_and_publish(ops: Slice, topic: Slice, data: Slice) = publish(topics)),
+    import!([waits, in_result: go rust js_blocking] bytes exec_and_publish(ops: Slice, topic: Slice, data: Slice) = publish(topics)),
 ];
 
 async fn publish(

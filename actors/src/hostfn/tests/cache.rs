@@ -5,6 +5,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use orama_proto::Namespace;
+use orama_proto::host_error::HostError;
 use orama_proto::invocation::LogLevel;
 
 use crate::cache::CacheStore;
@@ -16,7 +17,7 @@ pub(crate) struct FakeCache(parking_lot::Mutex<std::collections::HashMap<String,
 
 #[async_trait]
 impl CacheStore for FakeCache {
-    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, String> {
+    async fn get(&self, namespace: &Namespace, key: &str) -> Result<Option<Bytes>, HostError> {
         assert_eq!(namespace.as_str(), "tenant");
         let value = self.0.lock().get(key).cloned();
         Ok(value)
@@ -29,7 +30,7 @@ impl CacheStore for FakeCache {
         value: Bytes,
         ttl: Option<Duration>,
         if_absent: bool,
-    ) -> Result<bool, String> {
+    ) -> Result<bool, HostError> {
         assert!(ttl.is_none_or(|ttl| ttl == Duration::from_secs(7)));
         let mut entries = self.0.lock();
         let should_set = !if_absent || !entries.contains_key(key);
@@ -45,7 +46,7 @@ impl CacheStore for FakeCache {
         key: &str,
         by: i64,
         ttl: Option<Duration>,
-    ) -> Result<i64, String> {
+    ) -> Result<i64, HostError> {
         assert!(ttl.is_none_or(|ttl| ttl == Duration::from_secs(7)));
         let mut entries = self.0.lock();
         let text = entries
@@ -58,11 +59,11 @@ impl CacheStore for FakeCache {
         if let Ok(sum) = &sum {
             entries.insert(key.into(), sum.to_string().into());
         }
-        sum.map_err(|_| "no number".into())
+        sum.map_err(|_| HostError::invalid("no number"))
     }
 
-    async fn delete(&self, _: &Namespace, _: &str) -> Result<(), String> {
-        Err("no cache here".into())
+    async fn delete(&self, _: &Namespace, _: &str) -> Result<(), HostError> {
+        Err(HostError::unavailable("no cache here"))
     }
 }
 

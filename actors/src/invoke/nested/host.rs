@@ -1,6 +1,7 @@
 //! Host functions that call other functions of the namespace.
 
 use bytes::Bytes;
+use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::INVOKE_BODY_MAX_BYTES;
 use orama_proto::{ApiError, ErrorCode, FunctionName};
 use serde_json::json;
@@ -8,7 +9,8 @@ use wasmtime::Caller;
 
 use super::{callers_slot, check_depth, run};
 use crate::hostfn::CallerContext;
-use crate::hostfn::bytes::{bytes, return_bytes, text, warn};
+use crate::hostfn::bytes::{bytes, return_bytes, text};
+use crate::hostfn::last_error::fail;
 use crate::invoke::router::Router;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -23,12 +25,13 @@ const ERROR: u8 = 2;
 
 pub(crate) const FAMILY: &[Import<Router>] = &[
     // Invokes another function and returns its output.
-    import!([waits: go rust js_blocking] bytes function_invoke(name: Slice, input: Slice) = invoke(router)),
+    import!([waits, last_error: go rust js_blocking] bytes function_invoke(name: Slice, input: Slice) = invoke(router)),
     // [Why the latest `function_invoke` or `function_invoke_async` failed](#invocation-errors). Empty if it succeeded.
-    import!([no_effect: go rust js] bytes function_invoke_last_error() = last_error),
+    // `last_error` says the same.
+    import!([no_effect, never] bytes function_invoke_last_error() = last_error),
     // Invokes another function as an operation. Its only frame is the output (kind 1) or an [error](#invocation-errors)
     // (kind 2).
-    import!([ticket: js_deferred] async function_invoke_start(name: Slice, input: Slice) -> u32 = start(router)),
+    import!([ticket, in_result: js_deferred] async function_invoke_start(name: Slice, input: Slice) -> u32 = start(router)),
 ];
 
 /// The JSON that describes why the invocation's latest call failed; empty if it succeeded.
@@ -90,7 +93,11 @@ async fn start(
         drop(input_memory);
         match output {
             Ok(output) => frames.send(OUTPUT, output).await,
-            Err(error) => frames.send(ERROR, error_json(&error)).await,
+            Err(error) => {
+                let mut json = error_json(&error);
+                json["outcome_unknown"] = host_error(&error).outcome_unknown.into();
+                frames.send(ERROR, json.to_string()).await
+            }
         }
     }))
 }
@@ -101,38 +108,50 @@ async fn last_error(mut caller: Caller<'_, Guest>) -> HostResult {
     return_bytes(&mut caller, json.as_bytes()).await
 }
 
-/// Records a call's result for `function_invoke_last_error`. An error is logged, and the guest gets 0.
+/// Records a call's result for `last_error` and `function_invoke_last_error`. After an error, the guest gets 0.
 pub(crate) fn record<T: Default>(
     caller: &mut Caller<'_, Guest>,
     function: &str,
     result: Result<T, ApiError>,
 ) -> T {
-    let json = result.as_ref().err().map(|error| {
-        warn(caller, &format!("{function}: {error}"));
-        error_json(error)
-    });
-    caller.data_mut().host_state.get_or_default::<LastError>().0 = json.unwrap_or_default();
-    result.unwrap_or_default()
+    let error = result.as_ref().err();
+    caller.data_mut().host_state.get_or_default::<LastError>().0 = error
+        .map(|error| error_json(error).to_string())
+        .unwrap_or_default();
+    result.unwrap_or_else(|error| {
+        fail(caller, function, host_error(&error));
+        T::default()
+    })
 }
 
-fn error_json(error: &ApiError) -> String {
+fn error_json(error: &ApiError) -> serde_json::Value {
+    let error = host_error(error);
     let message = &error.message[..error.message.floor_char_boundary(TEXT_MAX_BYTES)];
-    json!({"error": message, "code": code(error)}).to_string()
+    json!({"error": message, "code": error.code})
 }
 
-/// Maps an error to the code that Orama Network uses for it.
-fn code(error: &ApiError) -> &'static str {
-    match error.code {
-        ErrorCode::FunctionNotDirectlyInvocable => "AUTH_FORBIDDEN",
-        ErrorCode::NotFound => "NOT_FOUND",
-        ErrorCode::RateLimited => "RATE_LIMITED",
-        ErrorCode::Timeout => "DEADLINE_EXCEEDED",
-        ErrorCode::ValidationFailed | ErrorCode::PayloadTooLarge => "INVALID_ARGUMENT",
+/// Limits an error to the codes that Orama Network has for invocations.
+fn host_error(error: &ApiError) -> HostError {
+    let code = match error.code {
+        ErrorCode::FunctionNotDirectlyInvocable => HostErrorCode::AuthForbidden,
+        ErrorCode::NotFound => HostErrorCode::NotFound,
+        ErrorCode::RateLimited => HostErrorCode::RateLimited,
+        ErrorCode::Timeout => HostErrorCode::DeadlineExceeded,
+        ErrorCode::ValidationFailed | ErrorCode::PayloadTooLarge => HostErrorCode::InvalidArgument,
         // This code promises that the function did not run.
         ErrorCode::ServiceUnavailable | ErrorCode::FunctionUnavailable if error.retryable => {
-            "UNAVAILABLE"
+            HostErrorCode::Unavailable
         }
-        _ => "INTERNAL",
+        _ => HostErrorCode::Internal,
+    };
+    HostError {
+        code,
+        message: error.message.clone(),
+        // With these codes, the function may have run in part.
+        outcome_unknown: matches!(
+            code,
+            HostErrorCode::DeadlineExceeded | HostErrorCode::Internal
+        ),
     }
 }
 
@@ -160,10 +179,13 @@ mod tests {
     #[test]
     fn only_a_call_that_did_not_run_is_reported_as_safe_to_retry() {
         let mut error = ApiError::new(ErrorCode::ServiceUnavailable, "");
-        assert_eq!(code(&error), "UNAVAILABLE");
+        assert_eq!(host_error(&error), HostError::unavailable(""));
         error.retryable = false;
-        assert_eq!(code(&error), "INTERNAL");
+        assert_eq!(
+            host_error(&error),
+            HostError::new(HostErrorCode::Internal, "").with_unknown_outcome()
+        );
         let limited = ApiError::new(ErrorCode::RateLimited, "");
-        assert_eq!(code(&limited), "RATE_LIMITED");
+        assert_eq!(host_error(&limited).code, HostErrorCode::RateLimited);
     }
 }

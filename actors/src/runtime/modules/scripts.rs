@@ -123,6 +123,9 @@ impl Modules {
             .ok_or("its engine is not compiled any more")?;
         let script = Script::new(engine, &compiled.module, description)
             .ok_or("its state has no host function dispatcher")?;
-        PreparedModule::link_with(&self.linker, compiled, Some(script))
+        let linker =
+            script::missing_imports::linker_for(&self.linker, &self.imports, &compiled.module)
+                .map_err(|error| format!("{error:#}"))?;
+        PreparedModule::link_with(&linker, compiled, Some(script))
     }
 }

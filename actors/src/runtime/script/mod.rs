@@ -5,6 +5,7 @@ mod bundle;
 mod cpu_limit;
 mod dispatcher;
 mod env_reads;
+pub(super) mod missing_imports;
 mod stacks;
 mod state;
 mod top_level;

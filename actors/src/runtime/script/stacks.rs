@@ -14,7 +14,7 @@ use super::super::warm_memory;
 use crate::tenant_limit::TenantLimit;
 
 pub(crate) const FAMILY: &[Import] =
-    &[import!([no_effect] async call_on_new_stack(argument: u32) -> u32 = call)];
+    &[import!([no_effect, in_result] async call_on_new_stack(argument: u32) -> u32 = call)];
 
 /// The export that runs on the new stack.
 const CONTINUE: &str = "orama_continue";

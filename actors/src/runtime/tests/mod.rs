@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use orama_proto::api::push::{DeviceResult, Notification, Provider, PushReport};
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
+use orama_proto::host_error::HostError;
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, SecretName, Timestamp};
@@ -197,7 +198,7 @@ impl PushSender for FakePush {
         context: &CallerContext,
         user: &str,
         notification: &Notification,
-    ) -> Result<PushReport, String> {
+    ) -> Result<PushReport, HostError> {
         assert_eq!(context.namespace().as_str(), "tenant");
         let report = |device: &str, problem: Option<&str>| PushReport {
             ok: problem.is_none(),
@@ -223,7 +224,7 @@ impl PushSender for FakePush {
                 error: Some("push notifications are not set up".into()),
                 ..PushReport::default()
             }),
-            _ => Err("the database does not answer".into()),
+            _ => Err(HostError::unavailable("the database does not answer")),
         }
     }
 }
@@ -236,11 +237,11 @@ impl SecretStore for Secrets {
         &self,
         namespace: &Namespace,
         name: &SecretName,
-    ) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, HostError> {
         assert_eq!(namespace.as_str(), "tenant");
         match name.as_str() {
             "TOKEN" => Ok(Some(Zeroizing::new(b"s3cret".to_vec()))),
-            "SEALED" => Err("the vault is sealed".into()),
+            "SEALED" => Err(HostError::unavailable("the vault is sealed")),
             "NEVER" => std::future::pending().await,
             _ => Ok(None),
         }

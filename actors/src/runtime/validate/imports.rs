@@ -2,12 +2,16 @@
 
 use orama_proto::manifest::nearest;
 use wasmparser::types::{EntityType, TypesRef};
+use wasmparser::{FuncType, ValType};
 
 use super::super::import::{Imports, Signature};
+use super::super::script::missing_imports;
 use super::{Kind, escape_name, fits, format_signature, format_type, kind, signature};
 
 /// The maximum number of errors in one message, so that the author can fix them together.
 const ERRORS_MAX: usize = 5;
+/// The most parameters of a host function that this node lacks. They add to the size of the dispatcher.
+const MISSING_PARAMS_MAX: usize = 16;
 
 /// Returns an imported function that needs the guest's allocator, as `module.name`.
 pub(super) fn check(
@@ -17,8 +21,17 @@ pub(super) fn check(
 ) -> Result<Option<String>, String> {
     let mut needs_allocator = None;
     let mut faults = Vec::new();
+    let exports = types.core_exports().into_iter().flatten();
+    let handles_missing = module_kind == Kind::Engine
+        && missing_imports::are_handled_by(exports.map(|(name, _)| name));
     for (module, name, entity) in types.core_imports().into_iter().flatten() {
         if module_kind == Kind::Engine && matches!(entity, EntityType::Memory(_)) {
+            continue;
+        }
+        if handles_missing
+            && imports.is_unknown_host_function(module, name)
+            && signature(types, &entity).is_some_and(has_only_integers)
+        {
             continue;
         }
         match check_import(imports, types, module, name, &entity) {
@@ -38,6 +51,14 @@ pub(super) fn check(
             faults.join("; ")
         ))
     }
+}
+
+/// Whether the dispatcher can call a function of this type.
+fn has_only_integers(ty: &FuncType) -> bool {
+    let mut values = ty.params().iter().chain(ty.results());
+    ty.params().len() <= MISSING_PARAMS_MAX
+        && ty.results().len() <= 1
+        && values.all(|value| matches!(value, ValType::I32 | ValType::I64))
 }
 
 fn check_import(

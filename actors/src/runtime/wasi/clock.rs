@@ -9,8 +9,8 @@ use crate::runtime::import::{Import, import};
 use crate::runtime::memory::split;
 
 pub(super) const TABLE: &[Import] = &[
-    import!([no_effect] clock_res_get(id: u32, resolution: u32) -> u32 = |caller, id, to| to_errno(put_resolution(caller, id, to))),
-    import!([no_effect] clock_time_get(id: u32, precision: u64, time: u32) -> u32 = |caller, id, _, to| to_errno(put_time(caller, id, to))),
+    import!([no_effect, errno] clock_res_get(id: u32, resolution: u32) -> u32 = |caller, id, to| to_errno(put_resolution(caller, id, to))),
+    import!([no_effect, errno] clock_time_get(id: u32, precision: u64, time: u32) -> u32 = |caller, id, _, to| to_errno(put_time(caller, id, to))),
 ];
 
 /// A clock of WASI preview 1.

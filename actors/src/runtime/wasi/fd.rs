@@ -11,18 +11,18 @@ use crate::runtime::memory::{Fault, GuestMemory, offset, split};
 use crate::runtime::operations::{self, Closed};
 
 pub(super) const TABLE: &[Import] = &[
-    import!([no_effect] async fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = fd_read),
-    import!([ticket] fd_write(fd: u32, iovs: u32, count: u32, written: u32) -> u32 = |c, fd, iovs, n, to| to_errno(write(c, fd, iovs, n, to))),
-    import!([no_effect] fd_close(fd: u32) -> u32 = |c, fd| to_errno(close(c, fd))),
-    import!([no_effect] fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(fdstat(c, fd, to))),
-    import!([no_effect] fd_fdstat_set_flags(fd: u32, flags: u32) -> u32 = |c, fd, flags| to_errno(set_flags(c, fd, flags))),
-    import!([no_effect] fd_filestat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(filestat(c, fd, to))),
-    import!([no_effect] fd_filestat_set_size(fd: u32, size: u64) -> u32 = |c, fd, size| to_errno(truncate(c, fd, size))),
-    import!([no_effect] fd_prestat_get(fd: u32, prestat: u32) -> u32 = |_, _, _| to_errno(no_preopen())),
-    import!([no_effect] fd_prestat_dir_name(fd: u32, path: u32, len: u32) -> u32 = |_, _, _, _| to_errno(no_preopen())),
-    import!([no_effect] fd_seek(fd: u32, offset: u64, whence: u32, position: u32) -> u32 = |c, fd, _, whence, _| to_errno(seek(c, fd, whence))),
-    import!([no_effect] fd_tell(fd: u32, position: u32) -> u32 = |c, fd, _| to_errno(seek(c, fd, 1))),
-    import!([ticket] sock_shutdown(fd: u32, how: u32) -> u32 = |c, fd, how| to_errno(shutdown(c, fd, how))),
+    import!([no_effect, errno] async fd_read(fd: u32, iovs: u32, count: u32, read: u32) -> u32 = fd_read),
+    import!([ticket, errno] fd_write(fd: u32, iovs: u32, count: u32, written: u32) -> u32 = |c, fd, iovs, n, to| to_errno(write(c, fd, iovs, n, to))),
+    import!([no_effect, errno] fd_close(fd: u32) -> u32 = |c, fd| to_errno(close(c, fd))),
+    import!([no_effect, errno] fd_fdstat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(fdstat(c, fd, to))),
+    import!([no_effect, errno] fd_fdstat_set_flags(fd: u32, flags: u32) -> u32 = |c, fd, flags| to_errno(set_flags(c, fd, flags))),
+    import!([no_effect, errno] fd_filestat_get(fd: u32, stat: u32) -> u32 = |c, fd, to| to_errno(filestat(c, fd, to))),
+    import!([no_effect, errno] fd_filestat_set_size(fd: u32, size: u64) -> u32 = |c, fd, size| to_errno(truncate(c, fd, size))),
+    import!([no_effect, errno] fd_prestat_get(fd: u32, prestat: u32) -> u32 = |_, _, _| to_errno(no_preopen())),
+    import!([no_effect, errno] fd_prestat_dir_name(fd: u32, path: u32, len: u32) -> u32 = |_, _, _, _| to_errno(no_preopen())),
+    import!([no_effect, errno] fd_seek(fd: u32, offset: u64, whence: u32, position: u32) -> u32 = |c, fd, _, whence, _| to_errno(seek(c, fd, whence))),
+    import!([no_effect, errno] fd_tell(fd: u32, position: u32) -> u32 = |c, fd, _| to_errno(seek(c, fd, 1))),
+    import!([ticket, errno] sock_shutdown(fd: u32, how: u32) -> u32 = |c, fd, how| to_errno(shutdown(c, fd, how))),
 ];
 
 /// The flag of a descriptor whose reads fail with `EAGAIN` instead of waiting.

@@ -20,7 +20,7 @@ use crate::runtime::waits::WaitKind;
 use crate::runtime::{operations, slices};
 
 pub(super) const TABLE: &[Import] = &[
-    import!([no_effect] async poll_oneoff(subscriptions: u32, events: u32, count: u32, stored: u32) -> u32 = poll_oneoff),
+    import!([no_effect, errno] async poll_oneoff(subscriptions: u32, events: u32, count: u32, stored: u32) -> u32 = poll_oneoff),
 ];
 
 /// The maximum number of subscriptions of one call: enough to read and write every operation, with stdin and a timer.

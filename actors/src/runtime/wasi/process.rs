@@ -13,15 +13,15 @@ use crate::runtime::slices;
 use crate::runtime::waits::WaitKind;
 
 pub(super) const TABLE: &[Import] = &[
-    import!([no_effect] args_get(argv: u32, buffer: u32) -> u32 = |c, argv, buffer| to_errno(args_get(c, argv, buffer))),
-    import!([no_effect] args_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(args_sizes_get(c, count, size))),
-    import!([no_effect] environ_get(environ: u32, buffer: u32) -> u32 = |c, environ, buffer| to_errno(environ_get(c, environ, buffer))),
-    import!([no_effect] environ_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(environ_sizes_get(c, count, size))),
-    import!([no_effect] proc_exit(code: u32) = exit),
-    import!([no_effect] proc_raise(signal: u32) -> u32 = |_, _| to_errno(Err(Errno::NOTSUP))),
-    import!([no_effect] async random_get(buffer: u32, len: u32) -> u32 = random_get),
+    import!([no_effect, errno] args_get(argv: u32, buffer: u32) -> u32 = |c, argv, buffer| to_errno(args_get(c, argv, buffer))),
+    import!([no_effect, errno] args_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(args_sizes_get(c, count, size))),
+    import!([no_effect, errno] environ_get(environ: u32, buffer: u32) -> u32 = |c, environ, buffer| to_errno(environ_get(c, environ, buffer))),
+    import!([no_effect, errno] environ_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(environ_sizes_get(c, count, size))),
+    import!([no_effect, errno] proc_exit(code: u32) = exit),
+    import!([no_effect, errno] proc_raise(signal: u32) -> u32 = |_, _| to_errno(Err(Errno::NOTSUP))),
+    import!([no_effect, errno] async random_get(buffer: u32, len: u32) -> u32 = random_get),
     // Does nothing, because every guest yields at each tick anyway.
-    import!([no_effect] sched_yield() -> u32 = |_| to_errno(Ok::<_, Errno>(()))),
+    import!([no_effect, errno] sched_yield() -> u32 = |_| to_errno(Ok::<_, Errno>(()))),
 ];
 
 /// Random bytes that are generated before other tasks may run.

@@ -12,7 +12,7 @@ use crate::runtime::import::{Import, import};
 /// `on!(name(fd: u32, …) => ERRNO)`: `badf`, or the error when the descriptor is a standard stream.
 macro_rules! on {
     ($name:ident($fd:ident: u32 $(, $arg:ident: $ty:ident)*) => $errno:ident) => {
-        import!([no_effect] $name($fd: u32 $(, $arg: $ty)*) -> u32 = |caller, fd $(, $arg)*| {
+        import!([no_effect, errno] $name($fd: u32 $(, $arg: $ty)*) -> u32 = |caller, fd $(, $arg)*| {
             $(let _: $ty = $arg;)*
             fail(caller, fd, Errno::$errno)
         })
@@ -28,7 +28,7 @@ pub(super) const TABLE: &[Import] = &[
     on!(fd_pread(fd: u32, iovs: u32, count: u32, offset: u64, read: u32) => SPIPE),
     on!(fd_pwrite(fd: u32, iovs: u32, count: u32, offset: u64, written: u32) => SPIPE),
     on!(fd_readdir(fd: u32, buffer: u32, len: u32, cookie: u64, used: u32) => NOTDIR),
-    import!([no_effect] fd_renumber(fd: u32, to: u32) -> u32 = |caller, fd, to| renumber(caller, fd, to)),
+    import!([no_effect, errno] fd_renumber(fd: u32, to: u32) -> u32 = |caller, fd, to| renumber(caller, fd, to)),
     on!(fd_sync(fd: u32) => INVAL),
     on!(path_create_directory(fd: u32, path: u32, len: u32) => NOTDIR),
     on!(path_filestat_get(fd: u32, flags: u32, path: u32, len: u32, stat: u32) => NOTDIR),
@@ -39,7 +39,7 @@ pub(super) const TABLE: &[Import] = &[
     on!(path_remove_directory(fd: u32, path: u32, len: u32) => NOTDIR),
     on!(path_rename(fd: u32, path: u32, len: u32, new_fd: u32, new_path: u32, new_len: u32) => NOTDIR),
     // Its descriptor is the third argument.
-    import!([no_effect] path_symlink(target: u32, target_len: u32, fd: u32, path: u32, len: u32) -> u32 = |caller, _, _, fd, _, _| fail(caller, fd, Errno::NOTDIR)),
+    import!([no_effect, errno] path_symlink(target: u32, target_len: u32, fd: u32, path: u32, len: u32) -> u32 = |caller, _, _, fd, _, _| fail(caller, fd, Errno::NOTDIR)),
     on!(path_unlink_file(fd: u32, path: u32, len: u32) => NOTDIR),
     on!(sock_accept(fd: u32, flags: u32, accepted: u32) => NOTSOCK),
     on!(sock_recv(fd: u32, iovs: u32, count: u32, flags: u32, read: u32, out_flags: u32) => NOTSOCK),

@@ -1,5 +1,6 @@
 //! The host functions with which an object accepts and uses WebSockets.
 
+use orama_proto::host_error::HostError;
 use orama_proto::limits::KIB;
 use orama_proto::topology::Release;
 use wasmtime::Caller;
@@ -8,7 +9,8 @@ use super::super::host::{hand_over, instance};
 use super::CloseCause;
 use super::configuration::Configuration;
 use super::table::{Socket, SocketError, parse_tags};
-use crate::hostfn::bytes::{bytes, or_warn};
+use crate::hostfn::bytes::bytes;
+use crate::hostfn::last_error::or_fail;
 use crate::runtime::frames::CLOSE;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -21,32 +23,32 @@ const ARGUMENT_MAX_BYTES: usize = 64 * KIB;
 const QUEUED: u32 = 0;
 
 pub(crate) const FAMILY: &[Import] = &[
-    // Moves an end of a WebSocket into the object, whose events its messages become. Returns its id, or 0 with a logged
-    // reason. With `hibernates` 0 it keeps the instance alive. `tags` is a JSON array of strings.
-    import!([own_state: go rust js_extended] durable_socket_accept(handle: u32, hibernates: u32, tags: Slice) -> u32 = accept)
+    // Moves an end of a WebSocket into the object, whose events its messages become. Returns its id.
+    // With `hibernates` 0 it keeps the instance alive. `tags` is a JSON array of strings.
+    import!([own_state, last_error: go rust js_extended] durable_socket_accept(handle: u32, hibernates: u32, tags: Slice) -> u32 = accept)
         .since(Release::DURABLE_OBJECTS),
     // Like `websocket_pair_send`, for a socket of the object.
-    import!([ticket: go rust js_extended] durable_socket_send(id: u32, kind: u32, data: Slice) -> u32 = send)
+    import!([ticket, in_result: go rust js_extended] durable_socket_send(id: u32, kind: u32, data: Slice) -> u32 = send)
         .since(Release::DURABLE_OBJECTS),
     // The ids of the object's hibernatable sockets, each a `u32`, the oldest first. With `has_tag` 1, only those with
     // the tag.
-    import!([own_state: go rust js_extended] bytes durable_socket_list(tag: Slice, has_tag: u32) = list)
+    import!([own_state, last_error: go rust js_extended] bytes durable_socket_list(tag: Slice, has_tag: u32) = list)
         .since(Release::DURABLE_OBJECTS),
     // A line of JSON with a socket's `tags`, `closing` and `autoResponseAt`, and then its attachment. Nothing after
     // its Close event has ended.
-    import!([own_state: go rust js_extended] bytes durable_socket_describe(id: u32) = describe).since(Release::DURABLE_OBJECTS),
-    // Keeps an attachment of up to 16 KiB with a socket. Returns 1, or 0 with a logged reason.
-    import!([own_state: go rust js_extended] durable_socket_attach(id: u32, data: Slice) -> u32 = attach)
+    import!([own_state, stops: go rust js_extended] bytes durable_socket_describe(id: u32) = describe).since(Release::DURABLE_OBJECTS),
+    // Keeps an attachment of up to 16 KiB with a socket. 1 on success.
+    import!([own_state, last_error: go rust js_extended] durable_socket_attach(id: u32, data: Slice) -> u32 = attach)
         .since(Release::DURABLE_OBJECTS),
     // Sets `{"autoResponse":{"request":"…","response":"…"},"eventTimeout":1000}` for the hibernatable sockets. Both may
-    // be null. Returns 1, or 0 with a logged reason.
-    import!([own_state: go rust js_extended] durable_socket_configure(configuration: Slice) -> u32 = configure)
+    // be null. 1 on success.
+    import!([own_state, last_error: go rust js_extended] durable_socket_configure(configuration: Slice) -> u32 = configure)
         .since(Release::DURABLE_OBJECTS),
     // The JSON that `durable_socket_configure` has set.
-    import!([own_state: js_extended] bytes durable_socket_configuration() = configuration).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: js_extended] bytes durable_socket_configuration() = configuration).since(Release::DURABLE_OBJECTS),
 ];
 
-/// Runs `action` with a copy of the argument. An error goes to the guest's log, and returns 0.
+/// Runs `action` with a copy of the argument. Returns 0 if it fails.
 fn with_argument(
     caller: &mut Caller<'_, Guest>,
     function: &str,
@@ -54,9 +56,9 @@ fn with_argument(
     action: impl FnOnce(&mut Guest, &[u8]) -> Result<u32, SocketError>,
 ) -> u32 {
     let result = bytes(caller, argument, ARGUMENT_MAX_BYTES).and_then(|argument| {
-        action(caller.data_mut(), &argument).map_err(|error| error.to_string())
+        action(caller.data_mut(), &argument).map_err(|error| HostError::invalid(error.to_string()))
     });
-    or_warn(caller, function, result).unwrap_or(0)
+    or_fail(caller, function, result).unwrap_or(0)
 }
 
 fn accept(
@@ -91,7 +93,7 @@ fn send(caller: &mut Caller<'_, Guest>, id: u32, kind: u32, data: Slice) -> Host
 async fn list(mut caller: Caller<'_, Guest>, tag: Slice, has_tag: u32) -> HostResult {
     let instance = instance(&mut caller)?;
     let tag = (has_tag != 0).then(|| bytes(&mut caller, tag, ARGUMENT_MAX_BYTES));
-    let Some(tag) = or_warn(&mut caller, "durable_socket_list", tag.transpose()) else {
+    let Some(tag) = or_fail(&mut caller, "durable_socket_list", tag.transpose()) else {
         return Ok(0);
     };
     let ids = instance.object.sockets.lock().list(tag.as_deref());

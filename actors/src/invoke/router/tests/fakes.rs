@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use orama_cluster::BlobError;
 use orama_proto::function::{FunctionStatus, FunctionVersion};
+use orama_proto::host_error::HostError;
 use orama_proto::{ContentId, FunctionName, Namespace, SecretName};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
@@ -93,7 +94,7 @@ impl SecretStore for Services {
         &self,
         _: &Namespace,
         _: &SecretName,
-    ) -> Result<Option<Zeroizing<Vec<u8>>>, String> {
+    ) -> Result<Option<Zeroizing<Vec<u8>>>, HostError> {
         self.0.waiting.fetch_add(1, Ordering::SeqCst);
         self.0.open.acquire().await.unwrap().forget();
         Ok(None)

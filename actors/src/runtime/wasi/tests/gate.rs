@@ -134,7 +134,7 @@ async fn effect(_: Caller<'_, Guest>) -> HostResult<u32> {
 
 /// Calls a host function that is not on the list of exempt ones.
 async fn call_unlisted(h: &mut Harness) -> HostResult<u32> {
-    const UNLISTED: Import = import!([waits] async unlisted() -> u32 = effect);
+    const UNLISTED: Import = import!([waits, errno] async unlisted() -> u32 = effect);
     let engine = h.store.engine().clone();
     let mut linker = Linker::new(&engine);
     (UNLISTED.link)(&mut linker, "env", &()).unwrap();

@@ -6,6 +6,7 @@ use anyhow::{Result, bail};
 use data_encoding::BASE64;
 use orama_proto::FunctionName;
 use orama_proto::api::host_call::{HostAnswer, HostCall};
+use orama_proto::host_error::HostError;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -130,7 +131,10 @@ impl Invocation {
             ("push_send_v2", ["", message])
                 if message.parse::<Value>()?["push_token"].is_null() =>
             {
-                bytes(r#"{"ok":false,"error":"user_id required"}"#)
+                HostAnswer {
+                    last_error: Some(HostError::invalid("user_id required")),
+                    ..bytes(r#"{"ok":false,"error":"user_id required"}"#)
+                }
             }
             ("push_send_v2", [user, _]) => {
                 record(&mut self.effects.pushed, user, data);
@@ -145,7 +149,13 @@ impl Invocation {
                     .flat_map(BTreeMap::values);
                 bytes(json!({ "entries": Vec::from_iter(entries) }).to_string())
             }
-            _ => number(self.change(call, &args, data)?.into()),
+            _ if self.change(call, &args, data)? => number(1),
+            _ => HostAnswer {
+                last_error: Some(HostError::invalid(
+                    "the call names no client or user, and the test has none",
+                )),
+                ..number(0)
+            },
         })
     }
 
@@ -157,7 +167,10 @@ impl Invocation {
             .copied()
             .filter(|id| !id.is_empty())
             .unwrap_or(&socket);
-        let user = client.strip_prefix("user:");
+        let user = match call.function.as_str() {
+            "ws_disconnect_user" | "ws_pubsub_unbridge_user" => args.first().copied(),
+            _ => client.strip_prefix("user:"),
+        };
         match (call.function.as_str(), args) {
             ("test_set_env", &[name, value]) => {
                 drop(self.variables.insert(name.into(), value.into()))
@@ -182,9 +195,19 @@ impl Invocation {
                 );
             }
             ("ws_broadcast", [topic, _]) => record(&mut self.effects.published, topic, data),
-            (name, _) if name.starts_with("ws_") && client.is_empty() => return Ok(false),
-            (name @ ("ws_send_as" | "ws_pubsub_unbridge"), _) if user.is_some() => {
-                let topic = (name == "ws_pubsub_unbridge").then(|| BASE64.encode(data));
+            (name, _) if name.starts_with("ws_") && user.unwrap_or(client).is_empty() => {
+                return Ok(false);
+            }
+            (
+                name @ ("ws_disconnect_user"
+                | "ws_pubsub_unbridge_user"
+                | "ws_send_as"
+                | "ws_pubsub_unbridge"),
+                _,
+            ) if user.is_some() => {
+                let topic = name
+                    .starts_with("ws_pubsub_unbridge")
+                    .then(|| BASE64.encode(data));
                 self.effects.bridged.retain(|it| {
                     self.users.get(&it.to).map(String::as_str) != user
                         || topic.as_ref().is_some_and(|topic| *topic != it.data)
