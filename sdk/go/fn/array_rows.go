@@ -38,17 +38,20 @@ func containsScanner(t reflect.Type, seen map[reflect.Type]bool) bool {
 
 // queryArrays runs a query as a batch, because only a batch has options.
 func queryArrays(rows any, sql, encodedArgs string) error {
+	if err := checkTexts("query", sql); err != nil {
+		return err
+	}
 	request := appendQuoted([]byte(`{"arrays":true,"ops":[{"sql":`), sql)
 	if encodedArgs != "" {
 		request = append(append(request, `,"args":`...), encodedArgs...)
 	}
 	ops, opsLen := raw(append(request, "}]}"...))
-	response, err := envelope("query", takeResult(lockHost(), dbQueryBatch(ops, opsLen)))
+	response, err := sqlResult("query", lockHost(), dbQueryBatch(ops, opsLen))
 	if err != nil {
 		return err
 	}
 	if len(response.Results) != 1 {
-		return &Error{Call: "query", Message: "invalid platform response: not one result"}
+		return &Error{Call: "query", Code: "INTERNAL", Message: "invalid platform response: not one result"}
 	}
 	result := &response.Results[0]
 	if result.Error != "" {

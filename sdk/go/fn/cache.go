@@ -3,22 +3,22 @@ package fn
 import "time"
 
 // CacheGet reads the value of a key into the pointer value, and reports whether the key exists. An empty value
-// counts as missing. A *[]byte or a *string receives the raw bytes; other types are decoded from JSON.
+// counts as missing, and an outage is an error. A *[]byte or a *string receives the raw bytes; other types are decoded
+// from JSON.
 func CacheGet(key string, value any) (bool, error) {
-	name, nameLen := text(key)
-	found := takeResult(lockHost(), cacheGet(name, nameLen))
+	found, err := optionalBytes("cache get", lockHost(), cacheGet(text(key)))
 	if len(found) == 0 {
-		return false, nil
+		return false, err
 	}
 	if err := decode(found, value); err != nil {
-		return true, &Error{Call: "cache get", Message: err.Error()}
+		return true, invalid("cache get", err)
 	}
 	return true, nil
 }
 
 // CacheSet stores a value in the namespace's cache. The TTL is rounded up to whole seconds; with 0 the entry stays
-// until it is deleted or evicted. A []byte or a string is stored as is, other types as JSON. If the value is
-// rejected, the log has the reason.
+// until it is deleted or evicted. A []byte or a string is stored as is, other types as JSON. A negative TTL
+// deletes the key.
 func CacheSet(key string, value any, ttl time.Duration) error {
 	data, err := encoded(value)
 	if err != nil {
@@ -30,7 +30,7 @@ func CacheSet(key string, value any, ttl time.Duration) error {
 	}
 	name, nameLen := text(key)
 	bytes, bytesLen := raw(data)
-	return checkSuccess("cache set", cachePut(name, nameLen, bytes, bytesLen, seconds(ttl)))
+	return checkSuccess("cache set", lockHost(), cachePut(name, nameLen, bytes, bytesLen, seconds(ttl)))
 }
 
 // CacheSetIfAbsent is like CacheSet, but stores the value only if the key is missing, and reports whether it did.
@@ -43,12 +43,8 @@ func CacheSetIfAbsent(key string, value any, ttl time.Duration) (bool, error) {
 	}
 	name, nameLen := text(key)
 	bytes, bytesLen := raw(data)
-	response := cachePutIfAbsent(name, nameLen, bytes, bytesLen, cacheSeconds(ttl))
-	if response == 2 {
-		return false, nil
-	}
-	err = checkSuccess(call, response)
-	return err == nil, err
+	response, err := requiredNumber(call, lockHost(), cachePutIfAbsent(name, nameLen, bytes, bytesLen, cacheSeconds(ttl)))
+	return response == 1, err
 }
 
 // seconds rounds up to whole seconds, so that nothing expires early. A negative TTL never becomes 0, which would
@@ -74,18 +70,30 @@ func cacheSeconds(ttl time.Duration) int64 {
 
 // CacheDelete removes a key. A missing key is not an error.
 func CacheDelete(key string) error {
-	return checkSuccess("cache delete", cacheDelete(text(key)))
+	return checkSuccess("cache delete", lockHost(), cacheDelete(text(key)))
 }
 
-// CacheAdd atomically increments a counter and returns the new value. A missing counter starts at 0. If the value
-// is not a number, it returns 0 and logs the reason.
+// CacheIncrement atomically adds to a counter and returns the new value. A missing counter starts at 0. The TTL, in
+// whole seconds, applies only if this call creates the counter, which gives a fixed-window rate limit; 0 means no
+// expiry. A value that is not an integer, or an overflow, is an error with the code CONFLICT.
+//
+//	count, err := fn.CacheIncrement("requests:"+user, 1, time.Minute)
+func CacheIncrement(key string, by int64, ttl time.Duration) (int64, error) {
+	name, nameLen := text(key)
+	return ambiguousNumber("cache increment", 0, lockHost(), cacheIncrTTL(name, nameLen, by, seconds(ttl)))
+}
+
+// CacheAdd is like CacheIncrement without a TTL.
+//
+// Deprecated: It returns 0 after a failure, which passes any limit. Use CacheIncrement.
 func CacheAdd(key string, by int64) int64 {
 	name, nameLen := text(key)
-	return cacheIncrBy(name, nameLen, by)
+	return takeNumber(lockHost(), cacheIncrBy(name, nameLen, by))
 }
 
-// CacheAddFor is like CacheAdd, but sets a TTL, in whole seconds, if this call creates the counter. Use it for
-// fixed-window rate limits.
+// CacheAddFor is like CacheIncrement.
+//
+// Deprecated: It returns 0 after a failure, which passes any limit. Use CacheIncrement.
 func CacheAddFor(key string, by int64, ttl time.Duration) int64 {
 	name, nameLen := text(key)
 	expiry := cacheSeconds(ttl)
@@ -93,5 +101,5 @@ func CacheAddFor(key string, by int64, ttl time.Duration) int64 {
 		// The node would reject a window that has just ended, and the count 0 would pass any limit.
 		expiry = 1
 	}
-	return cacheIncrTTL(name, nameLen, by, expiry)
+	return takeNumber(lockHost(), cacheIncrTTL(name, nameLen, by, expiry))
 }

@@ -65,18 +65,22 @@ func RequestID() string { return string(takeResult(lockHost(), getRequestID())) 
 // Env returns an environment variable from `env` in function.yaml, or "".
 func Env(name string) string { return string(takeResult(lockHost(), getEnv(text(name)))) }
 
-// Secret returns a secret of the namespace. A missing or empty secret is an error.
+// Secret returns a secret of the namespace. A missing or empty secret is an error with the code NOT_FOUND. A secret
+// that cannot be decrypted has another code.
 func Secret(name string) (string, error) {
-	secret := takeResult(lockHost(), getSecret(text(name)))
-	if len(secret) == 0 {
-		return "", &Error{Call: "secret", Message: fmt.Sprintf(
+	secret, err := optionalBytes("secret", lockHost(), getSecret(text(name)))
+	if err == nil && len(secret) == 0 {
+		err = &Error{Call: "secret", Code: "NOT_FOUND", Message: fmt.Sprintf(
 			"there is no %s; `orama function secrets set %s` sets it", name, name)}
 	}
-	return string(secret), nil
+	return string(secret), err
 }
 
 // Log writes a line to the invocation's log, formatted like fmt.Println.
 func Log(words ...any) { logInfo(text(line(words))) }
+
+// LogWarn is like Log, at level warn.
+func LogWarn(words ...any) { logWarn(text(line(words))) }
 
 // LogError is like Log, at level error.
 func LogError(words ...any) { logError(text(line(words))) }

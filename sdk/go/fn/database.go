@@ -43,7 +43,7 @@ func (Database) Query(rows any, sql string, args ...any) error {
 	}
 	query, queryLen := text(sql)
 	list, listLen := text(encodedArgs)
-	response, err := envelope("query", takeResult(lockHost(), dbQueryV2(query, queryLen, list, listLen)))
+	response, err := sqlResult("query", lockHost(), dbQueryV2(query, queryLen, list, listLen))
 	if err != nil {
 		return err
 	}
@@ -60,7 +60,7 @@ func (Database) Exec(sql string, args ...any) (Result, error) {
 	}
 	statement, statementLen := text(sql)
 	list, listLen := text(encodedArgs)
-	response, err := envelope("exec", takeResult(lockHost(), dbExecuteV2(statement, statementLen, list, listLen)))
+	response, err := sqlResult("exec", lockHost(), dbExecuteV2(statement, statementLen, list, listLen))
 	if err != nil {
 		return Result{}, err
 	}
@@ -97,7 +97,7 @@ func (Database) Transaction(statements ...Statement) ([]Result, error) {
 	if err != nil {
 		return nil, err
 	}
-	response, err := envelope("transaction", takeResult(lockHost(), dbTransaction(text(ops))))
+	response, err := sqlResult("transaction", lockHost(), dbTransaction(text(ops)))
 	if err != nil {
 		return nil, err
 	}
@@ -131,11 +131,14 @@ func (f Freshness) options() []byte {
 
 // Snapshot runs queries against one consistent snapshot of the database.
 func (Database) Snapshot(freshness Freshness, queries ...Statement) error {
+	if freshness.MaxAge < 0 {
+		return invalidArgument("snapshot", "MaxAge must not be negative")
+	}
 	ops, err := operations("snapshot", queries, freshness.options())
 	if err != nil {
 		return err
 	}
-	response, err := envelope("snapshot", takeResult(lockHost(), dbQueryBatch(text(ops))))
+	response, err := sqlResult("snapshot", lockHost(), dbQueryBatch(text(ops)))
 	if err != nil {
 		return err
 	}
@@ -197,14 +200,19 @@ func (r *reply) read(in *jsonReader) {
 	}
 }
 
-func envelope(call string, response []byte) (*reply, error) {
-	if len(response) == 0 {
-		return nil, &Error{Call: call, Message: "the platform returned no response"}
+func sqlResult(call string, lock hostLock, packed uint64) (*reply, error) {
+	response, err := requiredBytes(call, lock, packed)
+	if err != nil {
+		return nil, err
 	}
+	return envelope(call, response)
+}
+
+func envelope(call string, response []byte) (*reply, error) {
 	var out reply
 	in := jsonReader{data: response}
 	if out.read(&in); in.broken {
-		return nil, &Error{Call: call, Message: "invalid platform response: not the expected JSON"}
+		return nil, &Error{Call: call, Code: "INTERNAL", Message: "invalid platform response: not the expected JSON"}
 	}
 	if out.Error != "" {
 		if out.FailedIndex != nil {
@@ -262,6 +270,9 @@ func (r *reply) committed(statements []Statement) ([]Result, error) {
 func operations(call string, statements []Statement, options []byte) (_ string, err error) {
 	out := append(make([]byte, 0, 128*len(statements)), `{"ops":[`...)
 	for i, statement := range statements {
+		if err := checkTexts(call, statement.sql); err != nil {
+			return "", err
+		}
 		out = appendQuoted(append(appendComma(out), `{"sql":`...), statement.sql)
 		if options == nil {
 			// The kind "exec" allows both reads and writes.

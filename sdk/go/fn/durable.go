@@ -6,7 +6,7 @@ import (
 	"time"
 )
 
-// InvokeOptions has the options of InvokeAsyncWith. All are optional.
+// InvokeOptions has the options of InvokeAsyncJSON and InvokeAsyncWith. All are optional.
 type InvokeOptions struct {
 	// Delay or At postpones the invocation, by up to a year.
 	Delay time.Duration
@@ -25,11 +25,24 @@ type Accepted struct {
 	Duplicate bool
 }
 
+// InvokeAsyncJSON queues an invocation of another function of the namespace and returns immediately. The input is
+// always JSON, as in InvokeJSON.
+func InvokeAsyncJSON(name string, input any, options InvokeOptions) (Accepted, error) {
+	data, err := encodeJSON(input)
+	if err != nil {
+		return Accepted{}, invalid("invoke", err)
+	}
+	return InvokeAsyncWith(name, data, options)
+}
+
 // InvokeAsyncWith is InvokeAsync with options.
 func InvokeAsyncWith(name string, input any, options InvokeOptions) (Accepted, error) {
 	data, err := encoded(input)
 	if err != nil {
 		return Accepted{}, invalid("invoke", err)
+	}
+	if err := checkTexts("invoke", name, options.ID, options.Key); err != nil {
+		return Accepted{}, err
 	}
 	var delay, at string
 	if options.Delay != 0 {
@@ -50,27 +63,27 @@ func InvokeAsyncWith(name string, input any, options InvokeOptions) (Accepted, e
 
 // CancelInvocation cancels a delayed invocation that is not yet due.
 func CancelInvocation(id string) error {
-	return durable("cancel invocation", members(nil, "op", "cancel_invocation", "id", id), nil, nil)
+	return control("cancel invocation", nil, nil, "op", "cancel_invocation", "id", id)
 }
 
 // StartWorkflow starts a run of a function, unless a run with this id exists. An empty id is generated. The input is
 // converted with encoding/json.
 func StartWorkflow(name string, input any, id string) (run Accepted, err error) {
-	data, err := json.Marshal(input)
+	data, err := encodeJSON(input)
 	if err != nil {
 		return run, invalid("start workflow", err)
 	}
-	err = durable("start workflow", members(nil, "op", "start", "function", name, "id", id), data, &run)
+	err = control("start workflow", data, &run, "op", "start", "function", name, "id", id)
 	return run, err
 }
 
 // SignalWorkflow sends a signal to a run, which keeps it until a step waits for it. The payload may be nil.
 func SignalWorkflow(id, signal string, payload any) error {
-	data, err := json.Marshal(payload)
+	data, err := encodeJSON(payload)
 	if err != nil {
 		return invalid("signal workflow", err)
 	}
-	return durable("signal workflow", members(nil, "op", "signal", "id", id, "name", signal), data, nil)
+	return control("signal workflow", data, nil, "op", "signal", "id", id, "name", signal)
 }
 
 // WorkflowRun is the state of a run.
@@ -89,14 +102,22 @@ func GetWorkflow(id string) (WorkflowRun, error) {
 		Run    WorkflowRun
 		Output json.RawMessage
 	}
-	err := durable("get workflow", members(nil, "op", "get", "id", id), nil, &details)
+	err := control("get workflow", nil, &details, "op", "get", "id", id)
 	details.Run.Output = details.Output
 	return details.Run, err
 }
 
 // CancelWorkflow cancels a run.
 func CancelWorkflow(id string) error {
-	return durable("cancel workflow", members(nil, "op", "cancel", "id", id), nil, nil)
+	return control("cancel workflow", nil, nil, "op", "cancel", "id", id)
+}
+
+// control sends a request that consists of name-value pairs.
+func control(call string, payload []byte, result any, pairs ...string) error {
+	if err := checkTexts(call, pairs...); err != nil {
+		return err
+	}
+	return durable(call, members(nil, pairs...), payload, result)
 }
 
 func durable(call string, encoded, payload []byte, result any) error {
@@ -106,11 +127,13 @@ func durable(call string, encoded, payload []byte, result any) error {
 		Result      json.RawMessage
 		Error, Code string
 	}
-	if json.Unmarshal(takeResult(lockHost(), durableRequest(request, requestLen, bytes, bytesLen)), &response) != nil {
-		return &Error{Call: call, Message: "the platform returned no response"}
+	lock := lockHost()
+	defer lock.unlock()
+	if json.Unmarshal(takeBuffer(durableRequest(request, requestLen, bytes, bytesLen)), &response) != nil {
+		return lock.failure(call)
 	}
 	if response.Error != "" {
-		return &Error{Call: call, Code: response.Code, Message: response.Error}
+		return lock.envelopeError(call, response.Code, response.Error)
 	}
 	if result == nil {
 		return nil
@@ -132,11 +155,15 @@ func members(out []byte, pairs ...string) []byte {
 	return append(out, '}')
 }
 
-// milliseconds rounds up, so that nothing happens early. A negative duration becomes 0.
-func milliseconds(duration time.Duration) string {
+// wholeMilliseconds rounds up, so that nothing happens early. A negative duration has passed, and becomes 0.
+func wholeMilliseconds(duration time.Duration) int64 {
 	count := max(duration, 0).Milliseconds()
 	if duration%time.Millisecond > 0 {
 		count++
 	}
-	return strconv.FormatInt(count, 10) + "ms"
+	return count
+}
+
+func milliseconds(duration time.Duration) string {
+	return strconv.FormatInt(wholeMilliseconds(duration), 10) + "ms"
 }

@@ -74,7 +74,19 @@ func serve(invoke func() error) {
 // passed as is. Empty input gives the handler the zero value. Input that cannot be decoded returns 400.
 //
 // What the handler prints goes to the log, unless it returns an empty []byte or string.
-func Handle[In, Out any](handler func(In) (Out, error)) {
+func Handle[In, Out any](handler func(In) (Out, error)) { handle(handler, decode, handlerOutput) }
+
+// HandleJSON is like Handle, but input and output are always JSON, as InvokeJSON and JavaScript's invoke send and
+// expect them. So a string has quotes, and a []byte is base64. A number in an `any` is a json.Number, which keeps all
+// its digits. An output with a string that is not UTF-8 fails the invocation.
+func HandleJSON[In, Out any](handler func(In) (Out, error)) { handle(handler, decodeJSON, encodeJSON) }
+
+type (
+	decodeFunc func(data []byte, into any) error
+	encodeFunc func(value any) ([]byte, error)
+)
+
+func handle[In, Out any](handler func(In) (Out, error), decodeInput decodeFunc, encodeOutput encodeFunc) {
 	prepare[In]()
 	prepare[Out]()
 	Run(func(input []byte) ([]byte, error) {
@@ -85,16 +97,18 @@ func Handle[In, Out any](handler func(In) (Out, error)) {
 				logStdout()
 			}
 		}()
-		output, err := callHandler(input, handler)
+		output, err := callHandler(input, handler, decodeInput, encodeOutput)
 		isEmpty = err == nil && len(output) == 0
 		return output, err
 	})
 }
 
-func callHandler[In, Out any](input []byte, handler func(In) (Out, error)) ([]byte, error) {
+func callHandler[In, Out any](
+	input []byte, handler func(In) (Out, error), decodeInput decodeFunc, encodeOutput encodeFunc,
+) ([]byte, error) {
 	var in In
 	if len(input) > 0 {
-		if err := decode(input, &in); err != nil {
+		if err := decodeInput(input, &in); err != nil {
 			return nil, invalidInput(err)
 		}
 	}
@@ -102,7 +116,15 @@ func callHandler[In, Out any](input []byte, handler func(In) (Out, error)) ([]by
 	if err != nil {
 		return nil, err
 	}
-	return encoded(out)
+	return encodeOutput(out)
+}
+
+// handlerOutput lets encoding/json replace invalid UTF-8, as in any Go server: the handler's work is done by now.
+func handlerOutput(value any) ([]byte, error) {
+	if data, ok := asBytes(value); ok {
+		return data, nil
+	}
+	return JSON(value)
 }
 
 func run(in io.Reader, out io.Writer, handler func([]byte) ([]byte, error)) error {
@@ -141,7 +163,7 @@ func ParseJSON(input []byte, into any) error {
 	if len(input) == 0 {
 		return Fail(400, "the input is empty, expected JSON")
 	}
-	if err := json.Unmarshal(input, into); err != nil {
+	if err := unmarshal(input, into); err != nil {
 		return invalidInput(err)
 	}
 	return nil

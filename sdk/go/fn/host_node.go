@@ -9,6 +9,7 @@ import (
 	"io"
 	"net/http"
 	"os"
+	"runtime"
 	"strings"
 	"sync"
 	"time"
@@ -21,7 +22,7 @@ import (
 // node at ORAMA_API_URL, with the API key in ORAMA_TOKEN, and others return empty results. Log lines go to stderr.
 
 func logInfo(message unsafe.Pointer, length uint32) {
-	fmt.Fprintln(os.Stderr, strings.TrimPrefix(unsafe.String((*byte)(message), length), "\xff"))
+	fmt.Fprintln(os.Stderr, unsafe.String((*byte)(message), length))
 }
 
 func logError(message unsafe.Pointer, length uint32) { logInfo(message, length) }
@@ -46,12 +47,22 @@ func newCall(function string, arguments []any) native.Call {
 	return call
 }
 
-// inTest calls a host function that only fntest provides.
+// inTest calls a host function that no node provides to native tests.
 func inTest(function string, arguments ...any) nodeResult {
-	if native.Host == nil {
+	call := newCall(function, arguments)
+	switch function {
+	case "last_error":
+		stored, _ := lastErrors.Load(goroutineID())
+		data, _ := stored.([]byte)
+		return nodeResult{Bytes: data}
+	case "log_warn", "log_handler_failure":
+		logInfo(raw(call.Bytes[0]))
 		return nodeResult{}
 	}
-	return nodeResult(native.Host(newCall(function, arguments)))
+	if native.Host == nil {
+		return nodeResult{}.recorded()
+	}
+	return nodeResult(native.Host(call)).recorded()
 }
 
 func nodeURL() string { return strings.TrimRight(os.Getenv("ORAMA_API_URL"), "/") }
@@ -67,13 +78,40 @@ func onNode(function string, arguments ...any) (result nodeResult) {
 			// 0 would be the size of an empty file.
 			result.Number = -1
 		}
-		return result
+		if function != "cache_get" {
+			result.LastError = &native.Error{Code: "UNAVAILABLE", Message: "there is no node: use fntest, or set ORAMA_API_URL"}
+		}
+		return result.recorded()
 	}
 	if err := postToNode(newCall(function, arguments), &result); err != nil {
 		panic(fmt.Sprintf("%s at ORAMA_API_URL, with the API key in ORAMA_TOKEN: %v", function, err))
 	}
 	if result.Warning != "" {
 		fmt.Fprintln(os.Stderr, result.Warning)
+	}
+	return result.recorded()
+}
+
+// lastErrors has the error of each goroutine's latest call. A lock would not do, because a fake may call the SDK.
+var lastErrors sync.Map
+
+func goroutineID() string {
+	// A stack trace starts with "goroutine 7 [running]".
+	trace := make([]byte, 64)
+	return strings.Fields(string(trace[:runtime.Stack(trace, false)]))[1]
+}
+
+// recorded keeps the error of a call for last_error.
+func (result nodeResult) recorded() nodeResult {
+	if result.LastError == nil && result.Warning != "" {
+		result.LastError = &native.Error{Code: "INTERNAL", Message: result.Warning}
+	}
+	if result.LastError == nil {
+		lastErrors.Delete(goroutineID())
+	} else {
+		// These are strings and a bool.
+		data, _ := json.Marshal(result.LastError)
+		lastErrors.Store(goroutineID(), data)
 	}
 	return result
 }
@@ -139,9 +177,11 @@ func (result nodeResult) kept() uint64 {
 	return pending.last
 }
 
-func lockHost() struct{} { return struct{}{} }
+func lockHost() hostLock { return hostLock{} }
 
-func takeResult(_ struct{}, result uint64) []byte {
+func (hostLock) unlock() {}
+
+func takeBuffer(result uint64) []byte {
 	pending.Lock()
 	defer pending.Unlock()
 	defer delete(pending.results, result)

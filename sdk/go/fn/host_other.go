@@ -178,10 +178,6 @@ func functionInvokeAsync(name unsafe.Pointer, nameLen uint32, input unsafe.Point
 	return uint32(inTest("function_invoke_async", at(name, nameLen), at(input, inputLen)).Number)
 }
 
-func functionInvokeLastError() uint64 {
-	return inTest("function_invoke_last_error").kept()
-}
-
 func getCallerClaim(name unsafe.Pointer, nameLen uint32) uint64 {
 	return inTest("get_caller_claim", at(name, nameLen)).kept()
 }
@@ -228,6 +224,18 @@ func httpFetch(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlL
 
 func issueToken(request unsafe.Pointer, requestLen uint32) uint64 {
 	return onNode("issue_token", at(request, requestLen)).kept()
+}
+
+func lastError() uint64 {
+	return inTest("last_error").kept()
+}
+
+func logHandlerFailure(message unsafe.Pointer, messageLen uint32) {
+	inTest("log_handler_failure", at(message, messageLen))
+}
+
+func logWarn(message unsafe.Pointer, messageLen uint32) {
+	inTest("log_warn", at(message, messageLen))
 }
 
 func nextInvocation(exitCode uint32) uint32 {
@@ -302,12 +310,20 @@ func wsBroadcast(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dat
 	return uint32(inTest("ws_broadcast", at(topic, topicLen), at(data, dataLen)).Number)
 }
 
+func wsDisconnectUser(subject unsafe.Pointer, subjectLen uint32) uint32 {
+	return uint32(inTest("ws_disconnect_user", at(subject, subjectLen)).Number)
+}
+
 func wsPubsubBridge(client unsafe.Pointer, clientLen uint32, topic unsafe.Pointer, topicLen uint32) uint32 {
 	return uint32(inTest("ws_pubsub_bridge", at(client, clientLen), at(topic, topicLen)).Number)
 }
 
 func wsPubsubUnbridge(client unsafe.Pointer, clientLen uint32, topic unsafe.Pointer, topicLen uint32) uint32 {
 	return uint32(inTest("ws_pubsub_unbridge", at(client, clientLen), at(topic, topicLen)).Number)
+}
+
+func wsPubsubUnbridgeUser(subject unsafe.Pointer, subjectLen uint32, topic unsafe.Pointer, topicLen uint32) uint32 {
+	return uint32(inTest("ws_pubsub_unbridge_user", at(subject, subjectLen), at(topic, topicLen)).Number)
 }
 
 func wsSend(client unsafe.Pointer, clientLen uint32, data unsafe.Pointer, dataLen uint32) uint32 {

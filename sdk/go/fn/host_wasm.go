@@ -133,9 +133,6 @@ func functionInvoke(name unsafe.Pointer, nameLen uint32, input unsafe.Pointer, i
 //go:wasmimport env function_invoke_async
 func functionInvokeAsync(name unsafe.Pointer, nameLen uint32, input unsafe.Pointer, inputLen uint32) uint32
 
-//go:wasmimport env function_invoke_last_error
-func functionInvokeLastError() uint64
-
 //go:wasmimport env get_caller_claim
 func getCallerClaim(name unsafe.Pointer, nameLen uint32) uint64
 
@@ -172,11 +169,20 @@ func httpFetch(method unsafe.Pointer, methodLen uint32, url unsafe.Pointer, urlL
 //go:wasmimport env issue_token
 func issueToken(request unsafe.Pointer, requestLen uint32) uint64
 
+//go:wasmimport env last_error
+func lastError() uint64
+
 //go:wasmimport env log_error
 func logError(message unsafe.Pointer, messageLen uint32)
 
+//go:wasmimport env log_handler_failure
+func logHandlerFailure(message unsafe.Pointer, messageLen uint32)
+
 //go:wasmimport env log_info
 func logInfo(message unsafe.Pointer, messageLen uint32)
+
+//go:wasmimport env log_warn
+func logWarn(message unsafe.Pointer, messageLen uint32)
 
 //go:wasmimport env next_invocation
 func nextInvocation(exitCode uint32) uint32
@@ -232,11 +238,17 @@ func workflowStep(request unsafe.Pointer, requestLen uint32, payload unsafe.Poin
 //go:wasmimport env ws_broadcast
 func wsBroadcast(topic unsafe.Pointer, topicLen uint32, data unsafe.Pointer, dataLen uint32) uint32
 
+//go:wasmimport env ws_disconnect_user
+func wsDisconnectUser(subject unsafe.Pointer, subjectLen uint32) uint32
+
 //go:wasmimport env ws_pubsub_bridge
 func wsPubsubBridge(client unsafe.Pointer, clientLen uint32, topic unsafe.Pointer, topicLen uint32) uint32
 
 //go:wasmimport env ws_pubsub_unbridge
 func wsPubsubUnbridge(client unsafe.Pointer, clientLen uint32, topic unsafe.Pointer, topicLen uint32) uint32
+
+//go:wasmimport env ws_pubsub_unbridge_user
+func wsPubsubUnbridgeUser(subject unsafe.Pointer, subjectLen uint32, topic unsafe.Pointer, topicLen uint32) uint32
 
 //go:wasmimport env ws_send
 func wsSend(client unsafe.Pointer, clientLen uint32, data unsafe.Pointer, dataLen uint32) uint32

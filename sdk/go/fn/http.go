@@ -3,7 +3,9 @@ package fn
 import (
 	"encoding/json"
 	"sort"
+	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // Request is an outbound HTTP request for Fetch.
@@ -43,6 +45,9 @@ func (r Response) JSON(into any) error { return json.Unmarshal(r.Body, into) }
 //
 //	response, err := fn.Fetch(fn.Request{URL: "https://example.com/rates.json"})
 func Fetch(request Request) (Response, error) {
+	if err := checkHeaders("fetch", request.Headers); err != nil {
+		return Response{}, err
+	}
 	headers, body, err := message(request.Headers, request.Body)
 	if err != nil {
 		return Response{}, invalid("fetch", err)
@@ -51,11 +56,13 @@ func Fetch(request Request) (Response, error) {
 	url, urlLen := text(request.URL)
 	list, listLen := raw(headers)
 	bytes, bytesLen := raw(body)
-	return parseResponse(takeResult(lockHost(), httpFetch(method, methodLen, url, urlLen, list, listLen, bytes, bytesLen)))
+	lock := lockHost()
+	defer lock.unlock()
+	return parseResponse(lock, takeBuffer(httpFetch(method, methodLen, url, urlLen, list, listLen, bytes, bytesLen)))
 }
 
 // parseResponse decodes the result of http_fetch.
-func parseResponse(data []byte) (Response, error) {
+func parseResponse(lock hostLock, data []byte) (Response, error) {
 	var parsed struct {
 		Status  int                 `json:"status"`
 		Headers map[string][]string `json:"headers"`
@@ -65,13 +72,13 @@ func parseResponse(data []byte) (Response, error) {
 		Error string `json:"error"`
 	}
 	if len(data) == 0 {
-		return Response{}, &Error{Call: "fetch", Message: "the platform returned no response"}
+		return Response{}, lock.failure("fetch")
 	}
 	if err := json.Unmarshal(data, &parsed); err != nil {
-		return Response{}, &Error{Call: "fetch", Message: "invalid platform response: " + err.Error()}
+		return Response{}, &Error{Call: "fetch", Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
 	}
 	if parsed.Error != "" {
-		return Response{Status: parsed.Status}, &Error{Call: "fetch", Message: parsed.Error}
+		return Response{Status: parsed.Status}, lock.envelopeError("fetch", "", parsed.Error)
 	}
 	if parsed.Bytes == nil {
 		parsed.Bytes = []byte(parsed.Body)
@@ -96,16 +103,40 @@ func SetResponseHeaders(status int, headers map[string][]string, body any) error
 
 // Stream appends to the body of the response that SetResponse started. With `stream: true` in function.yaml the
 // data is sent immediately, and Stream blocks while the client is not reading.
-func Stream(data []byte) error { return checkSuccess("stream", streamHTTPResponse(raw(data))) }
+func Stream(data []byte) error {
+	return checkSuccess("stream", lockHost(), streamHTTPResponse(raw(data)))
+}
 
 func setResponse[Value string | []string](status int, headers map[string]Value, body any) error {
+	if err := checkHeaders("set response", headers); err != nil {
+		return err
+	}
 	list, content, err := message(headers, body)
 	if err != nil {
 		return invalid("set response", err)
 	}
 	fields, fieldsLen := raw(list)
 	bytes, bytesLen := raw(content)
-	return checkSuccess("set response", setHTTPResponse(uint32(status), fields, fieldsLen, bytes, bytesLen))
+	return checkSuccess("set response", lockHost(), setHTTPResponse(uint32(status), fields, fieldsLen, bytes, bytesLen))
+}
+
+// checkHeaders does not quote a value, which may be a credential.
+func checkHeaders[Value string | []string](call string, headers map[string]Value) error {
+	for name, value := range headers {
+		isValid := utf8.ValidString(name)
+		switch value := any(value).(type) {
+		case string:
+			isValid = isValid && utf8.ValidString(value)
+		case []string:
+			for _, item := range value {
+				isValid = isValid && utf8.ValidString(item)
+			}
+		}
+		if !isValid {
+			return invalidArgument(call, "the header "+strconv.Quote(name)+" is not UTF-8")
+		}
+	}
+	return nil
 }
 
 // message encodes the headers, as a JSON object, and the body.

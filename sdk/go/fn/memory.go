@@ -17,3 +17,19 @@ func raw(b []byte) (unsafe.Pointer, uint32) {
 	}
 	return unsafe.Pointer(unsafe.SliceData(b)), uint32(len(b))
 }
+
+// hostLock is the result of lockHost, which precedes every host call that can fail. As an earlier argument than the
+// call's result, it is taken before the call is made.
+type hostLock struct{}
+
+// takeResult returns the result of a host call that cannot fail in Go, and releases the lock.
+func takeResult(lock hostLock, packed uint64) []byte {
+	defer lock.unlock()
+	return takeBuffer(packed)
+}
+
+// takeNumber returns the result of a host call that has no error to read, and releases the lock.
+func takeNumber[T uint32 | int64](lock hostLock, number T) T {
+	lock.unlock()
+	return number
+}

@@ -5,8 +5,9 @@ package fn
 import (
 	"runtime"
 	"runtime/debug"
-	"sync"
 	"unsafe"
+
+	"orama/fn/internal/turn"
 )
 
 // Keeps the buffers from malloc alive until they are taken.
@@ -25,20 +26,12 @@ func malloc(size uint32) unsafe.Pointer {
 	return start
 }
 
-var hostMutex sync.Mutex
-
-// lockHost waits until no other goroutine is receiving a result. While the host calls the allocator, Go may collect
-// garbage and run other goroutines, whose host calls could not return bytes.
-func lockHost() struct{} {
-	hostMutex.Lock()
-	return struct{}{}
+func lockHost() hostLock {
+	turn.HostCall.Lock()
+	return hostLock{}
 }
 
-// takeResult returns the result of a host call and releases the lock.
-func takeResult(_ struct{}, packed uint64) []byte {
-	defer hostMutex.Unlock()
-	return takeBuffer(packed)
-}
+func (hostLock) unlock() { turn.HostCall.Unlock() }
 
 // takeBuffer takes ownership of a byte result: pointer<<32 | length, or 0 for none.
 func takeBuffer(packed uint64) []byte {

@@ -10,9 +10,9 @@ import "unsafe"
 func free(start unsafe.Pointer)
 
 // lockHost is needed only in standard Go, which may run other goroutines while the host calls the allocator.
-func lockHost() struct{} { return struct{}{} }
+func lockHost() hostLock { return hostLock{} }
 
-func takeResult(_ struct{}, packed uint64) []byte { return takeBuffer(packed) }
+func (hostLock) unlock() {}
 
 // takeBuffer takes ownership of a byte result: pointer<<32 | length, or 0 for none.
 func takeBuffer(packed uint64) []byte {

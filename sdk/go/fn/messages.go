@@ -3,6 +3,7 @@ package fn
 import (
 	"bytes"
 	"encoding/json"
+	"reflect"
 )
 
 // Event is the input of a function invoked by a pub/sub trigger:
@@ -12,8 +13,11 @@ type Event[Data any] struct {
 	// ID stays the same when the event is redelivered, for example after a failure.
 	ID    string `json:"event_id"`
 	Topic string `json:"topic"`
-	Data  Data   `json:"data"`
-	// Bytes is the payload if it is binary. Data is then empty.
+	// Data is the decoded message if that is JSON, and otherwise its text. It is empty for a binary message.
+	// With Handle, Event[json.RawMessage] accepts every message.
+	Data Data `json:"data"`
+	// Bytes is the message exactly as it was published. Handle, HandleJSON and ParseJSON set it; json.Unmarshal does so
+	// only for a message that is not UTF-8.
 	Bytes     []byte `json:"data_base64"`
 	Namespace string `json:"namespace"`
 	// Depth is 1 for an external message, and higher for messages published by triggered functions.
@@ -22,6 +26,46 @@ type Event[Data any] struct {
 	Timestamp int64 `json:"timestamp"`
 	// Sender is the end user who published the message. It is empty if an API key or a function did.
 	Sender string `json:"sender"`
+}
+
+// completeEvent sets the Bytes of an Event that was decoded from the envelope. An UnmarshalJSON method would take over
+// the decoding of every struct that embeds an Event.
+func completeEvent(envelope []byte, into any) {
+	if pointer := reflect.ValueOf(into).Elem(); pointer.Kind() == reflect.Ptr && !pointer.IsNil() {
+		into = pointer.Interface()
+	}
+	// Other input may have left nil a pointer through which the Event is embedded.
+	if event, ok := into.(interface{ setBytes([]byte) }); ok && bytes.Contains(envelope, []byte(`"topic"`)) {
+		event.setBytes(envelope)
+	}
+}
+
+func (e *Event[Data]) setBytes(envelope []byte) {
+	if e == nil || e.Topic == "" {
+		return
+	}
+	var data, exactText []byte
+	in := jsonReader{data: envelope}
+	for ok := in.enter('{'); ok && in.more(); {
+		name := in.text()
+		value := in.raw()
+		switch {
+		case name == "data_base64" && string(value) != "null":
+			return
+		case name == "data_text":
+			exactText = value
+		case name == "data":
+			data = value
+		}
+	}
+	if exactText != nil {
+		data = exactText
+	}
+	if message := (jsonReader{data: data}); message.peek() == '"' {
+		e.Bytes = []byte(message.text())
+	} else {
+		e.Bytes = bytes.Clone(data)
+	}
 }
 
 // Message is a topic and a payload. Data is a []byte or a string; other types are sent as JSON.
@@ -39,7 +83,7 @@ func Publish(topic string, data any) error {
 	}
 	topicPtr, topicLen := text(topic)
 	bytes, bytesLen := raw(message)
-	return checkSuccess("publish", pubsubPublish(topicPtr, topicLen, bytes, bytesLen))
+	return checkSuccess("publish", lockHost(), pubsubPublish(topicPtr, topicLen, bytes, bytesLen))
 }
 
 // PublishBatch publishes up to 100 messages. It is not atomic: after an error, some may have been sent.
@@ -57,11 +101,11 @@ func PublishBatch(messages ...Message) error {
 		// An empty message is valid.
 		batch[i] = message{messages[i].Topic, append([]byte{}, data...)}
 	}
-	request, err := json.Marshal(batch)
+	request, err := encodeJSON(batch)
 	if err != nil {
 		return invalid("publish", err)
 	}
-	return checkSuccess("publish", pubsubPublishBatch(raw(request)))
+	return checkSuccess("publish", lockHost(), pubsubPublishBatch(raw(request)))
 }
 
 // Committed is the result of ExecAndPublish.
@@ -89,8 +133,7 @@ func ExecAndPublish(topic string, message any, statements ...Statement) (Committ
 	list, listLen := text(ops)
 	topicPtr, topicLen := text(topic)
 	template, templateLen := raw(data)
-	result := takeResult(lockHost(), execAndPublish(list, listLen, topicPtr, topicLen, template, templateLen))
-	response, err := envelope(call, result)
+	response, err := sqlResult(call, lockHost(), execAndPublish(list, listLen, topicPtr, topicLen, template, templateLen))
 	if err != nil {
 		return Committed{}, err
 	}
@@ -105,13 +148,13 @@ func ExecAndPublish(topic string, message any, statements ...Statement) (Committ
 // changes no text.
 func ExecAndPublishJSON(topic string, message any, statements ...Statement) (Committed, error) {
 	const call = "exec and publish"
-	data, err := json.Marshal(message)
+	data, err := encodeJSON(message)
 	if err != nil {
 		return Committed{}, invalid(call, err)
 	}
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(data, &fields) != nil || fields == nil {
-		return Committed{}, &Error{Call: call, Message: "the message must be a JSON object"}
+		return Committed{}, invalidArgument(call, "the message must be a JSON object")
 	}
 	delete(fields, "seq")
 	if data, err = json.Marshal(fields); err != nil {

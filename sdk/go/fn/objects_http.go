@@ -38,16 +38,19 @@ func (r *ObjectRequest) Accept(tags ...string) (ObjectSocket, error) {
 	if r.socket != 0 {
 		return ObjectSocket{}, &Error{Call: "accept", Message: "the request has a socket already"}
 	}
-	client := websocketPair()
-	if client == 0 {
-		return ObjectSocket{}, &Error{Call: "accept", Message: "the object holds too many sockets"}
+	if err := checkTexts("accept", tags...); err != nil {
+		return ObjectSocket{}, err
+	}
+	client, err := requiredNumber("accept", lockHost(), websocketPair())
+	if err != nil {
+		return ObjectSocket{}, err
 	}
 	list, listLen := raw(appendTexts(nil, tags))
-	id := durableSocketAccept(client+1, 1, list, listLen)
-	if id == 0 {
+	id, err := requiredNumber("accept", lockHost(), durableSocketAccept(client+1, 1, list, listLen))
+	if err != nil {
 		websocketRelease(client)
 		websocketRelease(client + 1)
-		return ObjectSocket{}, &Error{Call: "accept", Message: "the tags, the sockets or their memory exceed a limit"}
+		return ObjectSocket{}, err
 	}
 	r.socket = client
 	return ObjectSocket{id}, nil
@@ -69,9 +72,12 @@ func serveObjectRequest(
 ) (reply objectReply, err error) {
 	request := newObjectRequest(message)
 	if event.hasBody {
-		body := operation(durableBodyStart(event.number))
-		request.Body, err = readBody(body)
-		fdClose(uint32(body))
+		var body uint32
+		if body, err = requiredNumber("request body", lockHost(), durableBodyStart(event.number)); err != nil {
+			return reply, err
+		}
+		request.Body, err = readBody(operation(body))
+		fdClose(body)
 		if err == errBodyTooLarge {
 			handler = func(*ObjectRequest) (Response, error) { return Response{}, Fail(413, errBodyTooLarge.Error()) }
 		} else if err != nil {
@@ -125,6 +131,12 @@ func respond(request *ObjectRequest, handler func(*ObjectRequest) (Response, err
 // Fetch sends a request to the object's Fetch handler, and waits for the whole response of up to 32 MiB. The URL may be
 // a path. Redirects are not followed.
 func (s *Stub) Fetch(request Request) (Response, error) {
+	if err := checkTexts("fetch", request.URL); err != nil {
+		return Response{}, err
+	}
+	if err := checkHeaders("fetch", request.Headers); err != nil {
+		return Response{}, err
+	}
 	sent := ObjectRequest{URL: request.URL}
 	if !strings.Contains(sent.URL, "://") || strings.HasPrefix(sent.URL, "/") {
 		sent.URL = "http://object/" + strings.TrimPrefix(sent.URL, "/")
@@ -137,7 +149,7 @@ func (s *Stub) Fetch(request Request) (Response, error) {
 		sent.Headers[name] = []string{value}
 	}
 	if sent.IsUpgrade() {
-		return Response{}, &Error{Call: "fetch", Message: "Go cannot be the client of a WebSocket: use Forward"}
+		return Response{}, invalidArgument("fetch", "Go cannot be the client of a WebSocket: use Forward")
 	}
 	switch request.Body.(type) {
 	case nil, []byte, string:
@@ -177,11 +189,11 @@ func (s *Stub) Forward(body []byte) error {
 		return SetResponseHeaders(response.Status, response.Headers, response.Body)
 	}
 	headers, headersLen := raw(appendHeaders(nil, response.Headers))
-	success := websocketRespond(socket, headers, headersLen)
-	if success != 1 {
+	err = checkSuccess("forward", lockHost(), websocketRespond(socket, headers, headersLen))
+	if err != nil {
 		websocketRelease(socket)
 	}
-	return checkSuccess("forward", success)
+	return err
 }
 
 // incomingURL returns the URL that a function in JavaScript would see.

@@ -37,7 +37,7 @@ func ServeObjects(classes ...AnyClass) {
 	}
 	class, object := parseSelf(takeResult(lockHost(), durableSelf()))
 	turn.Hook = object.sealTurn
-	mailbox := operation(durableMailboxStart())
+	mailbox := operation(takeNumber(lockHost(), durableMailboxStart()))
 	var handle eventHandler
 	if object.constructsFirst {
 		handle = construct(classes, class, object)
@@ -51,7 +51,7 @@ func ServeObjects(classes ...AnyClass) {
 			runEvent(handle, event)
 		}
 		// Nothing runs between events, so the object is idle and may hibernate.
-		durableSeal(1)
+		seal(1)
 		if !hasEvent {
 			if _, _, err := readFrame(mailbox); err != nil {
 				os.Exit(0)
@@ -67,7 +67,7 @@ func construct(classes []AnyClass, name string, object *Object) eventHandler {
 			if err != nil {
 				object.Abort(err)
 			}
-			durableSeal(0)
+			seal(0)
 			return handle
 		}
 	}
@@ -85,6 +85,7 @@ func runEvent(handle eventHandler, event objectEvent) {
 		}
 	}
 	message, messageLen := raw(reply.message)
+	defer lockHost().unlock()
 	if reply.socket == 0 {
 		durableReply(event.number, reply.outcome, message, messageLen)
 	} else {
@@ -92,11 +93,16 @@ func runEvent(handle eventHandler, event objectEvent) {
 	}
 }
 
+func seal(idle uint32) {
+	defer lockHost().unlock()
+	durableSeal(idle)
+}
+
 func (o *Object) sealTurn() error {
 	if o.transactions > 0 {
 		return errors.New("a transaction cannot wait for anything outside its object")
 	}
-	durableSeal(0)
+	seal(0)
 	return nil
 }
 

@@ -218,9 +218,9 @@ func errUnknownMessage() error {
 
 // packValue encodes a value for storage or for a message: the byte 0, and JSON.
 func packValue(value any) ([]byte, error) {
-	data, err := json.Marshal(value)
+	data, err := encodeJSON(value)
 	if err != nil {
-		return nil, errors.New("the value cannot be encoded as JSON: " + err.Error())
+		return nil, err
 	}
 	return append(append(make([]byte, 0, 1+len(data)), 0), data...), nil
 }

@@ -35,15 +35,16 @@ func (o *Object) SetAutoResponse(request, response string) error {
 	if err := needsNode(); err != nil {
 		return err
 	}
+	if err := checkTexts("set auto response", request, response); err != nil {
+		return err
+	}
 	pair := []byte("null")
 	if request != "" {
 		pair = appendQuoted([]byte(`{"request":`), request)
 		pair = append(appendQuoted(append(pair, `,"response":`...), response), '}')
 	}
-	if durableSocketConfigure(text(`{"eventTimeout":null,"autoResponse":`+string(pair)+"}")) != 1 {
-		return &Error{Call: "set auto response", Message: "a text exceeds the limit of 2,048 bytes"}
-	}
-	return nil
+	configuration := `{"eventTimeout":null,"autoResponse":` + string(pair) + "}"
+	return checkSuccess("set auto response", lockHost(), durableSocketConfigure(text(configuration)))
 }
 
 // Send sends a []byte as a binary message, a string as a text, and other types as a text of JSON. The message leaves
@@ -62,22 +63,22 @@ func (s ObjectSocket) Send(message any) error {
 // Close closes the socket after the messages sent so far. The reason has up to 123 bytes.
 func (s ObjectSocket) Close(code int, reason string) error {
 	if code < 1000 || code > 4999 {
-		return &Error{Call: "close", Message: "the code must be from 1000 to 4999"}
+		return invalidArgument("close", "the code must be from 1000 to 4999")
 	}
 	return s.send("close", kinds.Close, append([]byte{byte(code >> 8), byte(code)}, reason...))
 }
 
 func (s ObjectSocket) send(call string, kind uint32, payload []byte) error {
 	data, dataLen := raw(payload)
-	switch durableSocketSend(s.id, kind, data, dataLen) {
+	switch takeNumber(lockHost(), durableSocketSend(s.id, kind, data, dataLen)) {
 	case 0:
 		return needsNode()
 	case 2:
-		return &Error{Call: call, Message: "the message exceeds the limit of 32 MiB"}
+		return &Error{Call: call, Code: "PAYLOAD_TOO_LARGE", Message: "the message exceeds the limit of 32 MiB"}
 	case 3:
-		return &Error{Call: call, Message: "the node has no memory for the message"}
+		return &Error{Call: call, Code: "UNAVAILABLE", Message: "the node has no memory for the message"}
 	}
-	return &Error{Call: call, Message: "the text, the close code or the reason is not valid"}
+	return invalidArgument(call, "the text, the close code or the reason is not valid")
 }
 
 // Tags returns the tags that the socket was accepted with.
@@ -112,10 +113,7 @@ func (s ObjectSocket) SetAttachment(value any) error {
 		return err
 	}
 	data, dataLen := raw(packed)
-	if durableSocketAttach(s.id, data, dataLen) != 1 {
-		return &Error{Call: "set attachment", Message: "it exceeds 16 KiB or the node's memory, or the socket is closed"}
-	}
-	return nil
+	return checkSuccess("set attachment", lockHost(), durableSocketAttach(s.id, data, dataLen))
 }
 
 func (s ObjectSocket) describe() (head, attachment []byte) {

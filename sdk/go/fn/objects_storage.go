@@ -39,7 +39,10 @@ func needsNode() error {
 
 // Get decodes the value of a key into a pointer, with encoding/json. It returns false if the key does not exist.
 func (o *Object) Get(key string, into any) (found bool, err error) {
-	packed := takeResult(lockHost(), durableGet(text(key)))
+	packed, err := optionalBytes("get", lockHost(), durableGet(text(key)))
+	if err != nil {
+		return false, err
+	}
 	if len(packed) == 0 {
 		return false, needsNode()
 	}
@@ -54,25 +57,30 @@ func (o *Object) Put(key string, value any) error {
 	}
 	name, nameLen := text(key)
 	data, dataLen := raw(packed)
-	switch durablePut(name, nameLen, data, dataLen) {
+	switch takeNumber(lockHost(), durablePut(name, nameLen, data, dataLen)) {
 	case 0:
 		return needsNode()
 	case 1:
-		return &Error{Call: "put", Message: "the namespace's storage for Durable Objects is full"}
+		return &Error{
+			Call: "put", Code: "STORAGE_QUOTA_EXCEEDED", Message: "the namespace's storage for Durable Objects is full",
+		}
 	case 2:
-		return &Error{Call: "put", Message: "the writes that commit together are too large"}
+		return &Error{Call: "put", Code: "PAYLOAD_TOO_LARGE", Message: "the writes that commit together are too large"}
 	}
-	return &Error{Call: "put", Message: "the key or the value is too large"}
+	return &Error{Call: "put", Code: "PAYLOAD_TOO_LARGE", Message: "the key or the value is too large"}
 }
 
 // Delete deletes a key, and reports whether it existed.
-func (o *Object) Delete(key string) bool { return durableDelete(text(key)) == 1 }
+func (o *Object) Delete(key string) bool {
+	return takeNumber(lockHost(), durableDelete(text(key))) == 1
+}
 
 // DeleteAll deletes all keys and the alarm. It is not allowed in a transaction.
 func (o *Object) DeleteAll() error {
 	if o.transactions > 0 {
 		return &Error{Call: "delete all", Message: "it is not allowed in a transaction"}
 	}
+	defer lockHost().unlock()
 	durableDeleteAll()
 	return needsNode()
 }
@@ -179,12 +187,12 @@ func (o *Object) Transaction(change func() error) error {
 	if err := needsNode(); err != nil {
 		return err
 	}
-	durableTransaction(begin)
+	changeTransaction(begin)
 	o.transactions++
 	end := uint32(rollBack)
 	defer func() {
 		o.transactions--
-		durableTransaction(end)
+		changeTransaction(end)
 	}()
 	err := change()
 	if err == nil {
@@ -193,9 +201,14 @@ func (o *Object) Transaction(change func() error) error {
 	return err
 }
 
+func changeTransaction(op uint32) {
+	defer lockHost().unlock()
+	durableTransaction(op)
+}
+
 // GetAlarm returns the time of the alarm, if one is set.
 func (o *Object) GetAlarm() (at time.Time, isSet bool) {
-	if milliseconds := durableGetAlarm(); milliseconds >= 0 && needsNode() == nil {
+	if milliseconds := takeNumber(lockHost(), durableGetAlarm()); milliseconds >= 0 && needsNode() == nil {
 		return time.UnixMilli(milliseconds), true
 	}
 	return time.Time{}, false
@@ -209,12 +222,16 @@ func (o *Object) SetAlarm(at time.Time) error {
 	if !o.hasAlarmHandler {
 		return &Error{Call: "set alarm", Message: "the class has no Alarm handler"}
 	}
+	defer lockHost().unlock()
 	durableSetAlarm(max(at.UnixMilli(), 0))
 	return nil
 }
 
 // DeleteAlarm cancels the alarm.
-func (o *Object) DeleteAlarm() { durableSetAlarm(-1) }
+func (o *Object) DeleteAlarm() {
+	defer lockHost().unlock()
+	durableSetAlarm(-1)
+}
 
 // CommitWith adds statements for the namespace's database to the object's next commit: they and the object's writes
 // all happen, or none. They return nothing. If one fails, the object is reset to its last commit.
@@ -223,6 +240,9 @@ func (o *Object) DeleteAlarm() { durableSetAlarm(-1) }
 func (o *Object) CommitWith(statements ...Statement) (err error) {
 	list := []byte{'['}
 	for _, statement := range statements {
+		if err := checkTexts("commit with", statement.sql); err != nil {
+			return err
+		}
 		list = appendQuoted(append(appendComma(list), `{"sql":`...), statement.sql)
 		if list, err = appendArguments(append(list, `,"args":`...), statement.args); err != nil {
 			return invalid("commit with", err)
@@ -235,7 +255,7 @@ func (o *Object) CommitWith(statements ...Statement) (err error) {
 // CommitWithMessage is like CommitWith for a message to a queue. The body is sent as JSON, and the delay is rounded up
 // to seconds.
 func (o *Object) CommitWithMessage(queue string, body any, delay time.Duration) error {
-	data, err := json.Marshal(body)
+	data, err := encodeJSON(body)
 	if err != nil {
 		return invalid("commit with", err)
 	}
@@ -247,8 +267,10 @@ func (o *Object) CommitWithMessage(queue string, body any, delay time.Duration) 
 
 func commitWith(kind uint32, request []byte) error {
 	data, dataLen := raw(request)
-	if problem := takeResult(lockHost(), durableCommitWith(kind, data, dataLen)); len(problem) > 0 {
-		return &Error{Call: "commit with", Message: string(problem)}
+	lock := lockHost()
+	defer lock.unlock()
+	if problem := takeBuffer(durableCommitWith(kind, data, dataLen)); len(problem) > 0 {
+		return lock.envelopeError("commit with", "", string(problem))
 	}
 	return needsNode()
 }

@@ -72,13 +72,15 @@ func (c ObjectClass) stub(kind uint32, input string) (*Stub, error) {
 	binding, bindingLen := text(string(target) + "}")
 	// JSON replaces invalid UTF-8 in the name of a call, and the id must match that name.
 	name, nameLen := text(string([]rune(input)))
-	result := takeResult(lockHost(), durableID(binding, bindingLen, kind, name, nameLen))
+	lock := lockHost()
+	defer lock.unlock()
+	result := takeBuffer(durableID(binding, bindingLen, kind, name, nameLen))
 	if len(result) == 0 {
-		return nil, &Error{Call: "object id", Message: "the platform returned no response"}
+		return nil, lock.failure("object id")
 	}
 	const failed = 1
 	if result[0] == failed {
-		return nil, &Error{Call: "object id", Message: string(result[1:])}
+		return nil, lock.envelopeError("object id", "", string(result[1:]))
 	}
 	id := string(result[1:])
 	return &Stub{id: id, target: appendQuoted(append(target, `,"id":`...), id)}, nil
@@ -138,9 +140,9 @@ func (s *Stub) send(label string, message []byte, isUpgrade bool) (reply objectM
 	request = strconv.AppendBool(append(request, `,"upgrade":`...), isUpgrade)
 	head, headLen := raw(append(request, '}'))
 	data, dataLen := raw(message)
-	descriptor := durableCallStart(head, headLen, data, dataLen)
-	if descriptor == 0 {
-		return reply, 0, errors.New("too many open operations: the limit is 1000")
+	descriptor, err := requiredNumber("call", lockHost(), durableCallStart(head, headLen, data, dataLen))
+	if err != nil {
+		return reply, 0, err
 	}
 	defer fdClose(descriptor)
 	if reply, err = s.receive(operation(descriptor)); err != nil {
@@ -150,7 +152,7 @@ func (s *Stub) send(label string, message []byte, isUpgrade bool) (reply objectM
 		return reply, 0, err
 	}
 	if reply.status == switchingProtocols {
-		socket = websocketTake(descriptor)
+		socket = takeNumber(lockHost(), websocketTake(descriptor))
 	}
 	return reply, socket, nil
 }

@@ -11,23 +11,23 @@ func TestHandlerInputAndOutputAreConverted(t *testing.T) {
 	type pair struct{ A, B int }
 	sum := func(in pair) (int, error) { return in.A + in.B, nil }
 	for input, want := range map[string]string{`{"a":1,"b":2}`: "3", "": "0"} {
-		if got, err := callHandler([]byte(input), sum); err != nil || string(got) != want {
+		if got, err := callHandler([]byte(input), sum, decode, handlerOutput); err != nil || string(got) != want {
 			t.Errorf("%q: got %s, %v", input, got, err)
 		}
 	}
-	if _, err := callHandler([]byte("[1]"), sum); err == nil || !strings.Contains(err.Error(), "match the expected JSON") {
+	if _, err := callHandler([]byte("[1]"), sum, decode, handlerOutput); err == nil || !strings.Contains(err.Error(), "match the expected JSON") {
 		t.Errorf("got %v", err)
 	}
 	echo := func(in string) ([]byte, error) { return []byte(in), nil }
-	if got, err := callHandler([]byte("no { JSON"), echo); err != nil || string(got) != "no { JSON" {
+	if got, err := callHandler([]byte("no { JSON"), echo, decode, handlerOutput); err != nil || string(got) != "no { JSON" {
 		t.Errorf("got %s, %v", got, err)
 	}
 	nothing := func(any) (any, error) { return nil, nil }
-	if got, err := callHandler([]byte("[]"), nothing); err != nil || string(got) != "null" {
+	if got, err := callHandler([]byte("[]"), nothing, decode, handlerOutput); err != nil || string(got) != "null" {
 		t.Errorf("got %s, %v", got, err)
 	}
 	reject := func(any) (any, error) { return 1, errors.New("no") }
-	if got, err := callHandler(nil, reject); err == nil || got != nil {
+	if got, err := callHandler(nil, reject, decode, handlerOutput); err == nil || got != nil {
 		t.Errorf("got %s, %v", got, err)
 	}
 }
@@ -67,28 +67,28 @@ func TestJSONBodyGetsADefaultContentType(t *testing.T) {
 }
 
 func TestResponsesKeepTheirBytes(t *testing.T) {
-	got, err := parseResponse([]byte(`{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}`))
+	got, err := parseResponse(hostLock{}, []byte(`{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}`))
 	want := Response{Status: 404, Headers: map[string][]string{"Set-Cookie": {"a", "b"}}, Body: []byte("é")}
 	if err != nil || !reflect.DeepEqual(got, want) || got.Header("set-cookie") != "a" || got.Header("Etag") != "" {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if got, err := parseResponse([]byte(`{"status":200,"body":"\ufffd","body_base64":"/w=="}`)); err != nil || string(got.Body) != "\xff" {
+	if got, err := parseResponse(hostLock{}, []byte(`{"status":200,"body":"\ufffd","body_base64":"/w=="}`)); err != nil || string(got.Body) != "\xff" {
 		t.Errorf("got %+v, %v", got, err)
 	}
-	if _, err := parseResponse([]byte(`{"status":0,"error":"refused"}`)); err == nil || err.Error() != "fetch: refused" {
+	if _, err := parseResponse(hostLock{}, []byte(`{"status":0,"error":"refused"}`)); err == nil || err.Error() != "fetch: refused" {
 		t.Errorf("got %v", err)
 	}
-	if _, err := parseResponse(nil); err == nil {
+	if _, err := parseResponse(hostLock{}, nil); err == nil {
 		t.Error("an empty result was accepted as a response")
 	}
 }
 
 func TestFailedPushDeliveryIsAnError(t *testing.T) {
-	all, err := parseDeliveries([]byte(`{"ok":true,"devices_attempted":0,"devices_succeeded":0,"results":[]}`))
+	all, err := parseDeliveries(hostLock{}, []byte(`{"ok":true,"devices_attempted":0,"devices_succeeded":0,"results":[]}`))
 	if err != nil || len(all) != 0 {
 		t.Errorf("got %v, %v", all, err)
 	}
-	some, err := parseDeliveries([]byte(`{"ok":false,"results":[{"device_id":"a","unregistered":true},{"device_id":"b","reason":"timeout","message":"no answer"}]}`))
+	some, err := parseDeliveries(hostLock{}, []byte(`{"ok":false,"results":[{"device_id":"a","unregistered":true},{"device_id":"b","reason":"timeout","message":"no answer"}]}`))
 	if err == nil || err.Error() != "push: device b was not reached: no answer" || len(some) != 2 || !some[0].Unregistered {
 		t.Errorf("got %v, %v", some, err)
 	}

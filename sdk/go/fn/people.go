@@ -15,7 +15,7 @@ func IssueToken(user string, claims map[string]string, ttl time.Duration) (strin
 		Custom  map[string]string `json:"custom,omitempty"`
 		TTL     int64             `json:"expires_in,omitempty"`
 	}{user, claims, seconds(ttl)}
-	body, err := json.Marshal(request)
+	body, err := encodeJSON(request)
 	if err != nil {
 		return "", invalid("issue token", err)
 	}
@@ -24,28 +24,39 @@ func IssueToken(user string, claims map[string]string, ttl time.Duration) (strin
 		Error string `json:"error"`
 	}
 	bytes, length := raw(body)
-	if err := json.Unmarshal(takeResult(lockHost(), issueToken(bytes, length)), &issued); err != nil {
-		return "", &Error{Call: "issue token", Message: "the platform returned no response"}
+	lock := lockHost()
+	defer lock.unlock()
+	if json.Unmarshal(takeBuffer(issueToken(bytes, length)), &issued) != nil {
+		return "", lock.failure("issue token")
 	}
 	if issued.Error != "" {
-		return "", &Error{Call: "issue token", Message: issued.Error}
+		return "", lock.envelopeError("issue token", "", issued.Error)
 	}
 	return issued.Token, nil
 }
 
 // HashPassword returns a password hash to store.
 func HashPassword(password string) (string, error) {
-	hash := takeResult(lockHost(), hashPassword(text(password)))
-	if len(hash) == 0 {
-		return "", &Error{Call: "hash password", Message: "refused; the log has the reason"}
-	}
-	return string(hash), nil
+	hash, err := requiredBytes("hash password", lockHost(), hashPassword(text(password)))
+	return string(hash), err
 }
 
-// CheckPassword reports whether a password matches a hash. An empty hash returns false after the same delay, so timing
-// does not reveal whether a user exists.
-func CheckPassword(password, hash string) bool {
+// VerifyPassword reports whether a password matches a hash from HashPassword or from bcrypt. A wrong password is no
+// error, but a hash in an unknown format is. An empty hash returns false after the same delay, so timing does not
+// reveal whether a user exists.
+func VerifyPassword(password, hash string) (bool, error) {
 	passwordPtr, passwordLen := text(password)
 	hashPtr, hashLen := text(hash)
-	return checkPassword(passwordPtr, passwordLen, hashPtr, hashLen) == 1
+	matches, err := ambiguousNumber(
+		"verify password", 0, lockHost(), int64(checkPassword(passwordPtr, passwordLen, hashPtr, hashLen)),
+	)
+	return matches == 1, err
+}
+
+// CheckPassword is like VerifyPassword.
+//
+// Deprecated: A failure looks like a wrong password. Use VerifyPassword.
+func CheckPassword(password, hash string) bool {
+	matches, _ := VerifyPassword(password, hash)
+	return matches
 }

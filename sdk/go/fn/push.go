@@ -43,27 +43,29 @@ type Delivery struct {
 // Push sends a notification to all devices of a user. It returns no deliveries if the user has no devices or no
 // push service is configured. An error means that a device was not reached; others may have been.
 func Push(userID string, notification Notification) ([]Delivery, error) {
-	message, err := json.Marshal(notification)
+	message, err := encodeJSON(notification)
 	if err != nil {
 		return nil, invalid("push", err)
 	}
 	user, userLen := text(userID)
 	bytes, bytesLen := raw(message)
-	return parseDeliveries(takeResult(lockHost(), pushSendV2(user, userLen, bytes, bytesLen)))
+	lock := lockHost()
+	defer lock.unlock()
+	return parseDeliveries(lock, takeBuffer(pushSendV2(user, userLen, bytes, bytesLen)))
 }
 
 // parseDeliveries decodes the result of push_send_v2.
-func parseDeliveries(response []byte) ([]Delivery, error) {
+func parseDeliveries(lock hostLock, response []byte) ([]Delivery, error) {
 	var report struct {
 		OK      bool       `json:"ok"`
 		Results []Delivery `json:"results"`
 		Error   string     `json:"error"`
 	}
 	if len(response) == 0 {
-		return nil, &Error{Call: "push", Message: "the platform returned no response"}
+		return nil, lock.failure("push")
 	}
 	if err := json.Unmarshal(response, &report); err != nil {
-		return nil, &Error{Call: "push", Message: "invalid platform response: " + err.Error()}
+		return nil, &Error{Call: "push", Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
 	}
 	if report.OK {
 		return report.Results, nil
@@ -77,5 +79,5 @@ func parseDeliveries(response []byte) ([]Delivery, error) {
 			}
 		}
 	}
-	return report.Results, &Error{Call: "push", Message: report.Error}
+	return report.Results, lock.envelopeError("push", "", report.Error)
 }

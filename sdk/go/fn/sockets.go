@@ -119,12 +119,12 @@ func isClose(err error) bool {
 	return false
 }
 
-// logFailure logs the error of a handler. The first byte 0xFE makes the platform count it.
+// logFailure logs the error of a handler. The platform counts it as a failure, unless it has a 4xx status.
 func logFailure(err error) {
 	if status, _ := exitStatus(err); status >= 400 && status < 500 {
 		LogError(err)
 	} else {
-		LogError("\xfe" + err.Error())
+		logHandlerFailure(text(err.Error()))
 	}
 }
 
@@ -144,7 +144,7 @@ func Send(client string, data any) error {
 	}
 	clientPtr, clientLen := text(client)
 	bytes, bytesLen := raw(frame)
-	return checkSuccess("send", wsSend(clientPtr, clientLen, bytes, bytesLen))
+	return checkSuccess("send", lockHost(), wsSend(clientPtr, clientLen, bytes, bytesLen))
 }
 
 // SendText is like Send, but always sends a text frame.
@@ -160,7 +160,7 @@ func sendAs(client string, data any, binary uint32) error {
 	}
 	clientPtr, clientLen := text(client)
 	bytes, bytesLen := raw(frame)
-	return checkSuccess("send", wsSendAs(clientPtr, clientLen, bytes, bytesLen, binary))
+	return checkSuccess("send", lockHost(), wsSendAs(clientPtr, clientLen, bytes, bytesLen, binary))
 }
 
 // Broadcast sends a frame only to the clients that Bridge has subscribed to the topic.
@@ -171,32 +171,34 @@ func Broadcast(topic string, data any) error {
 	}
 	topicPtr, topicLen := text(topic)
 	bytes, bytesLen := raw(frame)
-	return checkSuccess("broadcast", wsBroadcast(topicPtr, topicLen, bytes, bytesLen))
+	return checkSuccess("broadcast", lockHost(), wsBroadcast(topicPtr, topicLen, bytes, bytesLen))
 }
 
 // Bridge subscribes a WebSocket client to a topic.
 func Bridge(client, topic string) error {
 	clientPtr, clientLen := text(client)
 	topicPtr, topicLen := text(topic)
-	return checkSuccess("bridge", wsPubsubBridge(clientPtr, clientLen, topicPtr, topicLen))
+	return checkSuccess("bridge", lockHost(), wsPubsubBridge(clientPtr, clientLen, topicPtr, topicLen))
 }
 
 // Unbridge unsubscribes a WebSocket client from a topic.
 func Unbridge(client, topic string) error {
 	clientPtr, clientLen := text(client)
 	topicPtr, topicLen := text(topic)
-	return checkSuccess("unbridge", wsPubsubUnbridge(clientPtr, clientLen, topicPtr, topicLen))
+	return checkSuccess("unbridge", lockHost(), wsPubsubUnbridge(clientPtr, clientLen, topicPtr, topicLen))
 }
 
 // UnbridgeUser unsubscribes all clients of an end user from a topic, on all nodes. An error means that a node has not
 // confirmed it; the others have done it.
-func UnbridgeUser(subject, topic string) error { return Unbridge("user:"+subject, topic) }
+func UnbridgeUser(subject, topic string) error {
+	user, userLen := text(subject)
+	topicPtr, topicLen := text(topic)
+	return checkSuccess("unbridge", lockHost(), wsPubsubUnbridgeUser(user, userLen, topicPtr, topicLen))
+}
 
 // DisconnectUser closes all function sockets of an end user with 1008, on all nodes. It fails like UnbridgeUser.
 func DisconnectUser(subject string) error {
-	const closeFrame = 8
-	user, userLen := text("user:" + subject)
-	return checkSuccess("disconnect", wsSendAs(user, userLen, nil, 0, closeFrame))
+	return checkSuccess("disconnect", lockHost(), wsDisconnectUser(text(subject)))
 }
 
 // State is ephemeral state, such as presence, that a client shares on a topic.
@@ -211,6 +213,9 @@ type State struct {
 // SetState shares ephemeral state of the current client with the topic's subscribers. It is removed when the client
 // disconnects or the TTL expires. A TTL of 0 means one minute; the maximum is 30 minutes.
 func SetState(topic, key string, payload any, ttl time.Duration) error {
+	if ttl < 0 {
+		return invalidArgument("set state", "the TTL must not be negative")
+	}
 	var data []byte
 	if payload != nil {
 		var err error
@@ -221,22 +226,28 @@ func SetState(topic, key string, payload any, ttl time.Duration) error {
 	topicPtr, topicLen := text(topic)
 	name, nameLen := text(key)
 	bytes, bytesLen := raw(data)
-	return checkSuccess("set state", ephemeralStateSet(topicPtr, topicLen, name, nameLen, bytes, bytesLen, ttl.Milliseconds()))
+	expiry := wholeMilliseconds(ttl)
+	return checkSuccess(
+		"set state", lockHost(), ephemeralStateSet(topicPtr, topicLen, name, nameLen, bytes, bytesLen, expiry),
+	)
 }
 
 // ClearState removes state that SetState has set. It does not affect the state of other clients.
 func ClearState(topic, key string) error {
 	topicPtr, topicLen := text(topic)
 	name, nameLen := text(key)
-	return checkSuccess("clear state", ephemeralStateClear(topicPtr, topicLen, name, nameLen))
+	return checkSuccess("clear state", lockHost(), ephemeralStateClear(topicPtr, topicLen, name, nameLen))
 }
 
 // States returns the current ephemeral state on a topic, by key. Subscribers are notified of every change.
 func States(topic string) ([]State, error) {
-	response := takeResult(lockHost(), ephemeralStateList(text(topic)))
+	response, err := requiredBytes("states", lockHost(), ephemeralStateList(text(topic)))
+	if err != nil {
+		return nil, err
+	}
 	var list struct{ Entries []State }
-	if err := ParseJSON(response, &list); err != nil {
-		return nil, &Error{Call: "states", Message: "refused; the log has the reason"}
+	if err := json.Unmarshal(response, &list); err != nil {
+		return nil, &Error{Call: "states", Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
 	}
 	return list.Entries, nil
 }

@@ -11,11 +11,8 @@ import (
 func StoragePut(name string, content []byte) (string, error) {
 	namePtr, nameLen := text(name)
 	bytes, bytesLen := raw(content)
-	cid := takeResult(lockHost(), storagePut(namePtr, nameLen, bytes, bytesLen))
-	if len(cid) == 0 {
-		return "", &Error{Call: "storage put", Message: "not stored; the log has the reason"}
-	}
-	return string(cid), nil
+	cid, err := requiredBytes("storage put", lockHost(), storagePut(namePtr, nameLen, bytes, bytesLen))
+	return string(cid), err
 }
 
 // StoragePutReader is like StoragePut for content that need not fit into memory. The length is -1 if it is unknown.
@@ -28,30 +25,46 @@ func StoragePutReader(name string, content io.Reader, length int64) (string, err
 	return cid, nil
 }
 
-// StorageGet reads a whole file. Use StorageRead to read a large file in parts.
+// StorageGet reads a whole file. A missing file is an error with the code NOT_FOUND. Use StorageRead to read a large
+// file in parts.
 func StorageGet(cid string) ([]byte, error) { return StorageRead(cid, 0, 0) }
 
 // StorageRead reads up to length bytes of a file, starting at an offset. Length 0 reads to the end.
 func StorageRead(cid string, from, length int64) ([]byte, error) {
+	const call = "storage get"
 	id, idLen := text(cid)
-	content := takeResult(lockHost(), storageGet(id, idLen, from, length))
-	if len(content) == 0 {
-		// The host also returns nothing for an empty range.
-		if size := storageSize(id, idLen); size >= 0 && from >= size {
-			return []byte{}, nil
-		}
-		return nil, &Error{Call: "storage get", Message: "nothing there; the log has the reason if something failed"}
+	content, err := optionalBytes(call, lockHost(), storageGet(id, idLen, from, length))
+	if err != nil || len(content) > 0 {
+		return content, err
 	}
-	return content, nil
+	// The host returns nothing both for a missing file and for an empty range.
+	size, err := fileSize(call, cid)
+	if err != nil {
+		return nil, err
+	}
+	if from < size {
+		// The file was stored between the two calls.
+		return nil, noSuchFile(call)
+	}
+	return []byte{}, nil
 }
 
-// StorageSize returns the size of a file in bytes. A missing file is an error.
-func StorageSize(cid string) (int64, error) {
-	size := storageSize(text(cid))
+// StorageSize returns the size of a file in bytes. A missing file is an error with the code NOT_FOUND.
+func StorageSize(cid string) (int64, error) { return fileSize("storage size", cid) }
+
+func fileSize(call, cid string) (int64, error) {
+	size, err := ambiguousNumber(call, -1, lockHost(), storageSize(text(cid)))
+	if err != nil {
+		return 0, err
+	}
 	if size < 0 {
-		return 0, &Error{Call: "storage size", Message: "no such file; the log has the reason if something failed"}
+		return 0, noSuchFile(call)
 	}
 	return size, nil
+}
+
+func noSuchFile(call string) error {
+	return &Error{Call: call, Code: "NOT_FOUND", Message: "no such file"}
 }
 
 // StorageURL returns a URL that serves a file without authentication, for example for <img src>. The URL has no
@@ -60,14 +73,11 @@ func StorageSize(cid string) (int64, error) {
 func StorageURL(cid, contentType string, ttl time.Duration) (string, error) {
 	id, idLen := text(cid)
 	kind, kindLen := text(contentType)
-	path := takeResult(lockHost(), storageURL(id, idLen, kind, kindLen, seconds(ttl)))
-	if len(path) == 0 {
-		return "", &Error{Call: "storage url", Message: "refused; the log has the reason"}
-	}
-	return string(path), nil
+	path, err := requiredBytes("storage url", lockHost(), storageURL(id, idLen, kind, kindLen, seconds(ttl)))
+	return string(path), err
 }
 
 // StorageDelete removes a file from the namespace. A missing file is not an error.
 func StorageDelete(cid string) error {
-	return checkSuccess("storage delete", storageDelete(text(cid)))
+	return checkSuccess("storage delete", lockHost(), storageDelete(text(cid)))
 }

@@ -116,14 +116,17 @@ func (o operation) transfer(event uint64, buffer []byte) (int, error) {
 }
 
 func storeFile(name string, content io.Reader, length int64) (string, error) {
+	if err := checkTexts("storage put", name); err != nil {
+		return "", err
+	}
 	request := appendQuoted([]byte(`{"op":"file","name":`), name)
 	if length >= 0 {
 		request = strconv.AppendInt(append(request, `,"length":`...), length, 10)
 	}
 	head, headLen := raw(append(request, '}'))
-	descriptor := objectStart(head, headLen, nil, 0)
-	if descriptor == 0 {
-		return "", errors.New("too many open operations: the limit is 1000")
+	descriptor, err := requiredNumber("storage put", lockHost(), objectStart(head, headLen, nil, 0))
+	if err != nil {
+		return "", err
 	}
 	result, err := operation(descriptor).complete(content)
 	if err != nil {

@@ -110,7 +110,7 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 	default:
 		return nil, fmt.Errorf("a %s cannot be stored", value.Type())
 	}
-	encoded, err := json.Marshal(arg)
+	encoded, err := encodeJSON(arg)
 	if err != nil {
 		return nil, err
 	}
@@ -119,8 +119,7 @@ func appendArgument(out []byte, arg any) ([]byte, error) {
 
 // isOpaque reports whether JSON would lose all of a struct, as it does with most errors.
 func isOpaque(t reflect.Type, pointer any) bool {
-	switch pointer.(type) {
-	case json.Marshaler, encoding.TextMarshaler:
+	if isMarshaler(pointer) {
 		return false
 	}
 	for i := 0; i < t.NumField(); i++ {
@@ -129,6 +128,14 @@ func isOpaque(t reflect.Type, pointer any) bool {
 		}
 	}
 	return t.NumField() > 0
+}
+
+func isMarshaler(value any) bool {
+	switch value.(type) {
+	case json.Marshaler, encoding.TextMarshaler:
+		return true
+	}
+	return false
 }
 
 func appendText(out []byte, text string) ([]byte, error) {
@@ -261,7 +268,8 @@ func set(target reflect.Value, value any) error {
 	case reflect.Float32, reflect.Float64:
 		// Infinities are returned as strings.
 		real, err := strconv.ParseFloat(number.String()+text, 64)
-		if err != nil || isText && !math.IsInf(real, 0) {
+		overflows := target.Kind() == reflect.Float32 && !math.IsInf(real, 0) && math.IsInf(float64(float32(real)), 0)
+		if err != nil || overflows || isText && !math.IsInf(real, 0) {
 			return mismatch()
 		}
 		target.SetFloat(real)

@@ -122,6 +122,7 @@ func runAttempt[T any](code func(Attempt) (T, error), attempt Attempt) (output [
 	if err != nil {
 		return nil, err
 	}
+	// Not encodeJSON: the step has had its effect, and must not fail for a text that was cut inside a character.
 	output, err = JSON(value)
 	return output, NonRetryable(err)
 }
@@ -231,11 +232,18 @@ func (r stepRequest) send(payload []byte) (response stepResponse, err error) {
 		os.Stdout.Write(failedReport(fmt.Sprintf("step %q was started inside another step; steps cannot be nested", r.Name)))
 		os.Exit(0)
 	}
+	if err := checkTexts("step", r.Name, r.Signal); err != nil {
+		return response, err
+	}
 	encoded, _ := json.Marshal(r)
 	request, requestLen := raw(encoded)
 	bytes, bytesLen := raw(payload)
-	if json.Unmarshal(takeResult(lockHost(), workflowStep(request, requestLen, bytes, bytesLen)), &response) != nil {
-		return response, &Error{Call: "step " + r.Name, Message: "the platform returned no response"}
+	result, err := requiredBytes("step "+r.Name, lockHost(), workflowStep(request, requestLen, bytes, bytesLen))
+	if err != nil {
+		return response, err
+	}
+	if err := json.Unmarshal(result, &response); err != nil {
+		return response, &Error{Call: "step " + r.Name, Code: "INTERNAL", Message: "invalid platform response: " + err.Error()}
 	}
 	switch response.State {
 	case "failed":

@@ -46,8 +46,8 @@ func checkFakes(t *testing.T, test *fntest.Test) {
 	request, _ := fn.Incoming()
 	fetched, _ := fn.Fetch(fn.Request{URL: "https://api.example", Headers: map[string]string{"Key": request.Cookie("a")}})
 	var echoed string
-	got := fmt.Sprintln(hadRequest, fn.Trigger() == fn.TriggerCron, fn.Invoke("echo", "", nil), fn.Code(fn.Invoke("other", "", nil)),
-		fn.Invoke("echo", request.Param("id"), &echoed))
+	got := fmt.Sprintln(hadRequest, fn.Trigger() == fn.TriggerCron, fn.InvokeJSON("echo", "", nil), fn.Code(fn.InvokeJSON("other", "", nil)),
+		fn.InvokeJSON("echo", request.Param("id"), &echoed))
 	got += fmt.Sprintln(fn.SetResponse(201, map[string]string{"id": echoed}, fetched.Body), fn.Stream([]byte("!")))
 	response := test.Response()
 	got += fmt.Sprintln(response.Status, response.Header("Id"), string(response.Body))

@@ -81,7 +81,7 @@ func durable() (any, error) {
 	}
 	soon := fn.InvokeOptions{Delay: 20 * time.Millisecond, ID: "once", Key: "k"}
 	for range [2]int{} {
-		accepted, err := fn.InvokeAsyncWith("uses", input{Do: "later", N: 4}, soon)
+		accepted, err := fn.InvokeAsyncJSON("uses", input{Do: "later", N: 4}, soon)
 		note(accepted.Duplicate, err)
 	}
 	inAnHour := fn.InvokeOptions{At: time.Now().Add(time.Hour)}
@@ -105,7 +105,11 @@ func use(in input) (any, error) {
 	db := fn.DB()
 	switch {
 	case in.Topic != "":
-		_, err := db.Exec("INSERT INTO heard VALUES (?, ?, ?)", in.Topic, []any{in.Data}, len(in.Bytes))
+		binaryBytes := 0
+		if in.Data == nil {
+			binaryBytes = len(in.Bytes)
+		}
+		_, err := db.Exec("INSERT INTO heard VALUES (?, ?, ?)", in.Topic, []any{in.Data}, binaryBytes)
 		return nil, err
 	case in.Do == "durable":
 		return durable()
@@ -132,9 +136,9 @@ func use(in input) (any, error) {
 		return nil, err
 	}
 	var doubled int
-	if err := fn.Invoke("uses", input{Do: "double", N: 21}, &doubled); err != nil {
+	if err := fn.InvokeJSON("uses", input{Do: "double", N: 21}, &doubled); err != nil {
 		return nil, err
 	}
-	missing := fn.Invoke("nobody", nil, nil)
+	missing := fn.InvokeJSON("nobody", nil, nil)
 	return map[string]any{"seq": done.Seq, "doubled": doubled, "missing": missing.Error()}, nil
 }

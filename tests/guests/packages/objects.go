@@ -70,7 +70,7 @@ func perform(next call) (outcome any) {
 	case err != nil:
 	case via != "":
 		next.Via = ""
-		err = fn.Invoke(via, next, &value)
+		err = fn.InvokeJSON(via, next, &value)
 	case next.Method == "fetch":
 		var response fn.Response
 		body := strings.Repeat("x", int(next.Args[0].(float64)))
@@ -130,8 +130,13 @@ func (c counter) book(seat string) (any, error) {
 
 // meet makes the call once another object is in `meet` too.
 func (c counter) meet(next call) (any, error) {
-	for count := fn.CacheAdd("met", 1); count < 2; count = fn.CacheAdd("met", 0) {
+	count, err := fn.CacheIncrement("met", 1, 0)
+	for err == nil && count < 2 {
 		time.Sleep(10 * time.Millisecond)
+		count, err = fn.CacheIncrement("met", 0, 0)
+	}
+	if err != nil {
+		return nil, err
 	}
 	return perform(next), nil
 }

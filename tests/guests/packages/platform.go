@@ -105,6 +105,7 @@ func use(secret string) (map[string]any, error) {
 		return nil, err
 	}
 	_, unknown := fn.Secret("NOT_THERE")
+	//lint:ignore SA1019 The deprecated call must still count in a window that has just ended.
 	counted := []int64{fn.CacheAddFor("calls", 5, time.Hour), fn.CacheAddFor("calls", 1, -time.Millisecond)}
 	var set [2]bool
 	for i := range set {

@@ -110,7 +110,7 @@ async fn run_platform_sample(language: Language, code: &str, input: &str) -> (Va
 const ROLLBACK_ERROR: &str =
     "transaction, statement 2: near \"nonsense\": syntax error (INVALID_ARGUMENT)";
 const MISSING_SECRET_ERROR: &str =
-    "secret: there is no NOT_THERE; `orama function secrets set NOT_THERE` sets it";
+    "secret: there is no NOT_THERE; `orama function secrets set NOT_THERE` sets it (NOT_FOUND)";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn go_sdk_calls_host_functions() {
@@ -237,8 +237,10 @@ async fn functions_publish_and_call_each_other() {
         let sequence = response["seq"].as_i64().unwrap();
         assert_eq!(response["doubled"], 42);
         let missing = response["missing"].as_str().unwrap();
-        let expected = "invoke: nobody failed; the log has the reason (NOT_FOUND)";
-        assert_eq!(missing, expected);
+        assert!(
+            missing.starts_with("invoke: ") && missing.ends_with(" (NOT_FOUND)"),
+            "{missing}"
+        );
 
         // The messages and the asynchronous invocation that the function received.
         let select_messages =

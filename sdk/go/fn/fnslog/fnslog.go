@@ -25,8 +25,7 @@ func (writer) Write(record []byte) (int, error) {
 	case strings.HasPrefix(level, "ERROR"):
 		fn.LogError(line)
 	case strings.HasPrefix(level, "WARN"):
-		// This first byte marks a warning.
-		fn.LogError("\xff" + line)
+		fn.LogWarn(line)
 	default:
 		fn.Log(line)
 	}

@@ -2,6 +2,7 @@ package fntest
 
 import (
 	"encoding/json"
+	"errors"
 	"net/http"
 	"sync"
 
@@ -46,7 +47,10 @@ func (test *Test) OnFetch(handler func(fn.Request) (fn.Response, error)) {
 		_ = json.Unmarshal(call.Bytes[2], &request.Headers)
 		response, err := handler(request)
 		if err != nil {
-			return jsonResult(map[string]any{"error": err.Error()})
+			failed := hostError(err, "UNAVAILABLE")
+			result := jsonResult(map[string]any{"error": failed.Message})
+			result.LastError = failed
+			return result
 		}
 		return jsonResult(map[string]any{
 			"status":      orDefault(response.Status, http.StatusOK),
@@ -56,17 +60,26 @@ func (test *Test) OnFetch(handler func(fn.Request) (fn.Response, error)) {
 	})
 }
 
-// OnInvoke answers the calls of fn.Invoke. The caller sees the Code of an *fn.Error.
+// OnInvoke answers the calls of fn.InvokeJSON, fn.InvokeBytes and fn.Invoke. The caller sees the Code, the Message and
+// OutcomeUnknown of an *fn.Error.
 func (test *Test) OnInvoke(handler func(name string, input []byte) ([]byte, error)) {
 	test.fake("function_invoke", func(call native.Call) native.Result {
 		output, err := handler(string(call.Bytes[0]), call.Bytes[1])
 		if err != nil {
-			code := orDefault(fn.Code(err), "FUNCTION_EXECUTION_FAILED")
-			test.fakeJSON("function_invoke_last_error", map[string]string{"code": code})
-			return native.Result{}
+			return native.Result{LastError: hostError(err, "FUNCTION_EXECUTION_FAILED")}
 		}
 		return native.Result{Bytes: output, IsPresent: true}
 	})
+}
+
+func hostError(err error, defaultCode string) *native.Error {
+	failed := &fn.Error{Message: err.Error()}
+	errors.As(err, &failed)
+	return &native.Error{
+		Code:           orDefault(failed.Code, defaultCode),
+		Message:        orDefault(failed.Message, "the fake has failed"),
+		OutcomeUnknown: failed.OutcomeUnknown,
+	}
 }
 
 // SetTrigger sets the result of fn.Trigger, which is fn.TriggerHTTP at first.
@@ -105,7 +118,8 @@ func (test *Test) respond(call native.Call) native.Result {
 		response = fn.Response{Status: int(call.Numbers[0]), Headers: responseHeaders(call.Bytes[0])}
 	}
 	if response.Status < 200 || response.Status > 599 {
-		return native.Result{}
+		message := "the response needs a status from 200 to 599"
+		return native.Result{LastError: &native.Error{Code: "INVALID_ARGUMENT", Message: message}}
 	}
 	response.Body = append(response.Body, call.Bytes[len(call.Bytes)-1]...)
 	test.fakes.response = response

@@ -28,10 +28,12 @@ func start(head, body []byte) (operation, error) {
 	if err := turn.Seal(); err != nil {
 		return nil, err
 	}
+	turn.HostCall.Lock()
 	descriptor := fetchStart(
 		unsafe.Pointer(unsafe.SliceData(head)), uint32(len(head)),
 		unsafe.Pointer(unsafe.SliceData(body)), uint32(len(body)),
 	)
+	turn.HostCall.Unlock()
 	if descriptor == 0 {
 		return nil, errors.New("too many open requests: an invocation can have 1000; close each response's body")
 	}

@@ -20,6 +20,7 @@ import (
 	"net/url"
 	"strconv"
 	"strings"
+	"unicode/utf8"
 
 	"orama/fn"
 	"orama/fn/internal/input"
@@ -194,11 +195,11 @@ func (r *response) finalHeaders() http.Header {
 		return r.sent
 	}
 	// Sanitize the headers with Header.Write, which drops invalid names and headers without a value, and replaces line
-	// breaks. The platform would reject all three.
+	// breaks. The platform would reject all three, and bytes that are not UTF-8.
 	var text strings.Builder
 	r.sent.Write(&text)
 	headers := http.Header{}
-	for _, line := range strings.Split(text.String(), "\r\n") {
+	for _, line := range strings.Split(string([]rune(text.String())), "\r\n") {
 		if name, value, found := strings.Cut(line, ": "); found {
 			headers.Add(name, value)
 		}
@@ -219,7 +220,8 @@ func isPlain(headers http.Header) bool {
 			}
 		}
 		for _, value := range values {
-			if strings.TrimSpace(value) != value || strings.Contains(value, "\r") || strings.Contains(value, "\n") {
+			hasBreak := strings.Contains(value, "\r") || strings.Contains(value, "\n")
+			if hasBreak || strings.TrimSpace(value) != value || !utf8.ValidString(value) {
 				return false
 			}
 		}

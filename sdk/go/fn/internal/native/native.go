@@ -13,8 +13,17 @@ type Result struct {
 	Bytes   []byte
 	Number  int64
 	Warning string
+	// LastError is set if the call has failed. Nodes before 0.3.19 send only Warning.
+	LastError *Error `json:"last_error"`
 	// IsPresent distinguishes empty Bytes from none.
 	IsPresent bool
+}
+
+// Error is why a call has failed.
+type Error struct {
+	Code           string `json:"code"`
+	Message        string `json:"message"`
+	OutcomeUnknown bool   `json:"outcome_unknown"`
 }
 
 // Host gets every call if fntest is imported.

@@ -2,6 +2,13 @@
 // operation back until the object's earlier writes are committed, which they cannot be while their turn is open.
 package turn
 
+import "sync"
+
+// HostCall is held from a host call until its result and its error are taken. While the host calls the allocator,
+// standard Go may collect garbage and run other goroutines. Their host calls could not return bytes, and would replace
+// the error.
+var HostCall sync.Mutex
+
 // Hook is set in a Durable Object. It is a variable so that other functions do not import the host function.
 var Hook func() error
 
