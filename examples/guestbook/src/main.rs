@@ -3,7 +3,7 @@
 use std::error::Error;
 use std::time::Duration;
 
-use orama_fn::{args, cache_add_for, db, typed};
+use orama_fn::{args, cache_increment, db, typed};
 use serde::{Deserialize, Serialize};
 
 /// The rate limit, shared by all guests.
@@ -28,7 +28,7 @@ struct Entry {
 }
 
 fn main() {
-    typed::handle(visit)
+    typed::handle_json(visit)
 }
 
 fn visit(visit: Visit) -> Result<Vec<Entry>, Box<dyn Error>> {
@@ -48,7 +48,8 @@ fn visit(visit: Visit) -> Result<Vec<Entry>, Box<dyn Error>> {
 }
 
 fn sign(entry: Entry) -> Result<(), Box<dyn Error>> {
-    if cache_add_for("guestbook:entries", 1, Duration::from_secs(60)) > ENTRIES_PER_MINUTE {
+    let minute = Some(Duration::from_secs(60));
+    if cache_increment("guestbook:entries", 1, minute)? > ENTRIES_PER_MINUTE {
         return Err("too many guests sign just now: try again in a minute".into());
     }
     db::exec(

@@ -6,7 +6,7 @@ use orama_fn::objects::{
     self, CallError, Class, ListOptions, Object, ObjectRequest, ObjectSocket, Objects,
     SocketMessage,
 };
-use orama_fn::{Json, Request, Response, args, cache_add, incoming, invoke, object};
+use orama_fn::{Json, Request, Response, args, cache_increment, incoming, invoke, object};
 
 type Outcome<T = ()> = Result<T, Box<dyn std::error::Error>>;
 
@@ -135,8 +135,8 @@ impl Counter {
 
     /// Makes the call once another object is in `meet` too.
     fn meet(&mut self, next: Json) -> Outcome<Json> {
-        cache_add("met", 1);
-        while cache_add("met", 0) < 2 {
+        cache_increment("met", 1, None)?;
+        while cache_increment("met", 0, None)? < 2 {
             std::thread::sleep(Duration::from_millis(10));
         }
         Ok(perform(&next))

@@ -9,9 +9,13 @@ fn the_node_answers() -> orama_fn::Result<()> {
     assert_eq!(rows[0].get::<String>("text")?, "rust");
 
     orama_fn::cache_set("rust", [0, 255], None)?;
-    assert_eq!(orama_fn::cache_get("rust"), Some(vec![0, 255]));
-    assert_eq!(orama_fn::cache_get("missing"), None);
-    assert_eq!(orama_fn::cache_add("sum", -2), -2);
+    assert_eq!(orama_fn::try_cache_get("rust")?, Some(vec![0, 255]));
+    assert_eq!(orama_fn::try_cache_get("missing")?, None);
+    assert_eq!(orama_fn::cache_increment("sum", -2, None)?, -2);
+    assert_eq!(orama_fn::cache_increment("sum", 2, None)?, 0);
+    let not_a_number = orama_fn::cache_increment("rust", 1, None);
+    assert_eq!(not_a_number.unwrap_err().code, "CONFLICT");
+    assert_eq!(orama_fn::try_cache_get("missing")?, None);
 
     let cid = orama_fn::storage_put("a.txt", "hello")?;
     let reader = "hello".as_bytes();

@@ -4,7 +4,7 @@ use std::io::{BufRead, BufReader, Read};
 use std::time::Duration;
 
 use orama_fn::{
-    args, cache_add_for, cache_set_if_absent, caller, db, env, fetch_stream, log_error, object,
+    args, cache_increment, cache_set_if_absent, caller, db, env, fetch_stream, log_error, object,
     request_id, secret, Json, Request,
 };
 
@@ -40,7 +40,10 @@ fn used(input: Json) -> Result<Json, Box<dyn std::error::Error>> {
         db::transaction(&[("DELETE FROM people", args![]), ("nonsense", args![])]).unwrap_err();
     let unknown = secret("NOT_THERE").unwrap_err();
     let hour = Duration::from_secs(3600);
-    let counted = [5, 1].map(|by| cache_add_for("calls", by, hour));
+    let counted = [
+        cache_increment("calls", 5, Some(hour))?,
+        cache_increment("calls", 1, Some(hour))?,
+    ];
     let mut set = Vec::new();
     for _ in 0..2 {
         set.push(cache_set_if_absent("once", "x", Some(hour))?);

@@ -13,7 +13,7 @@ fn main() {
             Some(request) => route(&request, &body)?,
             None => clean_up()?,
         };
-        Ok(response.to_string().into_bytes())
+        Ok(response.encode()?.into_bytes())
     })
 }
 

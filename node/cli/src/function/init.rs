@@ -166,11 +166,12 @@ const RUST: Template = Template {
     sdk: sdk_files!("rust/orama-fn":
         "Cargo.toml" "src/auth.rs" "src/base64.rs" "src/cache.rs" "src/context.rs" "src/db.rs" "src/descriptor.rs"
         "src/durable.rs" "src/error.rs" "src/frames.rs"
-        "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/lib.rs"
+        "src/host.rs" "src/http.rs" "src/imports.rs" "src/json.rs" "src/json/parser.rs" "src/lib.rs"
         "src/messages.rs" "src/node.rs" "src/objects/class.rs" "src/objects/event_loop.rs" "src/objects/http.rs"
         "src/objects/messages.rs" "src/objects/mod.rs" "src/objects/sockets.rs" "src/objects/storage.rs"
         "src/objects/stub.rs" "src/objects/tests.rs" "src/objects/values.rs" "src/request.rs" "src/sockets.rs"
-        "src/storage.rs" "src/streaming.rs" "src/testing.rs" "src/testing/fakes.rs" "src/typed.rs" "src/workflow.rs"),
+        "src/storage.rs" "src/streaming.rs" "src/testing.rs" "src/testing/fakes.rs" "src/tests.rs" "src/typed.rs"
+        "src/typed/encoding.rs" "src/typed/rows.rs" "src/typed/tests.rs" "src/workflow.rs"),
     descriptions: &[
         ("src/main.rs", "the handler"),
         (RUST_TESTS.0, "its tests: cargo test"),

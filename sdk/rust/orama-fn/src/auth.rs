@@ -1,7 +1,8 @@
 use std::time::Duration;
 
-use crate::host::{call, take_result};
-use crate::{Error, Json, Result};
+use crate::cache::seconds;
+use crate::host::{call, check_last_error, failure_with_message, take_json, take_text};
+use crate::{Json, Result};
 
 /// Signs a JWT that authenticates an end user, whom functions then see in [`subject`](crate::subject) and
 /// [`claim`](crate::claim). The TTL is in whole seconds and at most one day; `None` means 15 minutes.
@@ -13,33 +14,32 @@ pub fn issue_token(user: &str, claims: &[(&str, &str)], ttl: Option<Duration>) -
         ("subject".to_owned(), Json::from(user)),
         ("custom".to_owned(), Json::Object(claims.collect())),
     ];
-    if let Some(ttl) = ttl {
-        let seconds = ttl.as_secs_f64().ceil() as i64;
-        request.push(("expires_in".to_owned(), Json::from(seconds)));
+    if ttl.is_some() {
+        request.push(("expires_in".to_owned(), Json::from(seconds(ttl))));
     }
     let request = Json::Object(request).to_string();
-    let token_error = |problem: &str| Error::new("issue token", problem.to_owned());
-    let response = Json::parse(&take_result(call!(issue_token(request))))
-        .map_err(|_| token_error("the platform returned no response"))?;
+    let response = take_json("issue token", call!(issue_token(request)))?;
     let problem = response["error"].as_str().unwrap_or_default();
-    let token = response["access_token"].as_str();
-    token.map(str::to_owned).ok_or_else(|| token_error(problem))
+    let token = response["access_token"].as_str().map(str::to_owned);
+    token.ok_or_else(|| failure_with_message("issue token", problem))
 }
 
 /// Returns a password hash to store.
 pub fn hash_password(password: &str) -> Result<String> {
-    let hash = String::from_utf8(take_result(call!(hash_password(password)))).unwrap_or_default();
-    if hash.is_empty() {
-        Err(Error::new(
-            "hash password",
-            "refused; the log has the reason",
-        ))
-    } else {
-        Ok(hash)
-    }
+    take_text("hash password", call!(hash_password(password)))
 }
 
-/// Returns whether a password matches a hash.
+/// Returns whether a password matches a hash from [`hash_password`] or bcrypt. An empty hash matches no password, and
+/// a hash in an unknown format is an error.
+pub fn verify_password(password: &str, hash: &str) -> Result<bool> {
+    if call!(check_password(password, hash)) == 1 {
+        return Ok(true);
+    }
+    check_last_error("verify password").map(|()| false)
+}
+
+/// Like [`verify_password`], but returns false if the call fails.
+#[deprecated(note = "a failure looks like a wrong password; use `verify_password`")]
 pub fn check_password(password: &str, hash: &str) -> bool {
-    call!(check_password(password, hash)) == 1
+    verify_password(password, hash).unwrap_or(false)
 }

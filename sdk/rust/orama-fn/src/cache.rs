@@ -1,12 +1,17 @@
 use std::time::Duration;
 
-use crate::host::{call, check_success, take_result};
+use crate::host::{call, check_last_error, check_success, take_if_found};
 use crate::Result;
 
 /// Reads the value of a key. Returns `None` for a missing key or an empty value.
+pub fn try_cache_get(key: &str) -> Result<Option<Vec<u8>>> {
+    take_if_found("cache get", call!(cache_get(key)))
+}
+
+/// Like [`try_cache_get`], but also returns `None` if the call fails.
+#[deprecated(note = "a failure looks like a miss; use `try_cache_get`")]
 pub fn cache_get(key: &str) -> Option<Vec<u8>> {
-    let found = take_result(call!(cache_get(key)));
-    (!found.is_empty()).then_some(found)
+    try_cache_get(key).ok()?.filter(|value| !value.is_empty())
 }
 
 /// Stores a value in the namespace's cache. The TTL is rounded up to whole seconds; with `None` the entry stays
@@ -38,7 +43,15 @@ pub fn cache_set_if_absent(
 
 /// Rounds up to whole seconds, so that nothing expires early.
 pub(crate) fn seconds(ttl: Option<Duration>) -> i64 {
-    ttl.map_or(0, |ttl| ttl.as_secs_f64().ceil().max(1.0) as i64)
+    ttl_in(Duration::from_secs(1), ttl)
+}
+
+/// Rounds up to at least one unit, because the host takes 0 for no TTL.
+pub(crate) fn ttl_in(unit: Duration, ttl: Option<Duration>) -> i64 {
+    ttl.map_or(0, |ttl| {
+        let units = ttl.as_nanos().div_ceil(unit.as_nanos());
+        i64::try_from(units.max(1)).unwrap_or(i64::MAX)
+    })
 }
 
 /// Removes a key. A missing key is not an error.
@@ -46,22 +59,37 @@ pub fn cache_delete(key: &str) -> Result<()> {
     check_success("cache delete", call!(cache_delete(key)))
 }
 
-/// Atomically increments a counter and returns the new value. A missing counter starts at 0. If the value is not a
-/// number, returns 0 and logs the reason.
-pub fn cache_add(key: &str, by: i64) -> i64 {
-    call!(cache_incr_by(key; by))
-}
-
-/// Like [`cache_add`], but sets a TTL, in whole seconds, if this call creates the counter. Use it for fixed-window
-/// rate limits.
+/// Atomically increments a counter and returns the new value. A missing counter starts at 0, and only then gets the
+/// TTL, which suits fixed-window rate limits. Fails with `CONFLICT` if the value is not a number, or would overflow.
 ///
 /// ```no_run
 /// # use std::time::Duration;
-/// if orama_fn::cache_add_for("calls:ada", 1, Duration::from_secs(60)) > 100 {
+/// if orama_fn::cache_increment("calls:ada", 1, Some(Duration::from_secs(60)))? > 100 {
 ///     orama_fn::set_response(429, &[], "later, please")?;
 /// }
 /// # orama_fn::Result::Ok(())
 /// ```
+pub fn cache_increment(key: &str, by: i64, ttl: Option<Duration>) -> Result<i64> {
+    let sum = match ttl {
+        Some(_) => call!(cache_incr_ttl(key; by, seconds(ttl))),
+        None => call!(cache_incr_by(key; by)),
+    };
+    if sum == 0 {
+        check_last_error("cache increment")?;
+    }
+    Ok(sum)
+}
+
+/// Like [`cache_increment`] without a TTL, but returns 0 if the call fails.
+#[deprecated(note = "a failure looks like the sum 0; use `cache_increment`")]
+pub fn cache_add(key: &str, by: i64) -> i64 {
+    cache_increment(key, by, None).unwrap_or(0)
+}
+
+/// Like [`cache_increment`] with a TTL, but returns 0 if the call fails.
+#[deprecated(
+    note = "a failure looks like the sum 0, which passes a rate limit; use `cache_increment`"
+)]
 pub fn cache_add_for(key: &str, by: i64, ttl: Duration) -> i64 {
-    call!(cache_incr_ttl(key; by, seconds(Some(ttl))))
+    cache_increment(key, by, Some(ttl)).unwrap_or(0)
 }

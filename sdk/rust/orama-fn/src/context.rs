@@ -1,4 +1,4 @@
-use crate::host::{call, take_result};
+use crate::host::{call, take_if_found, take_result};
 use crate::{Error, Result};
 
 fn text(packed: u64) -> String {
@@ -66,20 +66,23 @@ pub fn env(name: &str) -> String {
     text(call!(get_env(name)))
 }
 
-/// Reads a secret of the namespace. A missing or empty secret is an error.
+/// Reads a secret of the namespace. A missing or empty secret is an error with the code `NOT_FOUND`.
 pub fn secret(name: &str) -> Result<String> {
-    match text(call!(get_secret(name))) {
-        secret if secret.is_empty() => Err(Error::new(
-            "secret",
-            format!("there is no {name}; `orama function secrets set {name}` sets it"),
-        )),
-        secret => Ok(secret),
-    }
+    let Some(secret) = take_if_found("secret", call!(get_secret(name)))? else {
+        let message = format!("there is no {name}; `orama function secrets set {name}` sets it");
+        return Err(Error::with_code("secret", "NOT_FOUND", message));
+    };
+    String::from_utf8(secret).map_err(|_| Error::new("secret", format!("{name} is not UTF-8")))
 }
 
 /// Writes a line to the invocation's log; see [`log!`](crate::log).
 pub fn log_info(line: &str) {
     call!(log_info(line));
+}
+
+/// Writes a line to the invocation's log at level warning.
+pub fn log_warn(line: &str) {
+    call!(log_warn(line));
 }
 
 /// Writes a line to the invocation's log at level error.

@@ -13,12 +13,14 @@
 
 use std::time::Duration;
 
-use crate::host::{call, take_result};
+use crate::host::{call, take_json};
+use crate::json::{not_finite, to_f32};
 use crate::{base64, Error, Json, Result};
 
-/// A statement argument: a number, a string, bytes, a `bool`, or `None` for NULL.
+/// A statement argument: a number, a string, bytes, a `bool`, or `None` for NULL. A value that would
+/// change, such as NaN, fails the statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Arg(String);
+pub struct Arg(std::result::Result<String, String>);
 
 /// The arguments of a statement: `args![id, "text", None::<i64>]`.
 #[macro_export]
@@ -30,7 +32,7 @@ macro_rules! arg {
     ($($type:ty => $make:expr;)*) => {
         $(impl From<$type> for Arg {
             fn from(value: $type) -> Self {
-                Self($make(value))
+                Self(Ok($make(value)))
             }
         })*
     };
@@ -49,15 +51,32 @@ arg! {
     // The database rejects integers outside the i64 range.
     u64 => |value: u64| value.to_string();
     usize => |value: usize| value.to_string();
-    // `Debug` prints a decimal point, without which the value would be stored as an INTEGER.
-    f32 => |value: f32| format!("{value:?}");
-    f64 => |value: f64| format!("{value:?}");
     &str => |value: &str| Json::from(value).to_string();
     String => |value: String| Json::from(value).to_string();
     &[u8] => |value: &[u8]| format!(r#"{{"blob":"{}"}}"#, base64::encode(value));
     Vec<u8> => |value: Vec<u8>| format!(r#"{{"blob":"{}"}}"#, base64::encode(&value));
-    // Stored as its text.
-    Json => |value: Json| Json::from(value.to_string()).to_string();
+}
+
+macro_rules! float_arg {
+    ($($type:ty),*) => {
+        $(impl From<$type> for Arg {
+            fn from(value: $type) -> Self {
+                // `Debug` prints a decimal point, without which the value would be stored as an INTEGER.
+                let text = value.is_finite().then(|| format!("{value:?}"));
+                Self(text.ok_or_else(|| not_finite(value.into())))
+            }
+        })*
+    };
+}
+float_arg!(f32, f64);
+
+/// Stored as its text.
+impl From<Json> for Arg {
+    fn from(value: Json) -> Self {
+        value
+            .encode()
+            .map_or_else(|error| Self(Err(error.message)), Self::from)
+    }
 }
 
 impl<T: Clone + Into<Arg>> From<&T> for Arg {
@@ -68,13 +87,14 @@ impl<T: Clone + Into<Arg>> From<&T> for Arg {
 
 impl<T: Into<Arg>> From<Option<T>> for Arg {
     fn from(value: Option<T>) -> Self {
-        value.map_or(Self("null".into()), Into::into)
+        value.map_or(Self(Ok("null".into())), Into::into)
     }
 }
 
-pub(crate) fn list(args: &[Arg]) -> String {
-    let args: Vec<&str> = args.iter().map(|arg| arg.0.as_str()).collect();
-    format!("[{}]", args.join(","))
+pub(crate) fn list(call: &str, args: &[Arg]) -> Result<String> {
+    let args: std::result::Result<Vec<&str>, _> = args.iter().map(|arg| arg.0.as_deref()).collect();
+    let args = args.map_err(|problem| Error::invalid(call, problem))?;
+    Ok(format!("[{}]", args.join(",")))
 }
 
 /// A row of a query.
@@ -135,7 +155,7 @@ column! {
     u32 => |value: &Json| value.as_i64()?.try_into().ok();
     u64 => |value: &Json| value.as_i64()?.try_into().ok();
     usize => |value: &Json| value.as_i64()?.try_into().ok();
-    f32 => |value: &Json| value.as_f64().map(|number| number as f32);
+    f32 => to_f32;
     f64 => Json::as_f64;
     bool => |value: &Json| match value.as_i64() {
         Some(0) => Some(false),
@@ -171,18 +191,15 @@ pub struct Done {
 
 /// Runs a read-only statement and returns its rows.
 pub fn query(sql: &str, args: &[Arg]) -> Result<Vec<Row>> {
-    let args = list(args);
-    let response = envelope("query", &take_result(call!(db_query_v2(sql, args))))?;
+    let args = list("query", args)?;
+    let response = envelope("query", call!(db_query_v2(sql, args)))?;
     Ok(statement_result(&response)?.rows)
 }
 
 /// Runs a write statement, such as INSERT, UPDATE, DELETE or CREATE TABLE.
 pub fn exec(sql: &str, args: &[Arg]) -> Result<Done> {
-    let args = list(args);
-    statement_result(&envelope(
-        "exec",
-        &take_result(call!(db_execute_v2(sql, args))),
-    )?)
+    let args = list("exec", args)?;
+    statement_result(&envelope("exec", call!(db_execute_v2(sql, args)))?)
 }
 
 /// Runs the statements in order, atomically. Queries see the writes of earlier statements.
@@ -197,8 +214,8 @@ pub fn exec(sql: &str, args: &[Arg]) -> Result<Done> {
 /// # Ok::<(), orama_fn::Error>(())
 /// ```
 pub fn transaction<A: AsRef<[Arg]>>(statements: &[(&str, A)]) -> Result<Vec<Done>> {
-    let ops = operations(WRITES, statements);
-    let response = envelope("transaction", &take_result(call!(db_transaction(ops))))?;
+    let ops = operations("transaction", WRITES, statements)?;
+    let response = envelope("transaction", call!(db_transaction(ops)))?;
     response["results"]
         .items()
         .iter()
@@ -244,8 +261,8 @@ pub fn snapshot<A: AsRef<[Arg]>>(
     if freshness.strict {
         options += r#""freshness_strict":true,"#;
     }
-    let request = format!("{{{options}{}", &operations("", queries)[1..]);
-    let response = envelope("snapshot", &take_result(call!(db_query_batch(request))))?;
+    let request = format!("{{{options}{}", &operations("snapshot", "", queries)?[1..]);
+    let response = envelope("snapshot", call!(db_query_batch(request)))?;
     let rows = |(index, result): (usize, &Json)| {
         check_error(&format!("snapshot, statement {}", index + 1), result)?;
         Ok(statement_result(result)?.rows)
@@ -274,10 +291,12 @@ pub fn exec_and_publish<A: AsRef<[Arg]>>(
     message: impl AsRef<[u8]>,
     statements: &[(&str, A)],
 ) -> Result<Committed> {
-    let ops = operations(WRITES, statements);
+    let ops = operations("exec and publish", WRITES, statements)?;
     let message = message.as_ref();
-    let response = take_result(call!(exec_and_publish(ops, topic, message)));
-    let response = envelope("exec and publish", &response)?;
+    let response = envelope(
+        "exec and publish",
+        call!(exec_and_publish(ops, topic, message)),
+    )?;
     if let Some(problem) = response["publish_error"].as_str() {
         let text = format!("the statements are committed, the message is not sent: {problem}");
         return Err(Error::new("exec and publish", text));
@@ -300,13 +319,14 @@ pub fn exec_and_publish_json<A: AsRef<[Arg]>>(
     statements: &[(&str, A)],
 ) -> Result<Committed> {
     let Json::Object(fields) = message else {
-        return Err(Error::new(
+        return Err(Error::invalid(
             "exec and publish",
             "the message must be a JSON object",
         ));
     };
     let mut template = String::from("{");
     for (name, value) in fields.iter().filter(|(name, _)| name != "seq") {
+        let value = value.encode_for("exec and publish")?;
         // In JSON, the placeholder can only be part of a string, where an escape has the same meaning.
         template += &format!("{}:{value},", Json::from(name)).replace("{{seq}}", r"{\u007bseq}}");
     }
@@ -316,28 +336,28 @@ pub fn exec_and_publish_json<A: AsRef<[Arg]>>(
 /// The kind of a statement that may both read and write.
 pub(crate) const WRITES: &str = r#""kind":"exec","#;
 
-pub(crate) fn operations<A: AsRef<[Arg]>>(kind: &str, statements: &[(&str, A)]) -> String {
+pub(crate) fn operations<A: AsRef<[Arg]>>(
+    call: &str,
+    kind: &str,
+    statements: &[(&str, A)],
+) -> Result<String> {
     let op = |(sql, args): &(&str, A)| {
         let sql = Json::from(*sql);
-        let args = list(args.as_ref());
-        format!(r#"{{{kind}"sql":{sql},"args":{args}}}"#)
+        let args = list(call, args.as_ref())?;
+        Ok(format!(r#"{{{kind}"sql":{sql},"args":{args}}}"#))
     };
-    let ops: Vec<String> = statements.iter().map(op).collect();
-    format!(r#"{{"ops":[{}]}}"#, ops.join(","))
+    let ops = statements.iter().map(op).collect::<Result<Vec<_>>>()?;
+    Ok(format!(r#"{{"ops":[{}]}}"#, ops.join(",")))
 }
 
 /// Decodes a response, which may be an error.
-pub(crate) fn envelope(call: &str, response: &[u8]) -> Result<Json> {
-    if response.is_empty() {
-        return Err(Error::new(call, "the platform returned no response"));
-    }
-    let response = Json::parse(response)
-        .map_err(|e| Error::new(call, format!("invalid platform response: {e}")))?;
+fn envelope(call: &str, result: u64) -> Result<Json> {
+    let response = take_json(call, result)?;
     check_error(call, &response).map(|()| response)
 }
 
 /// The error in a response or in one of its results.
-fn check_error(call: &str, response: &Json) -> Result<()> {
+pub(crate) fn check_error(call: &str, response: &Json) -> Result<()> {
     let Some(problem) = response["error"].as_str() else {
         return Ok(());
     };
@@ -354,8 +374,9 @@ fn check_error(call: &str, response: &Json) -> Result<()> {
 
 fn statement_result(result: &Json) -> Result<Done> {
     if result["rows_cut"] == Json::Bool(true) || result["error"] != Json::Null {
-        return Err(Error::new(
+        return Err(Error::with_code(
             "query",
+            "PAYLOAD_TOO_LARGE",
             "the statement ran, but its result exceeds the size limit",
         ));
     }
@@ -390,16 +411,16 @@ mod tests {
             vec![0u8, 255]
         ];
         assert_eq!(
-            list(args),
+            list("query", args).unwrap(),
             r#"[1,-1,3.0,0.1,true,"a \"b\" č",{"blob":"AP8="},null,"x","{\"n\":1}",7,0.1,{"blob":"AP8="}]"#
         );
-        assert_eq!(list(args![]), "[]");
+        assert_eq!(list("query", args![]).unwrap(), "[]");
     }
 
     #[test]
     fn columns_convert_to_the_requested_type() {
         let response = br#"{"rows":[{"id":9007199254740993,"ok":1,"photo":"AP8=","none":null,"tags":"[\"a\"]","real":2}]}"#;
-        let rows = statement_result(&envelope("query", response).unwrap())
+        let rows = statement_result(&Json::parse(response).unwrap())
             .unwrap()
             .rows;
         let [row] = &rows[..] else { panic!("{rows:?}") };
@@ -425,12 +446,12 @@ mod tests {
     #[test]
     fn error_names_the_statement_and_code() {
         let response = br#"{"results":[],"committed":false,"failed_index":1,"error":"no","code":"CONSTRAINT_VIOLATION"}"#;
-        let error = envelope("transaction", response).unwrap_err();
+        let error = check_error("transaction", &Json::parse(response).unwrap()).unwrap_err();
         assert_eq!(
             error.to_string(),
             "transaction, statement 2: no (CONSTRAINT_VIOLATION)"
         );
-        assert!(envelope("query", b"").is_err());
+        assert!(envelope("query", 0).is_err());
         let too_large = Json::parse(br#"{"error":"too many","code":"PAYLOAD_TOO_LARGE"}"#).unwrap();
         let too_large = super::check_error("snapshot, statement 1", &too_large).unwrap_err();
         assert_eq!(

@@ -31,10 +31,7 @@ impl Operation {
     /// Takes the result of a `…_start` host function.
     pub(crate) fn new(descriptor: u32) -> io::Result<Self> {
         match descriptor {
-            0 if cfg!(target_family = "wasm") => Err(io::Error::other(
-                "too many open responses: the limit is 1000",
-            )),
-            0 => Err(io::Error::other("the platform returned no response")),
+            0 => Err(io::Error::other(crate::host::failure("start"))),
             _ => Ok(Self {
                 descriptor,
                 received: VecDeque::new(),

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::db::envelope;
-use crate::host::{call, take_result};
+use crate::db::check_error;
+use crate::host::{call, check_last_error, take_json};
 use crate::{object, Json, Result};
 
 /// The options of [`invoke_async_with`]. An empty string leaves an option unset.
@@ -64,14 +64,16 @@ pub fn cancel_invocation(id: &str) -> Result<()> {
 /// Starts a run of a function, unless a run with this id exists. Without an id, one is generated.
 pub fn start_workflow(name: &str, input: impl Into<Json>, id: Option<&str>) -> Result<Accepted> {
     let request = object! { "op": "start", "function": name, "id": id };
-    let result = durable("start workflow", request, input.into().to_string())?;
+    let input = input.into().encode_for("start workflow")?;
+    let result = durable("start workflow", request, input)?;
     Ok(accepted(&result, "id"))
 }
 
 /// Sends a signal to a run, which keeps it until a step waits for it. The payload may be [`Json::Null`].
 pub fn signal_workflow(id: &str, signal: &str, payload: impl Into<Json>) -> Result<()> {
     let request = object! { "op": "signal", "id": id, "name": signal };
-    durable("signal workflow", request, payload.into().to_string()).map(drop)
+    let payload = payload.into().encode_for("signal workflow")?;
+    durable("signal workflow", request, payload).map(drop)
 }
 
 /// Returns the state of a run.
@@ -92,7 +94,11 @@ pub fn cancel_workflow(id: &str) -> Result<()> {
 fn durable(call: &str, request: Json, payload: impl AsRef<[u8]>) -> Result<Json> {
     let request = request.to_string();
     let payload = payload.as_ref();
-    let response = envelope(call, &take_result(call!(durable_request(request, payload))))?;
+    let response = take_json(call, call!(durable_request(request, payload)))?;
+    if let Err(mut error) = check_error(call, &response) {
+        error.outcome_unknown = check_last_error(call).is_err_and(|last| last.outcome_unknown);
+        return Err(error);
+    }
     Ok(response["result"].clone())
 }
 

@@ -7,7 +7,7 @@ use std::fmt;
 pub struct Error {
     /// The operation, such as `query` or `fetch`.
     pub call: String,
-    /// An error code such as `CONSTRAINT_VIOLATION`, or empty.
+    /// An error code such as `UNAVAILABLE` or `CONSTRAINT_VIOLATION`, or empty.
     pub code: String,
     /// A human-readable description.
     pub message: String,
@@ -25,6 +25,32 @@ impl Error {
             code: String::new(),
             message: message.into(),
             outcome_unknown: false,
+        }
+    }
+
+    pub(crate) fn with_code(call: &str, code: &str, message: impl Into<String>) -> Self {
+        Self {
+            code: code.into(),
+            ..Self::new(call, message)
+        }
+    }
+
+    /// An argument that the SDK rejects itself.
+    pub(crate) fn invalid(call: &str, message: impl Into<String>) -> Self {
+        Self::with_code(call, "INVALID_ARGUMENT", message)
+    }
+
+    /// Recovers an error that has passed through an I/O interface.
+    pub(crate) fn from_io(call: &str, error: std::io::Error) -> Self {
+        let inner = error
+            .get_ref()
+            .and_then(|inner| inner.downcast_ref::<Self>());
+        match inner {
+            Some(inner) => Self {
+                call: call.into(),
+                ..inner.clone()
+            },
+            None => Self::new(call, error.to_string()),
         }
     }
 }

@@ -1,4 +1,6 @@
-use crate::host::{self, call, check_success, take_result};
+use crate::host::{
+    self, call, check_success, failure_with_message, invalid_response, take_json, take_result,
+};
 use crate::{base64, Error, Json, Result};
 
 /// An outbound HTTP request for [`fetch`]. `Request { url: "https://…", ..Default::default() }` is a GET.
@@ -59,7 +61,10 @@ pub fn fetch(request: Request<'_>) -> Result<Response> {
         body,
     } = request;
     let headers = fields(headers);
-    parse_response(&take_result(call!(http_fetch(method, url, headers, body))))
+    parse_response(&take_json(
+        "fetch",
+        call!(http_fetch(method, url, headers, body)),
+    )?)
 }
 
 /// Encodes headers, joining the values of a repeated name.
@@ -133,25 +138,20 @@ pub(crate) fn status_and_headers(json: &Json) -> (u16, Vec<(String, String)>) {
 }
 
 /// Decodes the result of `http_fetch`.
-fn parse_response(json: &[u8]) -> Result<Response> {
-    let fetch_error = |problem: String| Error::new("fetch", problem);
-    if json.is_empty() {
-        return Err(fetch_error("the platform returned no response".into()));
-    }
-    let json =
-        Json::parse(json).map_err(|e| fetch_error(format!("invalid platform response: {e}")))?;
+fn parse_response(json: &Json) -> Result<Response> {
     if let Some(problem) = json["error"].as_str() {
-        return Err(fetch_error(problem.to_owned()));
+        return Err(failure_with_message("fetch", problem));
     }
-    let (status, headers) = status_and_headers(&json);
+    let (status, headers) = status_and_headers(json);
     let body = json["body"].as_str().unwrap_or_default();
     Ok(Response {
         status,
         headers,
         // The body, if it is binary.
         body: match json["body_base64"].as_str() {
-            Some(bytes) => base64::decode(bytes)
-                .ok_or_else(|| fetch_error("invalid platform response: invalid base64".into()))?,
+            Some(bytes) => {
+                base64::decode(bytes).ok_or_else(|| invalid_response("fetch", "invalid base64"))?
+            }
             None => body.as_bytes().to_vec(),
         },
     })
@@ -190,6 +190,7 @@ mod tests {
 
     #[test]
     fn responses_keep_their_bytes() {
+        let parse_response = |json: &[u8]| parse_response(&Json::parse(json).unwrap());
         let json = r#"{"status":404,"headers":{"Set-Cookie":["a","b"]},"body":"é"}"#;
         let response = parse_response(json.as_bytes()).unwrap();
         assert_eq!(response.header("set-cookie"), Some("a"));

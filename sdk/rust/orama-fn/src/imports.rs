@@ -45,7 +45,6 @@ host_functions! {
     fn fetch_start(request: *const u8, request_len: usize, body: *const u8, body_len: usize) -> u32;
     fn function_invoke(name: *const u8, name_len: usize, input: *const u8, input_len: usize) -> u64;
     fn function_invoke_async(name: *const u8, name_len: usize, input: *const u8, input_len: usize) -> u32;
-    fn function_invoke_last_error() -> u64;
     fn get_caller_claim(name: *const u8, name_len: usize) -> u64;
     fn get_caller_jwt_subject() -> u64;
     fn get_caller_wallet() -> u64;
@@ -58,8 +57,11 @@ host_functions! {
     fn hash_password(password: *const u8, password_len: usize) -> u64;
     fn http_fetch(method: *const u8, method_len: usize, url: *const u8, url_len: usize, headers: *const u8, headers_len: usize, body: *const u8, body_len: usize) -> u64;
     fn issue_token(request: *const u8, request_len: usize) -> u64;
+    fn last_error() -> u64;
     fn log_error(message: *const u8, message_len: usize);
+    fn log_handler_failure(message: *const u8, message_len: usize);
     fn log_info(message: *const u8, message_len: usize);
+    fn log_warn(message: *const u8, message_len: usize);
     fn next_invocation(exit_code: u32) -> u32;
     fn object_start(request: *const u8, request_len: usize, data: *const u8, data_len: usize) -> u32;
     fn pubsub_publish(topic: *const u8, topic_len: usize, data: *const u8, data_len: usize) -> u32;
@@ -78,8 +80,10 @@ host_functions! {
     fn websocket_take(descriptor: u32) -> u32;
     fn workflow_step(request: *const u8, request_len: usize, payload: *const u8, payload_len: usize) -> u64;
     fn ws_broadcast(topic: *const u8, topic_len: usize, data: *const u8, data_len: usize) -> u32;
+    fn ws_disconnect_user(subject: *const u8, subject_len: usize) -> u32;
     fn ws_pubsub_bridge(client: *const u8, client_len: usize, topic: *const u8, topic_len: usize) -> u32;
     fn ws_pubsub_unbridge(client: *const u8, client_len: usize, topic: *const u8, topic_len: usize) -> u32;
+    fn ws_pubsub_unbridge_user(subject: *const u8, subject_len: usize, topic: *const u8, topic_len: usize) -> u32;
     fn ws_send(client: *const u8, client_len: usize, data: *const u8, data_len: usize) -> u32;
     fn ws_send_as(client: *const u8, client_len: usize, data: *const u8, data_len: usize, binary: u32) -> u32;
 }

@@ -1,16 +1,18 @@
 //! JSON without a dependency.
 
+mod parser;
+
 use std::cell::Cell;
 use std::collections::{BTreeMap, HashMap};
 use std::fmt::{self, Write};
 use std::ops::Index;
 
-/// Deeper nesting is rejected, because the parser would overflow the stack.
-const DEPTH_MAX: usize = 128;
+use crate::Error;
 
 thread_local! {
-    /// Whether a `u64` has become a [`Json::Real`] in this invocation. `From` cannot report that.
-    pub(crate) static HAS_ROUNDED: Cell<bool> = const { Cell::new(false) };
+    /// The smallest and the largest magnitude of the integers that were rounded to a [`Json::Real`] in this
+    /// invocation. `From` cannot report that, and another variant would break the `match` of existing programs.
+    pub(crate) static ROUNDED: Cell<Option<(f64, f64)>> = const { Cell::new(None) };
 }
 
 /// A JSON value. Indexing never fails: `input["user"]["name"]` is [`Json::Null`] when there is none.
@@ -45,38 +47,42 @@ impl Json {
     /// Parses JSON. The error describes the problem and its position.
     pub fn parse(text: &[u8]) -> Result<Self, String> {
         let text = std::str::from_utf8(text).map_err(|e| e.to_string())?;
-        let mut parser = Parser { text, at: 0 };
-        let value = parser.value(0)?;
-        match parser.peek() {
-            None => Ok(value),
-            Some(_) => Err(parser.unexpected("the end")),
+        parser::parse(text)
+    }
+
+    /// Returns compact JSON, or fails if the value would change: it has NaN, an infinity, or an integer that does not
+    /// fit into an `i64`. `to_string` writes `null` or a rounded number for these.
+    pub fn encode(&self) -> crate::Result<String> {
+        self.encode_for("encode")
+    }
+
+    /// Every call that takes a `Json` encodes it here.
+    pub(crate) fn encode_for(&self, call: &str) -> crate::Result<String> {
+        self.check_exact(call).map(|()| self.to_string())
+    }
+
+    pub(crate) fn check_exact(&self, call: &str) -> crate::Result<()> {
+        match self {
+            Self::Real(number) if !number.is_finite() => Err(Error::invalid(call, not_finite(*number))),
+            Self::Real(number) if was_rounded(*number) => Err(Error::invalid(
+                call,
+                "Json would round an integer above i64::MAX or below i64::MIN; convert it to a string",
+            )),
+            Self::Array(items) => items.iter().try_for_each(|item| item.check_exact(call)),
+            Self::Object(fields) => fields.iter().try_for_each(|(_, value)| value.check_exact(call)),
+            _ => Ok(()),
         }
     }
 
     fn from_unsigned(number: u64) -> Self {
-        i64::try_from(number)
-            .map(Self::Integer)
-            .unwrap_or_else(|_| {
-                HAS_ROUNDED.set(true);
-                Self::Real(number as f64)
-            })
+        i64::try_from(number).map_or_else(|_| Self::rounded(number as f64), Self::Integer)
     }
 
-    /// Rejects a result that contains a rounded `u64`.
-    pub(crate) fn exact(self) -> Result<Self, String> {
-        if HAS_ROUNDED.get() && self.has_large_real() {
-            return Err("Json would round a u64 above i64::MAX; convert it to a string".into());
-        }
-        Ok(self)
-    }
-
-    fn has_large_real(&self) -> bool {
-        match self {
-            Self::Real(number) => (i64::MAX as f64..=u64::MAX as f64).contains(number),
-            Self::Array(items) => items.iter().any(Self::has_large_real),
-            Self::Object(fields) => fields.iter().any(|(_, value)| value.has_large_real()),
-            _ => false,
-        }
+    fn rounded(integer: f64) -> Self {
+        let magnitude = integer.abs();
+        let (least, most) = ROUNDED.get().unwrap_or((magnitude, magnitude));
+        ROUNDED.set(Some((least.min(magnitude), most.max(magnitude))));
+        Self::Real(integer)
     }
 
     /// The value, if it is a string.
@@ -127,6 +133,20 @@ impl Json {
             _ => &[],
         }
     }
+}
+
+fn was_rounded(number: f64) -> bool {
+    let range = ROUNDED.get();
+    range.is_some_and(|(least, most)| (least..=most).contains(&number.abs()))
+}
+
+pub(crate) fn not_finite(number: f64) -> String {
+    format!("{number} is not a finite number")
+}
+
+/// Rounds to an `f32`, unless that overflows.
+pub(crate) fn to_f32(value: &Json) -> Option<f32> {
+    Some(value.as_f64()? as f32).filter(|number| number.is_finite())
 }
 
 impl Index<&str> for Json {
@@ -214,7 +234,7 @@ impl<T: Into<Json>> From<Option<T>> for Json {
     }
 }
 
-/// Formats compact JSON.
+/// Formats compact JSON. To send or store it, use [`Json::encode`].
 impl fmt::Display for Json {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -258,172 +278,6 @@ fn write_text(f: &mut fmt::Formatter<'_>, text: &str) -> fmt::Result {
     f.write_char('"')
 }
 
-struct Parser<'a> {
-    text: &'a str,
-    at: usize,
-}
-
-impl<'a> Parser<'a> {
-    /// Skips whitespace and returns the next byte.
-    fn peek(&mut self) -> Option<u8> {
-        let rest = &self.text.as_bytes()[self.at..];
-        let spaces = rest.iter().take_while(|b| b" \t\r\n".contains(b));
-        self.at += spaces.count();
-        self.text.as_bytes().get(self.at).copied()
-    }
-
-    fn unexpected(&mut self, expected: &str) -> String {
-        match self.peek() {
-            Some(_) => {
-                let found = self.text[self.at..].chars().next().unwrap_or_default();
-                format!("{found:?} at byte {}, expected {expected}", self.at)
-            }
-            None => format!("it ends where {expected} is expected"),
-        }
-    }
-
-    /// Consumes the next byte if it equals `byte`.
-    fn consume(&mut self, byte: u8) -> bool {
-        let found = self.peek() == Some(byte);
-        self.at += usize::from(found);
-        found
-    }
-
-    fn value(&mut self, depth: usize) -> Result<Json, String> {
-        if depth > DEPTH_MAX {
-            return Err(format!("more than {DEPTH_MAX} levels"));
-        }
-        match self.peek() {
-            Some(b'"') => self.string().map(Json::Text),
-            Some(b'[') => {
-                let mut items = Vec::new();
-                self.list(b']', |parser| {
-                    items.push(parser.value(depth + 1)?);
-                    Ok(())
-                })?;
-                Ok(Json::Array(items))
-            }
-            Some(b'{') => {
-                let mut fields = Vec::new();
-                self.list(b'}', |parser| {
-                    if parser.peek() != Some(b'"') {
-                        return Err(parser.unexpected("a name"));
-                    }
-                    let name = parser.string()?;
-                    if !parser.consume(b':') {
-                        return Err(parser.unexpected("':'"));
-                    }
-                    fields.push((name, parser.value(depth + 1)?));
-                    Ok(())
-                })?;
-                Ok(Json::Object(fields))
-            }
-            _ => self.word(),
-        }
-    }
-
-    /// Parses comma-separated items up to the closing bracket.
-    fn list(
-        &mut self,
-        end: u8,
-        mut item: impl FnMut(&mut Self) -> Result<(), String>,
-    ) -> Result<(), String> {
-        self.at += 1;
-        if self.consume(end) {
-            return Ok(());
-        }
-        loop {
-            item(self)?;
-            if self.consume(end) {
-                return Ok(());
-            }
-            if !self.consume(b',') {
-                return Err(self.unexpected(&format!("',' or {:?}", char::from(end))));
-            }
-        }
-    }
-
-    /// `null`, `true`, `false` or a number.
-    fn word(&mut self) -> Result<Json, String> {
-        let rest = &self.text[self.at..];
-        let end = rest.find(|c: char| !(c.is_ascii_alphanumeric() || "+-.".contains(c)));
-        let word = &rest[..end.unwrap_or(rest.len())];
-        let value = match word {
-            "null" => Json::Null,
-            "true" => Json::Bool(true),
-            "false" => Json::Bool(false),
-            _ if !is_number(word) => return Err(self.unexpected("a value")),
-            _ => match (word.parse(), word.parse()) {
-                (Ok(integer), _) => Json::Integer(integer),
-                (_, Ok(real)) => word.parse().map_or(Json::Real(real), Json::from_unsigned),
-                _ => return Err(self.unexpected("a value")),
-            },
-        };
-        self.at += word.len();
-        Ok(value)
-    }
-
-    fn string(&mut self) -> Result<String, String> {
-        let text = self.text;
-        let start = self.at;
-        let mut characters = text[start + 1..].char_indices();
-        let mut string = String::new();
-        let unterminated = || format!("the text at byte {start} does not end");
-        loop {
-            let (at, c) = characters.next().ok_or_else(unterminated)?;
-            let c = match c {
-                '"' => {
-                    self.at = start + 1 + at + 1;
-                    return Ok(string);
-                }
-                '\\' => match characters.next().ok_or_else(unterminated)?.1 {
-                    'n' => '\n',
-                    't' => '\t',
-                    'r' => '\r',
-                    'b' => '\x08',
-                    'f' => '\x0c',
-                    c @ ('"' | '\\' | '/') => c,
-                    'u' => escaped(&mut characters)
-                        .ok_or_else(|| format!("a wrong \\u in the text at byte {start}"))?,
-                    c => return Err(format!("\\{c} in the text at byte {start}")),
-                },
-                c if c < ' ' => return Err(format!("{c:?} in the text at byte {start}")),
-                c => c,
-            };
-            string.push(c);
-        }
-    }
-}
-
-/// Whether JSON allows it as a number; Rust's parsers take more, such as `+1`, `01` and `inf`.
-fn is_number(word: &str) -> bool {
-    let digits = word.strip_prefix('-').unwrap_or(word).as_bytes();
-    match digits {
-        [b'0', b'0'..=b'9', ..] => false,
-        [b'0'..=b'9', ..] => !word.ends_with('.') && !word.contains(".e") && !word.contains(".E"),
-        _ => false,
-    }
-}
-
-/// Decodes a `\u` escape, including a surrogate pair.
-fn escaped(characters: &mut std::str::CharIndices<'_>) -> Option<char> {
-    let first = four_digits(characters)?;
-    if !(0xd800..0xdc00).contains(&first) {
-        return char::from_u32(first);
-    }
-    if (characters.next()?.1, characters.next()?.1) != ('\\', 'u') {
-        return None;
-    }
-    let second = four_digits(characters)?;
-    char::from_u32(0x10000 + ((first - 0xd800) << 10) + second.checked_sub(0xdc00)?)
-}
-
-fn four_digits(characters: &mut std::str::CharIndices<'_>) -> Option<u32> {
-    (0..4).try_fold(0, |number, _| {
-        Some(number << 4 | characters.next()?.1.to_digit(16)?)
-    })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -454,13 +308,15 @@ mod tests {
 
     #[test]
     fn only_a_rounded_integer_is_not_exact() {
-        assert!(Json::from(1e19).exact().is_ok());
-        assert!(Json::parse(b"[9223372036854775809]")
-            .unwrap()
-            .exact()
-            .is_err());
-        assert!(object! { "id": u64::MAX }.exact().is_err());
-        assert!(Json::from(i64::MAX as u64).exact().is_ok());
+        let is_exact = |text: &str| Json::parse(text.as_bytes()).unwrap().encode().is_ok();
+        // JavaScript writes the float 1e19 like this.
+        assert!(is_exact("10000000000000000000"));
+        assert!(!is_exact("[9223372036854775809]"));
+        assert!(!is_exact("-9223372036854775809"));
+        assert!(object! { "id": u64::MAX }.encode().is_err());
+        assert!(is_exact("[9223372036854775807,1e300]"));
+        assert!(!is_exact("123456789012345678901234567890"));
+        assert!(!is_exact("1e999"));
     }
 
     #[test]
@@ -474,6 +330,7 @@ mod tests {
             ("1 é", "'é' at byte 2, expected the end"),
             ("\"a", "does not end"),
             ("\"\\ud800\"", "wrong \\u"),
+            ("\"\\ud800\\ue000\"", "wrong \\u"),
             ("\"\\uéé\"", "wrong \\u"),
             ("\"\\x\"", "\\x"),
             ("01", "a value"),

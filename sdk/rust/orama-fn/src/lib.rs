@@ -42,6 +42,8 @@ mod storage;
 mod streaming;
 #[cfg(not(target_family = "wasm"))]
 pub mod testing;
+#[cfg(test)]
+mod tests;
 #[cfg(feature = "serde")]
 pub mod typed;
 mod workflow;
@@ -106,7 +108,7 @@ fn repeat(mut invoke: impl FnMut() -> i32) {
         // Neither buffered output nor a failure that was handled may reach the next invocation.
         let _ = std::io::stdout().flush();
         error::forget();
-        json::HAS_ROUNDED.set(false);
+        json::ROUNDED.set(None);
         // SAFETY: it takes no pointer.
         if unsafe { host::next_invocation(code.unsigned_abs()) } == 0 {
             return exit_on_failure(code);
@@ -118,7 +120,10 @@ fn repeat(mut invoke: impl FnMut() -> i32) {
 fn invocation<E: Display>(handler: impl FnOnce(Vec<u8>) -> std::result::Result<Vec<u8>, E>) -> i32 {
     let mut input = Vec::new();
     match std::io::stdin().read_to_end(&mut input) {
-        Ok(_) => finish(handler(input)),
+        Ok(_) => {
+            messages::keep_envelope(&input);
+            finish(handler(input))
+        }
         Err(error) => finish(Err(format!("reading the input: {error}"))),
     }
 }
@@ -159,7 +164,7 @@ fn with_json<E: Display>(
     log_stdout_on_panic();
     let result = handler(input).map_err(error::describe);
     log_stdout();
-    Ok(result?.exact()?.to_string().into_bytes())
+    Ok(result?.encode_for("output")?.into_bytes())
 }
 
 /// Moves what has been printed from the response to the log.

@@ -1,4 +1,8 @@
-use crate::host::{call, check_success, take_optional_result, take_result};
+use std::cell::RefCell;
+
+use crate::host::{
+    call, check_success, failure, failure_with_message, take_json, take_optional_result,
+};
 use crate::{base64, object, Error, Json, Result};
 
 /// The input of a function invoked by a pub/sub trigger. With the `serde` feature, the payload may have any type:
@@ -13,37 +17,22 @@ use crate::{base64, object, Error, Json, Result};
 /// });
 /// ```
 #[derive(Debug, Clone, PartialEq, Default)]
-#[cfg_attr(feature = "serde", derive(serde::Deserialize))]
 pub struct Event<Data = Json> {
     /// The event ID. It stays the same when the event is redelivered, for example after a failure.
-    #[cfg_attr(feature = "serde", serde(rename = "event_id", default))]
     pub id: String,
     /// The topic that the message was published on.
-    #[cfg_attr(feature = "serde", serde(default))]
     pub topic: String,
-    /// The payload.
+    /// The message as JSON, or else as a string. It is null if the message is not UTF-8.
     pub data: Data,
-    /// The payload if it is binary. `data` is then null.
-    #[cfg_attr(
-        feature = "serde",
-        serde(
-            rename = "data_base64",
-            default,
-            deserialize_with = "crate::typed::bytes"
-        )
-    )]
+    /// The exact bytes of the message.
     pub bytes: Vec<u8>,
     /// The function's namespace.
-    #[cfg_attr(feature = "serde", serde(default))]
     pub namespace: String,
     /// 1 for an external message, and higher for messages published by triggered functions.
-    #[cfg_attr(feature = "serde", serde(rename = "trigger_depth", default))]
     pub depth: i64,
     /// The publish time, in Unix seconds.
-    #[cfg_attr(feature = "serde", serde(default))]
     pub timestamp: i64,
     /// The end user who published the message. It is empty if an API key or a function did.
-    #[cfg_attr(feature = "serde", serde(default))]
     pub sender: String,
 }
 
@@ -51,11 +40,22 @@ impl From<Json> for Event {
     fn from(input: Json) -> Self {
         let text = |name: &str| input[name].as_str().unwrap_or_default().to_owned();
         let number = |name: &str| input[name].as_i64().unwrap_or_default();
+        let id = text("event_id");
+        let bytes = message_bytes(
+            &id,
+            input["data_base64"].as_str(),
+            input["data_text"].as_str(),
+        );
+        // A test may have built the envelope.
+        let bytes = bytes.unwrap_or_else(|| match &input["data"] {
+            Json::Text(text) => text.clone().into_bytes(),
+            data => data.to_string().into_bytes(),
+        });
         Self {
-            id: text("event_id"),
+            id,
             topic: text("topic"),
             data: input["data"].clone(),
-            bytes: base64::decode(&text("data_base64")).unwrap_or_default(),
+            bytes,
             namespace: text("namespace"),
             depth: number("trigger_depth"),
             timestamp: number("timestamp"),
@@ -64,11 +64,88 @@ impl From<Json> for Event {
     }
 }
 
+/// Takes `bytes` from the input of the invocation, because `Data` need not keep them. An envelope from elsewhere gives
+/// them only if it has `data_base64` or `data_text`.
+#[cfg(feature = "serde")]
+impl<'de, Data: serde::Deserialize<'de>> serde::Deserialize<'de> for Event<Data> {
+    fn deserialize<D: serde::Deserializer<'de>>(
+        deserializer: D,
+    ) -> std::result::Result<Self, D::Error> {
+        #[derive(serde::Deserialize)]
+        #[serde(rename = "Event", expecting = "struct Event")]
+        struct Envelope<Data> {
+            #[serde(default)]
+            event_id: String,
+            #[serde(default)]
+            topic: String,
+            data: Data,
+            data_base64: Option<String>,
+            data_text: Option<String>,
+            #[serde(default)]
+            namespace: String,
+            #[serde(default)]
+            trigger_depth: i64,
+            #[serde(default)]
+            timestamp: i64,
+            #[serde(default)]
+            sender: String,
+        }
+        let envelope = Envelope::deserialize(deserializer)?;
+        let base64 = envelope.data_base64.as_deref();
+        let bytes = message_bytes(&envelope.event_id, base64, envelope.data_text.as_deref());
+        if bytes.is_none() && base64.is_some() {
+            return Err(serde::de::Error::custom("no base64"));
+        }
+        Ok(Self {
+            id: envelope.event_id,
+            topic: envelope.topic,
+            data: envelope.data,
+            bytes: bytes.unwrap_or_default(),
+            namespace: envelope.namespace,
+            depth: envelope.trigger_depth,
+            timestamp: envelope.timestamp,
+            sender: envelope.sender,
+        })
+    }
+}
+
+thread_local! {
+    /// The input of the invocation, if it is a message. Parsing loses the spaces and the digits of its `data`.
+    static ENVELOPE: RefCell<Option<String>> = const { RefCell::new(None) };
+}
+
+pub(crate) fn keep_envelope(input: &[u8]) {
+    let envelope = input.starts_with(br#"{"topic":"#).then(|| input.to_vec());
+    ENVELOPE.set(envelope.and_then(|bytes| String::from_utf8(bytes).ok()));
+}
+
+fn message_bytes(event_id: &str, base64: Option<&str>, text: Option<&str>) -> Option<Vec<u8>> {
+    match (base64, text) {
+        (Some(encoded), _) => base64::decode(encoded),
+        (None, Some(text)) => Some(text.into()),
+        (None, None) => ENVELOPE.with_borrow(|envelope| data_bytes(envelope.as_ref()?, event_id)),
+    }
+}
+
+/// Cuts the message out of `{"topic":…,"data":…,"namespace":…}`, if that is the envelope of this event. The separators
+/// have quotes, so they cannot be part of the strings around `data`.
+fn data_bytes(envelope: &str, event_id: &str) -> Option<Vec<u8>> {
+    let (_, rest) = envelope.split_once(r#","data":"#)?;
+    let (data, rest) = rest.rsplit_once(r#","namespace":"#)?;
+    if !rest.contains(&format!(r#""event_id":{}"#, Json::from(event_id))) {
+        return None;
+    }
+    if data.starts_with('"') {
+        return Json::parse(data.as_bytes()).ok()?.as_str().map(Vec::from);
+    }
+    Some(data.into())
+}
+
 /// Sends a message to the topic's subscribers and invokes the functions with a trigger on the topic.
 ///
 /// ```no_run
 /// # use orama_fn::{object, publish};
-/// publish("orders", object! { "id": 7 }.to_string())?;
+/// publish("orders", object! { "id": 7 }.encode()?)?;
 /// # Ok::<(), orama_fn::Error>(())
 /// ```
 pub fn publish(topic: &str, message: impl AsRef<[u8]>) -> Result<()> {
@@ -89,26 +166,13 @@ pub fn publish_batch<M: AsRef<[u8]>>(messages: &[(&str, M)]) -> Result<()> {
 pub fn invoke(name: &str, input: impl AsRef<[u8]>) -> Result<Vec<u8>> {
     let input = input.as_ref();
     let output = take_optional_result(call!(function_invoke(name, input)));
-    output.ok_or_else(|| invoke_error(&format!("{name} failed")))
+    output.ok_or_else(|| failure("invoke"))
 }
 
 /// Queues an invocation of another function of the namespace and returns immediately.
 pub fn invoke_async(name: &str, input: impl AsRef<[u8]>) -> Result<()> {
     let input = input.as_ref();
-    match call!(function_invoke_async(name, input)) {
-        1 => Ok(()),
-        _ => Err(invoke_error("refused")),
-    }
-}
-
-/// The error of the call that has just failed, with a code such as `NOT_FOUND`.
-fn invoke_error(message: &str) -> Error {
-    let last_error =
-        Json::parse(&take_result(call!(function_invoke_last_error()))).unwrap_or(Json::Null);
-    Error {
-        code: last_error["code"].as_str().unwrap_or_default().to_owned(),
-        ..Error::new("invoke", format!("{message}; the log has the reason"))
-    }
+    check_success("invoke", call!(function_invoke_async(name, input)))
 }
 
 /// Sends a push notification to all devices of a user, and returns the delivery result for each.
@@ -119,17 +183,12 @@ fn invoke_error(message: &str) -> Error {
 /// # Ok::<(), orama_fn::Error>(())
 /// ```
 pub fn push(user: &str, notification: &Json) -> Result<Json> {
-    let message = notification.to_string();
-    parse_deliveries(&take_result(call!(push_send_v2(user, message))))
+    let message = notification.encode_for("push")?;
+    parse_deliveries(&take_json("push", call!(push_send_v2(user, message)))?)
 }
 
 /// Decodes the result of `push_send_v2`.
-fn parse_deliveries(response: &[u8]) -> Result<Json> {
-    if response.is_empty() {
-        return Err(Error::new("push", "the platform returned no response"));
-    }
-    let report = Json::parse(response)
-        .map_err(|e| Error::new("push", format!("invalid platform response: {e}")))?;
+fn parse_deliveries(report: &Json) -> Result<Json> {
     if report["ok"] == Json::Bool(true) {
         return Ok(report["results"].clone());
     }
@@ -139,7 +198,7 @@ fn parse_deliveries(response: &[u8]) -> Result<Json> {
         .iter()
         .find(|device| device["success"] != json_true && device["unregistered"] != json_true);
     let text = match (report["error"].as_str(), failed_device) {
-        (Some(problem), _) => problem.to_owned(),
+        (Some(problem), _) => return Err(failure_with_message("push", problem)),
         (None, Some(device)) => {
             let field = |name: &str| device[name].as_str().filter(|field| !field.is_empty());
             let id = field("device_id").map_or("a device".to_owned(), |id| format!("device {id}"));
@@ -162,13 +221,18 @@ mod tests {
         let report = br#"{"ok":false,"results":[
             {"device_id":"old","success":false,"unregistered":true,"message":"gone"},
             {"device_id":"tablet","success":false,"reason":"refused","message":"ntfy: forbidden"}]}"#;
-        let message = parse_deliveries(report).unwrap_err().to_string();
+        let message = parse_deliveries(&Json::parse(report).unwrap())
+            .unwrap_err()
+            .to_string();
         assert_eq!(
             message,
             "push: device tablet was not reached: ntfy: forbidden"
         );
         let no_response = push("ada", &object! {}).unwrap_err().to_string();
-        assert_eq!(no_response, "push: the platform returned no response");
+        assert_eq!(
+            no_response,
+            "push: the platform returned no response (INTERNAL)"
+        );
     }
 
     #[test]

@@ -13,6 +13,8 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 thread_local! {
     /// A native pointer does not fit into a packed result, so the last byte result is stored here.
     static LAST_RESULT: RefCell<Vec<u8>> = const { RefCell::new(Vec::new()) };
+    /// The result of `last_error`, which is not forwarded.
+    static LAST_ERROR: RefCell<Option<String>> = const { RefCell::new(None) };
 }
 
 /// The bytes that the last call returned.
@@ -81,12 +83,18 @@ impl HostResult for u64 {
 /// # Safety
 /// Each pointer is followed by the number of bytes that may be read there.
 pub unsafe fn call<A: HostResult>(function: &str, arguments: &[Argument]) -> A {
-    if let ("log_info" | "log_error", [Argument::Pointer(start), Argument::Length(length)]) =
-        (function, arguments)
+    if let (
+        "log_info" | "log_warn" | "log_error" | "log_handler_failure",
+        [Argument::Pointer(start), Argument::Length(length)],
+    ) = (function, arguments)
     {
         let line = std::slice::from_raw_parts(*start, *length);
         eprintln!("{}", String::from_utf8_lossy(line));
         return A::from_response(&Json::Null);
+    }
+    if function == "last_error" {
+        let error = LAST_ERROR.with_borrow(Clone::clone).unwrap_or_default();
+        return A::from_response(&object! { "bytes": base64::encode(error.as_bytes()) });
     }
     let mut texts = Vec::new();
     let mut numbers = Vec::new();
@@ -102,24 +110,36 @@ pub unsafe fn call<A: HostResult>(function: &str, arguments: &[Argument]) -> A {
     }
     // The debug format of lists of numbers and of base64 strings is valid JSON.
     let body = format!(r#"{{"function":"{function}","bytes":{texts:?},"numbers":{numbers:?}}}"#);
-    if let Some(response) = testing::intercept(function, &body) {
-        return A::from_response(&response);
+    let response = testing::intercept(function, &body).unwrap_or_else(|| forward(function, &body));
+    LAST_ERROR.set(error_of(&response));
+    A::from_response(&response)
+}
+
+fn error_of(response: &Json) -> Option<String> {
+    match (&response["last_error"], response["warning"].as_str()) {
+        (error @ Json::Object(_), _) => Some(error.to_string()),
+        // Nodes before 0.3.19 send only a warning.
+        (_, Some(warning)) => Some(object! { "code": "INTERNAL", "message": warning }.to_string()),
+        _ => None,
     }
+}
+
+fn forward(function: &str, body: &str) -> Json {
     let url = std::env::var("ORAMA_API_URL").unwrap_or_default();
     if url.is_empty() || !crate::host::FORWARDED.contains(&function) {
-        return A::from_response(&match function {
+        return match function {
             // 0 would be the size of an empty file.
             "storage_size" => object! { "number": -1_i64 },
             _ => Json::Null,
-        });
+        };
     }
-    let response = post(&url, &body).unwrap_or_else(|problem| {
+    let response = post(&url, body).unwrap_or_else(|problem| {
         panic!("{function} at ORAMA_API_URL, with the API key in ORAMA_TOKEN: {problem}")
     });
     if let Some(warning) = response["warning"].as_str() {
         eprintln!("{warning}");
     }
-    A::from_response(&response)
+    response
 }
 
 fn post(url: &str, body: &str) -> Result<Json, Box<dyn std::error::Error>> {

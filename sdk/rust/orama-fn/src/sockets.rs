@@ -6,8 +6,9 @@ use std::ops::ControlFlow;
 use std::time::Duration;
 
 use crate::base64;
-use crate::host::{call, check_success, take_result};
-use crate::{log_error, Error, Json, Result};
+use crate::cache::ttl_in;
+use crate::host::{call, check_success, take_json, take_result};
+use crate::{log_error, Json, Result};
 
 /// A WebSocket connection of a function with `ws_persistent: true`. Each connection has its own instance.
 ///
@@ -198,13 +199,12 @@ pub fn serve_sockets(
     });
 }
 
-/// Logs the error of a handler. The first byte 0xFE makes the platform count it.
+/// Logs the error of a handler. The platform counts it, unless the client is at fault.
 fn log_failure(problem: &str) {
     if let (400..=499, _) = crate::error::exit_status(problem) {
         return log_error(problem);
     }
-    let line = [&[0xfe], problem.as_bytes()].concat();
-    call!(log_error(line));
+    call!(log_handler_failure(problem));
 }
 
 fn take_argument(start: usize, length: usize) -> Vec<u8> {
@@ -263,14 +263,12 @@ pub fn unbridge(client: &str, topic: &str) -> Result<()> {
 /// Unsubscribes all clients of an end user from a topic, on all nodes. An error means that a node has not confirmed it;
 /// the others have done it.
 pub fn unbridge_user(subject: &str, topic: &str) -> Result<()> {
-    unbridge(&format!("user:{subject}"), topic)
+    check_success("unbridge", call!(ws_pubsub_unbridge_user(subject, topic)))
 }
 
 /// Closes all function sockets of an end user with 1008, on all nodes. It fails like [`unbridge_user`].
 pub fn disconnect_user(subject: &str) -> Result<()> {
-    const CLOSE_FRAME: u32 = 8;
-    let user = format!("user:{subject}");
-    check_success("disconnect", call!(ws_send_as(user, ""; CLOSE_FRAME)))
+    check_success("disconnect", call!(ws_disconnect_user(subject)))
 }
 
 /// Ephemeral state, such as presence, that a client shares on a topic.
@@ -295,7 +293,7 @@ pub fn set_state(
     ttl: Option<Duration>,
 ) -> Result<()> {
     let payload = payload.as_ref();
-    let ttl = ttl.map_or(0, |ttl| ttl.as_millis() as i64);
+    let ttl = ttl_in(Duration::from_millis(1), ttl);
     let success = call!(ephemeral_state_set(topic, key, payload; ttl));
     check_success("set state", success)
 }
@@ -307,12 +305,7 @@ pub fn clear_state(topic: &str, key: &str) -> Result<()> {
 
 /// The current ephemeral state on a topic, by key. Subscribers are notified of every change.
 pub fn states(topic: &str) -> Result<Vec<State>> {
-    let states_error = |reason: &dyn fmt::Display| Error::new("states", reason.to_string());
-    let response = take_result(call!(ephemeral_state_list(topic)));
-    if response.is_empty() {
-        return Err(states_error(&"refused; the log has the reason"));
-    }
-    let response = Json::parse(&response).map_err(|error| states_error(&error))?;
+    let response = take_json("states", call!(ephemeral_state_list(topic)))?;
     let text = |entry: &Json, name: &str| entry[name].as_str().unwrap_or_default().to_owned();
     let entries = response["entries"].items().iter();
     let state = |entry: &Json| State {

@@ -4,7 +4,7 @@ use std::time::Duration;
 use crate::cache::seconds;
 use crate::descriptor::Operation;
 use crate::frames::FAILURE;
-use crate::host::{call, check_success, take_result};
+use crate::host::{call, check_last_error, check_success, take_if_found, take_text};
 use crate::streaming::length_field;
 use crate::{Error, Json, Result};
 
@@ -12,13 +12,7 @@ use crate::{Error, Json, Result};
 /// human-readable label.
 pub fn storage_put(name: &str, content: impl AsRef<[u8]>) -> Result<String> {
     let content = content.as_ref();
-    match String::from_utf8(take_result(call!(storage_put(name, content)))) {
-        Ok(cid) if !cid.is_empty() => Ok(cid),
-        _ => Err(Error::new(
-            "storage put",
-            "not stored; the log has the reason",
-        )),
-    }
+    take_text("storage put", call!(storage_put(name, content)))
 }
 
 /// Like [`storage_put`], for content that need not fit into memory. Nothing is stored if the reader fails, or yields
@@ -28,7 +22,7 @@ pub fn storage_put_reader(
     mut content: impl Read,
     length: Option<u64>,
 ) -> Result<String> {
-    let storage_error = |error: io::Error| Error::new("storage put", error.to_string());
+    let storage_error = |error| Error::from_io("storage put", error);
     if cfg!(target_family = "wasm") {
         return stream_file(name, &mut content, length).map_err(storage_error);
     }
@@ -37,7 +31,7 @@ pub fn storage_put_reader(
     content.read_to_end(&mut bytes).map_err(storage_error)?;
     if let Some(length) = length.filter(|&length| length != bytes.len() as u64) {
         let message = format!("the content has {} bytes, not {length}", bytes.len());
-        return Err(Error::new("storage put", message));
+        return Err(Error::invalid("storage put", message));
     }
     storage_put(name, bytes)
 }
@@ -64,34 +58,38 @@ fn stream_file(name: &str, content: &mut dyn Read, length: Option<u64>) -> io::R
     }
 }
 
-/// Reads a whole file. Use [`storage_read`] to read a large file in parts.
+/// Reads a whole file. A missing file is an error with the code `NOT_FOUND`. Use [`storage_read`] to read a large
+/// file in parts.
 pub fn storage_get(cid: &str) -> Result<Vec<u8>> {
     storage_read(cid, 0, 0)
 }
 
 /// Reads up to `length` bytes of a file, starting at an offset. Length 0 reads to the end.
 pub fn storage_read(cid: &str, from: u64, length: u64) -> Result<Vec<u8>> {
-    let content = take_result(call!(storage_get(cid; from as i64, length as i64)));
-    // The host also returns nothing for an empty range.
-    if !content.is_empty() || storage_size(cid).is_ok_and(|size| from >= size) {
-        Ok(content)
-    } else {
-        Err(Error::new(
-            "storage get",
-            "nothing there; the log has the reason if something failed",
-        ))
+    let signed = |number| i64::try_from(number).unwrap_or(i64::MAX);
+    let result = call!(storage_get(cid; signed(from), signed(length)));
+    match take_if_found("storage get", result)? {
+        Some(content) => Ok(content),
+        // The host also returns nothing for an empty range.
+        None if from >= file_size("storage get", cid)? => Ok(Vec::new()),
+        None => Err(no_such_file("storage get")),
     }
 }
 
-/// The size of a file in bytes. A missing file is an error.
+/// The size of a file in bytes. A missing file is an error with the code `NOT_FOUND`.
 pub fn storage_size(cid: &str) -> Result<u64> {
-    let size = call!(storage_size(cid));
-    u64::try_from(size).map_err(|_| {
-        Error::new(
-            "storage size",
-            "no such file; the log has the reason if something failed",
-        )
+    file_size("storage size", cid)
+}
+
+fn file_size(call: &str, cid: &str) -> Result<u64> {
+    u64::try_from(call!(storage_size(cid))).or_else(|_| {
+        check_last_error(call)?;
+        Err(no_such_file(call))
     })
+}
+
+fn no_such_file(call: &str) -> Error {
+    Error::with_code(call, "NOT_FOUND", "no such file")
 }
 
 /// Returns a URL that serves a file without authentication, for example for `<img src>`. The URL has no host and
@@ -99,10 +97,7 @@ pub fn storage_size(cid: &str) -> Result<u64> {
 /// `ttl`; with `None` it is valid as long as the file exists.
 pub fn storage_url(cid: &str, content_type: Option<&str>, ttl: Option<Duration>) -> Result<String> {
     let kind = content_type.unwrap_or_default();
-    match String::from_utf8(take_result(call!(storage_url(cid, kind; seconds(ttl))))) {
-        Ok(path) if !path.is_empty() => Ok(path),
-        _ => Err(Error::new("storage url", "refused; the log has the reason")),
-    }
+    take_text("storage url", call!(storage_url(cid, kind; seconds(ttl))))
 }
 
 /// Removes a file from the namespace. A missing file is not an error.
@@ -116,7 +111,7 @@ mod tests {
 
     #[test]
     fn without_a_node_a_file_is_missing_rather_than_empty() {
-        assert!(storage_size("cid").is_err());
-        assert!(storage_get("cid").is_err());
+        assert_eq!(storage_size("cid").unwrap_err().code, "NOT_FOUND");
+        assert_eq!(storage_get("cid").unwrap_err().code, "NOT_FOUND");
     }
 }

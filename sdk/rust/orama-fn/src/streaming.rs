@@ -53,7 +53,7 @@ pub(crate) fn length_field(length: u64) -> (String, Json) {
 }
 
 fn fetch_error(error: io::Error) -> Error {
-    Error::new("fetch", error.to_string())
+    Error::from_io("fetch", error)
 }
 
 fn start(request: Request<'_>, mut fields: Vec<(String, Json)>) -> io::Result<Operation> {

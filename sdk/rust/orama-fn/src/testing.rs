@@ -84,7 +84,8 @@ impl Test {
 
     /// Keeps a signal for a later `wait_for`, which otherwise times out at once.
     pub fn signal(&self, name: &str, payload: impl Into<Json>) {
-        call(self.id, "test_signal", &[name, &payload.into().to_string()]);
+        let payload = payload.into().encode().expect("the payload is JSON");
+        call(self.id, "test_signal", &[name, &payload]);
     }
 
     /// The messages that were published or broadcast.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use crate::durable::{milliseconds, non_empty, text};
 use crate::error::causes;
-use crate::host::{call, take_result};
+use crate::host::{call, take_json};
 use crate::{db, fail, log_error, object, Error, Json, Result};
 
 const TRIGGER_WORKFLOW: u32 = 5;
@@ -34,9 +34,9 @@ pub fn workflow<E: Display>(handler: impl FnOnce(Json, &Step) -> std::result::Re
         let output = run
             .and_then(|run| {
                 let step = Step::new(text(&run["id"]));
-                handler(run["input"].clone(), &step)
-                    .map_err(|e| format!("{e:#}"))?
-                    .exact()
+                let output = handler(run["input"].clone(), &step).map_err(|e| format!("{e:#}"))?;
+                output.check_exact("output")?;
+                Ok(output)
             })
             .map(|output| report(object! { "output": output }));
         Ok(output.unwrap_or_else(|error| failed_report(&error)))
@@ -118,18 +118,23 @@ impl Step {
             IS_IN_STEP.set(true);
             let result = code(Attempt { number, key });
             IS_IN_STEP.set(false);
-            let result = result.and_then(|value| value.into().exact().map_err(non_retryable));
+            let result = result.map(|value| value.into().encode_for("output"));
+            // Another attempt would return the same kind of value.
+            let is_invalid = matches!(result, Ok(Err(_)));
+            let result = result.and_then(|encoded| Ok(encoded?));
             response = match result {
                 Ok(value) => {
                     let end = object! { "op": "end", "name": name };
-                    send(end, &value.to_string())?
+                    send(end, &value)?
                 }
                 Err(error) => {
-                    let is_final = causes(&*error).any(|cause| cause.is::<NonRetryable>());
+                    let is_final =
+                        is_invalid || causes(&*error).any(|cause| cause.is::<NonRetryable>());
                     let retries = is_final.then_some(0).or(retries);
                     let from_host = causes(&*error).find_map(|cause| cause.downcast_ref::<Error>());
-                    let details =
-                        from_host.map(|cause| object! { "code": &cause.code }.to_string());
+                    let details = from_host.map(|cause| {
+                        object! { "code": &cause.code, "outcome_unknown": cause.outcome_unknown }.to_string()
+                    });
                     let request = object! {
                         "op": "fail", "name": name, "error": format!("{error:#}"),
                         "retries": retries, "backoff": backoff
@@ -147,7 +152,7 @@ impl Step {
         name: &str,
         statements: &[(&str, A)],
     ) -> Result<()> {
-        let ops = db::operations(db::WRITES, statements);
+        let ops = db::operations(&format!("step {name}"), db::WRITES, statements)?;
         let response = send(object! { "op": "transaction", "name": name }, &ops);
         response.map(drop).map_err(|mut error| {
             if let Some((code, message)) = error.message.clone().split_once(": ") {
@@ -205,8 +210,7 @@ fn send(request: Json, payload: &str) -> Result<Json> {
         )));
     }
     let request = request.to_string();
-    let response = Json::parse(&take_result(call!(workflow_step(request, payload))))
-        .map_err(|e| Error::new(&call, format!("invalid platform response: {e}")))?;
+    let response = take_json(&call, call!(workflow_step(request, payload)))?;
     match response["state"].as_str() {
         Some("failed") => {
             let code = text(&response["details"]["code"]);
@@ -215,6 +219,7 @@ fn send(request: Json, payload: &str) -> Result<Json> {
             let message = message.trim_end_matches(&format!(" ({code})"));
             Err(Error {
                 code,
+                outcome_unknown: response["details"]["outcome_unknown"] == Json::Bool(true),
                 ..Error::new(&call, message)
             })
         }

@@ -179,7 +179,7 @@ impl<T> Class<T> {
         let (_, method) = method.ok_or_else(|| self.lacks(&format!("method {name:?}")))?;
         let result = method(instance, unpack("an argument", &message.payload)?)?;
         Ok(Reply {
-            message: messages::write(&object! { "type": "value" }, &pack(&result))?,
+            message: messages::write(&object! { "type": "value" }, &pack("result", &result)?)?,
             socket: None,
         })
     }

@@ -79,7 +79,7 @@ impl ObjectRequest {
     /// Accepts the request's WebSocket, with up to 10 tags of 256 bytes. The handler must then return
     /// `Response::new(101, "")`; otherwise the socket closes.
     pub fn accept(&mut self, tags: &[&str]) -> crate::Result<ObjectSocket> {
-        let rejected = |problem: &str| Err(Error::new("accept", problem));
+        let rejected = |problem: &str| Err(Error::invalid("accept", problem));
         if !self.is_upgrade() {
             return rejected(&fail(426, "expected a WebSocket upgrade").to_string());
         }
@@ -88,7 +88,7 @@ impl ObjectRequest {
         }
         let handle = call!(websocket_pair());
         if handle == 0 {
-            return rejected("the object holds too many sockets");
+            return Err(host::failure("accept"));
         }
         let client = SocketEnd(handle);
         let server = SocketEnd(handle + 1);
@@ -96,7 +96,7 @@ impl ObjectRequest {
         // SAFETY: the platform reads the tags before it returns, and nothing else.
         let id = unsafe { host::durable_socket_accept(server.0, 1, tags.as_ptr(), tags.len()) };
         if id == 0 {
-            return rejected("the tags, the sockets or their memory exceed a limit");
+            return Err(host::failure("accept"));
         }
         server.into_handle();
         self.socket = Some(client);

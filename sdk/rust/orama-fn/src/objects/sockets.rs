@@ -5,7 +5,7 @@ use super::values::{pack, unpack, FromJson};
 use super::Object;
 use crate::durable::text;
 use crate::frames::{BINARY, CLOSE, TEXT};
-use crate::host::{self, call, take_result};
+use crate::host::{self, call, check_success, take_if_found, take_result};
 use crate::{object, Error, Json, Result};
 
 const NO_STATUS: u16 = 1005;
@@ -65,11 +65,10 @@ impl Object {
         });
         let configuration = object! { "autoResponse": pair, "eventTimeout": Json::Null };
         let configuration = configuration.to_string();
-        if call!(durable_socket_configure(configuration)) == 1 {
-            return Ok(());
-        }
-        let problem = "a text exceeds the limit of 2,048 bytes";
-        Err(Error::new("set auto response", problem))
+        check_success(
+            "set auto response",
+            call!(durable_socket_configure(configuration)),
+        )
     }
 }
 
@@ -100,19 +99,19 @@ impl ObjectSocket {
             3 => "the node has no memory for the message",
             _ => "the close code or the reason is not valid",
         };
-        Err(Error::new(call, problem))
+        Err(host::failure_with_message(call, problem))
     }
 
     /// The tags that the socket was accepted with.
     pub fn tags(self) -> Vec<String> {
         let tags = |message: Message| message.head["tags"].items().iter().map(text).collect();
-        self.describe().map(tags).unwrap_or_default()
+        self.describe().ok().flatten().map(tags).unwrap_or_default()
     }
 
     /// The value of [`Self::set_attachment`].
     pub fn attachment<T: FromJson>(self) -> Result<Option<T>> {
         let message = self
-            .describe()
+            .describe()?
             .filter(|message| !message.payload.is_empty());
         let value = message
             .map(|message| unpack("the attachment", &message.payload))
@@ -122,19 +121,16 @@ impl ObjectSocket {
 
     /// Keeps a value with the socket, as JSON of up to 16 KiB.
     pub fn set_attachment(self, value: impl Into<Json>) -> Result<()> {
-        let packed = pack(&value.into());
+        let packed = pack("set attachment", &value.into())?;
         // SAFETY: the platform reads the data before it returns, and nothing else.
         let success = unsafe { host::durable_socket_attach(self.0, packed.as_ptr(), packed.len()) };
-        if success == 1 {
-            return Ok(());
-        }
-        let problem = "it exceeds 16 KiB or the node's memory, or the socket is closed";
-        Err(Error::new("set attachment", problem))
+        check_success("set attachment", success)
     }
 
-    fn describe(self) -> Option<Message> {
+    fn describe(self) -> Result<Option<Message>> {
         // SAFETY: it takes no pointer.
-        let description = take_result(unsafe { host::durable_socket_describe(self.0) });
-        Message::parse(&description).ok()
+        let description = unsafe { host::durable_socket_describe(self.0) };
+        let description = take_if_found("attachment", description)?;
+        Ok(description.and_then(|description| Message::parse(&description).ok()))
     }
 }

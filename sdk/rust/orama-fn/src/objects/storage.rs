@@ -9,7 +9,7 @@ use super::messages::{split_u32, UNKNOWN_MESSAGE};
 use super::values::{pack, unpack, FromJson};
 use crate::db::{self, Arg};
 use crate::durable::text;
-use crate::host::{self, call, take_result};
+use crate::host::{self, call, take_if_found, take_optional_result, take_result};
 use crate::{object, Error, Json, Result};
 
 // The operations of `durable_transaction`.
@@ -65,23 +65,28 @@ impl Object {
 
     /// The value of a key.
     pub fn get<T: FromJson>(&self, key: &str) -> Result<Option<T>> {
-        let packed = take_result(call!(durable_get(key)));
-        let value = (!packed.is_empty())
-            .then(|| unpack("the stored value", &packed))
+        let value = take_if_found("get", call!(durable_get(key)))?
+            .map(|packed| unpack("the stored value", &packed))
             .transpose();
         value.map_err(|problem| Error::new("get", problem))
     }
 
-    /// Stores a value as JSON.
+    /// Stores a value as JSON. It fails like [`Json::encode`].
     pub fn put(&self, key: &str, value: impl Into<Json>) -> Result<()> {
-        let packed = pack(&value.into());
-        let problem = match call!(durable_put(key, packed)) {
+        let packed = pack("put", &value.into())?;
+        let (code, problem) = match call!(durable_put(key, packed)) {
             0 => return Ok(()),
-            1 => "the namespace's storage for Durable Objects is full",
-            2 => "the writes that commit together are too large",
-            _ => "the key or the value is too large",
+            1 => (
+                "STORAGE_QUOTA_EXCEEDED",
+                "the namespace's storage for Durable Objects is full",
+            ),
+            2 => (
+                "PAYLOAD_TOO_LARGE",
+                "the writes that commit together are too large",
+            ),
+            _ => ("PAYLOAD_TOO_LARGE", "the key or the value is too large"),
         };
-        Err(Error::new("put", problem))
+        Err(Error::with_code("put", code, problem))
     }
 
     /// Deletes a key, and returns whether it existed.
@@ -93,7 +98,7 @@ impl Object {
     pub fn delete_all(&self) -> Result<()> {
         if in_transaction() {
             let problem = "it is not allowed in a transaction";
-            return Err(Error::new("delete all", problem));
+            return Err(Error::invalid("delete all", problem));
         }
         call!(durable_delete_all());
         Ok(())
@@ -102,10 +107,10 @@ impl Object {
     /// Keys and values, in the order of the keys' bytes.
     pub fn list<T: FromJson>(&self, options: ListOptions<'_>) -> Result<Vec<(String, T)>> {
         let reverse = u32::from(options.reverse);
-        let entries = list(options, |start, end, limit| {
-            take_result(call!(durable_list(start, end; limit, reverse)))
-        });
-        entries.map_err(|problem| Error::new("list", problem))
+        list(options, |start, end, limit| {
+            let batch = take_optional_result(call!(durable_list(start, end; limit, reverse)));
+            batch.ok_or_else(|| host::failure("list"))
+        })
     }
 
     /// Runs `change`, and undoes its writes, its alarm and its `commit_with` if it returns an error. Messages to sockets
@@ -134,7 +139,10 @@ impl Object {
     /// Sets or moves the object's only alarm. A time in the past runs it at once.
     pub fn set_alarm(&self, at: SystemTime) -> Result<()> {
         if !self.has_alarm_handler {
-            return Err(Error::new("set alarm", "the class has no alarm handler"));
+            return Err(Error::invalid(
+                "set alarm",
+                "the class has no alarm handler",
+            ));
         }
         let since_epoch = at.duration_since(SystemTime::UNIX_EPOCH);
         let milliseconds = since_epoch.unwrap_or_default().as_millis();
@@ -153,7 +161,7 @@ impl Object {
     /// or none. It returns nothing. If it fails, the object is reset to its last commit.
     pub fn commit_with(&self, sql: &str, args: &[Arg]) -> Result<()> {
         let sql = Json::from(sql);
-        let args = db::list(args);
+        let args = db::list("commit with", args)?;
         commit_with(STATEMENTS, &format!(r#"[{{"sql":{sql},"args":{args}}}]"#))
     }
 
@@ -164,8 +172,9 @@ impl Object {
         body: impl Into<Json>,
         delay: Duration,
     ) -> Result<()> {
-        let seconds = u32::try_from(delay.as_millis().div_ceil(1000)).unwrap_or(u32::MAX);
-        let message = Json::Array(vec![format!("json:{}", body.into()).into(), seconds.into()]);
+        let seconds = u32::try_from(delay.as_nanos().div_ceil(1_000_000_000)).unwrap_or(u32::MAX);
+        let body = body.into().encode_for("commit with")?;
+        let message = Json::Array(vec![format!("json:{body}").into(), seconds.into()]);
         let request = object! { "queue": queue, "messages": [message] };
         commit_with(MESSAGES, &request.to_string())
     }
@@ -184,14 +193,16 @@ fn commit_with(kind: u32, json: &str) -> Result<()> {
     if problem.is_empty() {
         return Ok(());
     }
+    host::check_last_error("commit with")?;
     Err(Error::new("commit with", String::from_utf8_lossy(&problem)))
 }
 
 /// `batch` is `durable_list`, with a start, an end and a limit.
 pub(super) fn list<T: FromJson>(
     options: ListOptions<'_>,
-    batch: impl Fn(&[u8], &[u8], u32) -> Vec<u8>,
-) -> std::result::Result<Vec<(String, T)>, String> {
+    batch: impl Fn(&[u8], &[u8], u32) -> Result<Vec<u8>>,
+) -> Result<Vec<(String, T)>> {
+    let damaged = || Error::new("list", UNKNOWN_MESSAGE);
     let mut start = options.start.max(options.prefix).as_bytes().to_vec();
     let mut end = options.prefix.as_bytes().to_vec();
     if let Some(last) = end.last_mut() {
@@ -204,13 +215,14 @@ pub(super) fn list<T: FromJson>(
     let mut remaining = options.limit.unwrap_or(u32::MAX);
     let mut entries = Vec::new();
     while remaining > 0 && (end.is_empty() || start < end) {
-        let data = batch(&start, &end, remaining);
-        let (has_more, mut rest) = data.split_first().ok_or(UNKNOWN_MESSAGE)?;
+        let data = batch(&start, &end, remaining)?;
+        let (has_more, mut rest) = data.split_first().ok_or_else(damaged)?;
         let mut last = None;
         while !rest.is_empty() {
-            let key = take_field(&mut rest).ok_or(UNKNOWN_MESSAGE)?;
-            let value = take_field(&mut rest).ok_or(UNKNOWN_MESSAGE)?;
-            let value = unpack("a stored value", value)?;
+            let key = take_field(&mut rest).ok_or_else(damaged)?;
+            let value = take_field(&mut rest).ok_or_else(damaged)?;
+            let value =
+                unpack("a stored value", value).map_err(|problem| Error::new("list", problem))?;
             entries.push((String::from_utf8_lossy(key).into_owned(), value));
             remaining = remaining.saturating_sub(1);
             last = Some(key);

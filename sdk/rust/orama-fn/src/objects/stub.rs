@@ -131,9 +131,7 @@ impl<'a> Objects<'a> {
                 broken: None,
             }),
             [_, problem @ ..] => Err(CallError::local(String::from_utf8_lossy(problem))),
-            [] if cfg!(target_family = "wasm") => {
-                Err(CallError::local("the platform returned no response"))
-            }
+            [] if cfg!(target_family = "wasm") => Err(host::failure("stub").into()),
             [] => Err(CallError::local(
                 "Durable Objects are not available in native tests: deploy the function to a node",
             )),
@@ -167,7 +165,7 @@ impl Stub {
         arguments: impl Arguments,
     ) -> Result<T, CallError> {
         let head = object! { "type": "call", "path": [method], "json": true };
-        let arguments = pack(&Json::Array(arguments.into_list()));
+        let arguments = pack(method, &Json::Array(arguments.into_list()))?;
         let message = messages::write(&head, &arguments).map_err(CallError::local)?;
         let (reply, _) = self.send(method, &message, false)?;
         unpack(&format!("the result of {method}"), &reply.payload).map_err(CallError::local)

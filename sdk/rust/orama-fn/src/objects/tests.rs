@@ -4,32 +4,8 @@ use super::messages::{self, Event, Message};
 use super::sockets::SocketEvent;
 use super::values::{pack, unpack};
 use super::*;
+use crate::tests::Samples;
 use crate::{object, Json};
-
-/// A xorshift generator with a fixed seed.
-struct Samples(u64);
-
-impl Samples {
-    fn below(&mut self, end: usize) -> usize {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 8) as usize % end
-    }
-
-    fn join(&mut self, parts: &[&str], most: usize) -> String {
-        let count = self.below(most + 1);
-        (0..count).map(|_| parts[self.below(parts.len())]).collect()
-    }
-
-    fn text(&mut self) -> String {
-        self.join(&["a", "\"", "\\", "\n", "\0", "é", "😀", "{", "]", ","], 6)
-    }
-
-    fn key(&mut self) -> String {
-        self.join(&["\0", "a", "b", "¿"], 2)
-    }
-}
 
 fn field(data: &[u8]) -> Vec<u8> {
     [&(data.len() as u32).to_le_bytes(), data].concat()
@@ -54,8 +30,31 @@ fn requests_and_values_round_trip() {
         let parts = [&request.host, &request.path, &request.query];
         assert_eq!(parts, ["a:1", "/b/c", "d=/?"]);
         let list = vec![Some(value), None];
-        assert_eq!(unpack("it", &pack(&list.clone().into())), Ok(list));
+        assert_eq!(
+            unpack("it", &pack("it", &list.clone().into()).unwrap()),
+            Ok(list)
+        );
     }
+}
+
+#[test]
+fn a_value_that_would_change_is_not_stored_or_passed() {
+    let object = Object::new(&Json::Null);
+    let class = Class::new("Echo", |_| crate::Result::Ok(()))
+        .method("large", |(): &mut ()| crate::Result::Ok(u64::MAX));
+    for value in [Json::from(u64::MAX), object! { "n": [f64::NAN] }] {
+        for result in [
+            object.put("key", &value),
+            object.commit_with("SELECT ?", crate::args![&value]),
+            object.commit_with_message("queue", &value, Default::default()),
+            ObjectSocket(1).set_attachment(&value),
+        ] {
+            assert_eq!(result.unwrap_err().code, "INVALID_ARGUMENT");
+        }
+    }
+    let event = b"\0\0\0\0\x01\0{\"type\":\"call\",\"path\":[\"large\"]}\n\0[]";
+    let reply = class.handle(&mut (), &Event::parse(event).unwrap());
+    assert!(reply.is_err_and(|problem| problem.contains("i64::MAX")));
 }
 
 #[test]
@@ -71,7 +70,7 @@ fn damaged_messages_do_not_panic() {
         let _ = unpack::<Json>("it", &data);
         let _ = Event::parse(&data);
         let _ = SocketEvent::parse(&data);
-        let _ = storage::list::<Json>(ListOptions::default(), |_, _, _| data.clone());
+        let _ = storage::list::<Json>(ListOptions::default(), |_, _, _| Ok(data.clone()));
         let _ = stub::receive(&mut frame(1, &data).as_slice(), &mut None);
     }
 }
@@ -100,7 +99,7 @@ fn lists_match_a_sorted_set() {
         let entries = storage::list::<u8>(options, |start, end, limit| {
             let keys = range(start, end).into_iter().take(limit.min(2) as usize);
             let fields = keys.flat_map(|key| [field(key.as_bytes()), field(b"\x007")]);
-            std::iter::once(1).chain(fields.flatten()).collect()
+            Ok(std::iter::once(1).chain(fields.flatten()).collect())
         });
         let expected = range(start.as_bytes(), end.as_bytes())
             .into_iter()

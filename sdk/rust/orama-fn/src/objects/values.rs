@@ -23,7 +23,7 @@ macro_rules! from_json {
 from_json! {
     i8, i16, i32, isize, u8, u16, u32, u64, usize => |value: &Json| value.as_i64()?.try_into().ok();
     i64 => Json::as_i64;
-    f32 => |value: &Json| value.as_f64().map(|number| number as f32);
+    f32 => crate::json::to_f32;
     f64 => Json::as_f64;
     bool => Json::as_bool;
     String => |value: &Json| value.as_str().map(str::to_owned);
@@ -99,8 +99,9 @@ macro_rules! arguments {
 }
 arguments!(()(A 0)(A 0, B 1)(A 0, B 1, C 2)(A 0, B 1, C 2, D 3));
 
-pub(super) fn pack(value: &Json) -> Vec<u8> {
-    format!("\0{value}").into_bytes()
+pub(super) fn pack(call: &str, value: &Json) -> crate::Result<Vec<u8>> {
+    value.check_exact(call)?;
+    Ok(format!("\0{value}").into_bytes())
 }
 
 /// `what` names the value in an error. Only JavaScript writes values that are not JSON.

@@ -38,6 +38,10 @@ fn bytes_result(bytes: impl AsRef<[u8]>) -> Json {
     object! { "bytes": base64::encode(bytes.as_ref()), "is_present": true }
 }
 
+fn failure(code: &str, message: &str) -> Json {
+    object! { "last_error": object! { "code": code, "message": message } }
+}
+
 /// Lists of values by canonical names, such as `Content-Type`.
 fn header_lists(headers: &[(String, String)]) -> Json {
     let capitalize = |word: &str| {
@@ -85,7 +89,12 @@ impl Test {
                     "headers": header_lists(&response.headers),
                     "body_base64": base64::encode(&response.body),
                 },
-                Err(error) => object! { "error": error },
+                Err(error) => {
+                    let result = bytes_result(object! { "error": &error }.to_string());
+                    return Json::Object(
+                        [result.fields(), failure("UNAVAILABLE", &error).fields()].concat(),
+                    );
+                }
             };
             bytes_result(envelope.to_string())
         });
@@ -96,17 +105,11 @@ impl Test {
         &self,
         mut handler: impl FnMut(&str, &[u8]) -> Result<Vec<u8>, String> + 'static,
     ) {
-        let test = self.id;
-        fake(test, "function_invoke", move |arguments| {
-            match handler(&String::from_utf8_lossy(&arguments[0]), &arguments[1]) {
+        fake(self.id, "function_invoke", move |arguments| {
+            let name = String::from_utf8_lossy(&arguments[0]);
+            match handler(&name, &arguments[1]) {
                 Ok(output) => bytes_result(output),
-                Err(code) => {
-                    let error = object! { "code": code }.to_string();
-                    fake(test, "function_invoke_last_error", move |_| {
-                        bytes_result(&error)
-                    });
-                    Json::Null
-                }
+                Err(code) => failure(&code, &format!("{name} failed")),
             }
         });
     }
@@ -159,7 +162,7 @@ pub(super) fn answer(test: i64, function: &str, call: &str) -> Option<Json> {
             .unwrap_or_default()
     };
     let arguments: Vec<_> = call["bytes"].items().iter().map(decode).collect();
-    let is_accepted = match function {
+    let problem = match function {
         "set_http_response" => {
             let head = object! {
                 "status": call["numbers"].items().first()?.clone(),
@@ -177,13 +180,16 @@ pub(super) fn answer(test: i64, function: &str, call: &str) -> Option<Json> {
                     })
                 });
             }
-            is_valid
+            (!is_valid).then_some("the status must be from 200 to 599")
         }
         "stream_http_response" => with_fakes(test, |fakes| {
             if let Some(response) = &mut fakes.response {
                 response.body.extend(&arguments[0]);
             }
-            fakes.response.is_some()
+            fakes
+                .response
+                .is_none()
+                .then_some("no response has been set")
         }),
         _ => {
             // The handler may call the SDK, so it runs outside `with_fakes`.
@@ -192,5 +198,8 @@ pub(super) fn answer(test: i64, function: &str, call: &str) -> Option<Json> {
             return Some(result);
         }
     };
-    Some(object! { "number": i64::from(is_accepted) })
+    Some(match problem {
+        Some(problem) => failure("INVALID_ARGUMENT", problem),
+        None => object! { "number": 1 },
+    })
 }
