@@ -39,6 +39,10 @@ declare module "orama:native" {
     isHeaderValue(text: string): boolean;
     /** The content type, if the headers are a plain object that has a valid one and nothing else. */
     onlyContentType(headers: unknown): string | undefined;
+    /** From engine/json.c. Whether it is an ordinary object whose prototype is `Object.prototype`. */
+    isPlainObject(value: unknown): boolean;
+    /** A faster `JSON.stringify(value) ?? ""`. `fallback` serializes each part that is not plain JSON. */
+    stringify(value: unknown, fallback: (part: unknown) => string | undefined): string;
     /** From engine/sql_results.c. Parses the JSON that an SQL host function has returned. */
     parseEnvelope(bytes: Uint8Array): ReturnType<typeof JSON.parse>;
     /** Replaces each row with `toObject(names, row)`. */

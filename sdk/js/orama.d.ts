@@ -93,6 +93,8 @@ declare module "orama" {
     topic?: string;
     /** The message: parsed if it is JSON, a string if it is other text, and a Uint8Array otherwise. */
     data: Data;
+    /** The message exactly as it was published, and empty for a cron tick. It is not enumerable. */
+    readonly bytes?: Uint8Array<ArrayBuffer>;
     namespace: string;
     /** The length of the trigger chain: 1 for an external message, more if a triggered function published it. */
     depth?: number;
@@ -114,18 +116,24 @@ declare module "orama" {
     close(): void;
   }
 
-  /** Strings and bytes are sent unchanged. Anything else is serialized as JSON. */
+  /**
+   * Strings and bytes are sent unchanged. Anything else is serialized as JSON. A value that JSON would lose throws a
+   * TypeError: a Map, Set, promise, function, Blob, Response or NaN at any depth, and bytes or a BigInt in an object.
+   */
   export type Payload = unknown;
 
+  /** In a call that takes a `ttl` and gets none, an unknown option throws a TypeError. */
   export interface Lifetime {
     /** Time to live, in seconds. */
     ttl?: number;
   }
 
-  /** The error that the functions of this module throw. */
+  /** A failed call. An invalid argument may also be a TypeError or RangeError with the `code` "INVALID_ARGUMENT". */
   export class OramaError extends Error {
-    /** The code of a database error or a failed invocation, such as "CONSTRAINT_VIOLATION" or "NOT_FOUND". */
+    /** Such as "UNAVAILABLE", "NOT_FOUND" or "CONSTRAINT_VIOLATION". */
     code?: string;
+    /** True if the call may have taken effect, so that repeating it may do the work twice. */
+    outcomeUnknown?: boolean;
     /** The zero-based index of the statement that failed in a transaction. */
     index?: number;
   }
@@ -138,7 +146,7 @@ declare module "orama" {
 
   /** Returns an environment variable from `env` in function.yaml. */
   export function env(name: string): string | undefined;
-  /** Returns a secret of the namespace, stored with `orama function secrets set`. */
+  /** Returns a secret of the namespace, stored with `orama function secrets set`. Throws if it cannot be read. */
   export function secret(name: string): string | undefined;
   /** Returns the request ID, which also appears in `X-Request-ID` and in the log. */
   export function requestId(): string;
@@ -178,7 +186,10 @@ declare module "orama" {
     rowsCut?: true;
   }
 
-  /** Builds a statement: `sql("… WHERE id = ?", id)`, or a tagged template whose values become bound arguments. */
+  /**
+   * Builds a statement: `sql("… WHERE id = ?", id)`, or a tagged template whose values become bound arguments. A result
+   * of `sql` in a template is spliced in, with its arguments.
+   */
   export function sql(text: string | TemplateStringsArray, ...args: Argument[]): Statement;
 
   /**
@@ -277,7 +288,7 @@ declare module "orama" {
 
   /** The cache that all functions of the namespace share. */
   export const cache: {
-    /** Returns a value, or undefined if it is missing or empty. */
+    /** Returns a value, or undefined if it is missing or empty, or if the cache is unavailable. */
     get(key: string, as?: "text"): Promise<string | undefined>;
     get<T = any>(key: string, as: "json"): Promise<T | undefined>;
     get(key: string, as: "bytes"): Promise<Uint8Array<ArrayBuffer> | undefined>;
@@ -286,6 +297,8 @@ declare module "orama" {
     /** Atomically sets a value if the key is absent. Returns whether the value was set. */
     setIfAbsent(key: string, value: Payload, lifetime?: Lifetime): Promise<boolean>;
     delete(key: string): Promise<void>;
+    /** For a counter beyond 2^53. Such a sum is a BigInt even if `by` is a number. */
+    add(key: string, by: bigint, lifetime?: Lifetime): Promise<bigint>;
     /** Atomically increments an integer and returns the new value. `ttl` applies only if this creates the key. */
     add(key: string, by?: number, lifetime?: Lifetime): Promise<number>;
   };
@@ -294,9 +307,9 @@ declare module "orama" {
   export const storage: {
     /**
      * Stores a file and returns its content ID. The name is only a label. A stream may be larger than the function's
-     * memory. If it fails, nothing is stored.
+     * memory. If it fails, nothing is stored. Of a request or a response, it stores the body.
      */
-    put(name: string, content: string | BufferSource | Blob | ReadableStream): Promise<string>;
+    put(name: string, content: string | BufferSource | Blob | ReadableStream | Request | Response): Promise<string>;
     /** Reads a whole file, or a byte range of it. */
     get(cid: string, part?: { from?: number; length?: number }): Promise<Uint8Array<ArrayBuffer> | undefined>;
     /**
@@ -564,7 +577,10 @@ declare module "orama" {
   export function issueToken(user: string, options?: Lifetime & { claims?: Record<string, string> }): Promise<string>;
   /** Hashes a password for storage. */
   export function hashPassword(password: string): Promise<string>;
-  /** Verifies a password against a hash from `hashPassword`. A missing hash returns false after the same delay. */
+  /**
+   * Verifies a password against a hash from `hashPassword`, or a bcrypt hash. A missing hash returns false after the
+   * same delay, and a hash in another format throws.
+   */
   export function checkPassword(password: string, hash: string | undefined): Promise<boolean>;
 
   export interface Notification {

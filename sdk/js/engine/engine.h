@@ -26,6 +26,9 @@ void bytes_free(JSContext *js, Bytes *bytes);
 // Makes a Uint8Array that owns memory from `malloc`.
 JSValue bytes_adopt(JSContext *js, uint8_t *start, size_t length);
 
+// Whether the value is an ordinary object whose prototype is `Object.prototype`.
+bool is_plain_object(JSContext *js, JSValueConst value);
+
 // Reads the call's input.
 JSValue read_input(JSContext *js);
 void write_all(int descriptor, const uint8_t *start, size_t length);
@@ -34,6 +37,7 @@ void write_all(int descriptor, const uint8_t *start, size_t length);
 void add_async_context_functions(JSContext *js, JSValueConst object);
 void add_host_functions(JSContext *js, JSValueConst object);
 void add_http_functions(JSContext *js, JSValueConst object);
+void add_json_functions(JSContext *js, JSValueConst object);
 void add_system_functions(JSContext *js, JSValueConst object);
 void add_operation_functions(JSContext *js, JSValueConst object);
 void add_sql_result_functions(JSContext *js, JSValueConst object);

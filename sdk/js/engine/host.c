@@ -1,8 +1,9 @@
 // Wraps each entry of host_functions.h in a JavaScript function. DATA is a string or a Uint8Array, and a BYTES
-// result is a Uint8Array or null.
+// result is a Uint8Array or null. An I64 is a BigInt where a number would not be exact.
 #include "engine.h"
 
 #define ARGUMENTS_MAX 4
+#define SAFE_INTEGER_MAX ((INT64_C(1) << 53) - 1)
 
 typedef enum { NONE, I32, I64, BYTES, DATA } Kind;
 
@@ -51,7 +52,20 @@ static const struct {
 #include "host_functions.h"
 };
 
+static volatile bool is_import_missing;
+
+// A node links an import that it does not know to a stub, which calls this and returns 0.
+EXPORT("orama_import_missing") void orama_import_missing(void) { is_import_missing = true; }
+
+static JSValue throw_unsupported(JSContext *js, const char *name) {
+    JSValue error = JS_NewPlainError(js, "%s needs a newer node", name);
+    if (JS_IsException(error)) return error;
+    JS_SetPropertyStr(js, error, "code", JS_NewString(js, "UNSUPPORTED"));
+    return JS_Throw(js, error);
+}
+
 static JSValue to_js_value(JSContext *js, Kind kind, int64_t result) {
+    if (kind == I64 && (result > SAFE_INTEGER_MAX || result < -SAFE_INTEGER_MAX)) return JS_NewBigInt64(js, result);
     if (kind != BYTES) return JS_NewInt64(js, result);
     return result == 0 ? JS_NULL : bytes_adopt(js, (uint8_t *)(uint32_t)(result >> 32), (uint32_t)result);
 }
@@ -66,10 +80,13 @@ static JSValue call_host(JSContext *js, JSValueConst this, int count, JSValueCon
     bool is_read = true;
     for (int i = 0; is_read && i < ARGUMENTS_MAX && kinds[i] != NONE; i++)
         is_read = kinds[i] == DATA ? bytes_of(js, values[i], &given[i].bytes)
-                                   : JS_ToInt64(js, &given[i].number, values[i]) == 0;
+                                   : JS_ToInt64Ext(js, &given[i].number, values[i]) == 0;
     JSValue result = is_read ? to_js_value(js, functions[index].result, functions[index].call(given)) : JS_EXCEPTION;
     for (int i = 0; i < ARGUMENTS_MAX; i++) bytes_free(js, &given[i].bytes);
-    return result;
+    if (!is_import_missing) return result;
+    is_import_missing = false;
+    JS_FreeValue(js, result);
+    return throw_unsupported(js, functions[index].name);
 }
 
 void add_host_functions(JSContext *js, JSValueConst object) {

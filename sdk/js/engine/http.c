@@ -98,7 +98,7 @@ FUNCTION(is_header_value) {
     return JS_NewBool(js, is_valid);
 }
 
-static bool is_plain_object(JSContext *js, JSValueConst value) {
+bool is_plain_object(JSContext *js, JSValueConst value) {
     if (JS_GetClassID(value) != plain_class) return false;
     JSValue prototype = JS_GetPrototype(js, value), expected = JS_GetClassProto(js, plain_class);
     bool is_plain = JS_IsStrictEqual(js, prototype, expected);

@@ -58,6 +58,7 @@ static int export_natives(JSContext *js, JSModuleDef *module) {
     add_operation_functions(js, system);
     add_sql_result_functions(js, system);
     add_http_functions(js, system);
+    add_json_functions(js, system);
 #ifdef DURABLE_OBJECTS
     JSValue sqlite = JS_NewObject(js);
     add_sqlite_functions(js, sqlite);

@@ -1,6 +1,5 @@
 // `console` writes to the log of the invocation.
 import { host, system } from "orama:native";
-import { encode } from "./bytes.js";
 import { withSourcePositions } from "./errors.js";
 import { format } from "./inspect.js";
 
@@ -15,10 +14,7 @@ export function openLog() {
 
 const info = (...values) => void (hasLog && host.log_info(withSourcePositions(format(values))));
 const error = (...values) => void (hasLog && host.log_error(withSourcePositions(format(values))));
-/** Marks a warning with a leading 0xFF, which is never valid UTF-8. A node before 0.2.17 logs it as an error. */
-function warn(...values) {
-  if (hasLog) host.log_error(encode(` ${withSourcePositions(format(values))}`).fill(0xff, 0, 1));
-}
+const warn = (...values) => void (hasLog && host.log_warn(withSourcePositions(format(values))));
 const timeLog = (label = "default") => info(`${label}: ${(system.now() - startTimes.get(`${label}`)).toFixed(3)}ms`);
 
 export const console = {

@@ -1,51 +1,14 @@
 // The namespace's SQL database.
 import { host } from "orama:native";
-import { bytesOf, isBinary } from "./bytes.js";
+import { invalid, text } from "./arguments.js";
+import { payload, toJson } from "./encoder.js";
 import { isWorkers } from "./loop.js";
 import { inObject } from "./operations.js";
-import { OramaError, parsed, payload } from "./platform.js";
+import { OramaError, errorIn, parsed } from "./platform.js";
 import { QUERIES, READ, READ_ALONE, TRANSACTION, WRITE, finishStatements, joined, sendSql } from "./sql-queue.js";
-
-/** Builds a statement with bound arguments. In a tagged template, each `${…}` becomes an argument. */
-export const sql = (text, ...args) => bound(text, args);
-
-const bound = (text, args) => ({ sql: Array.isArray(text) ? text.join("?") : text, args });
+import { argument, bound } from "./statement.js";
 
 const statementOf = (first, args) => (typeof first?.sql === "string" ? first : bound(first, args));
-
-/** Serializes an argument as JSON. */
-function argument(value, at) {
-  if (Number.isFinite(value) || typeof value === "bigint") return `${value}`;
-  if (value === undefined || typeof value === "function" || typeof value === "number" || typeof value === "symbol") {
-    const found = typeof value === "function" ? "a function" : String(value);
-    throw new OramaError(`args[${at}] is ${found}, which cannot be stored`, "INVALID_ARGUMENT");
-  }
-  if (typeof value === "string") return JSON.stringify(value.toWellFormed());
-  if (typeof value !== "object" || value === null) return JSON.stringify(value);
-  if (isBinary(value)) return `{"blob":"${bytesOf(value).toBase64()}"}`;
-  // The format of SQLite's date functions, so that the values can be compared.
-  if (value instanceof Date) {
-    const time = value.toISOString().replace("T", " ");
-    return `"${time.replace(/\.?0*Z$/, "")}"`;
-  }
-  return JSON.stringify(objectAsJson(value, at));
-}
-
-/**
- * `JSON.stringify` alone would drop an error's message, and the content of built-ins such as a Map or a File.
- * @param {any} value
- * @param {number} at
- * @returns {string}
- */
-function objectAsJson(value, at) {
-  if (typeof value.toJSON === "function") return JSON.stringify(value);
-  if (value instanceof Error) return JSON.stringify({ ...value, name: value.name, message: value.message });
-  const text = JSON.stringify(value);
-  const type = value[Symbol.toStringTag] ?? (value instanceof RegExp ? "RegExp" : undefined);
-  if (text === "{}" && type)
-    throw new OramaError(`args[${at}] has the type ${type}, which cannot be stored`, "INVALID_ARGUMENT");
-  return text;
-}
 
 const argumentsOf = ({ args = [] }) => `[${joined(args, argument)}]`;
 
@@ -58,12 +21,12 @@ export const operations = (statements, kind) =>
 function checked(response) {
   if (!response.error) return response;
   /** @type {import("orama").OramaError} */
-  const error = new OramaError(response.error, response.code);
+  const error = errorIn(response);
   if (response.failed_index !== undefined) error.index = response.failed_index;
   throw error;
 }
 
-const parseResponse = (bytes) => checked(parsed("the statement", bytes));
+const parseResponse = (bytes) => checked(parsed(bytes));
 
 function result({ rows = [], rows_affected = 0, last_insert_id = 0, rows_cut }) {
   return { rows, rowsAffected: rows_affected, lastInsertId: last_insert_id, ...(rows_cut && { rowsCut: true }) };
@@ -95,9 +58,9 @@ export const db = {
   async exec(first, ...args) {
     const statement = statementOf(first, args);
     if (!isWorkers()) return result(runBlocking(host.db_execute_v2, statement));
-    const { results, error, code } = await sendSql(TRANSACTION, operation(statement, "exec"), WRITE);
-    if (error) throw new OramaError(error, code);
-    return result(results[0]);
+    const envelope = await sendSql(TRANSACTION, operation(statement, "exec"), WRITE);
+    if (envelope.error) throw errorIn(envelope);
+    return result(envelope.results[0]);
   },
 
   async transaction(...statements) {
@@ -113,14 +76,15 @@ export const db = {
   async execAndPublish(topic, message, ...statements) {
     const request = `{"ops":[${operations(statements, "exec")}]}`;
     const { results, seq, publish_error } = inObject
-      ? await inObject.later(execAndPublish, request, topic, payload(message))
-      : execAndPublish(request, topic, payload(message));
-    if (publish_error) throw new OramaError(`the statements are committed, the message is not sent: ${publish_error}`);
+      ? await inObject.later(execAndPublish, request, text(topic, "the topic"), payload(message))
+      : execAndPublish(request, text(topic, "the topic"), payload(message));
+    if (publish_error)
+      throw new OramaError(`the statements are committed, the message is not sent: ${publish_error}`, "INTERNAL");
     return { results: results.map(result), seq };
   },
   async execAndPublishJson(topic, message, ...statements) {
-    const json = JSON.stringify(message);
-    if (!json?.startsWith("{")) throw new TypeError("the message must be a JSON object");
+    const json = toJson(message);
+    if (!json.startsWith("{")) throw invalid("the message must be a JSON object");
     // In JSON, the placeholder can only be part of a string, where an escape has the same meaning.
     const rest = JSON.stringify({ ...JSON.parse(json), seq: undefined }).replaceAll("{{seq}}", "{\\u007bseq}}");
     return db.execAndPublish(topic, `${rest.slice(0, -1)}${rest === "{}" ? "" : ","}"seq":{{seq}}}`, ...statements);

@@ -7,10 +7,10 @@ import { d1 } from "./d1.js";
 import * as declared from "./declared.js";
 import { confidential } from "./inspect.js";
 import { isWorkers } from "./loop.js";
-import { textOf } from "./platform.js";
+import { OramaError, textOf, unlessFailed } from "./platform.js";
 
 const STDOUT = 1;
-/** `get_secret` logs a warning for any other name. */
+/** `get_secret` fails for any other name. */
 const SECRET_NAME = /^[A-Za-z_][\w.-]{0,127}$/;
 /** Reading more or longer names counts as reading all of them. */
 const [NAMES_MAX, NAME_LENGTH_MAX] = [200, 128];
@@ -30,6 +30,9 @@ function record(name) {
 
 /** @returns {Record<string, "variable" | "secret">} The names that are set, or all if `names` is empty. */
 const find = (names) => JSON.parse(textOf(host.find_env(names)) ?? "{}");
+
+/** Throws if the secret exists but cannot be read. @param {string} name */
+const secretOf = (name) => host.get_secret(name) ?? unlessFailed(null);
 
 /** Defers a top-level exception to instance startup, if a missing variable or secret may have caused it. */
 export function deferFailure(report) {
@@ -73,12 +76,9 @@ function view(isComplete, isText = false) {
       record(name);
     } else if (!declared.isWrangler || host.find_env(name)) {
       // Frameworks probe dozens of unset names for each page, and `find_env` rules one out in a single host call.
-      const value = host.get_env(name) ?? (SECRET_NAME.test(name) ? host.get_secret(name) : null);
+      const value = host.get_env(name) ?? (SECRET_NAME.test(name) ? secretOf(name) : null);
       if (value) return textOf(value);
       if (isComplete() && find(name)[name] === "variable") return "";
-      // An entry of `vars` is often a public default, so it must not replace a secret that cannot be read.
-      if (Object.hasOwn(declared.vars, name) && find(name)[name] === "secret")
-        throw new Error(`the secret ${name} cannot be read now`);
       if (Object.hasOwn(bindings, name)) bound[name] = bindings[name];
     }
     if (Object.hasOwn(declared.vars, name)) {
@@ -92,12 +92,22 @@ function view(isComplete, isText = false) {
     reads.all = true;
     return [];
   }
+  /** A secret that cannot be read is still listed, and throws only when its value is asked for. @param {any} name */
+  function describe(name) {
+    try {
+      const value = read(name);
+      return value === undefined ? undefined : { value, writable: true, enumerable: true, configurable: true };
+    } catch (error) {
+      if (!(error instanceof OramaError)) throw error;
+      return { get: () => read(name), enumerable: true, configurable: true };
+    }
+  }
   const write = (name, value) => !!assigned.set(name, value);
   const proxy = new Proxy(
     {},
     {
       get: (target, name) => read(name) ?? target[name],
-      has: (_, name) => read(name) !== undefined,
+      has: (_, name) => describe(name) !== undefined,
       set: (_, name, value) => write(name, convert(value)),
       defineProperty: (_, name, { value }) => write(name, convert(value)),
       deleteProperty: (_, name) => write(name, undefined),
@@ -108,10 +118,7 @@ function view(isComplete, isText = false) {
           ...assigned.keys(),
         ]),
       ],
-      getOwnPropertyDescriptor(_, name) {
-        const value = read(name);
-        return value === undefined ? undefined : { value, writable: true, enumerable: true, configurable: true };
-      },
+      getOwnPropertyDescriptor: (_, name) => describe(name),
     },
   );
   confidential.add(proxy);

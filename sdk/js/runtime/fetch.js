@@ -8,6 +8,7 @@ import { console } from "./console.js";
 import { acceptsGzip, gunzipped, isGzip } from "./gzip-body.js";
 import { afterDueTimers, isWorkers } from "./loop.js";
 import { Operation, inObject } from "./operations.js";
+import { lastError } from "./platform.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Request, signalOf } from "./request.js";
 import { fetchedResponse, webSockets } from "./response.js";
@@ -86,7 +87,10 @@ function responseOf(head, content) {
 function buffered({ method, url, headers }, body) {
   const bytes = host.http_fetch(method, url, JSON.stringify(Object.fromEntries(headers)), body);
   const response = bytes ? JSON.parse(decode(bytes)) : { error: "there is no memory for the response" };
-  if (response.error) return failure(response.error);
+  if (response.error) {
+    const details = lastError();
+    return Object.assign(failure(response.error), { code: details?.code, outcomeUnknown: details?.outcomeUnknown });
+  }
   const content = response.body_base64 ? Uint8Array.fromBase64(response.body_base64) : response.body;
   return fetchedResponse(url, response.status, response.headers, method === "HEAD" ? null : content);
 }

@@ -1,8 +1,9 @@
 // Loads the script, and calls its handlers. ../engine/main.c calls this file's exports.
 import { host, system } from "orama:native";
 import "./globals.js";
+import { forgetWarnings } from "./arguments.js";
 import { collect } from "./body.js";
-import { decode, encode } from "./bytes.js";
+import { bytesOf, decode, isBinary } from "./bytes.js";
 import { openLog } from "./console.js";
 import { consumeQueue, crons, entrypoints, objectClasses, runObject } from "./declared.js";
 import { deferFailure } from "./environment.js";
@@ -16,7 +17,7 @@ import {
 } from "./handlers.js";
 import { isReusable, isWorkers, leaveTopLevel, outlivesResponse, reset, runUntil, settle, settleAll } from "./loop.js";
 import { inObject } from "./operations.js";
-import { Failure, jsonOrBytes } from "./platform.js";
+import { Failure } from "./platform.js";
 import { report } from "./report.js";
 import { streamedBody } from "./request-body.js";
 import { Response } from "./response.js";
@@ -31,6 +32,7 @@ import {
   watchClient,
 } from "./serve.js";
 import { Socket, socketClient, textOrBytes } from "./sockets.js";
+import { eventOf } from "./topic-event.js";
 import { forgetUrl } from "./url.js";
 import { runWorkflow } from "./workflow.js";
 
@@ -60,13 +62,14 @@ let socket;
 let isRetryable = true;
 
 /**
- * Logs the error of a socket's handler. The first byte 0xFE makes the host count it.
+ * Logs the error of a socket's handler. The host counts it, unless it is expected.
  * @param {string} line
  * @param {unknown} error
  */
 function logFailure(line, error) {
   const isExpected = error instanceof Failure && error.status < 500;
-  host.log_error(isExpected ? line : encode(` ${line}`).fill(0xfe, 0, 1));
+  if (isExpected) host.log_error(line);
+  else host.log_handler_failure(line);
 }
 
 /** @param {string} label @param {unknown} error */
@@ -184,12 +187,13 @@ export function beginNext() {
   forgetRequest();
   forgetEntrypoint();
   forgetUrl();
+  forgetWarnings();
   isRetryable = true;
 }
 
 function handleEvent(trigger, input) {
   if (trigger === SCHEDULE && handlers.scheduled) return handlers.scheduled(controllerOf(input));
-  if (handlers.message) return handlers.message(eventOf(input));
+  if (handlers.message) return handlers.message(eventOf(jsonOf(input), input));
   if (handlers.json) return handlers.json(jsonOf(input));
   throw new TypeError(`the script has no handler \`message\`${trigger === SCHEDULE ? " or `scheduled`" : ""}`);
 }
@@ -208,19 +212,6 @@ function jsonOf(input) {
   }
 }
 
-function eventOf(input) {
-  const { event_id, topic, data, data_base64, namespace, trigger_depth, timestamp, sender } = jsonOf(input);
-  return {
-    id: event_id,
-    topic,
-    data: data_base64 ? Uint8Array.fromBase64(data_base64) : data,
-    namespace,
-    depth: trigger_depth,
-    timestamp,
-    sender,
-  };
-}
-
 function controllerOf(input) {
   const { cron = "", timestamp } = jsonOf(input);
   return {
@@ -237,7 +228,8 @@ function output(value) {
     throw new TypeError(
       "only the handler `fetch` can answer a Response: write `export default { fetch(request) { … } }`",
     );
-  system.write(STDOUT, jsonOrBytes(value));
+  // As lenient as `Response.json`: the work is done, and a failure would repeat it for a value that is often ignored.
+  system.write(STDOUT, isBinary(value) ? bytesOf(value) : (JSON.stringify(value) ?? ""));
 }
 
 /** Calls a WebSocket handler. Returns whether it succeeded. */

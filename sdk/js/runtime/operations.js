@@ -36,7 +36,7 @@ export const trackReadAhead = () => (readAhead = new Map());
  * @property {(first: any, args: any[]) => void} commitWith Implements the function of the module "orama".
  */
 /**
- * Set only in a Durable Object, where the host functions in deferred-calls.js return promises. Other functions must not
+ * Set only in a Durable Object, where the functions of host-calls.js return promises. Other functions must not
  * await their results: that takes time, and removes the caller from the stack of an error.
  * @type {ObjectLoop | undefined}
  */

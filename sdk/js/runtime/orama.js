@@ -1,18 +1,21 @@
 // The module "orama". ../orama.d.ts declares and documents it.
 import { host } from "orama:native";
+import { byteCount, described, integer, invalid, optionsOf, seconds, text, ttlOf, typeOf } from "./arguments.js";
 import { contentOf } from "./blob.js";
-import { asBytes } from "./body.js";
-import { bytesOf, decode, encode, isBinary } from "./bytes.js";
+import { Body, asBytes, takeContent } from "./body.js";
+import { decode } from "./bytes.js";
 import { durableObjects as namespaceOf } from "./declared.js";
+import { jsonOrBytes, payload, readerOf, toJson } from "./encoder.js";
+import { calls } from "./host-calls.js";
 import { isWorkers } from "./loop.js";
 import { Operation, inObject } from "./operations.js";
-import { OramaError, done, duration, jsonOrBytes, parsed, payload, readAs, seconds, textOf } from "./platform.js";
+import { OramaError, duration, errorIn, textOf, throwLastError, unlessFailed } from "./platform.js";
 import { afterWrites, finishWrites } from "./sql-queue.js";
 import { ReadableStream } from "./streams/readable.js";
 import { Upload } from "./upload.js";
 
 export { DurableObject } from "./cloudflare/workers.js";
-export { db, sql } from "./database.js";
+export { db } from "./database.js";
 export { waitUntil } from "./loop.js";
 export { NonRetryableError, OramaError, fail } from "./platform.js";
 export {
@@ -27,9 +30,13 @@ export {
   unbridge,
   unbridgeUser,
 } from "./sockets.js";
+export { sql } from "./statement.js";
 
-export const env = (name) => textOf(host.get_env(name));
-export const secret = (name) => textOf(host.get_secret(name));
+/** @param {Uint8Array | null} bytes The result of a host function that is empty if something is absent. */
+const optionalText = (bytes) => (bytes ? decode(bytes) : unlessFailed(undefined));
+
+export const env = (name) => optionalText(host.get_env(text(name, "the name")));
+export const secret = (name) => optionalText(host.get_secret(text(name, "the name")));
 export const requestId = () => /** @type {string} */ (textOf(host.get_request_id()));
 
 /** By the result of `get_trigger`. Later numbers are the events of a socket. */
@@ -45,14 +52,19 @@ const TRIGGERS = /** @type {const} */ ([
 ]);
 export const trigger = () => TRIGGERS[host.get_trigger()] ?? "websocket";
 
+/** @param {string} name */
+const claim = (name) => optionalText(host.get_caller_claim(text(name, "the name")));
+// The encoder rejects functions, but the result of `caller` can be stored and sent.
+claim.toJSON = () => undefined;
+
 export const caller = () => ({
-  wallet: textOf(host.get_caller_wallet()),
-  subject: textOf(host.get_caller_jwt_subject()),
-  claim: (name) => textOf(host.get_caller_claim(name)),
+  wallet: optionalText(host.get_caller_wallet()),
+  subject: optionalText(host.get_caller_jwt_subject()),
+  claim,
 });
 
 export function commitWith(first, ...args) {
-  if (!inObject) throw new OramaError("commitWith can only be called in a Durable Object");
+  if (!inObject) throw new OramaError("commitWith can only be called in a Durable Object", "UNSUPPORTED");
   inObject.commitWith(first, args);
 }
 
@@ -62,24 +74,36 @@ const SET = 1;
 /** @type {typeof import("orama").cache} */
 export const cache = {
   async get(key, form = "text") {
-    const result = host.cache_get(key);
+    const read = readerOf(form);
+    // Such as an absent cookie. Nothing can be stored under it.
+    if (key == null) return undefined;
+    const result = calls.cache_get(text(key, "the key"));
     const bytes = inObject ? await result : result;
-    return bytes ? readAs(form, bytes) : undefined;
+    return bytes ? read(bytes) : undefined;
   },
-  async set(key, value, { ttl } = {}) {
-    const result = afterWrites().cache_put(key, payload(value), seconds(ttl));
-    done("cache.set", inObject ? await result : result);
+  async set(key, value, options) {
+    const ttl = options ? seconds(ttlOf(options, "cache.set")) : 0;
+    const result = afterWrites().cache_put(text(key, "the key"), payload(value), ttl);
+    if (inObject) await result;
   },
-  async setIfAbsent(key, value, { ttl } = {}) {
-    const result = afterWrites().cache_put_if_absent(key, payload(value), seconds(ttl));
-    return done("cache.setIfAbsent", inObject ? await result : result) === SET;
+  async setIfAbsent(key, value, options) {
+    const ttl = options ? seconds(ttlOf(options, "cache.setIfAbsent")) : 0;
+    const result = afterWrites().cache_put_if_absent(text(key, "the key"), payload(value), ttl);
+    return (inObject ? await result : result) === SET;
   },
   async delete(key) {
-    const result = afterWrites().cache_delete(key);
-    done("cache.delete", inObject ? await result : result);
+    const result = afterWrites().cache_delete(text(key, "the key"));
+    if (inObject) await result;
   },
-  add: async (key, by = 1, { ttl } = {}) =>
-    ttl ? afterWrites().cache_incr_ttl(key, by, seconds(ttl)) : afterWrites().cache_incr_by(key, by),
+  /** @param {string} key @param {number | bigint} by @param {unknown} [options] @returns {Promise<any>} */
+  async add(key, by = 1, options = undefined) {
+    const ttl = options ? seconds(ttlOf(options, "cache.add") ?? 0) : 0;
+    const step = by === 1 ? 1 : integer(by);
+    key = text(key, "the key");
+    const result = ttl ? afterWrites().cache_incr_ttl(key, step, ttl) : afterWrites().cache_incr_by(key, step);
+    const sum = inObject ? await result : result;
+    return typeof by === "bigint" ? BigInt(sum) : sum;
+  },
 };
 
 /** The most that `storage_put` takes. */
@@ -87,10 +111,11 @@ const PUT_MAX_BYTES = 32 * 1024 * 1024;
 
 /** Stores a file piece by piece, and returns its content ID. @param {string} name @param {Upload} upload */
 async function putStreamed(name, upload) {
-  const request = JSON.stringify({ op: "file", name: `${name}`.toWellFormed(), length: upload.length });
-  const operation = new Operation(afterWrites().object_start(request, ""));
+  const request = JSON.stringify({ op: "file", name: name.toWellFormed(), length: upload.length });
+  afterWrites();
+  const operation = new Operation(host.object_start(request, "") || throwLastError());
   const result = operation.next().catch((error) => {
-    throw new OramaError(`storage.put failed: ${error.message}`);
+    throw new OramaError(`storage.put failed: ${error.message}`, "INTERNAL");
   });
   try {
     const [frame] = await Promise.all([result, upload.sendTo(operation)]);
@@ -101,59 +126,72 @@ async function putStreamed(name, upload) {
   }
 }
 
+/** @param {unknown} content @returns {string | Uint8Array | ReadableStream} */
+function fileContent(content) {
+  if (typeof content === "string" || content instanceof ReadableStream) return content;
+  if (content instanceof Blob) return contentOf(content);
+  if (content instanceof Body) return takeContent(content) ?? "";
+  if (content === undefined || content === null) throw invalid(`the content of a file cannot be ${content}`);
+  return jsonOrBytes(content);
+}
+
+/** `cids.map(storage.get)` passes an index and the array. @param {unknown} options @param {unknown} list */
+const unlessIndex = (options, list) => (Array.isArray(list) ? undefined : options);
+
 /** @type {typeof import("orama").storage} */
 export const storage = {
   async put(name, content) {
-    if (content instanceof ReadableStream) return putStreamed(name, new Upload(content));
-    const data = content instanceof Blob ? contentOf(content) : payload(content);
+    name = text(name, "the name");
+    const data = fileContent(content);
+    if (data instanceof ReadableStream) return putStreamed(name, new Upload(data));
     if (data.length > PUT_MAX_BYTES) return putStreamed(name, new Upload(asBytes(data)));
     const result = afterWrites().storage_put(name, data);
-    return decode(done("storage.put", inObject ? await result : result));
+    return decode(inObject ? await result : result);
   },
 
-  async get(cid, { from = 0, length } = {}) {
-    const result = length === 0 ? null : host.storage_get(cid, from, length ?? 0);
+  async get(cid, options, list = undefined) {
+    if (cid == null) return undefined;
+    cid = text(cid, "the content ID");
+    const part = optionsOf(unlessIndex(options, list), "storage.get", ["from", "length"]);
+    const from = byteCount(part.from ?? 0, "from");
+    const length = (part.length ?? Infinity) === Infinity ? undefined : byteCount(part.length, "length");
+    const result = length === 0 ? null : calls.storage_get(cid, from, length ?? 0);
     const bytes = inObject ? await result : result;
     if (bytes) return bytes;
-    // The host returns null both for a failure and for an empty range.
-    const size = inObject ? await host.storage_size(cid) : host.storage_size(cid);
-    if (size < 0) return undefined;
-    done("storage.get", from >= size || length === 0);
-    return new Uint8Array();
+    // The host returns null both for an absent file and for an empty range.
+    const size = inObject ? await calls.storage_size(cid) : calls.storage_size(cid);
+    return size !== undefined && (from >= size || length === 0) ? new Uint8Array() : undefined;
   },
 
   async size(cid) {
-    const size = inObject ? await host.storage_size(cid) : host.storage_size(cid);
-    return size < 0 ? undefined : size;
+    return cid == null ? undefined : calls.storage_size(text(cid, "the content ID"));
   },
 
-  async url(cid, { type = "", ttl } = {}) {
-    const result = host.storage_url(cid, type, seconds(ttl));
-    return decode(done("storage.url", inObject ? await result : result));
+  async url(cid, options, list = undefined) {
+    const { type, ttl } = optionsOf(unlessIndex(options, list), "storage.url", ["ttl", "type"]);
+    const result = calls.storage_url(text(cid, "the content ID"), text(type ?? "", "the type"), seconds(ttl));
+    return decode(inObject ? await result : result);
   },
 
   async delete(cid) {
-    const result = afterWrites().storage_delete(cid);
-    done("storage.delete", inObject ? await result : result);
+    const result = afterWrites().storage_delete(text(cid, "the content ID"));
+    if (inObject) await result;
   },
 };
 
 export async function publish(topic, message) {
-  const result = afterWrites().pubsub_publish(topic, payload(message));
-  done("publish", inObject ? await result : result);
+  const result = afterWrites().pubsub_publish(text(topic, "the topic"), payload(message));
+  if (inObject) await result;
 }
 
 export async function publishBatch(messages) {
-  const base64 = (data) => (isBinary(data) ? bytesOf(data) : encode(/** @type {string} */ (payload(data)))).toBase64();
-  const batch = messages.map(({ topic, data }) => ({ topic, data_base64: base64(data) }));
+  if (!Array.isArray(messages)) throw invalid(`publishBatch takes an array, not ${described(messages)}`);
+  const batch = messages.map((message) => {
+    const { topic, data } = optionsOf(message, "a message of publishBatch", ["topic", "data"]);
+    return { topic: text(topic, "the topic"), data_base64: asBytes(payload(data)).toBase64() };
+  });
   const result = afterWrites().pubsub_publish_batch(JSON.stringify(batch));
-  done("publishBatch", inObject ? await result : result);
-}
-
-/** The error of the invocation that has just failed, with a code such as "NOT_FOUND". */
-function invokeError(message) {
-  const { code } = JSON.parse(textOf(host.function_invoke_last_error()) ?? "{}");
-  return new OramaError(`${message}; the log has the reason`, code);
+  if (inObject) await result;
 }
 
 /** The kind of frame in which `function_invoke_start` returns the output. The other one holds an error. */
@@ -165,44 +203,42 @@ async function invokeInParallel(name, input) {
   const { kind, data } = /** @type {import("./operations.js").Frame} */ (await operation.next());
   operation.cancel();
   if (kind === OUTPUT) return data;
-  const { error, code } = JSON.parse(decode(data));
-  host.log_error(`invoke: ${error}`);
-  throw new OramaError(`${name} failed; the log has the reason`, code);
+  const error = errorIn(JSON.parse(decode(data)));
+  host.log_error(`invoke: ${error.message}`);
+  throw error;
 }
 
 export async function invoke(name, input, form = "json") {
-  if (isWorkers()) return readAs(form, await invokeInParallel(name, jsonOrBytes(input)));
-  const output = host.function_invoke(name, jsonOrBytes(input));
-  if (!output) throw invokeError(`${name} failed`);
-  return readAs(form, output);
+  const read = readerOf(form);
+  name = text(name, "the function's name");
+  if (isWorkers()) return read(await invokeInParallel(name, jsonOrBytes(input)));
+  return read(host.function_invoke(name, jsonOrBytes(input)) ?? throwLastError());
 }
 
 /** Sends a request about a scheduled invocation or a workflow run. In a Durable Object, it returns a promise. */
-function durable(request, input) {
-  const response = afterWrites().durable_request(JSON.stringify(request), jsonOrBytes(input));
-  if (inObject) return Promise.resolve(response).then((bytes) => durableResult(request.op, bytes));
-  return durableResult(request.op, response);
-}
+const durable = (request, input) => afterWrites().durable_request(toJson(request), jsonOrBytes(input));
 
-function durableResult(op, response) {
-  const { result, error, code } = parsed(op, response);
-  if (error) throw new OramaError(error, code);
-  return result;
-}
-
-/** The next invocation replaces the host's last error, so this reads it at once. */
 function invokeInBackground(name, input) {
   finishWrites();
-  if (!host.function_invoke_async(name, input)) throw invokeError("invokeAsync was refused");
+  if (!host.function_invoke_async(name, input)) throwLastError();
+}
+
+/** The host rejects unknown options, because a misspelled `delay` must not run the function now. @param {any} options */
+function invokeOptionsOf(options) {
+  if (typeOf(options) !== "Object")
+    throw invalid(`invokeAsync takes an object with delay, at, id, key, not ${described(options)}`);
+  const { delay, at } = options;
+  if (typeof delay === "number") seconds(delay, "delay");
+  const time = at === undefined || at === null ? undefined : new Date(at);
+  if (time && Number.isNaN(time.getTime())) throw invalid("`at` is not a valid time", RangeError);
+  return { ...options, delay: duration(delay), at: time };
 }
 
 /** @returns {Promise<any>} */
-export async function invokeAsync(name, input, rawOptions) {
-  if (rawOptions) {
-    // The host rejects unknown options.
-    const options = { ...rawOptions, delay: duration(rawOptions.delay) };
-    if (rawOptions.at != null) options.at = new Date(rawOptions.at).toISOString();
-    const result = durable({ op: "invoke", function: name, options }, input);
+export async function invokeAsync(name, input, options) {
+  name = text(name, "the function's name");
+  if (options) {
+    const result = durable({ op: "invoke", function: name, options: invokeOptionsOf(options) }, input);
     const { invocation_id, duplicate = false } = inObject ? await result : result;
     return { id: invocation_id, duplicate };
   }
@@ -210,14 +246,18 @@ export async function invokeAsync(name, input, rawOptions) {
   else invokeInBackground(name, jsonOrBytes(input));
 }
 
-export const cancelInvocation = async (id) => durable({ op: "cancel_invocation", id });
+export const cancelInvocation = async (id) => durable({ op: "cancel_invocation", id: text(id, "the ID") });
 
 /** @type {typeof import("orama").workflows} */
 export const workflows = {
-  start: async (name, input, { id } = {}) => durable({ op: "start", function: name, id }, input),
-  signal: async (id, name, value) => durable({ op: "signal", id, name }, value),
-  get: async (id) => durable({ op: "get", id }),
-  cancel: async (id) => durable({ op: "cancel", id }),
+  async start(name, input, options) {
+    const { id } = optionsOf(options, "workflows.start", ["id"]);
+    return durable({ op: "start", function: text(name, "the function's name"), id }, input);
+  },
+  signal: async (id, name, value) =>
+    durable({ op: "signal", id: text(id, "the ID"), name: text(name, "the signal's name") }, value),
+  get: async (id) => durable({ op: "get", id: text(id, "the ID") }),
+  cancel: async (id) => durable({ op: "cancel", id: text(id, "the ID") }),
 };
 
 /** @type {typeof import("orama").durableObjects} */
@@ -225,36 +265,46 @@ export function durableObjects(className, options) {
   if (!namespaceOf) throw new Error('import this function by its name: `import { durableObjects } from "orama"`');
   const owner = options?.function ?? null;
   if (typeof className !== "string" || typeof options === "string" || typeof (owner ?? "") !== "string")
-    throw new TypeError('durableObjects takes names, as in durableObjects("Counter", { function: "other" })');
+    throw invalid('durableObjects takes names, as in durableObjects("Counter", { function: "other" })');
+  optionsOf(options, "durableObjects", ["function"]);
   return namespaceOf({ function: owner, class: className });
 }
 
 /** @type {typeof import("orama").issueToken} */
-export async function issueToken(subject, { claims, ttl } = {}) {
-  const request = { subject, custom: claims, expires_in: seconds(ttl) || undefined };
-  const result = host.issue_token(JSON.stringify(request));
-  const { access_token, error } = parsed("issueToken", inObject ? await result : result);
-  if (error) throw new OramaError(error);
-  return access_token;
+export async function issueToken(subject, options) {
+  const { claims, ttl } = optionsOf(options, "issueToken", ["ttl", "claims"]);
+  const request = { subject: text(subject, "the user"), custom: claims, expires_in: seconds(ttl) || undefined };
+  const result = calls.issue_token(toJson(request));
+  return (inObject ? await result : result).access_token;
 }
 
 function checkedPassword(password) {
-  if (typeof password !== "string") throw new TypeError("a password is a string");
+  if (typeof password !== "string") throw invalid("a password is a string");
   return password;
 }
 
 export const hashPassword = async (password) =>
-  decode(done("hashPassword", host.hash_password(checkedPassword(password))));
-export const checkPassword = async (password, hash) => host.check_password(checkedPassword(password), hash ?? "") === 1;
+  decode(host.hash_password(checkedPassword(password)) ?? throwLastError());
+export const checkPassword = async (password, hash) =>
+  host.check_password(checkedPassword(password), text(hash || "", "the hash")) === 1 || unlessFailed(false);
+
+/** The fields of `Notification`, and then those that only the HTTP API documents. */
+const NOTIFICATION = [
+  ...["title", "body", "priority", "channel", "sound", "badge", "data", "ttl", "click", "pushToken"],
+  ...["push_token", "target_provider", "exclude_provider", "message_id"],
+];
 
 /** @type {typeof import("orama").push} */
-export async function push(user, { pushToken, ...notification }) {
-  const result = afterWrites().push_send_v2(user, JSON.stringify({ ...notification, push_token: pushToken }));
-  const report = parsed("push", inObject ? await result : result);
+export async function push(user, notification) {
+  if (!notification) throw invalid(`push takes a notification, not ${described(notification)}`);
+  const { pushToken, ...fields } = optionsOf(notification, "push", NOTIFICATION);
+  const json = toJson({ ...fields, push_token: pushToken ?? fields.push_token });
+  const result = afterWrites().push_send_v2(text(user, "the user"), json);
+  const { report, details } = inObject ? await result : result;
   const deliveries = (report.results ?? []).map(({ device_id, ...rest }) => ({ deviceId: device_id, ...rest }));
   if (report.ok) return deliveries;
   const failed = deliveries.find(({ success, unregistered }) => !success && !unregistered);
   const message =
     report.error ?? (failed ? `device ${failed.deviceId} was not reached: ${failed.message}` : "not sent");
-  throw Object.assign(new OramaError(message), { deliveries });
+  throw Object.assign(new OramaError(message, details?.code ?? "INTERNAL", details?.outcomeUnknown), { deliveries });
 }

@@ -1,10 +1,17 @@
-// Shared by the parts of the module "orama": error classes, and conversion of values for host functions.
-import { bytesOf, decode, isBinary } from "./bytes.js";
+// Shared by the parts of the module "orama": error classes, and the errors of host functions.
+import { host } from "orama:native";
+import { decode } from "./bytes.js";
 
 export class OramaError extends Error {
-  constructor(message, code) {
+  static {
+    OramaError.prototype.outcomeUnknown = false;
+  }
+
+  /** @param {string} [message] @param {any} [code] @param {boolean} [outcomeUnknown] */
+  constructor(message, code, outcomeUnknown) {
     super(message);
     if (code) this.code = code;
+    if (outcomeUnknown) this.outcomeUnknown = /** @type {boolean} */ (true);
   }
 
   get name() {
@@ -51,33 +58,45 @@ export function fail(status, message) {
   throw new Failure(status, message);
 }
 
-/** Returns the result of a host function, or throws if it signals a failure. */
-export function done(operation, result) {
-  if (!result) throw new OramaError(`${operation} was refused; the log has the reason`);
-  return result;
+/** The error of the latest host call, if it has failed. Call it at once, and only after an ambiguous result. */
+export function lastError() {
+  const bytes = host.last_error();
+  if (!bytes) return undefined;
+  const { message, code, outcome_unknown } = JSON.parse(decode(bytes));
+  return new OramaError(message, code, outcome_unknown);
 }
 
-export const parsed = (operation, bytes) => JSON.parse(decode(done(operation, bytes)));
+/** The error of a host call that has certainly failed. */
+export const failureOfCall = () => lastError() ?? new OramaError("the node has given no reason", "INTERNAL");
+
+/** @returns {never} */
+export function throwLastError() {
+  throw failureOfCall();
+}
+
+/**
+ * Interprets a result that may mean either this value or a failure.
+ * @template T
+ * @param {T} value
+ */
+export function unlessFailed(value) {
+  const error = lastError();
+  if (error) throw error;
+  return value;
+}
+
+/** The error in the JSON of a result. @param {{ error: string, code?: string, outcome_unknown?: boolean }} envelope */
+export const errorIn = ({ error, code, outcome_unknown }) => new OramaError(error, code, outcome_unknown);
+
+/** The error of a Web API or a binding whose host call has just failed. @param {string} problem */
+export function withReason(problem) {
+  const { message, code } = failureOfCall();
+  return Object.assign(new Error(`${problem}: ${message}`), { code });
+}
+
+/** @param {Uint8Array | null} bytes The result of a host function that returns JSON unless it fails. */
+export const parsed = (bytes) => JSON.parse(decode(bytes ?? throwLastError()));
 export const textOf = (bytes) => (bytes ? decode(bytes) : undefined);
-
-/** Passes bytes through, and serializes everything else as JSON. */
-export const jsonOrBytes = (value) => (isBinary(value) ? bytesOf(value) : (JSON.stringify(value) ?? ""));
-/** Like `jsonOrBytes`, but also passes strings through. */
-export const payload = (value) => (typeof value === "string" ? value : jsonOrBytes(value));
-
-/** Converts bytes to the requested form. */
-export function readAs(form, bytes) {
-  if (form === "bytes") return bytes;
-  if (form === "text") return decode(bytes);
-  if (form === "json") return bytes.length > 0 ? JSON.parse(decode(bytes)) : undefined;
-  throw new TypeError(`a value is read as "text", "json" or "bytes", not as ${form}`);
-}
-
-/** Rounds a TTL up to whole seconds, so that nothing expires early. 0 means no expiry. */
-export function seconds(ttl = 0) {
-  if (!(Number.isFinite(ttl) && ttl >= 0)) throw new RangeError(`ttl is a number of seconds, not ${ttl}`);
-  return Math.ceil(ttl);
-}
 
 /** A duration for the host: a string such as "3d" as it is, and a number as seconds. */
 export const duration = (value) => (typeof value === "number" ? `${Math.round(value * 1000)}ms` : value);

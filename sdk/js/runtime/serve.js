@@ -8,6 +8,7 @@ import { acceptsGzip, compressedOf } from "./gzip-body.js";
 import { inspect } from "./inspect.js";
 import { endIfIdle, interrupt, isIdle, isWorkers, outlivesResponse, runUntil, settle, waitUntil } from "./loop.js";
 import { Operation, close, onEnd } from "./operations.js";
+import { withReason } from "./platform.js";
 import { incomingRequest } from "./request.js";
 import { listsOf } from "./headers.js";
 import { Response, headersAsJson, webSockets } from "./response.js";
@@ -70,7 +71,7 @@ export function finish(value, deliver) {
   settle();
 }
 
-const notSent = () => new Error("the Response cannot be sent; the log has the reason");
+const notSent = () => withReason("the Response cannot be sent");
 
 function respond(response, body, start) {
   if (!host.set_http_response(response.status, headersAsJson(response, request, start), body)) throw notSent();

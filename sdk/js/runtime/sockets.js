@@ -1,68 +1,69 @@
 // WebSocket connections, broadcasts and ephemeral state.
 import { host } from "orama:native";
+import { numeric, seconds, text, ttlOf } from "./arguments.js";
 import { decode, isBinary } from "./bytes.js";
+import { payload } from "./encoder.js";
+import { calls } from "./host-calls.js";
 import { inObject } from "./operations.js";
-import { done, parsed, payload, textOf } from "./platform.js";
+import { textOf } from "./platform.js";
 import { incomingRequest } from "./request.js";
 import { afterWrites } from "./sql-queue.js";
-
-/** The opcode of a close frame. */
-const CLOSE_FRAME = 8;
 
 export const socketClient = () => textOf(host.get_ws_client_id());
 
 /** Sends bytes as a binary frame, and everything else as a text frame. */
 export async function send(client, data) {
-  const result = afterWrites().ws_send_as(client, payload(data), isBinary(data));
-  done("send", inObject ? await result : result);
+  const result = afterWrites().ws_send_as(text(client, "the client"), payload(data), isBinary(data));
+  if (inObject) await result;
 }
 
 export async function broadcast(topic, data) {
-  const result = afterWrites().ws_broadcast(topic, payload(data));
-  done("broadcast", inObject ? await result : result);
+  const result = afterWrites().ws_broadcast(text(topic, "the topic"), payload(data));
+  if (inObject) await result;
 }
 
 export async function bridge(client, topic) {
-  const result = host.ws_pubsub_bridge(client, topic);
-  done("bridge", inObject ? await result : result);
+  const result = calls.ws_pubsub_bridge(text(client, "the client"), text(topic, "the topic"));
+  if (inObject) await result;
 }
 
 export async function unbridge(client, topic) {
-  const result = host.ws_pubsub_unbridge(client, topic);
-  done("unbridge", inObject ? await result : result);
-}
-
-/** @param {string} subject */
-function addressOf(subject) {
-  if (typeof subject !== "string") throw new TypeError("the user must be a string");
-  return `user:${subject}`;
+  const result = calls.ws_pubsub_unbridge(text(client, "the client"), text(topic, "the topic"));
+  if (inObject) await result;
 }
 
 /** @param {string} subject @param {string} topic */
 export async function unbridgeUser(subject, topic) {
-  const result = afterWrites().ws_pubsub_unbridge(addressOf(subject), topic);
-  done("unbridgeUser", inObject ? await result : result);
+  const result = afterWrites().ws_pubsub_unbridge_user(text(subject, "the user"), text(topic, "the topic"));
+  if (inObject) await result;
 }
 
 /** @param {string} subject */
 export async function disconnectUser(subject) {
-  const result = afterWrites().ws_send_as(addressOf(subject), "", CLOSE_FRAME);
-  done("disconnectUser", inObject ? await result : result);
+  const result = afterWrites().ws_disconnect_user(text(subject, "the user"));
+  if (inObject) await result;
 }
 
-export async function setState(topic, key, value, { ttl = 0 } = {}) {
-  const result = afterWrites().ephemeral_state_set(topic, key, payload(value), Math.ceil(ttl * 1000));
-  done("setState", inObject ? await result : result);
+export async function setState(topic, key, value, options) {
+  const ttl = numeric(ttlOf(options, "setState") ?? 0);
+  const milliseconds = seconds(ttl) && Math.ceil(ttl * 1000);
+  const result = afterWrites().ephemeral_state_set(
+    text(topic, "the topic"),
+    text(key, "the key"),
+    payload(value),
+    milliseconds,
+  );
+  if (inObject) await result;
 }
 
 export async function clearState(topic, key) {
-  const result = afterWrites().ephemeral_state_clear(topic, key);
-  done("clearState", inObject ? await result : result);
+  const result = afterWrites().ephemeral_state_clear(text(topic, "the topic"), text(key, "the key"));
+  if (inObject) await result;
 }
 
 export async function states(topic) {
-  const result = host.ephemeral_state_list(topic);
-  return parsed("states", inObject ? await result : result).entries.map((entry) => ({
+  const entries = calls.ephemeral_state_list(text(topic, "the topic"));
+  return (inObject ? await entries : entries).map((entry) => ({
     key: entry.key,
     client: entry.client_id,
     value: textOrBytes(Uint8Array.fromBase64(entry.payload ?? "")),

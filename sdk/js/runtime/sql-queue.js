@@ -1,9 +1,10 @@
 // Sends SQL to the host. With `compatibility: workers`, requests wait in a queue and run one at a time, so they keep
 // their order. Consecutive single reads are batched into one host call.
 import { host, system } from "orama:native";
+import { calls } from "./host-calls.js";
 import { finished, isWorkers, keepRunning } from "./loop.js";
 import { close, inObject, onEnd } from "./operations.js";
-import { done } from "./platform.js";
+import { throwLastError } from "./platform.js";
 
 // biome-ignore lint/suspicious/noShadowRestrictedNames: a script may replace the global.
 const { Promise } = globalThis;
@@ -44,7 +45,7 @@ export function joined(items, toText) {
   return text;
 }
 
-const parse = (/** @type {Uint8Array | null} */ bytes) => system.parseEnvelope(bytes ?? done("the statement", bytes));
+const parse = (/** @type {Uint8Array | null} */ bytes) => system.parseEnvelope(bytes ?? throwLastError());
 const callBlocking = (kind, ops) => host[BLOCKING[kind]](`{"ops":[${ops}]}`);
 
 /**
@@ -223,12 +224,12 @@ export function finishWrites() {
 }
 
 /**
- * Waits for queued SQL writes and returns `host`, so that a visible side effect cannot overtake those writes. A Durable
+ * Waits for queued SQL writes and returns `calls`, so that a visible side effect cannot overtake those writes. A Durable
  * Object must not block within a turn, so it waits when it makes the deferred call.
  */
 export function afterWrites() {
   if (queuedWrites > 0 && !inObject) finishWrites();
-  return host;
+  return calls;
 }
 
 /** Blocks until all statements issued so far have ended. */

@@ -37,7 +37,7 @@ export function stayForShortWaits() {
 /** @param {object} request */
 export function send(request, payload = "") {
   finishStatements();
-  return parsed("the step", host.workflow_step(json(request), payload));
+  return parsed(host.workflow_step(json(request), payload));
 }
 
 export class Scheduler {

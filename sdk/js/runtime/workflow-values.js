@@ -1,5 +1,7 @@
 // Converts the results and errors of steps to what the host stores, and back.
 import { host } from "orama:native";
+import { invalid } from "./arguments.js";
+import { jsonEncoder, keepWhole } from "./encoder.js";
 import { OramaError } from "./platform.js";
 import { report } from "./report.js";
 import { Response } from "./response.js";
@@ -13,23 +15,41 @@ export const json = (value) => JSON.stringify(value) ?? "null";
 /** @param {any} error */
 function detailsOf(error) {
   if (!(error instanceof Error)) return {};
-  const { code } = /** @type {{ code?: unknown }} */ (error);
+  const { code, outcomeUnknown } = /** @type {{ code?: unknown, outcomeUnknown?: unknown }} */ (error);
   const name = error.name === "Error" ? error.constructor?.name : error.name;
   /** @param {unknown} value */
   const short = (value) => (typeof value === "string" ? value.slice(0, DETAIL_MAX).toWellFormed() : undefined);
-  return { name: name === "Error" ? undefined : short(name), code: typeof code === "number" ? code : short(code) };
+  return {
+    name: name === "Error" ? undefined : short(name),
+    code: typeof code === "number" ? code : short(code),
+    outcomeUnknown: outcomeUnknown === true || undefined,
+  };
 }
 
-/** Like `json`, but keeps error details and throws for a Map or Set, which would be `{}`. @param {unknown} result */
+/** @type {string | undefined} The first value of the current result that JSON loses. */
+let loss;
+
+const toJson = jsonEncoder(function (key, value) {
+  if (value instanceof Error) return { ...value, ...detailsOf(value), message: value.message };
+  if (value instanceof Map || value instanceof Set) return keepWhole.call(this, key, value);
+  try {
+    return keepWhole.call(this, key, value);
+  } catch (/** @type {any} */ error) {
+    loss ??= error.message;
+    return value;
+  }
+});
+
+/**
+ * The step has had its effect, and its result is often unused. So apart from the usual mistakes, a loss is only logged.
+ * @param {unknown} result
+ */
 export function storedResult(result) {
-  if (result instanceof Response) throw new TypeError("a step cannot store a Response: check it, and return its body");
-  const text = JSON.stringify(result, (_, value) => {
-    if (typeof value !== "object") return value;
-    if (value instanceof Map || value instanceof Set)
-      throw new TypeError(`a ${value.constructor.name} cannot be stored as JSON: convert it to an array`);
-    return value instanceof Error ? { ...value, ...detailsOf(value), message: value.message } : value;
-  });
-  return text ?? "null";
+  if (result instanceof Response) throw invalid("a step cannot store a Response: check it, and return its body");
+  loss = undefined;
+  const text = toJson(result) || "null";
+  if (loss) host.log_warn(`a part of the result is lost, because ${loss}`);
+  return text;
 }
 
 /** The payload of `fail`. @param {unknown} error */
@@ -48,10 +68,10 @@ export function logged(label, error) {
 
 /**
  * Builds the error that a failed step throws. It is the same in the first invocation and in every replay.
- * @param {{ error: string, details?: { name?: string, code?: string | number } }} response
+ * @param {{ error: string, details?: { name?: string, code?: string | number, outcomeUnknown?: boolean } }} response
  */
 export function stepError({ error, details }) {
-  const thrown = new OramaError(error, details?.code);
+  const thrown = new OramaError(error, details?.code, details?.outcomeUnknown);
   if (details?.name) Object.defineProperty(thrown, "name", { value: details.name, configurable: true, writable: true });
   return thrown;
 }

@@ -29,21 +29,34 @@ const bytesOrNull = (text) => (text ? encoder.encode(text) : null);
 /** @param {Record<string, string | undefined>} values @param {string} name */
 const lookUp = (values, name) => bytesOrNull(Object.hasOwn(values, name) ? values[name] : undefined);
 
+/** @type {object | undefined} The result of `last_error`. Calls block, so each thread has one at a time. */
+let lastError;
+
+/** @param {number | bigint} value */
+function exact(value) {
+  const number = Math.trunc(Number(value));
+  if (Number.isSafeInteger(number)) return number;
+  throw new RangeError("an integer beyond 2^53 is not available in unit tests");
+}
+
 /**
  * @param {string} name
- * @param {(Data | number)[]} args
+ * @param {(Data | number | bigint)[]} args
  * @returns {{ bytes: string, number: number }}
  */
 function callOnNode(name, args) {
-  const bytes = args.filter((arg) => typeof arg !== "number").map((data) => Buffer.from(data).toString("base64"));
-  const numbers = args.filter((arg) => typeof arg === "number").map(Math.trunc);
+  const data = args.filter((arg) => typeof arg === "string" || typeof arg === "object");
+  const bytes = data.map((item) => Buffer.from(item).toString("base64"));
+  const numbers = args.filter((arg) => typeof arg === "number" || typeof arg === "bigint").map(exact);
   const result = request("POST", `${invocation.url}/v1/host-calls`, invocation.key, { function: name, bytes, numbers });
   if (result.warning) console.warn(result.warning);
+  // A node before 0.3.19 sends only the warning.
+  lastError = result.last_error ?? (result.warning ? { code: "INTERNAL", message: result.warning } : undefined);
   return result;
 }
 
 /** @type {Record<string, (...args: never[]) => unknown>} */
-const hostFunctions = {
+const simulated = {
   get_env: (name) => lookUp(invocation.vars, name),
   get_secret: (name) => lookUp(invocation.secrets, name),
   /** @param {string} names Separated by NUL. Empty for all. */
@@ -59,13 +72,26 @@ const hostFunctions = {
   get_caller_jwt_subject: () => bytesOrNull(invocation.caller?.subject),
   get_caller_claim: (name) => lookUp(invocation.caller?.claims ?? {}, name),
   get_ws_client_id: () => null,
-  log_info: (message) => console.log(message),
-  log_error: (message) => console.error(message),
 };
+
+/** @type {Record<string, (...args: never[]) => unknown>} */
+const hostFunctions = {
+  last_error: () => bytesOrNull(JSON.stringify(lastError)),
+  log_info: (message) => console.log(message),
+  log_warn: (message) => console.warn(message),
+  log_error: (message) => console.error(message),
+  log_handler_failure: (message) => console.error(message),
+};
+for (const [name, call] of Object.entries(simulated)) {
+  hostFunctions[name] = (...args) => {
+    lastError = undefined;
+    return call(...args);
+  };
+}
 for (const [name, result] of Object.entries(FORWARDED)) {
   hostFunctions[name] = (...args) => {
     const { bytes, number } = callOnNode(name, args);
-    if (result === "number") return number;
+    if (result === "number") return exact(number);
     return bytes ? new Uint8Array(Buffer.from(bytes, "base64")) : null;
   };
 }
@@ -108,6 +134,9 @@ export const system = withClearErrors({
   lowerToken: (/** @type {string} */ text) => (/^[\w!#$%&'*+.^`|~-]+$/.test(text) ? text.toLowerCase() : undefined),
   isHeaderValue: (/** @type {string} */ text) => !/[\0\r\n\u0100-\uffff]|^[ \t]|[ \t]$/.test(text),
   parseEnvelope: (/** @type {Uint8Array} */ bytes) => JSON.parse(decoder.decode(bytes)),
+  isPlainObject: (/** @type {unknown} */ value) =>
+    typeof value === "object" && value !== null && Object.getPrototypeOf(value) === Object.prototype,
+  stringify: (/** @type {unknown} */ value, /** @type {Function} */ fallback) => fallback(value) ?? "",
   toObject,
   toObjects(/** @type {string[]} */ names, /** @type {any[]} */ rows) {
     for (let at = 0; at < rows.length; at++) rows[at] = toObject(names, rows[at]);

@@ -9,8 +9,10 @@ export { waitUntil } from "./background.js";
 export const storage = {
   ...runtimeStorage,
   async put(name, content) {
-    // The runtime can read only its own blobs and streams.
+    // The runtime can read only its own blobs, streams and bodies.
     const isForeign = content instanceof Blob || content instanceof ReadableStream;
-    return runtimeStorage.put(name, isForeign ? await new Response(content).arrayBuffer() : content);
+    const body = isForeign ? new Response(content) : content;
+    const hasBody = body instanceof Response || body instanceof Request;
+    return runtimeStorage.put(name, hasBody ? await body.arrayBuffer() : body);
   },
 };

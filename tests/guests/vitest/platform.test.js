@@ -14,6 +14,18 @@ test("the namespace is new and migrated", async () => {
   await expect(again).rejects.toMatchObject({ name: "OramaError", code: "CONSTRAINT_VIOLATION" });
 });
 
+test("a failed call has the node's error, which the next call clears", async () => {
+  await cache.set("word", "a");
+  await expect(cache.add("word")).rejects.toMatchObject({
+    name: "OramaError",
+    code: "CONFLICT",
+    outcomeUnknown: false,
+  });
+  expect(orama.secret("NONE")).toBe(undefined);
+  expect(await cache.add("zero", 0)).toBe(0);
+  await expect(cache.set("map", { a: new Map() })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
+});
+
 test("D1", async () => {
   await env.DB.prepare("INSERT INTO notes VALUES (?)").bind("d1").run();
   expect(await env.DB.prepare("SELECT text FROM notes WHERE text = 'd1'").first()).toEqual({ text: "d1" });
@@ -22,7 +34,7 @@ test("D1", async () => {
 test("files, messages and passwords work while fetch and timers are mocked", async ({ onTestFinished }) => {
   vi.useFakeTimers().stubGlobal("fetch", undefined);
   onTestFinished(() => vi.useRealTimers().unstubAllGlobals());
-  for (const content of ["é", new Blob(["é"]), new Blob(["é"]).stream()])
+  for (const content of ["é", new Blob(["é"]), new Blob(["é"]).stream(), new Response("é")])
     expect(await storage.get(await storage.put("a.txt", content))).toEqual(new TextEncoder().encode("é"));
   await orama.publishBatch([{ topic: "news", data: 1 }]);
   expect(await orama.checkPassword("secret", await orama.hashPassword("secret"))).toBe(true);

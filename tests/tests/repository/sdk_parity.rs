@@ -31,6 +31,8 @@ const EQUIVALENTS: &[(&str, &str)] = &[
     ("serve_reader", "`RunReader` serves many invocations in Go"),
     ("serve", "`Run` serves many invocations in Go"),
     ("serve_json", "`Handle` serves many invocations in Go"),
+    ("try_cache_get", "`CacheGet` returns an error in Go"),
+    ("invoke_bytes", "`invoke` in Rust"),
     ("do", "`Step::run` in Rust"),
     ("subject", "a field of the result of `Caller` in Go"),
 ];
@@ -147,7 +149,7 @@ fn go_and_rust_sdks_have_the_same_functions() {
 /// Go functions that JavaScript offers in another form, with that form.
 const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
     (
-        &["handle", "run", "json", "parse_json"],
+        &["handle", "handle_json", "run", "json", "parse_json"],
         "the default export",
     ),
     (&["run_reader"], "`request.body`"),
@@ -159,7 +161,13 @@ const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
         &["on_open", "on_frame", "on_close", "serve_sockets"],
         "members of it",
     ),
-    (&["log", "log_error"], "`console`"),
+    (&["log", "log_warn", "log_error"], "`console`"),
+    (
+        &["invoke_json", "invoke_bytes", "invoke_async_json"],
+        "`invoke` and `invokeAsync` send JSON or bytes",
+    ),
+    (&["cache_increment"], "`cache.add` throws"),
+    (&["verify_password"], "`checkPassword` throws"),
     (&["fetch", "header"], "`fetch`"),
     (&["incoming", "param", "cookie"], "the `Request`"),
     (

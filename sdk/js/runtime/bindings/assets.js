@@ -1,6 +1,7 @@
 // `env.ASSETS`. The host finds the response, with the same code as the gateway.
 import { host } from "orama:native";
 import { decode } from "../bytes.js";
+import { withReason } from "../platform.js";
 import { Request } from "../request.js";
 import { fetchedResponse } from "../response.js";
 import { ReadableStream, sized } from "../streams/readable.js";
@@ -10,7 +11,7 @@ const REDIRECTS_MAX = 20;
 
 /** @returns {never} */
 function unavailable() {
-  throw new Error("the static assets cannot be read; the log has the reason");
+  throw withReason("the static assets cannot be read");
 }
 
 /** A large file is a stream, so that it need not fit into memory. @param {string} file @param {number} size */

@@ -1,6 +1,6 @@
 // The producer binding of a queue.
 import { inObject } from "../operations.js";
-import { parsed } from "../platform.js";
+import { OramaError } from "../platform.js";
 import { afterWrites } from "../sql-queue.js";
 import { serialize } from "./queue-body.js";
 
@@ -21,9 +21,12 @@ export default function producer({ queue, delay, contentType }) {
   /** @param {Iterable<Options & { body: unknown }>} batch @param {Options} [options] */
   async function sendBatch(batch, options) {
     const request = requestOf(batch, options);
-    const result = afterWrites().durable_request(request, "");
-    const { error } = parsed("send", inObject ? await result : result);
-    if (error) throw new Error(`Queue send failed: ${error}`);
+    try {
+      const result = afterWrites().durable_request(request, "");
+      if (inObject) await result;
+    } catch (error) {
+      throw error instanceof OramaError ? new Error(`Queue send failed: ${error.message}`) : error;
+    }
   }
   const binding = {
     /** @param {unknown} body @param {Options} [options] */

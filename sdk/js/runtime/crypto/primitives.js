@@ -1,6 +1,7 @@
 // The node's cryptographic operations, for `crypto.subtle` and `node:crypto`.
 import { host, system } from "orama:native";
 import { bytesOf } from "../bytes.js";
+import { failureOfCall } from "../platform.js";
 import { webCall } from "../web-call.js";
 import { writeKey } from "./keys.js";
 
@@ -25,7 +26,7 @@ export function sign(name, kind, material, data) {
   if (!/^[EP]S/.test(name)) return webCall("crypto.sign", name, key, data);
   // These signatures are random, so they need a host function that top-level code cannot call.
   const signature = host.crypto_sign(name, key, data);
-  if (!signature) throw new DOMException("The operation failed; the log has the reason", "OperationError");
+  if (!signature) throw new DOMException(failureOfCall().message, "OperationError");
   return signature;
 }
 

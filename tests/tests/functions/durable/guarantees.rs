@@ -96,7 +96,7 @@ async fn replay_keeps_the_order_and_details_of_results() {
         "errors": [
             ["NonRetryableError", "card_declined", "declined"],
             ["TypeError", null, "not a card"],
-            ["TypeError", null, map],
+            ["TypeError", "INVALID_ARGUMENT", map],
         ],
         "classes": [[true, true], [true, false], [true, false]],
         "stored": [{"name": "RangeError", "message": "kept"}],

@@ -8,6 +8,22 @@ const SOURCE: &str = include_str!("../../../guests/scripts/objects.ts");
 const DEPLOY: &[&str] = &["function", "deploy"];
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_value_arrives_whole_or_the_call_fails_in_a_handler_and_in_an_object() {
+    let node = Node::start().await;
+    let tenant = node.tenant("shop").await;
+    let orama = Orama::for_tenant(&tenant);
+    let dir = orama.home().join("app");
+    let manifest = "name: app\ncompatibility: workers\ndurable_objects: [Checker]";
+    let source = include_str!("../../../guests/scripts/exact-values.js");
+    write(
+        &dir,
+        &[("function.yaml", manifest), ("function.js", source)],
+    );
+    orama.ok_in(&dir, DEPLOY).await;
+    assert_eq!(tenant.invoke("app", "").await.text(), "[[],[]]");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn function_yaml_creates_renames_and_deletes_a_class() {
     let node = Node::start().await;
     let tenant = node.tenant("shop").await;

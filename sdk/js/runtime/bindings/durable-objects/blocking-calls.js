@@ -1,5 +1,5 @@
 // The output gate seals the open turn before a host function that blocks. So an object calls those between its turns.
-import { host } from "orama:native";
+import { calls } from "../../host-calls.js";
 import { finishWrites } from "../../sql-queue.js";
 import { DEFERRED } from "./deferred-calls.js";
 
@@ -11,7 +11,7 @@ export function deferBlockingCalls(later) {
     return call(...args);
   }
   for (const name of DEFERRED) {
-    const call = host[name];
-    /** @type {any} */ (host)[name] = (/** @type {unknown[]} */ ...args) => later(callAfterWrites, call, ...args);
+    const call = calls[name];
+    /** @type {any} */ (calls)[name] = (/** @type {unknown[]} */ ...args) => later(callAfterWrites, call, ...args);
   }
 }

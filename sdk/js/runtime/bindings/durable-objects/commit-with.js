@@ -1,10 +1,12 @@
 // `commitWith` of the module "orama": statements and queue messages that commit with the object's turn.
 import { host } from "orama:native";
+import { invalid } from "../../arguments.js";
 import { decode } from "../../bytes.js";
 import { preparedOperation } from "../../d1.js";
-import { operations, sql } from "../../database.js";
-import { OramaError } from "../../platform.js";
+import { operations } from "../../database.js";
+import { OramaError, lastError } from "../../platform.js";
 import { finishWrites, hasQueuedWrites } from "../../sql-queue.js";
+import { sql } from "../../statement.js";
 import { BEGIN_EARLIER_CALLS, END_EARLIER_CALLS, hasTurnOperations, tellHost } from "./turn.js";
 
 /** The kinds of `durable_commit_with`. */
@@ -27,7 +29,7 @@ function finishEarlierWrites() {
 function attach(kind, json) {
   finishEarlierWrites();
   const error = host.durable_commit_with(kind, json);
-  if (error) throw new OramaError(`commitWith failed: ${decode(error)}`);
+  if (error) throw new OramaError(`commitWith failed: ${decode(error)}`, lastError()?.code);
 }
 
 /** @param {any} statement */
@@ -35,7 +37,7 @@ function operationOf(statement) {
   if (typeof statement === "string" || typeof statement?.sql === "string") return operations([statement], "exec");
   const operation = preparedOperation(statement);
   if (operation) return operation;
-  throw new TypeError(
+  throw invalid(
     "commitWith needs SQL, a prepared statement that has not been run, an array of those, or a queue and a message",
   );
 }
@@ -45,7 +47,7 @@ export function commitWith(first, args) {
   if (first?.[SEND_REQUEST]) return attach(MESSAGES, first[SEND_REQUEST](args[0], args[1]));
   const isText = typeof first === "string" || Array.isArray(first?.raw);
   if (!isText && args.length > 0)
-    throw new TypeError("commitWith takes several statements as an array, and a message after the binding of a queue");
+    throw invalid("commitWith takes several statements as an array, and a message after the binding of a queue");
   const statements = isText ? [sql(first, ...args)] : [first].flat();
   if (statements.length > 0) attach(STATEMENTS, `[${statements.map(operationOf)}]`);
 }

@@ -21,7 +21,9 @@ export const DEFERRED = /** @type {const} */ ([
   "storage_size",
   "storage_url",
   "ws_broadcast",
+  "ws_disconnect_user",
   "ws_pubsub_bridge",
   "ws_pubsub_unbridge",
+  "ws_pubsub_unbridge_user",
   "ws_send_as",
 ]);

@@ -1,7 +1,7 @@
 // The binding of a Durable Object class, which creates ids and stubs.
 import { host } from "orama:native";
 import { decode } from "../../bytes.js";
-import { done } from "../../platform.js";
+import { throwLastError } from "../../platform.js";
 import { Connection } from "./connection.js";
 import { DurableObjectId, wrongArgument } from "./id.js";
 import { Stub } from "./stub.js";
@@ -38,7 +38,7 @@ class DurableObjectNamespace {
 
   /** @param {number} kind @param {string} input */
   #id(kind, input) {
-    const result = done("creating an id", host.durable_id(this.#binding, kind, input));
+    const result = host.durable_id(this.#binding, kind, input) ?? throwLastError();
     const text = decode(result.subarray(1));
     if (result[0] === FAILED) throw kind === FROM_TEXT ? new TypeError(text) : new Error(text);
     const id = new DurableObjectId(text, kind === FROM_NAME ? input : undefined);

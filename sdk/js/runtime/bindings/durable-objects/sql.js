@@ -1,6 +1,8 @@
 // `storage.sql`: the object's own SQLite database, which runs in the engine.
 import { sqlite } from "orama:native";
+import { invalid } from "../../arguments.js";
 import { bytesOf, isBinary, tag } from "../../bytes.js";
+import { Statement } from "../../statement.js";
 import { Cursor } from "./sql-cursor.js";
 import { StatementCache } from "./sql-statements.js";
 
@@ -10,6 +12,7 @@ const PAGE_BYTES = 1024;
 function toParameter(value) {
   if (typeof value === "number" || typeof value === "string" || value === null || value === undefined) return value;
   if (typeof value === "bigint") throw new TypeError("Cannot convert a BigInt value to a number");
+  if (value instanceof Statement) throw invalid("a result of `sql` cannot be bound");
   return isBinary(value) ? bytesOf(value) : `${value}`;
 }
 

@@ -86,7 +86,7 @@ class StorageOperations {
   async getAlarm() {
     this.#check?.("getAlarm()");
     const time = host.durable_get_alarm();
-    return time === NO_ALARM ? null : time;
+    return time === NO_ALARM ? null : Number(time);
   }
 
   async setAlarm(scheduledTime) {

@@ -3,7 +3,7 @@ import { host } from "orama:native";
 import { objectClasses } from "../../declared.js";
 import { environment } from "../../environment.js";
 import { context, handlersOf, isEntrypointClass, ownExports } from "../../handlers.js";
-import { Failure } from "../../platform.js";
+import { Failure, withReason } from "../../platform.js";
 import { finish, isDisconnect, serve } from "../../serve.js";
 import { errorMessage, readMessage, valueMessage } from "../durable-objects/messages.js";
 import { durableObjects } from "../durable-objects/namespace.js";
@@ -73,8 +73,7 @@ function serveRpc(entrypoint, input) {
     throw new TypeError("the service was built by an older version of Orama: deploy it again");
   const result = callEntrypoint(entrypoint, head.path, head.type === "call" ? deserialize(payload) : undefined);
   finish(result, (/** @type {unknown} */ value) => {
-    if (!host.service_reply(SUCCEEDED, valueMessage(value, head.json)))
-      throw new Error("the result cannot be sent; the service's log has the reason");
+    if (!host.service_reply(SUCCEEDED, valueMessage(value, head.json))) throw withReason("the result cannot be sent");
   });
 }
 

@@ -1,5 +1,6 @@
 // WebSockets that a script serves: installs their globals, and the hooks of `Response`, `fetch` and the HTTP handler.
 import { host } from "orama:native";
+import { withReason } from "../../platform.js";
 import { tag } from "../../bytes.js";
 import { setWebSockets } from "../../response.js";
 import { WebSocket } from "../../websocket.js";
@@ -49,8 +50,7 @@ setWebSockets({
   respond(socket, headers, request) {
     const end = endToPassOn(socket, request);
     const { peer } = end;
-    if (!host.websocket_respond(end.handle, headers))
-      throw new Error("the Response cannot be sent; the log has the reason");
+    if (!host.websocket_respond(end.handle, headers)) throw withReason("the Response cannot be sent");
     end.passedOn();
     return peer?.whenReleased();
   },

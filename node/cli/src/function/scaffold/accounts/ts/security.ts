@@ -60,9 +60,11 @@ const counterKey = async (action: string, email: string) => `{{name}}:${action}:
 
 /** Counts an action for an email address, and returns whether it exceeds the limit of the current window. */
 export async function overLimit(action: string, email: string, limit: number) {
-  const count = await cache.add(await counterKey(action, email), 1, { ttl: RATE_WINDOW_SECONDS });
-  // 0 means that the cache failed, which must not lift the limit.
-  if (count === 0) reject(503, "temporarily unavailable; try again");
+  const key = await counterKey(action, email);
+  const count = await cache.add(key, 1, { ttl: RATE_WINDOW_SECONDS }).catch((error) => {
+    console.error(error);
+    return reject(503, "temporarily unavailable; try again");
+  });
   return count > limit;
 }
 
