@@ -29,6 +29,7 @@ mod response_headers;
 mod responses;
 mod rust_projects;
 mod scripts;
+mod sdk_calls;
 mod sdk_uploads;
 mod sdks;
 mod sites;
