@@ -143,7 +143,7 @@ const flows = {
       await thrown("type", new TypeError("not a card")),
       await step.do("map", () => ({ cards: new Map() })).catch((error) => error),
     ];
-    const stored = await step.do("error", () => [new RangeError("kept")]);
+    const stored = await step.do("error", () => [new RangeError("kept"), NaN, { method() {} }]);
     await step.sleep("replay", "200ms");
     const classes = errors.map((error) => [error instanceof OramaError, error instanceof NonRetryableError]);
     return { errors: errors.map(described), classes, stored };
