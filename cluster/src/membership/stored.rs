@@ -93,6 +93,9 @@ pub const DATA_DIRECTORY: &[(&str, Fate)] = &[
     ("recovered", Fate::Local),
     ("leaving", Fate::Local),
     ("left", Fate::Local),
+    ("clock", Fate::Local),
+    ("diverged", Fate::Local),
+    ("diverged-members", Fate::Local),
 ];
 
 /// Who has the data of one kind, with regard to one member. Each item is a phrase for the operator, such as

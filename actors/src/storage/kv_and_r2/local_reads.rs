@@ -36,7 +36,8 @@ impl Moment {
     fn now() -> Self {
         Self {
             monotonic: Instant::now(),
-            wall: Timestamp::now(),
+            // The node's corrected time follows the monotonic clock while the members cannot be reached.
+            wall: Timestamp::of_machine(),
         }
     }
 

@@ -93,6 +93,8 @@ async fn invoke_once(shop: &Tenant) -> String {
 
 /// Every kind of deletion runs soon after a start.
 async fn restart(cluster: &mut Cluster) {
+    // The jump makes sweeps due, which the stop may interrupt.
+    cluster.allow_error("it was shut down");
     for i in 0..cluster.len() {
         cluster.stop(i).await;
     }

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_tests::clock::Clock;
 use orama_tests::cluster::{Cluster, Outage};
-use orama_tests::{Orama, PATIENCE, Tenant};
+use orama_tests::{Orama, PATIENCE, Tenant, eventually};
 use serde_json::json;
 
 use super::{ALL, WORKER, expect_increase, sum};
@@ -83,7 +83,12 @@ async fn staleness_is_bounded(cluster: &mut Cluster, tenant: &Tenant, clock: &Cl
     let written = run(&reader, "local", "ec").await;
     assert_eq!(written[0], written[1]);
     advance(61);
-    assert_eq!(run(&reader, "local", "c").await, [None], "an expired key");
+    // Until the other members have reported the jump, the node may keep their earlier time.
+    eventually(async || match run(&reader, "local", "c").await[..] {
+        [None] => Ok(()),
+        _ => Err("the key has not expired".to_owned()),
+    })
+    .await;
 
     // Node 0 is cut off. Its own reads do not renew its confirmation.
     let written = run(&reader, "local", "wc").await[0];
