@@ -90,6 +90,11 @@ pub(crate) fn settled() -> Duration {
     trusted.unwrap_or(now)
 }
 
+/// The time of the clock that has settled, in a node.
+pub fn trusted() -> Option<Timestamp> {
+    TRUSTED.time().map(Timestamp::from_duration)
+}
+
 /// How far [`now`] can be trusted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Confidence {

@@ -7,6 +7,7 @@
 mod addresses;
 mod admission;
 pub mod channel;
+mod clock_sample;
 mod duplicate_process;
 #[cfg(test)]
 pub mod fake_network;
@@ -264,7 +265,8 @@ impl Mesh {
     pub fn link_states_of_peers(&self) -> BTreeMap<NodeId, Arc<LinkStates>> {
         self.shared.health.reports()
     }
-    /// How far the peers' clocks are ahead of this node's. A jump of the local clock is reflected immediately.
+    /// How far the peers' clocks are ahead of this node's. A jump of the local clock is reflected immediately, and its
+    /// correction by the next probes.
     pub fn clocks_ahead_ms(&self) -> BTreeMap<NodeId, i64> {
         self.shared.health.clocks_ahead_ms()
     }

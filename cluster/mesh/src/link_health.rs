@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_proto::{NodeId, Timestamp, record};
+use orama_proto::{NodeId, Timestamp, clock, record};
 use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 
+use super::clock_sample::{ClockSample, Reading};
 use super::link::Link;
 use super::shared::Shared;
 use super::{BoxFuture, Declined, Lane, Service};
@@ -97,8 +98,7 @@ struct PeerHealth {
     healthy_at: Instant,
     /// The peer's last reported link states, and when that probe was sent.
     report: Option<(Instant, Arc<LinkStates>)>,
-    /// The peer's clock at an instant.
-    clock: Option<(Instant, Timestamp)>,
+    clock: Option<ClockSample>,
 }
 
 impl PeerHealth {
@@ -225,13 +225,11 @@ impl LinkHealth {
 
     pub(super) fn clocks_ahead_ms(&self) -> BTreeMap<NodeId, i64> {
         let peers = self.peers.lock();
-        let now = Timestamp::of_machine();
+        let now = Reading::now();
+        let trusted = clock::trusted();
         let up = peers.iter().filter(|(_, peer)| peer.is_up);
-        let ahead = up.filter_map(|(node, peer)| {
-            let (at, clock) = peer.clock?;
-            let peer_now = clock.0.saturating_add(at.elapsed().as_micros() as u64);
-            Some((*node, peer_now.wrapping_sub(now.0).cast_signed() / 1_000))
-        });
+        let ahead =
+            up.filter_map(|(node, peer)| Some((*node, peer.clock?.ahead_ms(now, trusted)?)));
         ahead.collect()
     }
 
@@ -333,7 +331,8 @@ pub(super) async fn monitor(shared: Arc<Shared>) {
 /// Sends one probe. An older release without probes responds with `Busy`, which also shows that the link works.
 pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
     let health = &shared.health;
-    let sent_at = Instant::now();
+    let sent = Reading::now();
+    let sent_at = sent.at;
     let padding = if health.is_stable(link.node) {
         Bytes::new()
     } else {
@@ -351,7 +350,8 @@ pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
     if link.has_ended() {
         return;
     }
-    let round_trip = sent_at.elapsed();
+    let received = Reading::now();
+    let round_trip = received.at - sent_at;
     let report = response.ok().and_then(|bytes| Report::decode(&bytes).ok());
     let is_delay_expected = report.as_ref().is_some_and(|report| report.has_lagged)
         || health.has_lagged_within(round_trip)
@@ -362,7 +362,7 @@ pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
         if let Some(report) = report {
             peer.report = Some((sent_at, Arc::new(report.links)));
             if !peer.is_stall(round_trip) {
-                peer.clock = Some((sent_at + round_trip / 2, report.clock));
+                peer.clock = ClockSample::new(sent, report.clock, received);
             }
         }
     }

@@ -16,6 +16,19 @@ async fn orders(shop: &Tenant) -> Value {
     database.value("SELECT count(*) FROM orders", vec![]).await
 }
 
+/// Returns the true time before the write. Until a member has probed the others again, it keeps their previous time.
+async fn write_in_the_future(shop: &Tenant) -> Timestamp {
+    orama_tests::eventually(async || {
+        let before = Timestamp::now();
+        exec(shop, "INSERT INTO dates VALUES (unixepoch())").await;
+        let database = Database::for_tenant(shop);
+        let date = database.value("SELECT max(n) FROM dates", vec![]).await;
+        let is_ahead = date.as_u64().unwrap() > Timestamp::now().secs() + 600;
+        is_ahead.then_some(before).ok_or(date.to_string())
+    })
+    .await
+}
+
 /// Returns the time that undoes the restore.
 async fn restore(shop: &Tenant, at: Value) -> Value {
     let body = json!({"at": at});
@@ -30,9 +43,9 @@ async fn a_restore_and_its_undo_are_exact_after_a_write_in_the_future() {
         let mut cluster = start(members, &clock, "10m").await;
         let shop = cluster.node(0).tenant("shop").await;
         exec(&shop, "CREATE TABLE orders (n)").await;
-        let before_the_jump = Timestamp::now();
+        exec(&shop, "CREATE TABLE dates (n)").await;
         clock.set_ahead(2 * HOUR);
-        exec(&shop, "CREATE TABLE other (n)").await;
+        let before_the_jump = write_in_the_future(&shop).await;
         clock.set_ahead(0);
         for n in 0..10 {
             exec(&shop, &format!("INSERT INTO orders VALUES ({n})")).await;
