@@ -7,6 +7,7 @@ use orama_proto::limits::{FETCH_BODY_MAX_BYTES, FETCH_MAX_SECS, FETCH_REDIRECTS_
 
 use super::BlockedAddress;
 use super::upload::STALL_TIMEOUT;
+use crate::runtime::call_deadline::TimeIsShort;
 use crate::runtime::operations::InputError;
 
 /// A request that got no complete response.
@@ -44,6 +45,9 @@ pub enum Problem {
     /// The response did not end in time.
     #[error("no complete response within {FETCH_MAX_SECS} s")]
     Timeout,
+    /// The event's timeout is near.
+    #[error(transparent)]
+    TimeIsShort(TimeIsShort),
     /// The server stopped reading a streamed body.
     #[error("the server read nothing of the body for {} s", STALL_TIMEOUT.as_secs())]
     Stalled,
@@ -65,7 +69,7 @@ impl Problem {
             Self::Request(_) => "invalid_request",
             Self::Blocked(_) | Self::Mesh(_) | Self::Proxy(_) | Self::Port(..) => "blocked_address",
             Self::Redirects => "too_many_redirects",
-            Self::Busy | Self::Timeout | Self::Stalled => "timeout",
+            Self::Busy | Self::Timeout | Self::TimeIsShort(_) | Self::Stalled => "timeout",
             Self::TooLarge => "response_too_large",
             Self::NotSetUp | Self::Failed(_) => "failed",
         }
@@ -123,7 +127,9 @@ impl From<&Failure> for HostError {
             }
             Problem::Busy => (HostErrorCode::RateLimited, false),
             Problem::NotSetUp => (HostErrorCode::Internal, false),
-            Problem::Timeout | Problem::Stalled => (HostErrorCode::DeadlineExceeded, true),
+            Problem::Timeout | Problem::TimeIsShort(_) | Problem::Stalled => {
+                (HostErrorCode::DeadlineExceeded, true)
+            }
             Problem::TooLarge => (HostErrorCode::PayloadTooLarge, true),
             // Even a failure to connect may follow a redirect, whose server has handled the request.
             Problem::Redirects | Problem::Failed(_) => (HostErrorCode::Unavailable, true),
@@ -133,6 +139,12 @@ impl From<&Failure> for HostError {
             message: failure.to_string(),
             outcome_unknown,
         }
+    }
+}
+
+impl From<TimeIsShort> for Failure {
+    fn from(error: TimeIsShort) -> Self {
+        Self::new(0, Problem::TimeIsShort(error))
     }
 }
 

@@ -21,6 +21,7 @@ use super::{Outbound, Request, Response};
 use crate::hostfn::bytes::{return_bytes, text, try_return_bytes};
 use crate::hostfn::last_error;
 use crate::instrumentation::telemetry::Span;
+use crate::runtime::call_deadline::CallDeadline;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::{Slice, split};
@@ -86,6 +87,7 @@ async fn fetch(
         Instant::now()
     };
     let deadline = timed_from + outbound.timeout;
+    let call_deadline = CallDeadline::of(caller.data());
     let exchange = async {
         let result = outbound
             .send_until(
@@ -93,6 +95,7 @@ async fn fetch(
                 &function.namespace,
                 request,
                 deadline,
+                call_deadline,
             )
             .await;
         let status = result.as_ref().map(|response| response.status);

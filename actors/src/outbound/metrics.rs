@@ -51,7 +51,9 @@ impl Running<'_> {
                 "closed"
             }
             Err(Problem::Request(_)) => "refused",
-            Err(Problem::Timeout | Problem::Busy | Problem::Stalled) => "late",
+            Err(Problem::Timeout | Problem::TimeIsShort(_) | Problem::Busy | Problem::Stalled) => {
+                "late"
+            }
             Err(_) => "failed",
         };
         self.result = Some(result);

@@ -33,6 +33,7 @@ use reqwest::header::{
 use reqwest::{Method, Url};
 use tokio::time::{Instant, timeout_at};
 
+use crate::runtime::call_deadline::CallDeadline;
 use crate::runtime::operations::Input;
 use crate::tenant_limit::{Permit, TenantLimit};
 use gzip::Gunzip;
@@ -180,8 +181,14 @@ impl Outbound {
     /// No complete response arrived. An HTTP error status is not an error.
     pub async fn send(&self, namespace: &Namespace, request: Request) -> Result<Response, Failure> {
         let deadline = Instant::now() + self.timeout;
-        self.send_until(&self.slots.platform, namespace, request, deadline)
-            .await
+        self.send_until(
+            &self.slots.platform,
+            namespace,
+            request,
+            deadline,
+            CallDeadline::default(),
+        )
+        .await
     }
 
     async fn send_until(
@@ -190,9 +197,11 @@ impl Outbound {
         namespace: &Namespace,
         request: Request,
         deadline: Instant,
+        call_deadline: CallDeadline,
     ) -> Result<Response, Failure> {
         let mut running = self.metrics.begin();
-        let result = self.exchange(limit, namespace, request, deadline).await;
+        let exchange = self.exchange(limit, namespace, request, deadline);
+        let result = within(call_deadline, exchange).await;
         running.record(&result);
         result
     }
@@ -382,6 +391,13 @@ impl Outbound {
             body,
         })
     }
+}
+
+async fn within<T>(
+    deadline: CallDeadline,
+    call: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    deadline.limit(call).await?
 }
 
 async fn acquire_slot(

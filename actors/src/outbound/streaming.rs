@@ -19,9 +19,10 @@ use super::gzip::Gunzip;
 use super::host::{NOT_IN_CALL, TEXT_MAX_BYTES, json, lists, trace};
 use super::metrics::Running;
 use super::slots::BodyReader;
-use super::{Failure, Mode, OpenResponse, Outbound, Request};
+use super::{Failure, Mode, OpenResponse, Outbound, Request, within};
 use crate::hostfn::bytes::{bytes, text};
 use crate::instrumentation::telemetry::Span;
+use crate::runtime::call_deadline::CallDeadline;
 use crate::runtime::frames::{CHUNK, HEAD};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::HostResult;
@@ -81,6 +82,7 @@ pub(super) struct Pending {
     length: Option<u64>,
     pub(super) namespace: Namespace,
     is_from_object: bool,
+    call_deadline: CallDeadline,
     span: Span,
     _memory: BufferReservation,
 }
@@ -137,6 +139,7 @@ impl Pending {
             span: trace(caller.data(), &mut request),
             namespace: caller.data().function.namespace.clone(),
             is_from_object: caller.data().kind.is_in_object(),
+            call_deadline: CallDeadline::of(caller.data()),
             redirect: head.redirect,
             is_streamed: head.stream,
             length: head.length,
@@ -160,16 +163,15 @@ impl Pending {
         };
         let mut running = outbound.metrics.begin();
         let deadline = Instant::now() + outbound.timeout;
-        let open_response = outbound
-            .begin(
-                &outbound.slots.requests,
-                &self.namespace,
-                self.request,
-                input,
-                mode,
-                deadline,
-            )
-            .await;
+        let begun = outbound.begin(
+            &outbound.slots.requests,
+            &self.namespace,
+            self.request,
+            input,
+            mode,
+            deadline,
+        );
+        let open_response = within(self.call_deadline, begun).await;
         running.record(&open_response);
         let status = open_response
             .as_ref()
@@ -220,6 +222,7 @@ async fn fetch(
     let redirect = pending.redirect;
     let namespace = pending.namespace.clone();
     let is_from_object = pending.is_from_object;
+    let call_deadline = pending.call_deadline;
     let keeps_gzip = pending
         .request
         .headers
@@ -256,7 +259,7 @@ async fn fetch(
     }
     let mut reader = BodyReader::new(&outbound.slots, &namespace);
     loop {
-        let chunk = reader.chunk(&mut open_response, &frames).await;
+        let chunk = within(call_deadline, reader.chunk(&mut open_response, &frames)).await;
         running.record(&chunk);
         match chunk? {
             Some(chunk) if chunk.is_empty() => {}

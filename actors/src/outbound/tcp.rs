@@ -22,8 +22,9 @@ use wasmtime::Caller;
 
 use super::host::NOT_IN_CALL;
 use super::ports::{PortPolicy, TcpPorts};
-use super::{CONNECT_TIMEOUT, Failure, Outbound, Problem, members};
+use super::{CONNECT_TIMEOUT, Failure, Outbound, Problem, members, within};
 use crate::hostfn::bytes::{bytes, text};
+use crate::runtime::call_deadline::CallDeadline;
 use crate::runtime::gate::{self, Ticket};
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
@@ -155,6 +156,7 @@ async fn start(mut caller: Caller<'_, Guest>, tcp: Arc<Tcp>, address: Slice) -> 
         return Ok(operations::fail(guest, NOT_IN_CALL.to_owned()));
     }
     let namespace = guest.function.namespace.clone();
+    let call_deadline = CallDeadline::of(guest);
     let (read, reads) = mpsc::channel(1);
     let (other, others) = mpsc::channel(1);
     let buffers = match operations::hold(guest, SOCKET_BYTES) {
@@ -165,7 +167,7 @@ async fn start(mut caller: Caller<'_, Guest>, tcp: Arc<Tcp>, address: Slice) -> 
         let _buffers = buffers;
         let slot = frames.slot().await;
         let mut running = tcp.outbound.metrics.begin();
-        let dialled = tcp.dial(&namespace, &address?).await;
+        let dialled = within(call_deadline, tcp.dial(&namespace, &address?)).await;
         running.record(&dialled);
         drop(slot);
         let (stream, mut slot) = dialled?;

@@ -3,6 +3,7 @@
 mod bursts;
 mod cache;
 mod call;
+pub(crate) mod call_deadline;
 mod compiled_functions;
 mod compiler;
 mod compiler_cpus;

@@ -12,6 +12,7 @@ mod events;
 mod go_projects;
 mod guests_c;
 mod guests_go;
+mod hung_services;
 mod idle_connections;
 mod isolation;
 mod large_bodies;

@@ -12,6 +12,7 @@ use crate::hostfn::CallerContext;
 use crate::hostfn::bytes::{bytes, return_bytes, text};
 use crate::hostfn::last_error::fail;
 use crate::invoke::router::Router;
+use crate::runtime::call_deadline::CallDeadline;
 use crate::runtime::guest::Guest;
 use crate::runtime::import::{HostResult, Import, import};
 use crate::runtime::memory::Slice;
@@ -48,6 +49,7 @@ async fn invoke(
         Ok((context, callee, input)) => {
             let slot = callers_slot(caller.data_mut());
             let call = Box::pin(run::call(&router, &context, callee, input, slot));
+            let call = within(CallDeadline::of(caller.data()), call);
             slices::wait(&mut caller, call).await
         }
         Err(error) => Err(error),
@@ -82,11 +84,13 @@ async fn start(
         Err(failure) => return Ok(operations::fail(guest, failure)),
     };
     let slot = callers_slot(guest);
+    let deadline = CallDeadline::of(guest);
     Ok(operations::start(guest, |frames| async move {
         let output = match call {
             Ok((context, callee, input)) => {
                 let _running = frames.slot().await;
-                Box::pin(run::call(&router, &context, callee, input, slot)).await
+                let call = Box::pin(run::call(&router, &context, callee, input, slot));
+                within(deadline, call).await
             }
             Err(error) => Err(error),
         };
@@ -100,6 +104,14 @@ async fn start(
             }
         }
     }))
+}
+
+async fn within<T>(
+    deadline: CallDeadline,
+    call: impl Future<Output = Result<T, ApiError>>,
+) -> Result<T, ApiError> {
+    let result = deadline.limit(call).await;
+    result.map_err(|error| ApiError::new(ErrorCode::Timeout, error.to_string()))?
 }
 
 async fn last_error(mut caller: Caller<'_, Guest>) -> HostResult {

@@ -177,6 +177,7 @@ async fn buffered_request_can_wait_longer_than_the_usual_timeout() {
         &namespace,
         request(&server),
         deadline,
+        crate::runtime::call_deadline::CallDeadline::default(),
     );
     let (response, _socket) = tokio::join!(sent, peer);
     assert_eq!(response.unwrap().status, 201);
