@@ -39,7 +39,7 @@ pub use orama_sql::HistoryOptions;
 pub use orama_sql::SqlErrorKind;
 pub use orama_sql::disk::{free_bytes, free_ratio, has_space_for_bulk};
 pub use orama_sql::{
-    Dump, DumpError, DumpStatement, KeyPragma, MIGRATION_CHECKS_UNAVAILABLE, PlatformRows,
+    Dump, DumpError, DumpStatement, KeyPragma, PlatformRows, SCHEMA_CHECKS_UNAVAILABLE,
     SQL_STACK_BYTES, SessionUse, SqlLines, SqlSpan, SqlStatement, SqlTooLong, builds_index,
     explain_limit_failure, first_word, pragma_rejection, restore_row_op, rewrite_limit, split_sql,
     sql_statements, turns_foreign_keys_off, with_arguments,

@@ -4,7 +4,7 @@
 //! afterwards.
 
 mod database_id;
-mod migration_checks;
+mod schema_checks;
 
 use std::fmt;
 use std::time::Duration;
@@ -15,7 +15,7 @@ use crate::limits::{SQL_INDEX_MAX_SECS, SQL_STEPS_MAX, SQL_WRITE_MAX_SECS};
 use crate::topology::Release;
 use crate::{RequestId, Timestamp};
 pub use database_id::DatabaseId;
-pub use migration_checks::MigrationChecks;
+pub use schema_checks::{Counters, MigrationChecks, SchemaChecks};
 
 /// An argument of a statement.
 #[derive(Clone, PartialEq, Serialize, Deserialize)]
@@ -155,16 +155,19 @@ pub enum SqlRules {
     Adoption,
     /// A transaction may end with [`MigrationChecks`]. Since release 0.3.17.
     Migrations,
+    /// A transaction may ask to keep `AUTOINCREMENT` counters and triggers. Since release 0.3.20.
+    KeptCounters,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::Migrations;
+    pub const NEWEST: Self = Self::KeptCounters;
 
     /// The newest rules that a member of this version knows. Every member runs at least [`Release::OLDEST`], so earlier
     /// rules occur only in stored entries.
     pub fn known_by(version: &str) -> Self {
         match Release::from_version(version) {
+            release if release >= Release::KEPT_COUNTERS => Self::KeptCounters,
             release if release >= Release::MIGRATIONS => Self::Migrations,
             release if release >= Release::ADOPTION => Self::Adoption,
             release if release >= Release::DURABLE_OBJECTS => Self::DurableObjects,
@@ -467,7 +470,8 @@ mod tests {
             ("0.3.2", SqlRules::Objects),
             ("0.3.3", SqlRules::DurableObjects),
             ("0.3.16", SqlRules::Adoption),
-            ("1.0.0", SqlRules::Migrations),
+            ("0.3.19", SqlRules::Migrations),
+            ("1.0.0", SqlRules::KeptCounters),
             ("dev", SqlRules::Search),
             ("", SqlRules::Search),
         ] {

@@ -117,6 +117,8 @@ gates! {
     /// Has `last_error` and the named socket and log functions, reports the codes of socket commands, and links the
     /// unknown imports of a JavaScript engine to stubs.
     LAST_ERROR = (0, 3, 19);
+    /// Keeps `AUTOINCREMENT` counters and triggers in imports and migrations.
+    KEPT_COUNTERS = (0, 3, 20);
 }
 
 impl Release {

@@ -6,9 +6,7 @@ use orama_proto::limits::{
     SQL_INDEX_STEPS_MAX, SQL_PARAMETERS_MAX, SQL_REQUEST_MAX_BYTES, SQL_STATEMENT_MAX_BYTES,
     SQL_STEPS_MAX, SQL_TRANSACTION_OPS_MAX,
 };
-use orama_proto::sql::{
-    MigrationChecks, RowFormat, SessionState, SqlCode, SqlError, SqlOp, SqlValue,
-};
+use orama_proto::sql::{RowFormat, SchemaChecks, SessionState, SqlCode, SqlError, SqlOp, SqlValue};
 
 /// Bytes of a value in a log entry besides its content: tag and length, or tag and number.
 const VALUE_FRAME_BYTES: usize = 10;
@@ -47,7 +45,7 @@ pub(super) fn statements<'a>(
         if sql.starts_with(RowFormat::ARRAYS_PREFIX) {
             return invalid_sql(": it holds a NUL character");
         }
-        if sql.starts_with([SessionState::MARK, MigrationChecks::MARK]) {
+        if sql.starts_with([SessionState::MARK, SchemaChecks::MARK]) {
             return invalid_sql(": it begins with a control character");
         }
         if sql.len() > SQL_STATEMENT_MAX_BYTES {

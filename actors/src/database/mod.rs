@@ -26,12 +26,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_cluster::{DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
-use orama_cluster::{MIGRATION_CHECKS_UNAVAILABLE, explain_limit_failure, rewrite_limit};
+use orama_cluster::{SCHEMA_CHECKS_UNAVAILABLE, explain_limit_failure, rewrite_limit};
 use orama_proto::invocation::Fence;
 use orama_proto::limits::{SQL_INDEX_STEPS_MAX, SQL_READ_MAX_SECS, SQL_STEPS_MAX};
 use orama_proto::sql::{
-    DatabaseId, MigrationChecks, OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlLimits,
-    SqlOp, SqlOutcome, SqlRules, SqlTransaction,
+    DatabaseId, OpKind, ReadOptions, RowFormat, SchemaChecks, SqlCode, SqlError, SqlLimits, SqlOp,
+    SqlOutcome, SqlRules, SqlTransaction,
 };
 use orama_proto::{Namespace, RequestId};
 use prometheus::Registry;
@@ -81,8 +81,8 @@ pub struct SqlCaller<'a> {
     pub session: Option<&'a SqlSession>,
     /// The format of the rows that the tenant's statements return.
     pub format: RowFormat,
-    /// Set if the caller's transaction is a migration.
-    pub migration: Option<MigrationChecks>,
+    /// Set if the caller's transaction is a migration, or part of an import.
+    pub checks: SchemaChecks,
 }
 
 impl<'a> SqlCaller<'a> {
@@ -94,7 +94,7 @@ impl<'a> SqlCaller<'a> {
             fence: None,
             session: None,
             format: RowFormat::Objects,
-            migration: None,
+            checks: SchemaChecks::default(),
         }
     }
 
@@ -154,6 +154,7 @@ impl Sql {
         let started_at = Instant::now();
         let limits = SqlLimits {
             steps: caller
+                .checks
                 .migration
                 .map_or_else(|| check::steps(&ops), |_| SQL_INDEX_STEPS_MAX),
             ..self.limits_of(caller.namespace)
@@ -185,10 +186,12 @@ impl Sql {
         deadline: Instant,
     ) -> Result<Written, SqlError> {
         check::statements(ops.iter().map(|op| (&*op.sql, &*op.args)))?;
-        if caller.migration.is_some() && self.0.databases.rules() < SqlRules::Migrations {
+        if caller.checks != SchemaChecks::default()
+            && self.0.databases.rules() < SqlRules::KeptCounters
+        {
             return Err(SqlError::new(
                 SqlCode::Unavailable,
-                MIGRATION_CHECKS_UNAVAILABLE,
+                SCHEMA_CHECKS_UNAVAILABLE,
             ));
         }
         let database = self.database(caller.namespace, deadline).await?;
@@ -204,7 +207,7 @@ impl Sql {
         set_row_format(caller.format, tenant_ops.map(|op| &mut op.sql));
         let count = ops.len();
         ops.extend(caller.fence.map(fence::check_attempt));
-        ops.extend(caller.migration.map(MigrationChecks::op));
+        ops.extend(caller.checks.ops());
         let transaction = SqlTransaction {
             database,
             request_id: caller.request_id.clone(),

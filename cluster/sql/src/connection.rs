@@ -18,6 +18,7 @@
 
 mod budget;
 mod changes;
+mod counters;
 mod expansion;
 mod failure;
 mod inline;
@@ -28,6 +29,9 @@ mod table_use;
 #[cfg(test)]
 mod tests;
 mod verify;
+
+pub(crate) use self::counters::{Counter, SAVED_COUNTERS};
+pub(crate) use self::table_use::SchemaObject;
 
 use std::cell::{Cell, RefCell};
 use std::collections::HashMap;
@@ -147,6 +151,23 @@ impl Connection {
             .prepare_cached(&self.text(sql))
             .and_then(|mut statement| statement.execute(params))
             .map_err(|error| self.failure(error))
+    }
+    /// Runs an internal query, and visits its rows for as long as `visit` returns true.
+    fn each_internal_row(
+        &self,
+        sql: &'static str,
+        mut visit: impl FnMut(&rusqlite::Row<'_>) -> rusqlite::Result<bool>,
+    ) -> Result<(), Failure> {
+        let _open = self.shared.mode(Mode::Open);
+        let mut run = || -> rusqlite::Result<()> {
+            let mut statement = self.conn.prepare_cached(&self.text(sql))?;
+            let mut rows = statement.raw_query();
+            while let Some(row) = rows.next()?
+                && visit(row)?
+            {}
+            Ok(())
+        };
+        run().map_err(|error| self.failure(error))
     }
     /// Prefixes an internal statement with a secret token, so that no tenant's text matches its cache entry.
     fn text(&self, sql: &'static str) -> Arc<str> {

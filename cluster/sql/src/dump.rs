@@ -27,7 +27,9 @@ pub(super) use self::search::{external_content, inserts_document};
 pub use self::split::{
     KeyPragma, SqlSpan, builds_index, first_word, split_sql, sql_statements, turns_foreign_keys_off,
 };
-pub(super) use self::split::{pragma_of, without_literals, without_quoted_strings};
+pub(super) use self::split::{
+    end_of_comment, has_word, pragma_of, without_literals, without_quoted_strings,
+};
 use super::raw;
 
 /// A file that cannot be dumped.

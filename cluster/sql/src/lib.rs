@@ -47,7 +47,7 @@ pub use dump::{
     with_arguments,
 };
 pub use durable_object_tables::ACTOR_PART_BYTES;
-pub use error_kind::{MIGRATION_CHECKS_UNAVAILABLE, SqlErrorKind};
+pub use error_kind::{SCHEMA_CHECKS_UNAVAILABLE, SqlErrorKind};
 pub use exports::{empty_file, make_plain, make_readable};
 pub use own_tables::rules_for;
 pub use platform_rows::{PlatformRows, restore_row_op};

@@ -377,10 +377,10 @@ pub fn rules_for(sql: &str) -> (SqlRules, SqlRules) {
 
 /// Whether a schema object with a reserved name belongs to the platform.
 pub(super) fn is_platform_object(name: &str, text: Option<&str>) -> bool {
-    let mut objects = SETS
-        .iter()
-        .flat_map(|(_, set)| set.tables)
-        .chain([&crate::restore::COUNTERS_ANCHOR]);
+    let mut objects = SETS.iter().flat_map(|(_, set)| set.tables).chain([
+        &crate::restore::COUNTERS_ANCHOR,
+        &crate::connection::SAVED_COUNTERS,
+    ]);
     objects.any(|(known, definition)| *known == name && text == Some(definition))
 }
 

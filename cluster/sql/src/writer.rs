@@ -7,11 +7,13 @@
 //! have used. The earlier entries are then applied again, the offending entry runs in its own transaction, and the
 //! batch continues. An entry that uses a full-text table is the last of its transaction.
 
+mod counters;
 mod drop_guard;
 mod entry;
 mod integrity;
 mod restore;
 mod scrub;
+mod trigger_guard;
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};

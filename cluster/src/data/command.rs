@@ -50,6 +50,8 @@ const VERSION_DURABLE_OBJECTS: u8 = 15;
 const VERSION_ADOPTION: u8 = 16;
 /// Version of transactions under [`SqlRules::Migrations`].
 const VERSION_MIGRATIONS: u8 = 17;
+/// Version of transactions under [`SqlRules::KeptCounters`].
+const VERSION_KEPT_COUNTERS: u8 = 18;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -155,6 +157,7 @@ fn rules(version: u8) -> Result<SqlRules, CommandError> {
         VERSION_DURABLE_OBJECTS => SqlRules::DurableObjects,
         VERSION_ADOPTION => SqlRules::Adoption,
         VERSION_MIGRATIONS => SqlRules::Migrations,
+        VERSION_KEPT_COUNTERS => SqlRules::KeptCounters,
         other => return Err(CommandError::Version(other)),
     })
 }
@@ -271,6 +274,7 @@ impl Stamper {
                 SqlRules::DurableObjects => VERSION_DURABLE_OBJECTS,
                 SqlRules::Adoption => VERSION_ADOPTION,
                 SqlRules::Migrations => VERSION_MIGRATIONS,
+                SqlRules::KeptCounters => VERSION_KEPT_COUNTERS,
             };
         }
     }

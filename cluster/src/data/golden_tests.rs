@@ -168,6 +168,7 @@ fn golden_entries() {
         (15, SqlRules::DurableObjects, "transaction-durable-objects"),
         (16, SqlRules::Adoption, "transaction-adoption"),
         (17, SqlRules::Migrations, "transaction-migrations"),
+        (18, SqlRules::KeptCounters, "transaction-kept-counters"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

@@ -146,8 +146,11 @@ pub struct TransactionRequest {
     /// Has no effect: a failed transaction changes nothing.
     pub partial_results: Option<bool>,
     /// Makes the transaction a migration, with the limits of building an index. It gets 503 until all members run
-    /// release 0.3.17.
+    /// release 0.3.20.
     pub migration: Option<MigrationOptions>,
+    /// Keeps the `AUTOINCREMENT` counters that the transaction lowers or drops. It gets 503 until all members run
+    /// release 0.3.20.
+    pub counters: Option<crate::sql::Counters>,
 }
 
 /// How a migration is checked.
@@ -156,6 +159,9 @@ pub struct TransactionRequest {
 pub struct MigrationOptions {
     /// Whether `DROP TABLE` may delete or change rows of a table that outlives the transaction. The default is false.
     pub allow_data_loss: Option<bool>,
+    /// Whether a table or view that outlives the transaction may lose a trigger without a `DROP TRIGGER`. The default
+    /// is false.
+    pub allow_trigger_loss: Option<bool>,
 }
 
 /// One statement of a transaction.

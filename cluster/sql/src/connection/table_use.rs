@@ -1,10 +1,35 @@
-//! Reports which tables a statement reads or changes, including through views, triggers and foreign keys.
+//! Lists the schema, and reports which tables a statement reads or changes, including through views, triggers and foreign keys.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Connection, Failure, Mode};
 
+/// A table, a view or a trigger.
+pub(crate) struct SchemaObject {
+    pub(crate) kind: String,
+    pub(crate) name: String,
+    /// The table or view that a trigger is on.
+    pub(crate) table: String,
+    pub(crate) sql: String,
+}
+
 impl Connection {
+    /// All tables, views and triggers, in the order of their creation.
+    pub(crate) fn schema_objects(&self) -> Result<Vec<SchemaObject>, Failure> {
+        let sql = "SELECT type, name, tbl_name, sql FROM main.sqlite_schema WHERE type <> 'index' ORDER BY rowid";
+        let mut objects = Vec::new();
+        self.each_internal_row(sql, |row| {
+            objects.push(SchemaObject {
+                kind: row.get(0)?,
+                name: row.get(1)?,
+                table: row.get(2)?,
+                sql: row.get(3)?,
+            });
+            Ok(true)
+        })?;
+        Ok(objects)
+    }
+
     /// Runs `work`, and returns the names of the tables in which it changed a row.
     pub(crate) fn changed_tables<T>(&self, work: impl FnOnce() -> T) -> (T, BTreeSet<Vec<u8>>) {
         self.changes.lock().tables = Some(BTreeSet::new());

@@ -218,12 +218,12 @@ pub(crate) fn without_quoted_strings(sql: &str) -> String {
 }
 
 /// Whether a keyword is in a statement, outside of strings, quoted names and comments.
-pub(super) fn has_word(sql: &str, word: &str) -> bool {
+pub(crate) fn has_word(sql: &str, word: &str) -> bool {
     Tokens::new(sql).any(|(token, text)| token == Token::Word && text.eq_ignore_ascii_case(word))
 }
 
 /// The text that closes a trailing comment, so that a semicolon can be appended.
-pub(super) fn end_of_comment(sql: &str) -> &'static str {
+pub(crate) fn end_of_comment(sql: &str) -> &'static str {
     match Tokens::new(sql).last() {
         Some((Token::Space, text)) if text.starts_with("--") && !text.ends_with('\n') => "\n",
         Some((Token::Space, text))

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use rusqlite::Connection as Sqlite;
+use rusqlite::{Connection as Sqlite, OptionalExtension};
 
 use super::merge::table_names;
+use crate::connection::SAVED_COUNTERS;
 
 /// An empty table that keeps `sqlite_sequence` alive. A compaction drops all counters if no table uses `AUTOINCREMENT`.
 pub(crate) const ANCHOR: (&str, &str) = (
@@ -31,6 +32,17 @@ pub(super) fn keep(merged: &Sqlite, current_db: &Sqlite) -> rusqlite::Result<()>
     let merged_tables = table_names(merged)?;
     let mut updates = counters(current_db)?;
     let merged_counters = counters(merged)?;
+    // A migration or an import has dropped these tables.
+    if current_tables.contains(SAVED_COUNTERS.0) {
+        let sql = "SELECT seq FROM _orama_saved_counters WHERE name = ?1";
+        let mut saved = current_db.prepare(sql)?;
+        for name in &merged_tables {
+            if let Some(id) = saved.query_row([name], |row| row.get(0)).optional()? {
+                let counter = updates.entry(name.clone()).or_insert((name.clone(), id));
+                counter.1 = counter.1.max(id);
+            }
+        }
+    }
     // A table that the restore brings back may have been renamed since, so it inherits the highest counter of the
     // tables that the restore drops.
     let dropped = &current_tables - &merged_tables;

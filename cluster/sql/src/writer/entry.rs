@@ -4,13 +4,15 @@ use std::time::Instant;
 
 use orama_proto::limits::{SQL_ROWS_MAX, SQL_TRANSACTION_RESULT_MAX_BYTES};
 use orama_proto::sql::{
-    MigrationChecks, OpDone, OpKind, RowFormat, Rows, SessionState, SqlCode, SqlError, SqlOp,
+    OpDone, OpKind, RowFormat, Rows, SchemaChecks, SessionState, SqlCode, SqlError, SqlOp,
     SqlOutcome, SqlRules,
 };
 use rusqlite::Statement;
 
 use super::Item;
+use super::counters::CounterGuard;
 use super::drop_guard::DropGuard;
+use super::trigger_guard::TriggerGuard;
 use crate::EngineFault;
 use crate::connection::{Connection, Failure};
 use crate::dump::{KeyPragma, inserts_document};
@@ -165,8 +167,9 @@ fn handle_key_pragma(
 }
 
 fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult, EngineFault> {
-    let (migration, ops) = MigrationChecks::of(ops, rules);
-    let mut drop_guard = migration
+    let (checks, ops) = SchemaChecks::of(ops, rules);
+    let mut drop_guard = checks
+        .migration
         .filter(|checks| !checks.allows_data_loss)
         .map(|_| DropGuard::default());
     if rules < SqlRules::Sessions && keys_off_position(ops, rules).is_some() {
@@ -184,6 +187,14 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
             Err(Failure::Fault(fault)) => return Err(fault),
         }
     }
+    let final_checks = match FinalChecks::begin(conn, checks) {
+        Ok(final_checks) => final_checks,
+        Err(Failure::Statement(e)) => {
+            error = Some(e);
+            FinalChecks::default()
+        }
+        Err(Failure::Fault(fault)) => return Err(fault),
+    };
     for (at, op) in ops.iter().enumerate() {
         if error.is_some() {
             break;
@@ -213,9 +224,9 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
     }
     let mut failed = results.len() as u32;
     if error.is_none() {
-        let recounted = migration.map_or(Ok(()), |_| recount_violations(conn, rules));
+        let checked = final_checks.run(conn, ops, rules);
         // Check now, because a failing COMMIT would fail every entry of the batch.
-        match recounted.and_then(|()| conn.verify_entry()) {
+        match checked.and_then(|()| conn.verify_entry()) {
             Ok(()) => {}
             Err(Failure::Statement(e)) => {
                 failed = failed.saturating_sub(1);
@@ -261,6 +272,37 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
         effects: 0,
         scratch_exhausted,
     })
+}
+
+/// The checks that follow the last statement of a migration or an import.
+#[derive(Default)]
+struct FinalChecks {
+    is_migration: bool,
+    triggers: Option<TriggerGuard>,
+    counters: Option<CounterGuard>,
+}
+
+impl FinalChecks {
+    fn begin(conn: &Connection, checks: SchemaChecks) -> Result<Self, Failure> {
+        let keeps_triggers = checks.migration.is_some_and(|it| !it.allows_trigger_loss);
+        let triggers = keeps_triggers.then(|| TriggerGuard::begin(conn));
+        let counters = checks.counters.map(|mode| CounterGuard::begin(conn, mode));
+        Ok(Self {
+            is_migration: checks.migration.is_some(),
+            triggers: triggers.transpose()?,
+            counters: counters.transpose()?,
+        })
+    }
+
+    fn run(self, conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<(), Failure> {
+        if let Some(triggers) = self.triggers {
+            triggers.end(conn, ops.iter().map(|op| statement_of(op, rules).2))?;
+        }
+        if self.is_migration {
+            recount_violations(conn, rules)?;
+        }
+        self.counters.map_or(Ok(()), |counters| counters.end(conn))
+    }
 }
 
 /// Clears SQLite's count of deferred violations if the rows have none. Dropping a parent raises that count, and renaming

@@ -2,6 +2,7 @@
 
 mod batches;
 mod compaction;
+mod counters;
 mod crash;
 mod faults;
 mod hostile;

@@ -1,6 +1,6 @@
 //! What a replica checks in a migration.
 
-use orama_proto::sql::MigrationChecks;
+use orama_proto::sql::{MigrationChecks, SchemaChecks};
 
 use super::*;
 use crate::SqlErrorKind;
@@ -13,19 +13,34 @@ const SETUP: &str =
     CREATE TABLE pet(id PRIMARY KEY, o REFERENCES owner ON DELETE SET NULL) WITHOUT ROWID;
     CREATE TABLE shelf(id INTEGER PRIMARY KEY);
     CREATE TABLE book(s REFERENCES shelf);
+    CREATE TABLE note(n);
+    CREATE TRIGGER \"Its; Own\" AFTER INSERT ON Note BEGIN SELECT 1; END;
+    CREATE TRIGGER adds INSTEAD OF INSERT ON children BEGIN SELECT 2; END;
     INSERT INTO parent VALUES(1, NULL), (2, 1); INSERT INTO child VALUES(1, 1);
     INSERT INTO owner VALUES(1); INSERT INTO pet VALUES(1, 1);
     INSERT INTO shelf VALUES(1); INSERT INTO book VALUES(1)";
 
-fn statements(script: &str) -> Vec<SqlOp> {
+pub(super) fn statements(script: &str) -> Vec<SqlOp> {
     crate::sql_statements(script)
         .map(|it| exec(it.sql))
         .collect()
 }
 
 fn migration(script: &str, allows_data_loss: bool) -> SqlTransaction {
+    let checks = MigrationChecks {
+        allows_data_loss,
+        allows_trigger_loss: true,
+    };
+    checked(script, checks)
+}
+
+fn checked(script: &str, migration: MigrationChecks) -> SqlTransaction {
+    let checks = SchemaChecks {
+        migration: Some(migration),
+        counters: None,
+    };
     let mut ops = statements(script);
-    ops.push(MigrationChecks { allows_data_loss }.op());
+    ops.extend(checks.ops());
     transaction(ops)
 }
 
@@ -82,6 +97,50 @@ fn a_drop_changes_no_row_of_a_table_that_outlives_the_migration() {
         assert_eq!(failure(&migration(script, true)), None, "{script}");
     }
     assert_eq!(failure(&transaction(statements("DROP TABLE parent"))), None);
+}
+
+#[test]
+fn a_rebuild_loses_no_trigger_and_the_error_has_the_statements_that_keep_it() {
+    let rebuild = "CREATE TABLE new(n, m); DROP TABLE note; ALTER TABLE new RENAME TO NOTE";
+    let archive = "ALTER TABLE note RENAME TO old; CREATE TABLE note(n)";
+    let view = "DROP VIEW children; CREATE VIEW children AS SELECT 1";
+    let drop = "DROP /* it */ TRIGGER IF EXISTS main.[its; own]";
+    for (script, lost) in [
+        (rebuild, "Its; Own on Note"),
+        (&format!("{archive}; DROP TABLE old"), "Its; Own on Note"),
+        (archive, "Its; Own on Note"),
+        (
+            &format!("{view}; {rebuild}"),
+            "Its; Own on Note, adds on children",
+        ),
+        (
+            &format!("{rebuild}; SELECT 'DROP TRIGGER adds'; DROP TRIGGER adds"),
+            "Its; Own on Note",
+        ),
+        (&format!("{drop}; {rebuild}"), ""),
+        (&format!("{rebuild}; {drop}"), ""),
+        ("DROP TABLE note", ""),
+        (
+            "ALTER TABLE note RENAME TO other; CREATE VIEW note AS SELECT * FROM other",
+            "",
+        ),
+        ("ALTER TABLE note RENAME n TO m", ""),
+    ] {
+        let strict = |script: &str| failure(&checked(script, MigrationChecks::default()));
+        assert_eq!(failure(&migration(script, false)), None, "{script}");
+        let Some((_, message)) = strict(script) else {
+            assert_eq!(lost, "", "{script}");
+            continue;
+        };
+        assert_eq!(
+            SqlErrorKind::of(&message),
+            Some(SqlErrorKind::LostTriggers),
+            "{message}"
+        );
+        let (names, statements) = message.split_once('\n').unwrap();
+        assert_eq!(names.split_once(": ").unwrap().1, lost, "{script}");
+        assert_eq!(strict(&format!("{script}; {statements}")), None, "{script}");
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::borrow::Cow;
 use orama_actors::database::{Fields, TransactionRequest, UnknownFields};
 use orama_cluster::{SqlQuery, first_word};
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
-use orama_proto::sql::{MigrationChecks, OpKind, SqlError, SqlOp};
+use orama_proto::sql::{Counters, MigrationChecks, OpKind, SchemaChecks, SqlError, SqlOp};
 use orama_proto::{ApiError, Timestamp};
 use serde_json::value::RawValue;
 
@@ -99,7 +99,7 @@ pub(super) struct Transaction {
     pub(super) ops: Vec<SqlOp>,
     /// Whether the response includes each op's result.
     pub(super) return_results: bool,
-    pub(super) migration: Option<MigrationChecks>,
+    pub(super) checks: SchemaChecks,
 }
 
 /// Parses the body of `transaction`.
@@ -107,7 +107,10 @@ pub(super) fn transaction(body: &[u8]) -> Result<Transaction, ApiError> {
     // Orama clients send the last two flags, which have no effect: a transaction always stops at the first error and
     // rolls back completely.
     let flags = &["return_results", "stop_on_error", "partial_results"];
-    let fields = request(body, &[&["ops", "statements", "migration"], flags])?;
+    let fields = request(
+        body,
+        &[&["ops", "statements", "migration", "counters"], flags],
+    )?;
     for flag in flags {
         fields.flag(flag).map_err(to_api_error)?;
     }
@@ -138,16 +141,25 @@ pub(super) fn transaction(body: &[u8]) -> Result<Transaction, ApiError> {
     Ok(Transaction {
         ops: ops?,
         return_results: return_results.unwrap_or_default(),
-        migration: fields
-            .raw("migration")
-            .map(migration)
-            .transpose()
-            .map_err(to_api_error)?,
+        checks: schema_checks(&fields).map_err(to_api_error)?,
+    })
+}
+
+fn schema_checks(fields: &Fields<'_>) -> Result<SchemaChecks, SqlError> {
+    let counters = match fields.text("counters")?.as_deref() {
+        None => None,
+        Some("keep") => Some(Counters::Keep),
+        Some("defer") => Some(Counters::Defer),
+        Some(_) => return Err(SqlError::invalid("counters: must be \"keep\" or \"defer\"")),
+    };
+    Ok(SchemaChecks {
+        migration: fields.raw("migration").map(migration).transpose()?,
+        counters,
     })
 }
 
 fn migration(raw: &RawValue) -> Result<MigrationChecks, SqlError> {
-    let known_fields: &[&[&str]] = &[&["allow_data_loss"]];
+    let known_fields: &[&[&str]] = &[&["allow_data_loss", "allow_trigger_loss"]];
     let fields = Fields::from_object(
         raw,
         "migration".to_owned(),
@@ -156,6 +168,7 @@ fn migration(raw: &RawValue) -> Result<MigrationChecks, SqlError> {
     )?;
     Ok(MigrationChecks {
         allows_data_loss: fields.flag("allow_data_loss")?.unwrap_or_default(),
+        allows_trigger_loss: fields.flag("allow_trigger_loss")?.unwrap_or_default(),
     })
 }
 

@@ -142,7 +142,10 @@ fn transaction_flags_must_be_booleans() {
     let body =
         br#"{"statements":["A"],"return_results":true,"migration":{"allow_data_loss":true}}"#;
     let parsed = super::transaction(body).unwrap();
-    assert!(parsed.return_results && parsed.migration.unwrap().allows_data_loss);
+    let migration = parsed.checks.migration.unwrap();
+    assert!(parsed.return_results && migration.allows_data_loss && !migration.allows_trigger_loss);
+    let error = transaction(r#"{"statements":["A"],"counters":"yes"}"#).unwrap_err();
+    assert!(error.message.starts_with("counters: must be"), "{error}");
 }
 
 /// These bodies are parsed by hand, and the types that describe them are only for the reference.

@@ -21,7 +21,7 @@ use orama_proto::api::database::{
 };
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_INDEX_MAX_SECS, SQL_READ_MAX_SECS};
 use orama_proto::sql::{
-    MigrationChecks, OpDone, ReadOptions, Rows, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome,
+    OpDone, ReadOptions, Rows, SchemaChecks, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome,
 };
 use orama_proto::{ApiError, ErrorCode, Namespace, Timestamp};
 
@@ -159,7 +159,7 @@ impl Api {
         let (body, _share) = self.counted_body(&mut call, SQL_BODY_MAX_BYTES).await?;
         let transaction = bodies::transaction(&body)?;
         match self
-            .execute(&call, transaction.ops, transaction.migration)
+            .execute(&call, transaction.ops, transaction.checks)
             .await?
         {
             SqlOutcome::Committed(op_results) => {
@@ -234,11 +234,11 @@ impl Api {
         &self,
         call: &Call,
         ops: Vec<SqlOp>,
-        migration: Option<MigrationChecks>,
+        checks: SchemaChecks,
     ) -> Result<SqlOutcome, ApiError> {
         let namespace = call.namespace()?;
         let caller = SqlCaller {
-            migration,
+            checks,
             ..SqlCaller::new(&namespace, &call.request_id)
         };
         schema_audit::describe(&ops);
@@ -250,7 +250,10 @@ impl Api {
 
     /// Runs one statement. If it fails, so does the request.
     async fn execute_one(&self, call: &Call, op: SqlOp) -> Result<OpDone, ApiError> {
-        match self.execute(call, vec![op], None).await? {
+        match self
+            .execute(call, vec![op], SchemaChecks::default())
+            .await?
+        {
             SqlOutcome::Committed(mut done) => done
                 .pop()
                 .ok_or_else(|| ApiError::new(ErrorCode::Internal, "no result came back")),
