@@ -72,7 +72,17 @@ async fn migrations_apply_and_lose_no_rows_before_and_after_the_gate_opens() {
                 format!("{scratch} PRAGMA foreign_keys=OFF; PRAGMA foreign_keys=ON; {REBUILD}"),
             )
             .unwrap();
-            orama.ok(&command).await;
+            let output = orama.run(&command).await.expect_code(0);
+            let has_warning = output.stderr.contains("AUTOINCREMENT counter");
+            assert_eq!(has_warning, upgraded < 2, "{output:?}");
+            let script = orama.home().join("data.sql");
+            fs::write(&script, "DROP TABLE IF EXISTS t; CREATE TABLE t(n);").unwrap();
+            let output = orama.run(&["db", "import", script.to_str().unwrap()]).await;
+            let has_warning = output
+                .expect_code(0)
+                .stderr
+                .contains("AUTOINCREMENT counter");
+            assert_eq!(has_warning, upgraded < 2);
             let orders = Database::for_tenant(&tenant)
                 .value("SELECT count(*) FROM orders", Vec::new())
                 .await;

@@ -1,12 +1,14 @@
 //! Migrations from Prisma and Drizzle have the same effect through `orama db import`, `orama db shell` and an HTTP
 //! transaction.
 
+mod counters;
 mod drops;
 mod dumps;
 mod folders;
 mod generated;
 mod project;
 mod records;
+mod triggers;
 
 use orama_tests::{Node, Orama, Tenant};
 use reqwest::Method;

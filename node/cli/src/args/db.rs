@@ -289,8 +289,11 @@ pub struct MigrateArgs {
     /// Let DROP TABLE cascade to other tables, and let migrations drop or empty tables of a database without a record
     #[arg(long)]
     pub allow_data_loss: bool,
+    /// Let a migration rebuild a table or view without its triggers
+    #[arg(long)]
+    pub allow_trigger_loss: bool,
     /// Record these files as applied, or all pending files if none is named, and run nothing
-    #[arg(long, value_name = "FILE", num_args = 0.., conflicts_with = "allow_data_loss")]
+    #[arg(long, value_name = "FILE", num_args = 0.., conflicts_with_all = ["allow_data_loss", "allow_trigger_loss"])]
     pub mark_applied: Option<Vec<PathBuf>>,
     /// Set by the Vitest plugin, whose settings do not depend on the last build
     #[arg(long, hide = true)]

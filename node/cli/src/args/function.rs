@@ -235,6 +235,9 @@ pub struct DeployAllArgs {
     /// Let DROP TABLE cascade to other tables, and let migrations drop or empty tables of a database without a record
     #[arg(long)]
     pub allow_data_loss: bool,
+    /// Let a migration rebuild a table or view without its triggers
+    #[arg(long)]
+    pub allow_trigger_loss: bool,
     /// Confirm a migration that deletes this Durable Object class and all its objects; may be repeated
     #[arg(long, value_name = "CLASS")]
     pub delete_class: Vec<String>,

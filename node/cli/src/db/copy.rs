@@ -3,10 +3,11 @@
 //! Only tables and rows are copied. Queued events, schedules, devices and secrets are not, so that a test environment
 //! sends nothing to real users.
 
-use orama_proto::sql::quote_identifier;
+use orama_proto::sql::{Counters, OpKind, SqlOp, quote_identifier};
 
 use super::csv_import::query_rows;
 use super::export::temporary;
+use super::import::{Batch, CounterKeeper, ForeignKeys};
 use super::{history, import};
 use crate::App;
 use crate::args::{CopyArgs, GlobalArgs, ImportArgs};
@@ -80,9 +81,11 @@ pub(super) async fn run(app: &mut App, args: CopyArgs, interrupt: &mut Interrupt
         .run_with_note(download, "nothing was changed")
         .await?;
     drop(file);
+    let keeper = CounterKeeper::new(&to.client);
     for object in &existing {
-        drop_object(&to.client, object).await?;
+        keeper.send(drop_object(object), Counters::Keep).await?;
     }
+    keeper.finish(app);
     let import = ImportArgs {
         file: copy.0.clone(),
         from: 1,
@@ -97,12 +100,13 @@ pub(super) async fn run(app: &mut App, args: CopyArgs, interrupt: &mut Interrupt
 }
 
 /// Drops a table or a view, even if foreign keys refer to it.
-async fn drop_object(client: &Client, object: &SchemaObject) -> Result<()> {
-    let kind = &object.kind;
+fn drop_object(object: &SchemaObject) -> Batch {
     let name = quote_identifier(&object.name);
-    let sql = format!("DROP {kind} IF EXISTS {name}");
-    let body = serde_json::json!({"statements": ["PRAGMA foreign_keys=OFF", sql]});
-    let path = ["rqlite", "transaction"];
-    let request = client.post_within(&path, &body, super::STATEMENT_TIMEOUT);
-    request.await.map(drop)
+    let mut batch = Batch::new(ForeignKeys::OFF);
+    batch.push_op(&SqlOp {
+        kind: OpKind::Exec,
+        sql: format!("DROP {} IF EXISTS {name}", object.kind),
+        args: Vec::new(),
+    });
+    batch
 }

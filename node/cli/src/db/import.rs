@@ -4,6 +4,7 @@
 //! Earlier transactions stay committed, and the error says where to resume. Nothing is sent twice.
 
 mod batch;
+mod checked;
 mod control;
 mod key_checks;
 mod replace;
@@ -14,10 +15,12 @@ mod source;
 use std::path::Path;
 
 use encoding_rs::Encoding;
+use orama_proto::sql::Counters;
 use orama_sql::SqlErrorKind;
 use tokio::sync::mpsc;
 
 pub(super) use self::batch::{Batch, ForeignKeys, StatementPosition};
+pub(super) use self::checked::{CounterKeeper, UNCHECKED_DROP, send_checked};
 use self::key_checks::KeyChecks;
 pub(super) use self::key_checks::check as check_foreign_keys;
 pub(super) use self::script::{Script, TOO_LARGE, digested_form};
@@ -116,10 +119,13 @@ pub(super) async fn run(
         KeyChecks::AtEnd => key_checks::violations(app, client).await,
         KeyChecks::AsWritten(_) => None,
     };
-    let mut import = Import::new(client, &TRANSACTION, summary);
+    let keeper = CounterKeeper::new(client);
+    let mut import = Import::new(Destination::Tenant(&keeper), summary);
     import.from = args.from;
     import.can_resume = !args.is_temporary;
-    import.send_all(app, &args.file, source, interrupt).await?;
+    let sent = import.send_all(app, &args.file, source, interrupt).await;
+    keeper.finish(app);
+    sent?;
     if import.skipped_foreign_keys {
         key_checks::check(app, client, tolerated).await?;
     }
@@ -136,7 +142,7 @@ pub(crate) async fn import_through(
 ) -> Result<()> {
     let path = file.to_owned();
     let (source, summary) = blocking(move || open_and_check(&path, None, None)).await??;
-    let mut import = Import::new(client, endpoint, summary);
+    let mut import = Import::new(Destination::Endpoint(client, endpoint), summary);
     import.can_resume = false;
     import
         .send_all(app, file, source, &mut Interrupt::Elsewhere)
@@ -187,11 +193,30 @@ fn report(
     app.out.value_or_line(&json, text)
 }
 
+/// Where the transactions go.
+#[derive(Clone, Copy)]
+enum Destination<'a> {
+    Tenant(&'a CounterKeeper<'a>),
+    Endpoint(&'a Client, &'a [&'a str]),
+}
+
+impl Destination<'_> {
+    async fn send(self, batch: Batch, counters: Counters) -> Result<()> {
+        match self {
+            Self::Tenant(keeper) => keeper.send(batch, counters).await,
+            Self::Endpoint(client, endpoint) => {
+                let request = client.bytes(endpoint, &[], batch.into_body(), STATEMENT_TIMEOUT);
+                request.await.map(drop)
+            }
+        }
+    }
+}
+
 /// An import in progress.
 struct Import<'a> {
-    client: &'a Client,
-    /// The endpoint for the transactions.
-    endpoint: &'a [&'a str],
+    destination: Destination<'a>,
+    /// Whether the file is a dump, whose rows all have their IDs.
+    is_dump: bool,
     /// The first statement to send, counted from 1.
     from: usize,
     /// The number of statements in the file.
@@ -210,10 +235,10 @@ struct Import<'a> {
 }
 
 impl<'a> Import<'a> {
-    fn new(client: &'a Client, endpoint: &'a [&'a str], summary: FileSummary) -> Self {
+    fn new(destination: Destination<'a>, summary: FileSummary) -> Self {
         Self {
-            client,
-            endpoint,
+            destination,
+            is_dump: summary.is_dump,
             from: 1,
             total: summary.statements,
             key_checks: summary.key_checks,
@@ -273,10 +298,13 @@ impl<'a> Import<'a> {
         let leading_pragmas = batch.leading_pragmas();
         let keys = batch.keys;
         let statements = batch.statements;
-        let body = batch.into_body();
-        let request = self
-            .client
-            .bytes(self.endpoint, &[], body, STATEMENT_TIMEOUT);
+        // A script may count on the IDs that SQLite gives its rows, wherever its transactions end.
+        let counters = if self.is_dump || last.number == self.total {
+            Counters::Keep
+        } else {
+            Counters::Defer
+        };
+        let request = self.destination.send(batch, counters);
         tokio::pin!(request);
         let result = loop {
             tokio::select! {

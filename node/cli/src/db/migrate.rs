@@ -18,6 +18,7 @@ mod plan;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
+use orama_proto::sql::{Counters, MigrationChecks, SchemaChecks};
 use serde_json::json;
 
 use self::apply::{Pending, apply};
@@ -42,6 +43,7 @@ pub(crate) struct MigrateOptions {
     /// Set by `orama dev`, which migrates while files are being edited.
     pub(crate) is_dev: bool,
     pub(crate) allow_data_loss: bool,
+    pub(crate) allow_trigger_loss: bool,
 }
 
 /// The result of a run or a dry run.
@@ -79,6 +81,7 @@ pub(super) async fn run(app: &mut App, client: &Client, args: MigrateArgs) -> Re
         dry_run,
         is_dev: false,
         allow_data_loss: args.allow_data_loss,
+        allow_trigger_loss: args.allow_trigger_loss,
     };
     let MigrationReport { names, before } = migrate(app, client, source, options).await?;
     if app.out.json() {
@@ -165,9 +168,17 @@ pub(crate) async fn migrate(
                 "{new} was applied as {old}, and is now recorded under its new name."
             ));
         }
-        let allow_data_loss = options.allow_data_loss || before.tables.is_empty();
+        // An empty database has nothing to lose, and gets exactly what SQLite would make of the files.
+        let was_empty = before.tables.is_empty();
+        let checks = SchemaChecks {
+            migration: Some(MigrationChecks {
+                allows_data_loss: options.allow_data_loss || was_empty,
+                allows_trigger_loss: options.allow_trigger_loss || was_empty,
+            }),
+            counters: (!was_empty).then_some(Counters::Keep),
+        };
         for migration in &pending {
-            apply(app, client, migration, allow_data_loss).await?;
+            apply(app, client, migration, checks).await?;
             if !app.out.json() {
                 app.out.line(format!("Applied {}", migration.name))?;
             }

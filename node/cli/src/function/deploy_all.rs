@@ -65,6 +65,7 @@ pub async fn run(app: &mut App, args: &DeployAllArgs, interrupt: &mut Interrupt)
         dry_run: false,
         is_dev: args.dev,
         allow_data_loss: args.allow_data_loss,
+        allow_trigger_loss: args.allow_trigger_loss,
     };
     let args = DeployArgs {
         dir: args.dir.clone(),

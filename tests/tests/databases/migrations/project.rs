@@ -4,7 +4,7 @@ use std::fs;
 
 use orama_tests::sql::Database;
 use orama_tests::sql::replicas::dump;
-use orama_tests::{Node, Orama};
+use orama_tests::{Node, Orama, Tenant};
 use serde_json::Value;
 
 pub struct Project {
@@ -14,10 +14,13 @@ pub struct Project {
 
 impl Project {
     pub async fn new(node: &Node, namespace: &str) -> Self {
-        let tenant = node.tenant(namespace).await;
+        Self::of(&node.tenant(namespace).await)
+    }
+
+    pub fn of(tenant: &Tenant) -> Self {
         Self {
-            orama: Orama::for_tenant(&tenant),
-            database: Database::for_tenant(&tenant),
+            orama: Orama::for_tenant(tenant),
+            database: Database::for_tenant(tenant),
         }
     }
 

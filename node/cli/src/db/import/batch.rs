@@ -3,12 +3,13 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_OPS_MAX, SQL_TRANSACTION_OPS_MAX};
-use orama_proto::sql::{SqlOp, SqlValue};
+use orama_proto::sql::{SchemaChecks, SqlOp, SqlValue};
 use orama_sql::KeyPragma;
 
 use super::TRANSACTION;
 use crate::client::Client;
 use crate::db::STATEMENT_TIMEOUT;
+use crate::db::sql_tokens::leading_words;
 use crate::error::Result;
 
 /// The size limit of the SQL and values in one transaction, which is below the server's limit.
@@ -47,7 +48,7 @@ pub(in crate::db) struct ForeignKeys {
 }
 
 impl ForeignKeys {
-    pub(super) const OFF: Self = Self {
+    pub(in crate::db) const OFF: Self = Self {
         off: true,
         deferred: false,
     };
@@ -85,6 +86,8 @@ pub(in crate::db) struct Batch {
     pub(super) keys: ForeignKeys,
     /// The limit on the number of statements.
     ops_max: usize,
+    /// Whether a statement is a `DROP TABLE`.
+    pub(in crate::db) drops_table: bool,
 }
 
 impl Batch {
@@ -97,6 +100,7 @@ impl Batch {
             json: format!("{{\"ops\":[{json}"),
             keys,
             ops_max: SQL_OPS_MAX,
+            drops_table: false,
         }
     }
 
@@ -151,6 +155,11 @@ impl Batch {
     pub(in crate::db) fn push_op(&mut self, op: &SqlOp) {
         let (json, bytes) = encoded(op);
         self.push(&json, bytes, StatementPosition::default());
+        self.note_drop(op);
+    }
+
+    pub(super) fn note_drop(&mut self, op: &SqlOp) {
+        self.drops_table |= leading_words(&op.sql, 2) == ["drop", "table"];
     }
 
     /// Adds a statement. If the batch is full, the statement starts a new batch and the full batch is returned.
@@ -187,10 +196,21 @@ impl Batch {
         self.positions.push(position);
     }
 
-    /// The body of a request that runs the transaction as a migration.
-    pub(in crate::db) fn into_migration_body(mut self, allow_data_loss: bool) -> Vec<u8> {
-        self.json += &format!("],\"migration\":{{\"allow_data_loss\":{allow_data_loss}}}}}");
-        self.json.into_bytes()
+    /// The body of a request that runs the transaction with these checks.
+    pub(super) fn body_with(&self, checks: SchemaChecks) -> Vec<u8> {
+        let mut body = format!("{}]", self.json);
+        if let Some(migration) = checks.migration {
+            let options = serde_json::json!({
+                "allow_data_loss": migration.allows_data_loss,
+                "allow_trigger_loss": migration.allows_trigger_loss,
+            });
+            body += &format!(",\"migration\":{options}");
+        }
+        if let Some(counters) = checks.counters {
+            body += &format!(",\"counters\":{}", serde_json::json!(counters));
+        }
+        body.push('}');
+        body.into_bytes()
     }
 
     pub(in crate::db) fn into_body(mut self) -> Vec<u8> {

@@ -4,12 +4,12 @@
 //! That transaction copies the rows. Renaming the staging table would be faster, but SQLite rejects that while a view
 //! or trigger uses the dropped table, and it cannot rename indexes.
 
-use orama_proto::sql::{OpKind, SqlOp};
+use orama_proto::sql::{Counters, OpKind, SqlOp};
 use orama_sql::KeyPragma;
 use tokio::sync::mpsc;
 
 use super::source::{FilePart, ReadError, Reading, Source};
-use super::{Batch, ForeignKeys, READ_AHEAD, StatementPosition};
+use super::{Batch, CounterKeeper, ForeignKeys, READ_AHEAD, StatementPosition};
 use crate::App;
 use crate::client::Client;
 use crate::db::progress::Progress;
@@ -37,10 +37,12 @@ pub(super) async fn run(
     let stage = Stage::new(client, table.clone());
     let loaded = load(app, client, source, &table, statements, interrupt).await;
     let transactions = loaded.as_ref().map_or(0, |(_, sent)| sent + 1);
+    let keeper = CounterKeeper::new(client);
     let result = match loaded {
-        Ok((swap, _)) => stage.commit(swap.send(client)).await,
+        Ok((swap, _)) => stage.commit(keeper.send(swap, Counters::Keep)).await,
         Err(error) => Err(error),
     };
+    keeper.finish(app);
     let Err(mut error) = result else {
         return Ok(transactions);
     };

@@ -94,6 +94,7 @@ pub(super) struct FileSummary {
     /// Statements that are left out, such as BEGIN and COMMIT.
     pub(super) skipped: usize,
     pub(super) key_checks: KeyChecks,
+    pub(super) is_dump: bool,
 }
 
 /// What a file is read for.
@@ -236,6 +237,7 @@ impl Source {
             statements,
             skipped,
             key_checks: survey.checks(),
+            is_dump: self.is_dump(),
         })
     }
 
@@ -285,6 +287,7 @@ impl Source {
                 flush(&mut batch, keys)?;
             }
             batch.push(&json, bytes, position);
+            batch.note_drop(&op);
             if needs_own_transaction {
                 flush(&mut batch, keys)
             } else {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use orama_proto::limits::SQL_INDEX_MAX_SECS;
-use orama_proto::sql::{SqlOp, quote_identifier};
+use orama_proto::sql::{SchemaChecks, SqlOp, quote_identifier};
 use orama_sql::SqlErrorKind;
 use tokio::time::{Instant, sleep};
 
@@ -11,9 +11,11 @@ use super::data_loss::dropped_table;
 use super::database::{self, CREATE_TABLE, op};
 use crate::App;
 use crate::client::Client;
-use crate::db::import::{Batch, ForeignKeys, Script, StatementPosition, TRANSACTION};
+use crate::db::import::{
+    Batch, ForeignKeys, Script, StatementPosition, UNCHECKED_DROP, send_checked,
+};
 use crate::db::sql_tokens::leading_words;
-use crate::db::{STATEMENT_TIMEOUT, Statement, exec};
+use crate::db::{Statement, exec};
 use crate::error::{CliError, Result};
 
 const RECORD: &str = "INSERT INTO orama_migrations(name, digest) VALUES(?, ?)";
@@ -24,7 +26,9 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 const KEYS_OFF_ADVICE: &str = "if the file rebuilds a table, or was written for a connection without foreign keys, begin \
     it with `PRAGMA foreign_keys=OFF;`";
 const MAY_CASCADE: &str = "DROP TABLE may delete or change rows of a table that refers to it, which the cluster can tell \
-    only once all its nodes run release 0.3.17";
+    only once all its nodes run release 0.3.20";
+const TRIGGERS_ADVICE: &str = "to remove a trigger, add DROP TRIGGER to the file, or pass --allow-trigger-loss. To keep \
+    it, add this after the rebuild:";
 
 /// A migration that is ready to be sent.
 pub(super) struct Pending {
@@ -46,20 +50,23 @@ pub(super) async fn apply(
     app: &mut App,
     client: &Client,
     migration: &Pending,
-    allow_data_loss: bool,
+    checks: SchemaChecks,
 ) -> Result<()> {
     let (batch, mut origins) = migration.transaction(false);
-    let body = batch.into_migration_body(allow_data_loss);
-    let mut result = client
-        .bytes(&TRANSACTION, &[], body, STATEMENT_TIMEOUT)
-        .await
-        .map(drop);
-    if matches!(&result, Err(CliError::Api(failure)) if failure.sql_kind() == Some(SqlErrorKind::NoMigrationChecks))
-    {
-        let batch;
-        (batch, origins) = migration.transaction(!allow_data_loss);
-        result = batch.send(client).await;
-    }
+    let result = match send_checked(client, &batch, checks).await {
+        Ok(false) => {
+            // Without counters to keep, the database was empty.
+            if batch.drops_table && checks.counters.is_some() {
+                app.out
+                    .warn(format_args!("{}: {UNCHECKED_DROP}", migration.name));
+            }
+            let guards_drops = checks.migration.is_some_and(|it| !it.allows_data_loss);
+            let guarded;
+            (guarded, origins) = migration.transaction(guards_drops);
+            guarded.send(client).await
+        }
+        result => result.map(drop),
+    };
     let Err(error) = result else {
         return Ok(());
     };
@@ -117,6 +124,10 @@ fn explain(error: CliError, name: &str, origins: &[Origin]) -> CliError {
         failure.advice = Some(format!(
             "{KEYS_OFF_ADVICE}; to accept the loss, add --allow-data-loss"
         ));
+    } else if failure.sql_kind() == Some(SqlErrorKind::LostTriggers) {
+        let end_of_names = failure.message.find('\n').unwrap_or(failure.message.len());
+        let statements = failure.message.split_off(end_of_names);
+        failure.advice = Some(format!("{TRIGGERS_ADVICE}{statements}"));
     } else if failure.is_from_foreign_key() {
         failure.advice = Some(KEYS_OFF_ADVICE.to_owned());
     }

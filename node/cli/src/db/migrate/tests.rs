@@ -165,7 +165,7 @@ async fn the_cli_guards_a_drop_itself_if_the_cluster_cannot() {
     let old_gateway = r#"{"error":"the request: unknown field \"migration\"; known are ops","code":"VALIDATION_FAILED"}"#;
     let old_member = format!(
         r#"{{"error":"{}","code":"SERVICE_UNAVAILABLE"}}"#,
-        orama_sql::MIGRATION_CHECKS_UNAVAILABLE
+        orama_sql::SCHEMA_CHECKS_UNAVAILABLE
     );
     let overflow = (
         409,
@@ -177,8 +177,13 @@ async fn the_cli_guards_a_drop_itself_if_the_cluster_cannot() {
             vec![NONE_YET, tables, NO_ROWS, rejection, overflow, NONE_YET],
         )
         .await;
-        assert!(outcome.requests[3].contains(r#""migration":{"allow_data_loss":false}"#));
+        assert!(outcome.requests[3].contains(r#""migration":{"allow_data_loss":false,"#));
         assert!(outcome.requests[4].contains("pragma_foreign_key_list"));
+        assert!(
+            outcome.err.contains("loses its triggers"),
+            "{}",
+            outcome.err
+        );
         let error = outcome.result.unwrap_err().to_string();
         assert!(
             error.contains("1.sql, line 2: DROP TABLE may delete"),

@@ -109,6 +109,7 @@ impl Host {
                     dry_run: false,
                     is_dev: false,
                     allow_data_loss: true,
+                    allow_trigger_loss: true,
                 };
                 migrate(app, &client, Migrations { dir, d1: None }, options).await?;
             }
