@@ -62,6 +62,7 @@ pub(crate) fn guest(error: &GuestError, request_id: &RequestId, name: &FunctionN
         }
         GuestError::Exit { .. }
         | GuestError::Trap(_)
+        | GuestError::HungCall
         | GuestError::Memory { .. }
         | GuestError::OutputTooLarge { .. } => ApiError::new(
             ErrorCode::FunctionExecutionFailed,

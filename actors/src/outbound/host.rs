@@ -87,7 +87,7 @@ async fn fetch(
         Instant::now()
     };
     let deadline = timed_from + outbound.timeout;
-    let call_deadline = CallDeadline::of(caller.data());
+    let call_deadline = CallDeadline::of(caller.data_mut());
     let exchange = async {
         let result = outbound
             .send_until(

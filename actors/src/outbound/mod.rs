@@ -201,7 +201,7 @@ impl Outbound {
     ) -> Result<Response, Failure> {
         let mut running = self.metrics.begin();
         let exchange = self.exchange(limit, namespace, request, deadline);
-        let result = within(call_deadline, exchange).await;
+        let result = within(&call_deadline, exchange).await;
         running.record(&result);
         result
     }
@@ -394,7 +394,7 @@ impl Outbound {
 }
 
 async fn within<T>(
-    deadline: CallDeadline,
+    deadline: &CallDeadline,
     call: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
     deadline.limit(call).await?

@@ -139,7 +139,7 @@ impl Pending {
             span: trace(caller.data(), &mut request),
             namespace: caller.data().function.namespace.clone(),
             is_from_object: caller.data().kind.is_in_object(),
-            call_deadline: CallDeadline::of(caller.data()),
+            call_deadline: CallDeadline::of(caller.data_mut()),
             redirect: head.redirect,
             is_streamed: head.stream,
             length: head.length,
@@ -171,7 +171,7 @@ impl Pending {
             mode,
             deadline,
         );
-        let open_response = within(self.call_deadline, begun).await;
+        let open_response = within(&self.call_deadline, begun).await;
         running.record(&open_response);
         let status = open_response
             .as_ref()
@@ -222,7 +222,7 @@ async fn fetch(
     let redirect = pending.redirect;
     let namespace = pending.namespace.clone();
     let is_from_object = pending.is_from_object;
-    let call_deadline = pending.call_deadline;
+    let call_deadline = pending.call_deadline.clone();
     let keeps_gzip = pending
         .request
         .headers
@@ -259,7 +259,7 @@ async fn fetch(
     }
     let mut reader = BodyReader::new(&outbound.slots, &namespace);
     loop {
-        let chunk = within(call_deadline, reader.chunk(&mut open_response, &frames)).await;
+        let chunk = within(&call_deadline, reader.chunk(&mut open_response, &frames)).await;
         running.record(&chunk);
         match chunk? {
             Some(chunk) if chunk.is_empty() => {}

@@ -167,7 +167,7 @@ async fn start(mut caller: Caller<'_, Guest>, tcp: Arc<Tcp>, address: Slice) -> 
         let _buffers = buffers;
         let slot = frames.slot().await;
         let mut running = tcp.outbound.metrics.begin();
-        let dialled = within(call_deadline, tcp.dial(&namespace, &address?)).await;
+        let dialled = within(&call_deadline, tcp.dial(&namespace, &address?)).await;
         running.record(&dialled);
         drop(slot);
         let (stream, mut slot) = dialled?;

@@ -3,11 +3,14 @@
 //! A failed event is retried, but not one that has timed out. Without this, a service that hangs would turn every event
 //! into a dead letter at its first attempt.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use orama_proto::invocation_kind::InvocationKind;
 use tokio::time::{Instant, timeout_at};
 
+use super::call::GuestError;
 use super::guest::Guest;
 
 /// The longest time that is left for the function to handle the error.
@@ -19,27 +22,44 @@ const MARGIN_MAX: Duration = Duration::from_secs(2);
 pub struct TimeIsShort;
 
 /// The end of a call to another service or function. It has none unless it belongs to an event with retries.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct CallDeadline(Option<Instant>);
+#[derive(Debug, Clone, Default)]
+pub(crate) struct CallDeadline(Option<(Instant, HasHung)>);
+
+/// Whether a call of the invocation has reached its deadline.
+#[derive(Debug, Clone, Default)]
+struct HasHung(Arc<AtomicBool>);
 
 impl CallDeadline {
     /// For a call that starts now.
-    pub(crate) fn of(guest: &Guest) -> Self {
-        let has_retries =
-            guest.kind == InvocationKind::Event && guest.function.spec.retry_count > 0;
-        Self(has_retries.then(|| {
-            let end = Instant::from(guest.deadline.at);
-            end - margin(
-                guest.deadline.after,
-                end.saturating_duration_since(Instant::now()),
-            )
-        }))
+    pub(crate) fn of(guest: &mut Guest) -> Self {
+        if guest.kind != InvocationKind::Event || guest.function.spec.retry_count == 0 {
+            return Self(None);
+        }
+        let end = Instant::from(guest.deadline.at);
+        let left = end.saturating_duration_since(Instant::now());
+        let has_hung = guest.host_state.get_or_default::<HasHung>().clone();
+        Self(Some((end - margin(guest.deadline.after, left), has_hung)))
     }
 
-    pub(crate) async fn limit<T>(self, call: impl Future<Output = T>) -> Result<T, TimeIsShort> {
-        match self.0 {
-            Some(deadline) => timeout_at(deadline, call).await.map_err(|_| TimeIsShort),
-            None => Ok(call.await),
+    pub(crate) async fn limit<T>(&self, call: impl Future<Output = T>) -> Result<T, TimeIsShort> {
+        let Some((deadline, has_hung)) = &self.0 else {
+            return Ok(call.await);
+        };
+        timeout_at(*deadline, call).await.map_err(|_| {
+            has_hung.0.store(true, Ordering::Relaxed);
+            TimeIsShort
+        })
+    }
+}
+
+/// The error of a guest that has run out of time. A client library may spend the margin on a retry of its own.
+pub(super) fn timeout_error(guest: &mut Guest) -> GuestError {
+    let has_hung = guest.host_state.get_or_default::<HasHung>();
+    if has_hung.0.load(Ordering::Relaxed) {
+        GuestError::HungCall
+    } else {
+        GuestError::Timeout {
+            after: guest.deadline.after,
         }
     }
 }

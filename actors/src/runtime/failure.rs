@@ -5,6 +5,7 @@ use orama_proto::limits::OUTPUT_MAX_BYTES;
 use wasmtime::{PoolConcurrencyLimitError, Trap, WasmBacktrace};
 
 use super::call::{EXPECTED_FAILURES, GuestError};
+use super::call_deadline::timeout_error;
 use super::guest::{Guest, Stdout};
 use super::output::{DETAIL_MAX_BYTES, LineStream, panic_text, tail_text};
 use super::request_body::RequestBody;
@@ -48,7 +49,6 @@ pub(crate) enum Failure {
 
 /// Converts a failure to an error for the function's author. Returns `Ok` for a normal exit, such as `proc_exit(0)`.
 pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestError> {
-    let after = guest.deadline.after;
     let error = match failure {
         Failure::Timeout => {
             if let Some(sql) = guest.pending_sql.take() {
@@ -56,7 +56,7 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
                     .log
                     .warn(&format!("it timed out while running: {sql}"));
             }
-            return Err(GuestError::Timeout { after });
+            return Err(timeout_error(guest));
         }
         Failure::Long(limit) => return Err(GuestError::LongRequest(limit)),
         Failure::Instance(error) | Failure::Run(error)
@@ -76,7 +76,7 @@ pub(crate) fn classify(failure: Failure, guest: &mut Guest) -> Result<(), GuestE
     };
     match error.downcast_ref::<Stop>() {
         Some(Stop::Exit(0)) => return Ok(()),
-        Some(Stop::Timeout) => return Err(GuestError::Timeout { after }),
+        Some(Stop::Timeout) => return Err(timeout_error(guest)),
         Some(Stop::NodeMemory) => return Err(GuestError::NodeMemory),
         Some(Stop::Connection(limit)) => return Err(GuestError::Connection(*limit)),
         Some(Stop::OutputTooLarge) => {

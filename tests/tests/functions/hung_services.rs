@@ -14,6 +14,8 @@ import { invoke } from "orama";
 export default {
   async fetch(request) {
     const { url, via } = await request.json();
+    // A client library waits before its own retry.
+    if (url.endsWith("/backoff")) await fetch(url).catch(() => new Promise((resolve) => setTimeout(resolve, 60_000)));
     if (via) return Response.json(await invoke(via, { url }));
     return Response.json({ text: await (await fetch(url)).text() });
   },
@@ -89,7 +91,12 @@ async fn an_event_is_retried_after_its_service_has_hung() {
     tenant.deploy(Deploy::new("once", &script).timeout(2)).await;
 
     let mut paths = Vec::new();
-    for (path, via) in [("head", None), ("body", None), ("nested", Some("helper"))] {
+    for (path, via) in [
+        ("head", None),
+        ("body", None),
+        ("backoff", None),
+        ("nested", Some("helper")),
+    ] {
         let input = serde_json::json!({"url": format!("{service}/{path}"), "via": via});
         paths.push(enqueue(&tenant, "webhook", input.to_string()).await);
     }

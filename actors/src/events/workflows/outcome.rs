@@ -87,7 +87,7 @@ impl Workflows {
                 );
             }
             // A panic ends in one of these.
-            GuestError::Trap(_) | GuestError::Exit { .. } => {
+            GuestError::Trap(_) | GuestError::HungCall | GuestError::Exit { .. } => {
                 stepper.fail_running(error).await;
             }
             _ => {}

@@ -49,7 +49,7 @@ async fn invoke(
         Ok((context, callee, input)) => {
             let slot = callers_slot(caller.data_mut());
             let call = Box::pin(run::call(&router, &context, callee, input, slot));
-            let call = within(CallDeadline::of(caller.data()), call);
+            let call = within(CallDeadline::of(caller.data_mut()), call);
             slices::wait(&mut caller, call).await
         }
         Err(error) => Err(error),

@@ -14,7 +14,7 @@ const OVERHEAD_TIMEOUT: Duration = Duration::from_secs(10);
 pub(super) fn is_retryable(error: &GuestError) -> bool {
     match error {
         GuestError::Exit { .. } => error.expected().is_none(),
-        GuestError::Trap(_) | GuestError::Instance(_) => true,
+        GuestError::Trap(_) | GuestError::HungCall | GuestError::Instance(_) => true,
         GuestError::Timeout { .. }
         | GuestError::LongRequest(_)
         | GuestError::Memory { .. }

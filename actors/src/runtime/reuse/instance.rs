@@ -133,7 +133,7 @@ impl Drop for Command {
             let run_result = self.run_result.take().unwrap_or(stopped);
             let outcome = finish(self.store.data_mut(), run_result.map(|()| None));
             let reason = mail.stop_reason.unwrap_or(match &outcome.result {
-                Err(GuestError::Timeout { .. }) => Discard::Timeout,
+                Err(GuestError::Timeout { .. } | GuestError::HungCall) => Discard::Timeout,
                 Err(error) if error.expected().is_none() => Discard::Failure,
                 _ => Discard::Exit,
             });

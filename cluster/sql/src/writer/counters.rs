@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use orama_proto::sql::Counters;
 
+use crate::authorizer::FirstWord;
 use crate::connection::{Connection, Counter, Failure};
 use crate::dump::has_word;
 
@@ -12,6 +13,9 @@ pub(super) struct CounterGuard {
     mode: Counters,
     /// By the table's name in lower case.
     before: BTreeMap<String, i64>,
+    /// The counters that a rename may have moved to another name since.
+    renamed: BTreeMap<String, i64>,
+    has_altered: bool,
 }
 
 /// The rows of each table, by its name in lower case. A rename can leave two rows for a name.
@@ -28,13 +32,35 @@ fn highest(rows: &[Counter]) -> i64 {
     rows.iter().map(|row| row.value).fold(0, i64::max)
 }
 
+fn raise(counters: &mut BTreeMap<String, i64>, name: String, at_least: i64) {
+    let value = counters.entry(name).or_insert(at_least);
+    *value = at_least.max(*value);
+}
+
 impl CounterGuard {
     pub(super) fn begin(conn: &Connection, mode: Counters) -> Result<Self, Failure> {
         let before = by_table(conn.counters()?)
             .into_iter()
             .map(|(name, rows)| (name, highest(&rows)))
             .collect();
-        Ok(Self { mode, before })
+        Ok(Self {
+            mode,
+            before,
+            renamed: BTreeMap::new(),
+            has_altered: false,
+        })
+    }
+
+    /// Call it before each statement. A table may be renamed, and then rebuilt under its new name.
+    pub(super) fn before(&mut self, conn: &Connection, sql: &str) -> Result<(), Failure> {
+        let word = FirstWord::first(sql);
+        self.has_altered |= word == Some(FirstWord::Alter);
+        if word == Some(FirstWord::Drop) && std::mem::take(&mut self.has_altered) {
+            for (name, rows) in by_table(conn.counters()?) {
+                raise(&mut self.renamed, name, highest(&rows));
+            }
+        }
+        Ok(())
     }
 
     /// Raises each counter that is lower than before, or saves it for a later transaction.
@@ -43,8 +69,16 @@ impl CounterGuard {
         if self.mode == Counters::Keep {
             for (name, saved) in conn.due_counters()? {
                 conn.delete_saved_counter(&name)?;
-                let value = wanted.entry(name).or_insert(saved);
-                *value = saved.max(*value);
+                raise(&mut wanted, name, saved);
+            }
+        }
+        if !self.renamed.is_empty() {
+            // The names of temporary copies are not worth saving.
+            let tables = autoincrement_tables(conn)?;
+            for (name, value) in self.renamed {
+                if wanted.contains_key(&name) || tables.contains_key(&name) {
+                    raise(&mut wanted, name, value);
+                }
             }
         }
         let after = by_table(conn.counters()?);

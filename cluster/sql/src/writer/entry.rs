@@ -187,7 +187,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
             Err(Failure::Fault(fault)) => return Err(fault),
         }
     }
-    let final_checks = match FinalChecks::begin(conn, checks) {
+    let mut final_checks = match FinalChecks::begin(conn, checks) {
         Ok(final_checks) => final_checks,
         Err(Failure::Statement(e)) => {
             error = Some(e);
@@ -203,10 +203,11 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
             Some(result) => result,
             None => {
                 let mut run = || run_op(conn, op, rules, is_off, &mut bytes_left);
-                match &mut drop_guard {
+                let prepared = final_checks.before(conn, op, rules);
+                prepared.and_then(|()| match &mut drop_guard {
                     Some(guard) => guard.watch(conn, at, statement_of(op, rules).2, run),
                     None => run(),
-                }
+                })
             }
         };
         let verified = |done| verify_before_platform(conn, &ops[at..], rules).map(|()| done);
@@ -224,7 +225,7 @@ fn ops(conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<EntryResult,
     }
     let mut failed = results.len() as u32;
     if error.is_none() {
-        let checked = final_checks.run(conn, ops, rules);
+        let checked = final_checks.run(conn, rules);
         // Check now, because a failing COMMIT would fail every entry of the batch.
         match checked.and_then(|()| conn.verify_entry()) {
             Ok(()) => {}
@@ -294,9 +295,19 @@ impl FinalChecks {
         })
     }
 
-    fn run(self, conn: &Connection, ops: &[SqlOp], rules: SqlRules) -> Result<(), Failure> {
+    fn before(&mut self, conn: &Connection, op: &SqlOp, rules: SqlRules) -> Result<(), Failure> {
+        if let Some(triggers) = &mut self.triggers {
+            triggers.before(conn, statement_of(op, rules).2)?;
+        }
+        if let Some(counters) = &mut self.counters {
+            counters.before(conn, statement_of(op, rules).2)?;
+        }
+        Ok(())
+    }
+
+    fn run(self, conn: &Connection, rules: SqlRules) -> Result<(), Failure> {
         if let Some(triggers) = self.triggers {
-            triggers.end(conn, ops.iter().map(|op| statement_of(op, rules).2))?;
+            triggers.end(conn)?;
         }
         if self.is_migration {
             recount_violations(conn, rules)?;

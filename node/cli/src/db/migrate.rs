@@ -168,17 +168,23 @@ pub(crate) async fn migrate(
                 "{new} was applied as {old}, and is now recorded under its new name."
             ));
         }
-        // An empty database has nothing to lose, and gets exactly what SQLite would make of the files.
         let was_empty = before.tables.is_empty();
-        let checks = SchemaChecks {
-            migration: Some(MigrationChecks {
-                allows_data_loss: options.allow_data_loss || was_empty,
-                allows_trigger_loss: options.allow_trigger_loss || was_empty,
-            }),
-            counters: (!was_empty).then_some(Counters::Keep),
+        let migration_checks = MigrationChecks {
+            allows_data_loss: options.allow_data_loss || was_empty,
+            allows_trigger_loss: options.allow_trigger_loss || was_empty,
         };
-        for migration in &pending {
-            apply(app, client, migration, checks).await?;
+        for (at, migration) in pending.iter().enumerate() {
+            // The rows of an empty database get the IDs that SQLite would give them.
+            let defers = was_empty && at + 1 < pending.len();
+            let checks = SchemaChecks {
+                migration: Some(migration_checks),
+                counters: Some(if defers {
+                    Counters::Defer
+                } else {
+                    Counters::Keep
+                }),
+            };
+            apply(app, client, migration, checks, was_empty).await?;
             if !app.out.json() {
                 app.out.line(format!("Applied {}", migration.name))?;
             }

@@ -72,6 +72,12 @@ async fn no_command_lets_an_id_be_issued_again() {
     project.migrate().await;
     ids.assert_next_is_new("two migrations").await;
 
+    project.import("DROP TABLE people;").await;
+    project.write("3a.sql", &format!("{create} SELECT 3;"));
+    project.write("3b.sql", "SELECT 'last';");
+    project.migrate().await;
+    ids.assert_next_is_new("an empty database").await;
+
     // The rows of a script get SQLite's IDs, although it takes several transactions.
     project
         .import(&format!(

@@ -76,6 +76,17 @@ fn a_rename_to_the_name_of_a_stale_counter_keeps_the_higher_one() {
     }
 }
 
+#[test]
+fn a_table_that_is_renamed_and_rebuilt_keeps_its_counter() {
+    let mut db = with_deleted_rows();
+    let script = format!(
+        "ALTER TABLE t RENAME TO u; CREATE TABLE new{COLUMNS}; INSERT INTO new SELECT id FROM u; DROP TABLE u;
+         ALTER TABLE new RENAME TO u"
+    );
+    db.done(keeping(&script, Counters::Keep));
+    assert_eq!(next_id(&mut db, "u"), 8);
+}
+
 /// Scripts after which `t` exists, in any spelling. `|` ends a transaction.
 fn rebuilds() -> impl Strategy<Value = String> {
     prop::sample::select(vec![

@@ -110,8 +110,18 @@ fn a_rebuild_loses_no_trigger_and_the_error_has_the_statements_that_keep_it() {
         (&format!("{archive}; DROP TABLE old"), "Its; Own on Note"),
         (archive, "Its; Own on Note"),
         (
+            "ALTER TABLE note RENAME TO memo; DROP TABLE memo; CREATE TABLE memo(n)",
+            "Its; Own on memo",
+        ),
+        (
+            &format!(
+                "{drop}; CREATE TRIGGER [Its; Own] AFTER INSERT ON note BEGIN SELECT 3; END; {rebuild}"
+            ),
+            "Its; Own on note",
+        ),
+        (
             &format!("{view}; {rebuild}"),
-            "Its; Own on Note, adds on children",
+            "adds on children, Its; Own on Note",
         ),
         (
             &format!("{rebuild}; SELECT 'DROP TRIGGER adds'; DROP TRIGGER adds"),

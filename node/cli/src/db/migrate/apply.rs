@@ -51,12 +51,12 @@ pub(super) async fn apply(
     client: &Client,
     migration: &Pending,
     checks: SchemaChecks,
+    was_empty: bool,
 ) -> Result<()> {
     let (batch, mut origins) = migration.transaction(false);
     let result = match send_checked(client, &batch, checks).await {
         Ok(false) => {
-            // Without counters to keep, the database was empty.
-            if batch.drops_table && checks.counters.is_some() {
+            if batch.drops_table && !was_empty {
                 app.out
                     .warn(format_args!("{}: {UNCHECKED_DROP}", migration.name));
             }
