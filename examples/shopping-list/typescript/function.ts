@@ -66,7 +66,7 @@ async function forgetPicture(cid: string | null) {
 
 async function share(me: string, body: { email?: unknown } | null) {
   const found =
-    await db.first`SELECT 'user_' || id AS guest FROM people WHERE email = ${String(body?.email).trim().toLowerCase()}`;
+    await db.first`SELECT 'user_' || id AS guest FROM people WHERE email = ${String(body?.email).trim()} COLLATE NOCASE`;
   const { guest } = found ?? fail(404, "nobody has signed up with this address");
   const { rowsAffected } = await db.exec`INSERT OR IGNORE INTO shares VALUES (${me}, ${guest})`;
   // Sharing succeeds even if the push notification fails.

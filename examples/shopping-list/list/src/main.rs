@@ -124,7 +124,7 @@ fn share(me: &str, body: &Json) -> ApiResult {
         .trim()
         .to_lowercase();
     let found = db::query(
-        "SELECT 'user_' || id AS guest FROM people WHERE email = ?",
+        "SELECT 'user_' || id AS guest FROM people WHERE email = ? COLLATE NOCASE",
         args![email],
     )?;
     let found = found

@@ -74,10 +74,14 @@ const WASM_IGNORED: File = (".gitignore", "*.wasm\n");
 macro_rules! accounts {
     ($base:ident, $extension:literal, $suffix:literal, $($other:expr),*) => {
         accounts!(@ $base, $extension, $suffix, [$($other),*],
-            "function": "the routes for sign-up, login and passwords",
+            "function": "the routes",
+            "users": "creating and finding users",
+            "passwords": "sign-up, login and password reset",
+            "addresses": "confirming and changing an email address",
             "sessions": "access tokens and refresh tokens",
             "mail": "the emails",
             "oauth": "sign-in with Google and GitHub",
+            "identities": "linking their users to accounts",
             "security": "validation, token hashing and rate limits")
     };
     (@ $base:ident, $extension:literal, $suffix:literal, [$($other:expr),*], $($file:literal: $about:literal),*) => {
@@ -100,7 +104,13 @@ macro_rules! accounts {
     };
 }
 
-const GO_ACCOUNTS_YAML: File = (YAML.0, include_str!("scaffold/accounts/function.yaml"));
+const GO_ACCOUNTS_YAML: File = (
+    YAML.0,
+    concat!(
+        "build:\n  language: go   # mail.go uses net/http, which needs the standard compiler\n",
+        include_str!("scaffold/accounts/function.yaml")
+    ),
+);
 const SCRIPT_ACCOUNTS_YAML: File = (
     YAML.0,
     concat!(

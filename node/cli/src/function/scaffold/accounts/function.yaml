@@ -1,6 +1,6 @@
 name: {{name}}
 public: true
-# Emails are sent in the background, and retried if the mail service fails.
+# Emails are sent in the background. The function itself retries a failed mail service; `retry` covers other failures.
 triggers:
   - topic: "{{name}}:mail"
 retry:

@@ -1,47 +1,86 @@
 // Emails. They are sent in the background, so neither the status nor the duration of a response depends on the mail
 // service or reveals whether an address has an account.
-import { db, env, secret, sql } from "orama";
-import { hashed, overLimit, randomToken } from "./security.ts";
+import { db, env, invokeAsync, secret, sql } from "orama";
+import { hashed, overLimit, randomToken, refundLimit } from "./security.ts";
 
+/** How long a code is valid, and how long a failed email is retried. */
 const CODE_SECONDS = 3600;
-/** The limit per address and purpose in 15 minutes. */
+/** The limits per address and purpose in 15 minutes: of emails that the mail service accepts, and of requests. */
 const EMAILS_MAX = 3;
+const REQUESTS_MAX = 20;
+/** The deadline of the mail service. It must be well below the function's timeout, which would end the retries. */
+const SEND_SECONDS = 10;
+/** The delay before a retry doubles from the first value to the second. */
+const RETRY_FIRST_SECONDS = 5;
+const RETRY_MAX_SECONDS = 300;
 
 /** The text of each kind of email. CODE is replaced with a one-time code. */
 const TEXTS = {
   confirm: "If you did not sign up yourself, ignore this email. Your code is CODE",
   reset: "If you did not ask to reset your password, ignore this email. Your code is CODE",
+  "change address": "If you did not ask to use this address for your account, ignore this email. Your code is CODE",
+  "address changed": "Your account now has another email address. If you did not change it, contact us now.",
   "password changed": "Your password was changed. If you did not change it, reset it now.",
   "sign-in method added": "A Google or GitHub account with this address can now sign in to your account.",
 };
 type Purpose = keyof typeof TEXTS;
 
-/** Queues an email if the address has an account. A failure is only logged: the user can ask for another email. */
-export async function queueEmail(email: string, purpose: Purpose) {
+/** A row of the table `letters` that waits for delivery. */
+type Letter = { email: string; purpose: Purpose; failures: number };
+
+/**
+ * Queues an email to a user. For the ID null, it does the same work and queues nothing. A failure is only logged: the
+ * user can ask for another email.
+ */
+export async function queueEmail(person: number | null, email: string, purpose: Purpose) {
+  // The placeholder of an account that has lost its address.
+  if (email.endsWith("@invalid")) return;
   try {
-    if (await overLimit(purpose, email, EMAILS_MAX)) return;
+    if (await overLimit(`request ${purpose}`, email, REQUESTS_MAX)) return;
     // API keys with the scope `read` can subscribe to the topic, so the message has neither address nor code.
     const job = randomToken();
     await db.execAndPublish(
       "{{name}}:mail",
       { job },
-      sql`INSERT INTO letters(job, person, purpose, ends)
-        SELECT ${job}, id, ${purpose}, unixepoch() + ${CODE_SECONDS} FROM people WHERE email = ${email}`,
+      // The new email replaces those that wait for a retry, so that they do not pile up during an outage.
+      sql`DELETE FROM letters WHERE person = ${person} AND email = ${email} AND purpose = ${purpose} AND failures > 0`,
+      sql`INSERT INTO letters(job, person, email, purpose, ends)
+        SELECT ${job}, id, ${email}, ${purpose}, unixepoch() + ${CODE_SECONDS} FROM people WHERE id = ${person}`,
     );
   } catch (error) {
     console.error("cannot queue an email:", error);
   }
 }
 
-/** Sends a queued email. If this throws, the platform retries it. */
+/** Sends a queued email, or schedules its retry. If this throws, the platform retries it. */
 export async function deliverEmail(job: string) {
+  const letter = await db.first<Letter>`SELECT * FROM letters WHERE job = ${job} AND ends > unixepoch()`;
+  if (!letter) return;
+  if (!(await overLimit(letter.purpose, letter.email, EMAILS_MAX))) {
+    try {
+      await sendWithCode(job, letter);
+    } catch (error) {
+      console.error(`attempt ${letter.failures + 1} to send an email failed:`, error);
+      await refundLimit(letter.purpose, letter.email);
+      return scheduleRetry(job, letter);
+    }
+  }
+  await db.exec`DELETE FROM letters WHERE job = ${job}`;
+}
+
+/** Each attempt has its own code. Earlier codes stay valid, because a failed attempt may have been delivered. */
+async function sendWithCode(job: string, { email, purpose }: Letter) {
   const code = randomToken();
-  const { rows } = await db.exec`UPDATE letters SET hash = ${await hashed(code)}
-    WHERE job = ${job} AND ends > unixepoch() RETURNING purpose, (SELECT email FROM people WHERE id = person) AS email`;
-  if (rows.length === 0) return;
-  const { email, purpose } = rows[0] as { email: string; purpose: Purpose };
-  await send(email, `Your account: ${purpose}`, TEXTS[purpose].replace("CODE", code));
-  await db.exec`UPDATE letters SET job = NULL WHERE job = ${job}`;
+  const { rowsAffected } = await db.exec`INSERT INTO letters(hash, person, email, purpose, ends)
+    SELECT ${await hashed(code)}, person, email, purpose, unixepoch() + ${CODE_SECONDS} FROM letters WHERE job = ${job}`;
+  // The email may just have been revoked.
+  if (rowsAffected > 0) await send(email, `Your account: ${purpose}`, TEXTS[purpose].replace("CODE", code));
+}
+
+async function scheduleRetry(job: string, { failures }: Letter) {
+  await db.exec`UPDATE letters SET failures = failures + 1 WHERE job = ${job}`;
+  const delay = Math.min(RETRY_FIRST_SECONDS * 2 ** failures, RETRY_MAX_SECONDS);
+  await invokeAsync("{{name}}", { job }, { delay });
 }
 
 /** Adapt this request to the API of your mail service. */
@@ -58,6 +97,7 @@ async function send(to: string, subject: string, text: string) {
     method: "POST",
     headers: { Authorization: `Bearer ${key}`, "Content-Type": "application/json" },
     body: JSON.stringify({ to, subject, text }),
+    signal: AbortSignal.timeout(SEND_SECONDS * 1000),
   });
   // The response body is not logged, because it may quote the code.
   if (!response.ok) throw new Error(`the mail service returned ${response.status}`);

@@ -2,29 +2,10 @@
 //
 // The browser keeps the PKCE verifier while it visits the provider. `state` is derived from the verifier, so only the
 // browser that started a sign-in can finish it, and the server stores nothing in between.
-import { caller, db, env, secret, sql } from "orama";
-import {
-  hashed,
-  type Input,
-  isEmail,
-  randomToken,
-  reject,
-  sha256,
-  subjectOf,
-  type User,
-  userByEmail,
-} from "./security.ts";
-import { queueEmail } from "./mail.ts";
+import { env, secret } from "orama";
+import { type Identity, userOfIdentity } from "./identities.ts";
+import { hashed, type Input, randomToken, reject, sha256 } from "./security.ts";
 import { startSession } from "./sessions.ts";
-
-type Identity = {
-  /** The provider's permanent ID of the user. */
-  subject: string;
-  /** An address that the provider has verified, or "". */
-  email: string;
-  /** Whether the provider hosts the mailbox. Any other address may have a new owner since it was verified. */
-  trusted: boolean;
-};
 
 type Provider = {
   authorizeUrl: string;
@@ -41,8 +22,9 @@ const PROVIDERS: Record<string, Provider> = {
     async identify(accessToken) {
       const info = await get("https://openidconnect.googleapis.com/v1/userinfo", accessToken);
       const email = info.email_verified === true ? (info.email ?? "") : "";
-      // Google hosts Gmail and Workspace (`hd`) mailboxes.
-      return { subject: info.sub ?? "", email, trusted: email.endsWith("@gmail.com") || Boolean(info.hd) };
+      // Google hosts Gmail and Workspace (`hd`) mailboxes, and never gives a Gmail address to someone else.
+      const managed = Boolean(info.hd);
+      return { subject: info.sub ?? "", email, trusted: managed || email.endsWith("@gmail.com"), managed };
     },
   },
   github: {
@@ -54,7 +36,7 @@ const PROVIDERS: Record<string, Provider> = {
       type Address = { email: string; primary: boolean; verified: boolean };
       const addresses: Address[] = await get("https://api.github.com/user/emails?per_page=100", accessToken);
       const email = addresses.find(({ primary, verified }) => primary && verified)?.email ?? "";
-      return { subject: String(id ?? ""), email, trusted: false };
+      return { subject: String(id ?? ""), email, trusted: false, managed: false };
     },
   },
 };
@@ -120,34 +102,5 @@ export async function finishOAuth({ code, state, verifier }: Input) {
   }
   const identity = await provider.identify(access_token);
   if (!identity.subject) throw new Error(`${name} returned no user ID`);
-  const known = await db.first<User>`SELECT people.* FROM identities JOIN people ON id = person
-    WHERE provider = ${name} AND subject = ${identity.subject}`;
-  return startSession(known ?? (await link(name, identity)));
-}
-
-/** Links a new identity to the account with its address, which is created if necessary. */
-async function link(provider: string, identity: Identity) {
-  if (!isEmail(identity.email)) reject(403, "the provider has no verified email address for you");
-  const email = identity.email.toLowerCase();
-  const existing = await userByEmail(email);
-  // Anyone can sign up with another person's address and wait for the owner to move in (pre-hijacking). So an
-  // unconfirmed account is linked only for a caller who is logged in to it.
-  if (existing && !(existing.confirmed && identity.trusted) && caller().subject !== subjectOf(existing))
-    reject(409, "this address has an account: log in or reset its password, then link this provider");
-  const confirmed = Number(identity.trusted);
-  const [saved] = await db.transaction(
-    existing
-      ? sql`UPDATE people SET confirmed = max(confirmed, ${confirmed})
-          WHERE id = ${existing.id} AND email = ${email} AND password = ${existing.password} RETURNING *`
-      : sql`INSERT INTO people(email, password, confirmed) VALUES (${email}, '', ${confirmed})
-          ON CONFLICT DO NOTHING RETURNING *`,
-    // changes() is 0 if a concurrent request has created, reset or deleted the account.
-    sql`INSERT OR IGNORE INTO identities(provider, subject, person, after_confirmation)
-      SELECT ${provider}, ${identity.subject}, id, confirmed FROM people WHERE email = ${email} AND changes() = 1`,
-  );
-  const user = (saved.rows[0] as User | undefined) ?? reject(409, "the account has just changed; start again");
-  console.log(`linked ${provider}:`, subjectOf(user));
-  if (existing) await queueEmail(email, "sign-in method added");
-  else if (!confirmed) await queueEmail(email, "confirm");
-  return user;
+  return startSession(await userOfIdentity(name, identity));
 }

@@ -1,5 +1,5 @@
-// Input validation, the current user, token hashing and rate limits.
-import { cache, caller, db } from "orama";
+// Input validation, token hashing and rate limits.
+import { cache } from "orama";
 
 export const FIELDS = [
   "email",
@@ -14,9 +14,6 @@ export const FIELDS = [
 /** The JSON body of a request. Each route uses some of the fields. A missing field is "". */
 export type Input = Record<(typeof FIELDS)[number], string>;
 
-/** A row of the table `people`. `password` is a hash, or "" if the user has no password. */
-export type User = { id: number; email: string; password: string; confirmed: number };
-
 /** An error whose status and message are returned to the client. */
 export class Rejection extends Error {
   status: number;
@@ -28,17 +25,6 @@ export class Rejection extends Error {
 
 export function reject(status: number, message: string): never {
   throw new Rejection(status, message);
-}
-
-export const subjectOf = (user: User) => `user_${user.id}`;
-
-export const userByEmail = (email: string) => db.first<User>`SELECT * FROM people WHERE email = ${email}`;
-
-/** Returns the holder of the request's access token. */
-export async function currentUser() {
-  const id = /^user_([1-9]\d*)$/.exec(caller().subject ?? "")?.[1];
-  const user = id ? await db.first<User>`SELECT * FROM people WHERE id = ${id}` : undefined;
-  return user ?? reject(401, "log in again");
 }
 
 /** Accepts a bare ASCII address. Display names, comments and quotes would give one mailbox many accounts. */
@@ -56,7 +42,7 @@ export const sha256 = async (text: string) =>
 export const hashed = async (token: string) => (await sha256(token)).toHex();
 
 const RATE_WINDOW_SECONDS = 15 * 60;
-const counterKey = async (action: string, email: string) => `{{name}}:${action}:${await hashed(email)}`;
+const counterKey = async (action: string, email: string) => `{{name}}:${action}:${await hashed(email.toLowerCase())}`;
 
 /** Counts an action for an email address, and returns whether it exceeds the limit of the current window. */
 export async function overLimit(action: string, email: string, limit: number) {
@@ -67,6 +53,10 @@ export async function overLimit(action: string, email: string, limit: number) {
   });
   return count > limit;
 }
+
+/** Takes back one count of `overLimit`. */
+export const refundLimit = async (action: string, email: string) =>
+  cache.add(await counterKey(action, email), -1, { ttl: RATE_WINDOW_SECONDS }).catch(console.error);
 
 export const clearLimit = async (action: string, email: string) =>
   cache.delete(await counterKey(action, email)).catch(console.error);
