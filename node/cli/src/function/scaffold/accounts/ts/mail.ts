@@ -54,7 +54,8 @@ export async function queueEmail(person: number | null, email: string, purpose: 
 
 /** Sends a queued email, or schedules its retry. If this throws, the platform retries it. */
 export async function deliverEmail(job: string) {
-  const letter = await db.first<Letter>`SELECT * FROM letters WHERE job = ${job} AND ends > unixepoch()`;
+  const letter = await db.first<Letter>`SELECT letters.* FROM letters JOIN people ON id = person
+    WHERE job = ${job} AND ends > unixepoch()`;
   if (!letter) return;
   if (!(await overLimit(letter.purpose, letter.email, EMAILS_MAX))) {
     try {

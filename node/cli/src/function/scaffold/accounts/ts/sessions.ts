@@ -49,7 +49,7 @@ export async function renew({ session }: Input) {
       WHERE login = ${login} AND NOT used AND EXISTS (SELECT 1 FROM sessions WHERE hash = ${hash} AND NOT used)`,
     sql`INSERT INTO sessions(hash, person, login, began, ends)
       SELECT ${nextHash}, person, login, began, min(unixepoch() + ${IDLE_SECONDS}, began + ${MAX_SECONDS})
-      FROM sessions WHERE hash = ${hash} AND login = ${login} AND ends > unixepoch()`,
+      FROM sessions JOIN people ON id = person WHERE hash = ${hash} AND login = ${login} AND ends > unixepoch()`,
     sql`SELECT people.*, began FROM sessions JOIN people ON id = person
       WHERE hash = ${nextHash} AND ends > unixepoch()`,
   );
