@@ -1,13 +1,19 @@
 //! The `accounts` template. The same black-box scenarios run against its Go and TypeScript versions.
 
+mod addresses;
 mod app;
+mod imports;
+mod mail;
+mod mail_service;
 mod oauth;
+mod sequences;
 mod upgrade;
 
 use orama_tests::{Deploy, Node, Orama, guests};
 use serde_json::{Value, json};
 
 use app::{App, PASSWORD, credentials, text};
+use mail_service::Outage;
 
 /// Returns the subject of its caller's token.
 const CALLER: &str = r#"(module
@@ -59,7 +65,26 @@ async fn scenarios(language: &str) {
     let logs = app.logs_with("the mail service returned 503").await;
     // Only the code of the first scenario was logged, although the mail service quotes emails in its errors.
     assert_eq!(logs.matches("Your code is").count(), 1, "{logs}");
+
+    // The deadline of this email and its retry delay elapse during the next scenarios.
+    let hung_request = mail::service_hangs(&app).await;
+    mail::undelivered_emails_do_not_use_up_the_limit(&app).await;
+    mail::a_retry_keeps_the_delivered_code(&app).await;
+    addresses::a_user_changes_the_address(&app).await;
+    addresses::a_reset_cancels_a_change_of_address(&app).await;
+    addresses::a_user_logs_out_everywhere(&app).await;
+    addresses::adding_a_password_keeps_github(&app).await;
+    addresses::a_reassigned_address_opens_no_old_account(&app).await;
+    addresses::a_second_identity_is_not_linked_automatically(&app).await;
+    imports::addresses_compare_without_case(&app).await;
+    imports::supabase_users_log_in(&app).await;
     upgrade::an_old_database_is_migrated(&app, node.tenant("old").await).await;
+    upgrade::sessions_and_ids_are_kept(&app, node.tenant("recent").await).await;
+    // From here on, `people` no longer has the template's schema.
+    imports::replacing_people_gives_away_no_account(&app).await;
+    imports::rebuilding_people_keeps_revocation(&app).await;
+    sequences::accounts_stay_with_their_owners(&app).await;
+    mail::the_hung_email_is_retried(&app, hung_request).await;
 }
 
 async fn codes_are_logged_only_on_request(app: &App) {
@@ -78,6 +103,10 @@ async fn codes_are_logged_only_on_request(app: &App) {
 }
 
 async fn mail_outage_does_not_change_responses(app: &App) {
+    for purpose in ["confirm", "reset"] {
+        app.mail
+            .fail_next("outage@example.com", purpose, Outage::Unavailable);
+    }
     app.sign_up("outage@example.com").await;
     for email in ["outage@example.com", "nobody@example.com"] {
         let reply = app.post("/forgot", json!({"email": email})).await;
@@ -103,11 +132,13 @@ async fn users_sign_up_and_confirm(app: &App) {
     app.post("/confirm", confirm.clone()).await.expect(200);
     app.post("/confirm", confirm).await.expect(400);
     assert_eq!(app.me(&ada).await.json()["confirmed"], true);
-    app.exec("UPDATE letters SET ends = 1 WHERE person = 3")
-        .await;
     app.post("/confirm", json!({"code": first}))
         .await
         .expect(400);
+    let expired = app.reset_request("ada@example.com", "battery staple").await;
+    app.exec("UPDATE letters SET ends = 1 WHERE person = 3")
+        .await;
+    app.post("/reset", expired).await.expect(400);
 
     // Other functions identify her by the token, too.
     app.tenant
@@ -238,18 +269,23 @@ async fn a_reset_unlocks_and_revokes(app: &App) {
             .await
             .expect(200);
     }
-    let resets = "SELECT count(*) AS n FROM letters WHERE purpose = 'reset'
-        AND person = (SELECT max(id) FROM people)";
+    let resets =
+        "SELECT count(*) AS n FROM letters WHERE purpose = 'reset' AND email = 'di@example.com'";
+    app.await_count(&format!("{resets} AND job IS NOT NULL"), 0)
+        .await;
     assert_eq!(app.query(resets).await[0]["n"], 3);
     let older = app.code(email, "reset").await;
     let newer = app.code(email, "reset").await;
     let reset = |code: &str, password: &str| json!({"code": code, "password": password});
     app.post("/reset", reset(&newer, "short")).await.expect(400);
-    let new_login = app.post("/reset", reset(&newer, "battery staple")).await;
-    assert_eq!(
-        app.me(&new_login.expect(200).json()).await.json()["confirmed"],
-        true
-    );
+    // Only one of two concurrent requests can use the code.
+    let attempt = || app.post("/reset", reset(&newer, "battery staple"));
+    let mut replies = <[_; 2]>::from(tokio::join!(attempt(), attempt()));
+    replies.sort_by_key(|reply| reply.status);
+    let [winner, loser] = replies;
+    loser.expect(400);
+    let new_login = winner.expect(200).json();
+    assert_eq!(app.me(&new_login).await.json()["confirmed"], true);
     for code in [&older, &newer] {
         app.post("/reset", reset(code, "another password"))
             .await

@@ -1,18 +1,29 @@
 //! A deployed copy of the template, with a mock mail service and mock sign-in providers.
 
-use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_tests::{Orama, PATIENCE, Reply, Tenant, Upstream};
-use parking_lot::Mutex;
 use reqwest::{Client, Method};
+use ring::digest::{SHA256, digest};
 use serde_json::{Value, json};
 
+use super::mail_service::MailService;
 use super::oauth;
 
 pub const PASSWORD: &str = "correct horse";
+
+/// A test vector of Openwall's crypt_blowfish, and its password.
+pub const BCRYPT_HASH: &str = "$2a$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
+pub const BCRYPT_PASSWORD: &str = "U*U";
+
+/// The hash under which the template stores a token or a code.
+pub fn hashed(text: &str) -> String {
+    let hash = digest(&SHA256, text.as_bytes());
+    let bytes = hash.as_ref().iter();
+    bytes.map(|byte| format!("{byte:02x}")).collect()
+}
 
 pub fn credentials(email: &str) -> Value {
     json!({"email": email, "password": PASSWORD})
@@ -23,7 +34,7 @@ pub fn text<'a>(object: &'a Value, field: &str) -> &'a str {
     found.unwrap_or_else(|| panic!("no {field} in {object}"))
 }
 
-async fn eventually<T>(description: &str, find: impl AsyncFn() -> Option<T>) -> T {
+pub async fn eventually<T>(description: &str, find: impl AsyncFn() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {
         if let Some(found) = find().await {
@@ -38,31 +49,22 @@ pub struct App {
     pub tenant: Tenant,
     pub orama: Orama,
     pub dir: PathBuf,
-    services: Upstream,
-    inbox: Arc<Mutex<Vec<Value>>>,
+    services: Arc<Upstream>,
+    pub mail: Arc<MailService>,
     http: Client,
 }
 
 impl App {
     /// Creates the project, and deploys it unchanged.
     pub async fn create(tenant: Tenant, language: &str) -> Self {
-        let inbox = Arc::new(Mutex::new(Vec::new()));
-        let received = Arc::clone(&inbox);
-        let failed = Mutex::new(BTreeSet::new());
+        let mail = Arc::new(MailService::default());
+        let mail_service = Arc::clone(&mail);
         let services = Upstream::start(move |request| {
-            if request.line != "POST /send" {
-                return oauth::provider(request);
+            if request.line == "POST /send" {
+                mail_service.receive(request)
+            } else {
+                oauth::provider(request)
             }
-            assert_eq!(request.header("authorization"), "Bearer mail-key");
-            let email: Value = serde_json::from_str(&request.body).unwrap();
-            // The first attempt of each email to this address fails.
-            if email["to"] == "outage@example.com"
-                && failed.lock().insert(email["subject"].to_string())
-            {
-                return (503, request.body.clone());
-            }
-            received.lock().push(email);
-            (200, "{}".into())
         })
         .await;
         let orama = Orama::for_tenant(&tenant);
@@ -76,12 +78,26 @@ impl App {
             tenant,
             orama,
             dir,
-            services,
-            inbox,
+            services: Arc::new(services),
+            mail,
             http,
         };
         app.configure(&[]).await;
         app
+    }
+
+    /// Deploys the same build to another namespace, whose tables the caller creates.
+    pub async fn copy_to(&self, tenant: Tenant) -> Self {
+        let copy = Self {
+            orama: Orama::for_tenant(&tenant),
+            tenant,
+            dir: self.dir.clone(),
+            services: Arc::clone(&self.services),
+            mail: Arc::clone(&self.mail),
+            http: self.http.clone(),
+        };
+        copy.connect_services().await;
+        copy
     }
 
     /// Sets variables in function.yaml, whose last key is `env`, and deploys.
@@ -119,7 +135,8 @@ impl App {
 
     /// Sends a request with the access token of a login, or anonymously if `login` is null.
     async fn send(&self, login: &Value, method: Method, path: &str, body: String) -> Reply {
-        let url = format!("{}/v1/invoke/club/accounts{path}", self.tenant.url());
+        let namespace = &self.tenant.namespace;
+        let url = format!("{}/v1/invoke/{namespace}/accounts{path}", self.tenant.url());
         let mut request = self.http.request(method, url).body(body);
         if let Some(token) = login["token"].as_str() {
             request = request.bearer_auth(token);
@@ -184,25 +201,36 @@ impl App {
     }
 
     pub async fn query(&self, sql: &str) -> Value {
-        query(&self.tenant, sql).await
+        let body = json!({"sql": sql});
+        let reply = self.tenant.json(Method::POST, "/v1/rqlite/query", &body);
+        reply.await.expect(200).json()["items"].take()
     }
 
     /// Waits for an email, removes it from the inbox, and returns its text.
     pub async fn email(&self, to: &str, purpose: &str) -> String {
-        let subject = format!("Your account: {purpose}");
-        let is_expected = |email: &Value| email["to"] == to && email["subject"] == subject;
-        let email = eventually(&format!("{subject} to {to}"), async || {
-            let mut inbox = self.inbox.lock();
-            let at = inbox.iter().position(is_expected)?;
-            Some(inbox.remove(at))
-        })
-        .await;
-        text(&email, "text").to_owned()
+        let description = format!("{purpose} to {to}");
+        eventually(&description, async || self.mail.take(to, purpose)).await
     }
 
     pub async fn code(&self, to: &str, purpose: &str) -> String {
         let email = self.email(to, purpose).await;
         email.rsplit(' ').next().unwrap().to_owned()
+    }
+
+    /// Asks for a reset code, and returns the body for `/reset`.
+    pub async fn reset_request(&self, email: &str, password: &str) -> Value {
+        self.post("/forgot", json!({"email": email}))
+            .await
+            .expect(200);
+        json!({"code": self.code(email, "reset").await, "password": password})
+    }
+
+    /// Waits until a query of `count(*) AS n` returns this number.
+    pub async fn await_count(&self, sql: &str, count: u64) {
+        eventually(sql, async || {
+            (self.query(sql).await[0]["n"] == count).then_some(())
+        })
+        .await;
     }
 
     /// Waits until the function's log contains a text, and returns the log.
@@ -213,10 +241,4 @@ impl App {
         })
         .await
     }
-}
-
-pub async fn query(tenant: &Tenant, sql: &str) -> Value {
-    let body = json!({"sql": sql});
-    let reply = tenant.json(Method::POST, "/v1/rqlite/query", &body).await;
-    reply.expect(200).json()["items"].take()
 }

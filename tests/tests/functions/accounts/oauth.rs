@@ -70,8 +70,15 @@ pub fn provider(request: &RecordedRequest) -> (u16, String) {
     (status, body.to_string())
 }
 
-fn verified(id: u32, email: &str) -> Value {
+pub fn verified(id: u32, email: &str) -> Value {
     json!({"sub": id.to_string(), "email": email, "email_verified": true})
+}
+
+/// A user of Google Workspace.
+pub fn employee(id: u32, email: &str) -> Value {
+    let mut user = verified(id, email);
+    user["hd"] = json!(email.split_once('@').unwrap().1);
+    user
 }
 
 /// Starts a sign-in and consents as `user`. Returns the body for `/oauth/finish`.
@@ -94,12 +101,12 @@ async fn authorize(app: &App, provider: &str, mut user: Value) -> Value {
     json!({"code": code, "state": query["state"], "verifier": verifier})
 }
 
-async fn sign_in_as(app: &App, login: &Value, provider: &str, user: Value) -> Reply {
+pub async fn sign_in_as(app: &App, login: &Value, provider: &str, user: Value) -> Reply {
     let body = authorize(app, provider, user).await;
     app.post_as(login, "/oauth/finish", body).await
 }
 
-async fn sign_in(app: &App, provider: &str, user: Value) -> Reply {
+pub async fn sign_in(app: &App, provider: &str, user: Value) -> Reply {
     sign_in_as(app, &Value::Null, provider, user).await
 }
 

@@ -1,13 +1,35 @@
-//! The documented migration for copies of the template from before release 0.2.11.
+//! The documented migrations for older copies of the template.
 
-use orama_tests::{Orama, Tenant};
-use reqwest::Method;
-use serde_json::json;
+use orama_tests::Tenant;
+use serde_json::{Value, json};
 
-use super::app::{App, credentials, query, text};
+use super::app::{App, PASSWORD, hashed, text};
+use super::oauth::{employee, sign_in};
 
 const OLD_SCHEMA: &str = include_str!("schema-0.2.10.sql");
+const RECENT_SCHEMA: &str = include_str!("schema-0.2.17.sql");
 const UPGRADE: &str = include_str!("../../../../docs/guides/accounts-upgrade.sql");
+const SECOND_UPGRADE: &str = include_str!("../../../../docs/guides/accounts-upgrade-2.sql");
+
+fn write_migrations(app: &App, migrations: &[&str]) {
+    let dir = app.orama.home().join("migrations");
+    std::fs::create_dir(&dir).unwrap();
+    for (index, sql) in migrations.iter().enumerate() {
+        std::fs::write(dir.join(format!("{}.sql", index + 1)), sql).unwrap();
+    }
+}
+
+/// The template's tables with their columns, and its indexes and triggers.
+async fn schema(app: &App) -> Value {
+    app.query(
+        "SELECT object.name, iif(object.type = 'table', NULL, sql) AS sql,
+             field.name AS field, field.type, field.\"notnull\", field.pk
+         FROM sqlite_master AS object LEFT JOIN pragma_table_info(object.name) AS field
+         WHERE tbl_name IN ('people', 'last_user_id', 'identities', 'sessions', 'letters')
+         ORDER BY object.name, field.name",
+    )
+    .await
+}
 
 pub async fn an_old_database_is_migrated(app: &App, old: Tenant) {
     let ada = app
@@ -23,12 +45,9 @@ pub async fn an_old_database_is_migrated(app: &App, old: Tenant) {
          CREATE INDEX own ON people(joined);",
         text(&ada[0], "password")
     );
-    let orama = Orama::for_tenant(&old);
-    let migrations = orama.home().join("migrations");
-    std::fs::create_dir(&migrations).unwrap();
-    for (name, sql) in [("1.sql", OLD_SCHEMA), ("2.sql", &data), ("3.sql", UPGRADE)] {
-        std::fs::write(migrations.join(name), sql).unwrap();
-    }
+    let old = app.copy_to(old).await;
+    let orama = &old.orama;
+    write_migrations(&old, &[OLD_SCHEMA, &data, UPGRADE, SECOND_UPGRADE]);
     // The owner's index is not dropped silently.
     let failed = orama.run(&["db", "migrate"]).await;
     assert!(
@@ -38,24 +57,62 @@ pub async fn an_old_database_is_migrated(app: &App, old: Tenant) {
     orama.ok(&["db", "exec", "DROP INDEX own"]).await;
     orama.ok(&["db", "migrate"]).await;
 
-    let schema = "SELECT name, sql FROM sqlite_master
-        WHERE tbl_name NOT IN ('notes', 'authors') AND tbl_name NOT LIKE '%orama%' ORDER BY name";
-    assert_eq!(query(&old, schema).await, app.query(schema).await);
-    assert_eq!(query(&old, "SELECT * FROM sessions").await, json!([]));
+    assert_eq!(schema(&old).await, schema(app).await);
+    assert_eq!(old.query("SELECT * FROM sessions").await, json!([]));
     assert_eq!(
-        query(&old, "SELECT * FROM authors").await,
+        old.query("SELECT * FROM authors").await,
         json!([{"email": "ada@example.com"}])
     );
 
-    orama
-        .ok_in(&app.dir, &["function", "deploy", "--no-build"])
-        .await;
-    for (route, email) in [("login", "ada@example.com"), ("signup", "bob@example.com")] {
-        let path = format!("/v1/invoke/old/accounts/{route}");
-        old.json(Method::POST, &path, &credentials(email))
-            .await
-            .expect(200);
-    }
-    let ids = query(&old, "SELECT id FROM people ORDER BY id").await;
+    old.log_in("ada@example.com").await;
+    old.sign_up("bob@example.com").await;
+    let ids = old.query("SELECT id FROM people ORDER BY id").await;
     assert_eq!(ids, json!([{"id": 1}, {"id": 1_000_002}]));
+}
+
+pub async fn sessions_and_ids_are_kept(app: &App, recent: Tenant) {
+    let session = "5".repeat(64);
+    let code = "c".repeat(64);
+    // An import has lowered the counter, and left a session of user 9 behind. The owner has added a column.
+    let data = format!(
+        "PRAGMA foreign_keys = OFF;
+         ALTER TABLE people ADD COLUMN name TEXT;
+         INSERT INTO people(email, password, confirmed)
+             VALUES ('Abe@example.com', '', 1), ('bea@corp.example', '', 1), ('ABE@example.com', '', 0);
+         INSERT INTO identities VALUES ('google', '90', 2, 1);
+         INSERT INTO sessions(hash, person, login, ends)
+             VALUES ('{}', 1, '{}', unixepoch() + 3600), ('hash', 9, 'login', unixepoch() + 3600);
+         INSERT INTO letters(hash, person, purpose, ends) VALUES ('{}', 1, 'reset', unixepoch() + 3600);",
+        hashed(&session),
+        hashed(&session[..32]),
+        hashed(&code)
+    );
+    let recent = app.copy_to(recent).await;
+    write_migrations(&recent, &[RECENT_SCHEMA, &data, SECOND_UPGRADE]);
+    let failed = recent.orama.run(&["db", "migrate"]).await;
+    assert!(
+        failed.stderr.contains("addresses_that_differ_only_in_case"),
+        "{failed:?}"
+    );
+    recent.exec("DELETE FROM people WHERE id = 3").await;
+    recent.orama.ok(&["db", "migrate"]).await;
+
+    let abe = recent.renew(&json!({"session": session})).await;
+    let abe = abe.expect(200).json();
+    assert_eq!(recent.subject(&abe).await, "user_1");
+    let reset = json!({"code": code, "password": PASSWORD});
+    recent.post("/reset", reset).await.expect(200);
+    recent.renew(&abe).await.expect(401);
+    recent.log_in("abe@example.com").await;
+
+    // A colleague has got Bea's address, and Bea has not signed in since the upgrade.
+    for (id, email, subject) in [
+        (91, "bea@corp.example", "user_10"),
+        (90, "bea.new@corp.example", "user_2"),
+    ] {
+        let login = sign_in(&recent, "google", employee(id, email)).await;
+        let login = login.expect(200).json();
+        assert_eq!(recent.subject(&login).await, subject);
+        assert_eq!(recent.me(&login).await.json()["email"], email);
+    }
 }
