@@ -17,6 +17,9 @@
 -- `0 AS confirmed` in that case.
 
 -- If a check fails, nothing is imported. Fix or delete the rows in `supabase_users`, and run this file again.
+-- This query lists the addresses with two accounts:
+--     SELECT email FROM (SELECT email FROM people UNION ALL SELECT email FROM supabase_users)
+--     GROUP BY lower(email) HAVING count(*) > 1
 CREATE TABLE supabase_checks(
     addresses_with_two_accounts INTEGER CHECK (addresses_with_two_accounts = 0),
     -- Set such a password to NULL. Its user can then reset it.
