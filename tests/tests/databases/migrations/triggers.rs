@@ -38,6 +38,16 @@ async fn a_rebuild_without_its_trigger_is_rejected_with_the_statement_to_add() {
         .await;
     assert_eq!(project.value(TRIGGERS).await, 0);
 
+    let uses_people =
+        "CREATE TRIGGER touches AFTER INSERT ON sessions BEGIN DELETE FROM people; END;";
+    project.write("3.sql", &format!("{uses_people} {REBUILD}"));
+    project.rejects("drop that before the rebuild").await;
+    project.write(
+        "3.sql",
+        &format!("{uses_people} DROP TRIGGER touches; {REBUILD} {uses_people}"),
+    );
+    project.migrate().await;
+
     // A new database replays the same history without the flag.
     let empty = Project::new(&node, "empty").await;
     empty.write("0.sql", &format!("{TABLES} {TRIGGER}"));

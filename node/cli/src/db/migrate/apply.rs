@@ -27,6 +27,8 @@ const KEYS_OFF_ADVICE: &str = "if the file rebuilds a table, or was written for 
     it with `PRAGMA foreign_keys=OFF;`";
 const MAY_CASCADE: &str = "DROP TABLE may delete or change rows of a table that refers to it, which the cluster can tell \
     only once all its nodes run release 0.3.20";
+const DEPENDENT_ADVICE: &str = "if the file rebuilds a table that this view or trigger uses, drop that before the \
+    rebuild, and create it again afterwards";
 const TRIGGERS_ADVICE: &str = "to remove a trigger, add DROP TRIGGER to the file, or pass --allow-trigger-loss. To keep \
     it, add this after the rebuild:";
 
@@ -128,6 +130,8 @@ fn explain(error: CliError, name: &str, origins: &[Origin]) -> CliError {
         let end_of_names = failure.message.find('\n').unwrap_or(failure.message.len());
         let statements = failure.message.split_off(end_of_names);
         failure.advice = Some(format!("{TRIGGERS_ADVICE}{statements}"));
+    } else if failure.sql_kind() == Some(SqlErrorKind::BrokenDependent) {
+        failure.advice = Some(DEPENDENT_ADVICE.to_owned());
     } else if failure.is_from_foreign_key() {
         failure.advice = Some(KEYS_OFF_ADVICE.to_owned());
     }
