@@ -157,16 +157,19 @@ pub enum SqlRules {
     Migrations,
     /// A transaction may ask to keep `AUTOINCREMENT` counters and triggers. Since release 0.3.20.
     KeptCounters,
+    /// A statement may ask for [`RowFormat::TypedArrays`]. Since release 0.3.21.
+    DeclaredTypes,
 }
 
 impl SqlRules {
     /// The newest rules that this binary knows.
-    pub const NEWEST: Self = Self::KeptCounters;
+    pub const NEWEST: Self = Self::DeclaredTypes;
 
     /// The newest rules that a member of this version knows. Every member runs at least [`Release::OLDEST`], so earlier
     /// rules occur only in stored entries.
     pub fn known_by(version: &str) -> Self {
         match Release::from_version(version) {
+            release if release >= Release::WASI_ENV => Self::DeclaredTypes,
             release if release >= Release::KEPT_COUNTERS => Self::KeptCounters,
             release if release >= Release::MIGRATIONS => Self::Migrations,
             release if release >= Release::ADOPTION => Self::Adoption,
@@ -290,6 +293,8 @@ pub enum RowFormat {
     /// A JSON array per row, in which types stay distinct: BLOBs are `{"blob":"BASE64"}`, and infinities are `1e999`
     /// and `-1e999`. Columns keep their names even if they are equal.
     Arrays,
+    /// Like `Arrays`, but a REAL always has a fraction or an exponent, and each column has its declared type.
+    TypedArrays,
 }
 
 impl RowFormat {
@@ -297,12 +302,34 @@ impl RowFormat {
     /// gain a field. Releases before 0.2.13 reject every statement with a NUL, so they cannot misread it.
     pub const ARRAYS_PREFIX: char = '\0';
 
+    /// In [`Self::TypedArrays`], this separates a column's name from its declared type. No name contains it.
+    pub const TYPE_SEPARATOR: char = '\0';
+
+    /// What a statement begins with to ask for this format.
+    pub fn prefix(self) -> &'static str {
+        match self {
+            Self::Objects => "",
+            Self::Arrays => "\0",
+            Self::TypedArrays => "\0\0",
+        }
+    }
+
     /// The format that a statement asks for, and its text without the prefix.
     pub fn of(sql: &str) -> (Self, &str) {
-        match sql.strip_prefix(Self::ARRAYS_PREFIX) {
-            Some(sql) => (Self::Arrays, sql),
-            None => (Self::Objects, sql),
+        Self::under(SqlRules::NEWEST, sql)
+    }
+
+    /// Like [`Self::of`]. A prefix that the rules do not know stays in the text.
+    pub fn under(rules: SqlRules, sql: &str) -> (Self, &str) {
+        for (format, since) in [
+            (Self::TypedArrays, SqlRules::DeclaredTypes),
+            (Self::Arrays, SqlRules::ArrayRows),
+        ] {
+            if let Some(sql) = sql.strip_prefix(format.prefix()).filter(|_| rules >= since) {
+                return (format, sql);
+            }
         }
+        (Self::Objects, sql)
     }
 }
 
@@ -344,7 +371,8 @@ impl SessionState {
 /// Encoded rows.
 #[derive(Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Rows {
-    /// The names of the columns in order. For [`RowFormat::Objects`] each is unique: a second `a` is `a:1`.
+    /// The names of the columns in order. For [`RowFormat::Objects`] each is unique: a second `a` is `a:1`. For
+    /// [`RowFormat::TypedArrays`] each is followed by its type.
     pub columns: Vec<String>,
     /// A JSON array of rows; `[]` without rows.
     #[serde(with = "serde_bytes")]
@@ -471,7 +499,8 @@ mod tests {
             ("0.3.3", SqlRules::DurableObjects),
             ("0.3.16", SqlRules::Adoption),
             ("0.3.19", SqlRules::Migrations),
-            ("1.0.0", SqlRules::KeptCounters),
+            ("0.3.20", SqlRules::KeptCounters),
+            ("1.0.0", SqlRules::DeclaredTypes),
             ("dev", SqlRules::Search),
             ("", SqlRules::Search),
         ] {

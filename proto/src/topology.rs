@@ -119,6 +119,8 @@ gates! {
     LAST_ERROR = (0, 3, 19);
     /// Keeps `AUTOINCREMENT` counters and triggers in imports and migrations.
     KEPT_COUNTERS = (0, 3, 20);
+    /// Gives a module its `env` through WASI, and returns the declared types of columns.
+    WASI_ENV = (0, 3, 21);
 }
 
 impl Release {

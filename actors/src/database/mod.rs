@@ -348,8 +348,8 @@ impl Sql {
 
 /// Marks statements with the format of their rows.
 fn set_row_format<'a>(format: RowFormat, statements: impl Iterator<Item = &'a mut String>) {
-    if format == RowFormat::Arrays {
-        statements.for_each(|sql| sql.insert(0, RowFormat::ARRAYS_PREFIX));
+    if format != RowFormat::Objects {
+        statements.for_each(|sql| sql.insert_str(0, format.prefix()));
     }
 }
 

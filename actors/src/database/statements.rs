@@ -1,11 +1,11 @@
-//! Runs statements that are not marked as reads or writes, as D1's API requires. Rows are arrays.
+//! Runs statements that are not marked as reads or writes, as D1's API and Go's database/sql require.
 
 use std::time::Instant;
 
 use orama_cluster::{QueryResponse, SqlQuery, Written, first_word, sql_statements};
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
 use orama_proto::sql::{
-    OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome,
+    OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome, SqlRules,
 };
 
 use super::{Sql, SqlCaller};
@@ -59,7 +59,12 @@ impl Sql {
             Ok(split) => split,
             Err(error) => return ReadOrWrite::Read(Err(error)),
         };
-        let caller = caller.with_format(RowFormat::Arrays);
+        if caller.format == RowFormat::TypedArrays
+            && self.0.databases.rules() < SqlRules::DeclaredTypes
+        {
+            let message = "column types are available once all nodes run release 0.3.21";
+            return ReadOrWrite::Read(Err(SqlError::new(SqlCode::Unavailable, message)));
+        }
         let access = statements.iter().map(Access::from_query).max();
         if access != Some(Access::Write) {
             let queries = match access {

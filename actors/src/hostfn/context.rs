@@ -1,5 +1,8 @@
 //! Host functions that tell a function about its caller, the request and its environment variables.
 
+use std::time::Instant;
+
+use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::bytes::{name, return_bytes};
@@ -21,7 +24,18 @@ pub(crate) const FAMILY: &[Import<()>] = &[
     import!([no_effect, last_error: go rust js] bytes get_http_request() = http_request),
     // A value from `env` in `function.yaml`.
     import!([no_effect, last_error: go rust js] bytes get_env(name: Slice) = env),
+    // The microseconds until the timeout, or until the longest time that a long request may last.
+    import!([no_effect, never] get_time_left() -> i64 = time_left).since(Release::WASI_ENV),
 ];
+
+fn time_left(caller: &mut Caller<'_, Guest>) -> i64 {
+    let left = caller
+        .data()
+        .deadline
+        .at
+        .saturating_duration_since(Instant::now());
+    i64::try_from(left.as_micros()).unwrap_or(i64::MAX)
+}
 
 async fn caller_wallet(mut caller: Caller<'_, Guest>) -> HostResult {
     if !caller.data().in_call {

@@ -24,6 +24,9 @@ pub(crate) const FAMILY: &[Import] = &[
     // Writes an error to the log, and counts it as the failure of a WebSocket's handler. The socket stays open.
     import!([no_effect, never: go rust js] log_handler_failure(message: Slice) = handler_failure)
         .since(Release::LAST_ERROR),
+    // Sends stdout to the log for the rest of the invocation, with what was printed so far. It is for a command that
+    // sets an HTTP response.
+    import!([no_effect, never] log_stdout() = stdout).since(Release::WASI_ENV),
 ];
 
 #[derive(Clone, Copy)]
@@ -32,6 +35,10 @@ enum Line {
     Warning,
     Error,
     HandlerFailure,
+}
+
+fn stdout(caller: &mut Caller<'_, Guest>) {
+    caller.data_mut().send_stdout_to_log();
 }
 
 fn info(caller: &mut Caller<'_, Guest>, message: Slice) {

@@ -138,6 +138,8 @@ pub(crate) struct Guest {
     pub(crate) in_call: bool,
     /// Whether this run is the start-up for a snapshot, and not an invocation.
     pub(crate) becomes_snapshot: bool,
+    /// Whether the module gets the function's variables through WASI.
+    pub(crate) wants_env: bool,
 
     pub(crate) stdin: Bytes,
     pub(crate) stdin_read: usize,
@@ -223,6 +225,15 @@ impl Guest {
         }
     }
 
+    /// Like [`Self::log_output`], and for all later output too.
+    pub(crate) fn send_stdout_to_log(&mut self) {
+        if let Stdout::Result(output) = &self.stdout {
+            let mut lines = LineStream::new(LogLevel::Info);
+            lines.write(&output.bytes, &mut self.log);
+            self.stdout = Stdout::Log(lines);
+        }
+    }
+
     /// Whether its output comes before its HTTP response. Such a function may set a response only because it has a request.
     pub(crate) fn prefers_output(&self) -> bool {
         self.kind == InvocationKind::SocketFrame && !self.function.spec.options.raw_http_response
@@ -256,7 +267,9 @@ impl Guest {
         let memory = self.memory;
         let operations = std::mem::take(&mut self.operations);
         let stacks = std::mem::take(&mut self.stacks);
+        let wants_env = self.wants_env;
         *self = next;
+        self.wants_env = wants_env;
         self.stacks = stacks;
         self.operations = operations;
         self.account = account;
@@ -321,6 +334,7 @@ impl Guest {
             http_request: call.http_request,
             in_call: true,
             becomes_snapshot: false,
+            wants_env: false,
             stdin: call.input,
             stdin_read: 0,
             stdout,

@@ -82,6 +82,7 @@ pub(super) fn collect(
     let names = |statement: &Statement<'_>| match format {
         RowFormat::Objects => unique_column_names(statement),
         RowFormat::Arrays => column_names(statement),
+        RowFormat::TypedArrays => column_names_with_types(statement),
     };
     let mut result = Rows {
         json: b"[".to_vec(),
@@ -178,6 +179,15 @@ pub(super) fn bytes_of(rows: &Rows) -> usize {
 
 fn column_names(statement: &Statement<'_>) -> Vec<String> {
     statement.column_names().map(str::to_owned).collect()
+}
+
+/// A column that is an expression has an empty type.
+fn column_names_with_types(statement: &Statement<'_>) -> Vec<String> {
+    let describe = |column: rusqlite::Column<'_>| {
+        let declared = column.decl_type().unwrap_or_default();
+        format!("{}{}{declared}", column.name(), RowFormat::TYPE_SEPARATOR)
+    };
+    statement.columns().map(describe).collect()
 }
 
 /// The column names, with a number appended to duplicates.

@@ -52,6 +52,8 @@ const VERSION_ADOPTION: u8 = 16;
 const VERSION_MIGRATIONS: u8 = 17;
 /// Version of transactions under [`SqlRules::KeptCounters`].
 const VERSION_KEPT_COUNTERS: u8 = 18;
+/// Version of transactions under [`SqlRules::DeclaredTypes`].
+const VERSION_DECLARED_TYPES: u8 = 19;
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -158,6 +160,7 @@ fn rules(version: u8) -> Result<SqlRules, CommandError> {
         VERSION_ADOPTION => SqlRules::Adoption,
         VERSION_MIGRATIONS => SqlRules::Migrations,
         VERSION_KEPT_COUNTERS => SqlRules::KeptCounters,
+        VERSION_DECLARED_TYPES => SqlRules::DeclaredTypes,
         other => return Err(CommandError::Version(other)),
     })
 }
@@ -275,6 +278,7 @@ impl Stamper {
                 SqlRules::Adoption => VERSION_ADOPTION,
                 SqlRules::Migrations => VERSION_MIGRATIONS,
                 SqlRules::KeptCounters => VERSION_KEPT_COUNTERS,
+                SqlRules::DeclaredTypes => VERSION_DECLARED_TYPES,
             };
         }
     }

@@ -169,6 +169,7 @@ fn golden_entries() {
         (16, SqlRules::Adoption, "transaction-adoption"),
         (17, SqlRules::Migrations, "transaction-migrations"),
         (18, SqlRules::KeptCounters, "transaction-kept-counters"),
+        (19, SqlRules::DeclaredTypes, "transaction-declared-types"),
     ] {
         let mut transaction = transaction();
         transaction.ops[0].kind = OpKind::Own;

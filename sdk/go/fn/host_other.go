@@ -50,6 +50,10 @@ func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64 {
 	return onNode("db_transaction", at(ops, opsLen)).kept()
 }
 
+func dbTypedStatements(ops unsafe.Pointer, opsLen uint32) uint64 {
+	return onNode("db_typed_statements", at(ops, opsLen)).kept()
+}
+
 func durableAbort(message unsafe.Pointer, messageLen uint32) {
 	inTest("durable_abort", at(message, messageLen))
 }

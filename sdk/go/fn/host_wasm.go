@@ -37,6 +37,9 @@ func dbQueryV2(sql unsafe.Pointer, sqlLen uint32, args unsafe.Pointer, argsLen u
 //go:wasmimport env db_transaction
 func dbTransaction(ops unsafe.Pointer, opsLen uint32) uint64
 
+//go:wasmimport env db_typed_statements
+func dbTypedStatements(ops unsafe.Pointer, opsLen uint32) uint64
+
 //go:wasmimport env durable_abort
 func durableAbort(message unsafe.Pointer, messageLen uint32)
 

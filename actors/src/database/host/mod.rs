@@ -12,7 +12,8 @@ use std::time::Instant;
 
 use orama_cluster::{QueryResponse, SqlQuery, Written};
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
-use orama_proto::sql::{ReadOptions, Rows, SqlCode, SqlError, SqlOutcome};
+use orama_proto::sql::{ReadOptions, RowFormat, Rows, SqlCode, SqlError, SqlOutcome};
+use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::statements::exec_op;
@@ -28,7 +29,7 @@ use crate::runtime::memory::{Slice, split};
 use crate::runtime::slices;
 use crate::runtime::waits::WaitKind;
 
-use request::{finish, query_batch, start, statements, transaction};
+use request::{finish, query_batch, start, statements, transaction, typed_statements};
 pub use store::SqlStore;
 
 /// The maximum number of database errors logged per invocation, so that a retry loop cannot fill the function's log.
@@ -90,6 +91,9 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     import!([waits, in_result: go rust js_blocking] bytes db_query_batch(ops: Slice) = query_batch(store)),
     // Runs [statements of any kind](database-api.md#db_statements), and returns rows as arrays.
     import!([waits, in_result: js_blocking] bytes db_statements(ops: Slice) = statements(store)),
+    // Like `db_statements`, with [the columns' declared types](database-api.md#db_typed_statements).
+    import!([waits, in_result: go] bytes db_typed_statements(ops: Slice) = typed_statements(store))
+        .since(Release::WASI_ENV),
     // Starts [SQL as an operation](database-api.md#db_start-and-db_finish).
     import!([ticket, in_result: js] async db_start(kind: u32, ops: Slice) -> u32 = start(store)),
     // The result of the operation of `db_start`.
@@ -446,7 +450,11 @@ pub(crate) async fn call_natively(sql: &dyn SqlStore, call: NativeCall<'_>) -> N
             };
             database::batch_envelope(&read.await)
         }
-        ("db_statements", [request]) => {
+        (function @ ("db_statements" | "db_typed_statements"), [request]) => {
+            let caller = caller.with_format(match function {
+                "db_statements" => RowFormat::Arrays,
+                _ => RowFormat::TypedArrays,
+            });
             let result = match database::BatchRequest::parse(request) {
                 Ok(request) => {
                     sql.run_statements(caller, request.queries, request.read, deadline)

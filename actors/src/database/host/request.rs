@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use futures::future::{FutureExt, OptionFuture, poll_fn};
 use orama_cluster::{QueryResponse, Written};
-use orama_proto::sql::{OpKind, SqlCode, SqlError};
+use orama_proto::sql::{OpKind, RowFormat, SqlCode, SqlError};
 use tokio::sync::oneshot;
 use wasmtime::Caller;
 
@@ -33,12 +33,13 @@ const ALREADY_ENDED: u32 = 1;
 /// still yields to its timers and other operations.
 const OPERATION_EVERY: u32 = 32;
 
-/// The first argument of `db_start`.
+/// The first three are the values of `db_start`'s first argument.
 #[derive(Clone, Copy)]
 enum Kind {
     Queries = 0,
     Transaction = 1,
     Statements = 2,
+    TypedStatements,
 }
 
 enum Request {
@@ -67,7 +68,9 @@ impl Kind {
         match self {
             Self::Queries => Response::Queries(Err(error)),
             Self::Transaction => Response::Transaction(Err(error), Vec::new()),
-            Self::Statements => Response::Statements(ReadOrWrite::Read(Err(error))),
+            Self::Statements | Self::TypedStatements => {
+                Response::Statements(ReadOrWrite::Read(Err(error)))
+            }
         }
     }
 }
@@ -78,10 +81,15 @@ impl Request {
         kind: Kind,
         ops: Slice,
     ) -> Result<(Self, CallerContext), SqlError> {
+        let statements = |bytes: &[u8], format| {
+            BatchRequest::parse(bytes)
+                .map(|batch| Self::Statements(BatchRequest { format, ..batch }))
+        };
         let parse = |bytes: &[u8]| match kind {
             Kind::Queries => BatchRequest::parse(bytes).map(Self::Queries),
             Kind::Transaction => TransactionRequest::parse(bytes).map(Self::Transaction),
-            Kind::Statements => BatchRequest::parse(bytes).map(Self::Statements),
+            Kind::Statements => statements(bytes, RowFormat::Arrays),
+            Kind::TypedStatements => statements(bytes, RowFormat::TypedArrays),
         };
         let mut request = json(caller, ops, "the request", parse)?;
         let context = CallerContext::for_sql(caller.data_mut())
@@ -119,11 +127,19 @@ impl Request {
                 let kinds = ops.iter().map(|op| op.kind).collect();
                 Response::Transaction(store.execute(sql_caller, ops, deadline).await, kinds)
             }
-            Self::Statements(BatchRequest { queries, read, .. }) => Response::Statements(
-                store
-                    .run_statements(sql_caller, queries, read, deadline)
-                    .await,
-            ),
+            Self::Statements(BatchRequest {
+                queries,
+                read,
+                format,
+                ..
+            }) => {
+                let sql_caller = sql_caller.with_format(format);
+                Response::Statements(
+                    store
+                        .run_statements(sql_caller, queries, read, deadline)
+                        .await,
+                )
+            }
         }
     }
 }
@@ -187,6 +203,14 @@ pub(super) async fn transaction(caller: Caller<'_, Guest>, store: Store, ops: Sl
 
 pub(super) async fn statements(caller: Caller<'_, Guest>, store: Store, ops: Slice) -> HostResult {
     run_blocking(caller, store, Kind::Statements, ops).await
+}
+
+pub(super) async fn typed_statements(
+    caller: Caller<'_, Guest>,
+    store: Store,
+    ops: Slice,
+) -> HostResult {
+    run_blocking(caller, store, Kind::TypedStatements, ops).await
 }
 
 /// Returns 0 if nothing was started. The guest then calls the blocking function, which runs it or reports the error.

@@ -28,7 +28,7 @@ pub trait SqlStore: Send + Sync + 'static {
         deadline: Instant,
     ) -> Result<QueryResponse, SqlError>;
 
-    /// Runs statements as queries if none of them writes, and otherwise as a transaction. Rows are arrays.
+    /// Runs statements as queries if none of them writes, and otherwise as a transaction.
     async fn run_statements(
         &self,
         caller: SqlCaller<'_>,

@@ -7,7 +7,7 @@ use std::io::Write;
 
 use orama_cluster::{QueryResponse, Written};
 use orama_proto::limits::{SQL_ROWS_ALONE_MAX, SQL_ROWS_MAX};
-use orama_proto::sql::{OpDone, OpKind, Rows, SqlCode, SqlError, SqlOutcome};
+use orama_proto::sql::{OpDone, OpKind, RowFormat, Rows, SqlCode, SqlError, SqlOutcome};
 
 use crate::database::guest_message;
 
@@ -306,10 +306,23 @@ impl Object {
         }
     }
 
-    /// Writes the column names for array rows, and a `blobs` flag if any value is a BLOB.
+    fn texts(&mut self, key: &str, texts: &[impl serde::Serialize]) {
+        self.key(key);
+        let _ = serde_json::to_writer(&mut self.out, texts);
+    }
+
+    /// Writes the columns of array rows, and a `blobs` flag if any value is a BLOB.
     fn describe(&mut self, rows: &Rows) {
-        self.key("columns");
-        let _ = serde_json::to_writer(&mut self.out, &rows.columns);
+        let columns = rows.columns.iter();
+        let (names, types): (Vec<_>, Vec<_>) = columns
+            .map_while(|column| column.split_once(RowFormat::TYPE_SEPARATOR))
+            .unzip();
+        if types.is_empty() {
+            self.texts("columns", &rows.columns);
+        } else {
+            self.texts("columns", &names);
+            self.texts("types", &types);
+        }
         // This cannot match inside a string value, where the quotes would be escaped.
         const BLOB: &[u8] = b"{\"blob\":";
         if rows.json.windows(BLOB.len()).any(|bytes| bytes == BLOB) {

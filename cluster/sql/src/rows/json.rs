@@ -12,8 +12,8 @@ use rusqlite::types::ValueRef;
 pub(super) enum Encoder {
     /// The columns' names, ready to be written before each value.
     Objects(Vec<Vec<u8>>),
-    /// The number of columns.
-    Arrays(usize),
+    /// The number of columns, and the writer of a value.
+    Arrays(usize, fn(&mut Vec<u8>, ValueRef<'_>)),
 }
 
 impl Encoder {
@@ -27,7 +27,8 @@ impl Encoder {
         };
         match format {
             RowFormat::Objects => Self::Objects(columns.iter().enumerate().map(key).collect()),
-            RowFormat::Arrays => Self::Arrays(columns.len()),
+            RowFormat::Arrays => Self::Arrays(columns.len(), typed_value),
+            RowFormat::TypedArrays => Self::Arrays(columns.len(), exact_value),
         }
     }
 
@@ -49,10 +50,10 @@ impl Encoder {
                 }
                 out.push(b'}');
             }
-            Self::Arrays(columns) => {
+            Self::Arrays(columns, write) => {
                 for at in 0..*columns {
                     out.push(if at == 0 { b'[' } else { b',' });
-                    typed_value(out, row.get_ref(at)?);
+                    write(out, row.get_ref(at)?);
                     if out.len() > max {
                         return Ok(false);
                     }
@@ -78,6 +79,14 @@ fn typed_value(out: &mut Vec<u8>, typed: ValueRef<'_>) {
             out.extend_from_slice(infinity.as_bytes());
         }
         _ => value(out, typed),
+    }
+}
+
+/// Like [`typed_value`], but a whole REAL does not look like an INTEGER.
+fn exact_value(out: &mut Vec<u8>, exact: ValueRef<'_>) {
+    match exact {
+        ValueRef::Real(r) if r.is_finite() => text(out, format_args!("{r:?}")),
+        _ => typed_value(out, exact),
     }
 }
 

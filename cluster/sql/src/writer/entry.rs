@@ -90,11 +90,7 @@ pub(super) fn internal(
 /// Splits an op into row format, session and statement. A prefix that the rules do not support stays in the statement,
 /// which then fails.
 fn statement_of(op: &SqlOp, rules: SqlRules) -> (RowFormat, Option<SessionState>, &str) {
-    let (format, sql) = if rules >= SqlRules::ArrayRows {
-        RowFormat::of(&op.sql)
-    } else {
-        (RowFormat::Objects, &op.sql[..])
-    };
+    let (format, sql) = RowFormat::under(rules, &op.sql);
     let (session, sql) = if rules >= SqlRules::Sessions {
         SessionState::of(sql)
     } else {

@@ -118,7 +118,7 @@ pub(super) fn rows() -> Vec<Row> {
 }
 
 /// The host functions that are no call of all three SDKs, by the reason.
-const WITHOUT_ROW: [(&str, &str); 6] = [
+const WITHOUT_ROW: [(&str, &str); 7] = [
     (
         "no SDK binds them",
         "anon_fetch anyone_fetch cache_incr cache_set db_execute db_query function_invoke_last_error push_send",
@@ -126,7 +126,8 @@ const WITHOUT_ROW: [(&str, &str); 6] = [
     (
         "they only read the invocation, or write its log",
         "find_env get_caller_claim get_caller_jwt_subject get_caller_wallet get_compatibility get_env get_http_request
-         get_request_id get_trigger get_ws_client_id last_error log_error log_handler_failure log_info log_warn",
+         get_request_id get_time_left get_trigger get_ws_client_id last_error log_error log_handler_failure log_info
+         log_stdout log_warn",
     ),
     (
         "they send the response, which the tests of responses and reuse cover",
@@ -140,6 +141,7 @@ const WITHOUT_ROW: [(&str, &str); 6] = [
          service_reply tcp_send tcp_start web_call web_result websocket_accept_start websocket_pair websocket_pair_send
          websocket_release websocket_respond websocket_send websocket_start websocket_take",
     ),
+    ("it serves Go's database/sql", "db_typed_statements"),
     ("it needs a workflow run", "workflow_step"),
     (
         "they need a Durable Object",
