@@ -10,7 +10,6 @@ use orama_actors::runtime::{
     Call, Compiler, ModuleLimits, Outcome, PreparedModule, Runtime, RuntimeOptions, SlowLane, Start,
 };
 use orama_proto::function::{FunctionOptions, FunctionSpec, FunctionStatus, FunctionVersion};
-use orama_proto::gather::Program;
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::{ContentId, FunctionName, Namespace, RequestId, Timestamp};
@@ -123,7 +122,7 @@ impl Engine {
     /// # Errors
     /// The guest does not support snapshots.
     pub async fn take_snapshot(&self, guest: &Guest, wasm: Bytes) -> anyhow::Result<()> {
-        let program = Program::from(&*guest.function);
+        let program = guest.module.program(&guest.function);
         let wasm = async { Ok(wasm) };
         match self
             .runtime

@@ -23,6 +23,9 @@ pub use settings::{Compatibility, KnownOptions, ReadConsistency};
 use settings::{InvalidSetting, Range};
 pub use urls::FunctionUrls;
 
+/// A module with an export of this name gets its function's `env` as environment variables.
+pub const WANTS_ENV_EXPORT: &str = "orama_wants_env";
+
 /// The immutable settings of one version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FunctionSpec {

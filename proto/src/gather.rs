@@ -1,10 +1,12 @@
 //! Scatter-gather requests between nodes: for journal records, for whether a change is visible, and for whether a
 //! module is ready. Each message is a record of [`GATHER_VERSION`] (see [`crate::record`]).
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::function::FunctionVersion;
+use crate::record::{self, RecordError};
 use crate::{ContentId, FunctionName, Namespace, RequestId};
 
 /// The wire version of everything in this module except [`Program`].
@@ -12,6 +14,8 @@ pub const GATHER_VERSION: u8 = 1;
 /// The wire version of a [`Program`], which distinguishes it from a [`PrepareRequest`] to the same service. Since
 /// release 0.2.9.
 pub const SNAPSHOT_VERSION: u8 = 2;
+/// The wire version of a [`Program`] with variables. Since release 0.3.21.
+pub const SNAPSHOT_WITH_ENV_VERSION: u8 = 3;
 /// The maximum bytes of records in one response. It is below the journal's own result limit, so that truncation can be
 /// detected.
 pub const GATHER_MAX_BYTES: usize = 12 << 20;
@@ -61,19 +65,42 @@ pub struct PrepareRequest {
 }
 
 /// A module as run by one function. Snapshots are per program, because a guest sees the function's name as its program
-/// name. As a record of [`SNAPSHOT_VERSION`], it asks a node to respond once it has taken the snapshot or knows that
-/// there will be none.
+/// name, and may see its environment. As a request, it asks a node to respond once it has taken the snapshot or knows
+/// that there will be none.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Program {
     pub module: ContentId,
     pub function: FunctionName,
+    /// The variables that the module gets through WASI.
+    pub env: BTreeMap<String, String>,
 }
 
-impl From<&FunctionVersion> for Program {
-    fn from(version: &FunctionVersion) -> Self {
-        Self {
-            module: version.wasm_cid,
-            function: version.name.clone(),
+impl Program {
+    /// Encodes the request. Without variables, every release can read it.
+    pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
+        if self.env.is_empty() {
+            record::encode(SNAPSHOT_VERSION, &(self.module, &self.function))
+        } else {
+            record::encode(SNAPSHOT_WITH_ENV_VERSION, self)
+        }
+    }
+
+    /// Returns `None` for another kind of request.
+    pub fn decode(bytes: &[u8]) -> Result<Option<Self>, RecordError> {
+        match bytes.first() {
+            Some(&SNAPSHOT_VERSION) => {
+                let (module, function) = record::decode(SNAPSHOT_VERSION, bytes)?;
+                let env = BTreeMap::new();
+                Ok(Some(Self {
+                    module,
+                    function,
+                    env,
+                }))
+            }
+            Some(&SNAPSHOT_WITH_ENV_VERSION) => {
+                record::decode(SNAPSHOT_WITH_ENV_VERSION, bytes).map(Some)
+            }
+            _ => Ok(None),
         }
     }
 }
@@ -81,7 +108,21 @@ impl From<&FunctionVersion> for Program {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::record;
+
+    #[test]
+    fn only_a_program_with_variables_needs_the_newer_version() {
+        let mut program = Program {
+            module: ContentId::of(b"module"),
+            function: FunctionName::parse("f").unwrap(),
+            env: BTreeMap::new(),
+        };
+        for version in [SNAPSHOT_VERSION, SNAPSHOT_WITH_ENV_VERSION] {
+            let bytes = program.encode().unwrap();
+            assert_eq!(bytes[0], version);
+            assert_eq!(Program::decode(&bytes).unwrap().as_ref(), Some(&program));
+            program.env.insert("KEY".into(), "value".into());
+        }
+    }
 
     #[test]
     fn messages_round_trip() {

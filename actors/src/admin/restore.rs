@@ -137,6 +137,9 @@ impl Admin {
         {
             self.meta
                 .require_everywhere(self.runtime.release_needed(&module))?;
+            if module.wants_env {
+                self.meta.require_everywhere(Release::WASI_ENV)?;
+            }
         }
         let replication = blobs
             .replicate(id, Instant::now() + REPLICATION_TIMEOUT)

@@ -4,7 +4,9 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use super::Deployer;
+use super::prefetch;
 use super::publish::CONCURRENT_DEPLOYS_MAX;
+use crate::runtime::ModuleError;
 
 /// How often unused blobs and compiled modules are deleted.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(60 * 60);
@@ -31,9 +33,16 @@ impl Deployer {
         self.meta.catch_up().await.map_err(|error| error.message)?;
         let keep = self.meta.referenced_blobs();
         let compiled = self.runtime.erase(keep.clone()).await;
+        let snapshots = self.sweep_env_snapshots().await;
         let blobs = self.blobs.store().erase(keep, min_age).await;
-        compiled.map_err(|error| error.to_string())?;
+        compiled.and(snapshots).map_err(|error| error.to_string())?;
         blobs.map_err(|error| error.to_string())
+    }
+
+    /// Each change of `env` leaves a snapshot with the old values, while its module stays in use.
+    async fn sweep_env_snapshots(&self) -> Result<(), ModuleError> {
+        let current = prefetch::current(self.meta.active_functions());
+        self.runtime.sweep_env_snapshots(&current).await
     }
 
     /// Deletes blobs and compiled modules that no version refers to. No deploy runs on this node meanwhile,
@@ -54,6 +63,9 @@ impl Deployer {
         }
         let keep = self.meta.referenced_blobs();
         let compiled = self.runtime.sweep(keep.clone()).await;
+        if let Err(error) = self.sweep_env_snapshots().await {
+            tracing::warn!(%error, "unused snapshots could not be removed");
+        }
         match self.blobs.store().sweep(keep, min_age).await {
             Ok(blobs) => tracing::debug!(blobs, compiled, "unused modules removed"),
             Err(error) => tracing::warn!(%error, "unused blobs could not be removed"),

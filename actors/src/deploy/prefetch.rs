@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use futures::FutureExt;
 use orama_cluster::MetaStore;
 use orama_proto::function::FunctionVersion;
-use orama_proto::gather::Program;
 use orama_proto::{ContentId, FunctionName, Namespace};
 use tokio::task::JoinSet;
 
@@ -126,11 +125,10 @@ async fn sleep_until(at: Option<Instant>) {
 async fn snapshot(deployer: Weak<Deployer>, function: Arc<FunctionVersion>) {
     if let Some(deployer) = deployer.upgrade()
         && let Some(module) = deployer.runtime.loaded(&function.wasm_cid)
-        && module.starts.get(&function.name).is_none()
+        && let program = module.program(&function)
+        && module.starts.get(&program).is_none()
     {
-        deployer
-            .take_snapshot(module, Program::from(&*function))
-            .await;
+        deployer.take_snapshot(module, program).await;
     }
 }
 
@@ -148,7 +146,7 @@ async fn run_job(deployer: Weak<Deployer>, job: Job) -> (Job, Option<String>) {
             let module = loaded.map_err(|error| error.to_string())?;
             for function in &job.warm {
                 // Load a snapshot from before the restart, so that the first invocation can use it.
-                let program = Program::from(&**function);
+                let program = module.program(function);
                 if wants_snapshot(&function.spec) && deployer.runtime.has_snapshot(&program) {
                     deployer.take_snapshot(module.clone(), program).await;
                 }
@@ -186,9 +184,8 @@ fn needed_modules(meta: &MetaStore, is_single_node: bool) -> Vec<Job> {
     jobs
 }
 
-/// The distinct modules of each function's latest active version and canary, newest first. Those with Durable Object
-/// classes precede all others, because an object cannot be forwarded to a node that has its module.
-fn modules_to_warm(versions: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
+/// Each function's latest version and canary.
+pub(super) fn current(versions: Vec<Arc<FunctionVersion>>) -> Vec<Arc<FunctionVersion>> {
     let mut latest: HashMap<(Namespace, FunctionName, bool), Arc<FunctionVersion>> = HashMap::new();
     for function in versions {
         let is_canary = function.is_canary();
@@ -200,7 +197,13 @@ fn modules_to_warm(versions: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job
             latest.insert(key, function);
         }
     }
-    let mut latest: Vec<_> = latest.into_values().collect();
+    latest.into_values().collect()
+}
+
+/// The distinct modules of the current versions, newest first. Those with Durable Object classes precede all others,
+/// because an object cannot be forwarded to a node that has its module.
+fn modules_to_warm(versions: Vec<Arc<FunctionVersion>>, limit: usize) -> Vec<Job> {
+    let mut latest = current(versions);
     latest.sort_by_key(|f| {
         let runs_objects = !f.is_canary() && !f.spec.options.durable_objects.is_empty();
         (std::cmp::Reverse((runs_objects, f.created_at)), f.wasm_cid)

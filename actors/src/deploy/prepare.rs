@@ -22,7 +22,7 @@ use orama_proto::api::LateNode;
 use orama_proto::command::MetaCommand;
 use orama_proto::durable_objects::AppliedClassChanges;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
-use orama_proto::gather::{GATHER_VERSION, PrepareRequest, Program, SNAPSHOT_VERSION};
+use orama_proto::gather::{GATHER_VERSION, PrepareRequest, Program};
 use orama_proto::record::{self, RecordError};
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, FunctionName, NodeId, RequestId};
@@ -32,7 +32,7 @@ use super::Deployer;
 use super::classes::{ClassUpdate, note_changes};
 use crate::errors;
 use crate::metadata::unconfirmed_trigger_warning;
-use crate::runtime::{Compile, wants_snapshot};
+use crate::runtime::{Compile, Runtime, wants_snapshot};
 
 /// How long a node may take to prepare a module, or its snapshot.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -43,13 +43,17 @@ const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone)]
 pub(super) struct Preparation {
     module: ContentId,
-    /// The function whose snapshot is wanted.
-    snapshot: Option<FunctionName>,
+    /// The program whose snapshot is wanted. It has all of the function's variables until the module is known.
+    snapshot: Option<Program>,
 }
 
 impl Preparation {
     pub(super) fn new(module: ContentId, function: &FunctionName, spec: &FunctionSpec) -> Self {
-        let snapshot = wants_snapshot(spec).then(|| function.clone());
+        let snapshot = wants_snapshot(spec).then(|| Program {
+            module,
+            function: function.clone(),
+            env: spec.env_vars.clone(),
+        });
         Self { module, snapshot }
     }
 
@@ -64,10 +68,17 @@ impl Preparation {
         Self { module, snapshot }
     }
 
-    fn program(&self) -> Option<Program> {
-        let module = self.module;
-        let function = self.snapshot.clone()?;
-        Some(Program { module, function })
+    /// What a deploy waits for, once this node has loaded the module.
+    fn awaited(&self, runtime: &Runtime) -> Self {
+        let mut snapshot = self
+            .snapshot
+            .clone()
+            .filter(|_| !runtime.defers_snapshots());
+        let wants_env = runtime.loaded(&self.module).is_some_and(|it| it.wants_env);
+        if let Some(program) = snapshot.as_mut().filter(|_| !wants_env) {
+            program.env.clear();
+        }
+        Self { snapshot, ..*self }
     }
 
     async fn module_on(&self, mesh: &Mesh, node: NodeId) -> Result<(), String> {
@@ -81,8 +92,8 @@ impl Preparation {
     }
 
     async fn snapshot_on(&self, mesh: &Mesh, node: NodeId) {
-        if let Some(program) = self.program()
-            && let Err(why) = call(mesh, node, record::encode(SNAPSHOT_VERSION, &program)).await
+        if let Some(program) = &self.snapshot
+            && let Err(why) = call(mesh, node, program.encode()).await
         {
             // The node is still ready: its invocations start without a snapshot.
             tracing::debug!(%node, why, "a snapshot was not waited for");
@@ -241,6 +252,7 @@ impl Deployer {
             name: self.cluster.name().to_owned(),
             prepared: self.load_module(preparation.module).await,
         };
+        let preparation = &preparation.awaited(&self.runtime);
         let Some(mesh) = self.cluster.mesh() else {
             self.prepare_local_snapshot(preparation).await;
             return vec![local];
@@ -290,7 +302,7 @@ impl Deployer {
     }
 
     async fn prepare_local_snapshot(&self, preparation: &Preparation) {
-        if let Some(program) = preparation.program() {
+        if let Some(program) = preparation.snapshot.clone() {
             // If the snapshot times out, publish the version without it.
             let _ = timeout(PREPARE_TIMEOUT, self.prepare_snapshot(program)).await;
         }
@@ -374,8 +386,7 @@ pub(super) fn serve(deployer: &Arc<Deployer>) {
 }
 
 async fn respond(deployer: Arc<Deployer>, call: Incoming) -> Result<Bytes, Declined> {
-    if call.body.first() == Some(&SNAPSHOT_VERSION) {
-        let program = record::decode(SNAPSHOT_VERSION, &call.body)?;
+    if let Some(program) = Program::decode(&call.body)? {
         if deployer.cluster.is_worker() {
             deployer.fetch_snapshot(program).await;
         } else {

@@ -120,6 +120,9 @@ impl Deployer {
             .map_err(errors::module_at_deploy)?;
         self.meta
             .require_everywhere(self.runtime.release_needed(&module))?;
+        if spec.is_some_and(|spec| !module.env(spec).is_empty()) {
+            self.meta.require_everywhere(Release::WASI_ENV)?;
+        }
         if self.store_blob(wasm, REPLICATION_TIMEOUT).await? == cid {
             Ok(cid)
         } else {

@@ -31,7 +31,7 @@ impl Deployer {
                 reason: variable_read.map(|name| format!("its top level reads {name}")),
             };
         }
-        let start = module.and_then(|module| module.starts.get(&function.name));
+        let start = module.and_then(|module| module.starts.get(&module.program(function)));
         match start {
             _ if function.spec.options.snapshot == Some(false) => {
                 without_snapshot("it is deployed with `snapshot: false`".into())
@@ -119,7 +119,7 @@ impl Deployer {
 
     /// Builds a snapshot, or loads it from disk. The work continues if the caller is cancelled.
     pub(super) async fn take_snapshot(&self, module: Arc<PreparedModule>, program: Program) {
-        let start = module.starts.get(&program.function);
+        let start = module.starts.get(&program);
         if start.is_some_and(|start| start.is_settled()) {
             return;
         }
@@ -164,7 +164,7 @@ pub(super) async fn run(deployer: Weak<Deployer>, mut requests: mpsc::Receiver<S
             deployer.runtime.postpone_snapshot(&request);
             continue;
         }
-        let program = Program::from(&*request.function);
+        let program = request.module.program(&request.function);
         deployer.take_snapshot(request.module, program).await;
     }
 }

@@ -42,15 +42,14 @@ impl Deployer {
     async fn warm_worker(&self) {
         let mut to_compile = Vec::new();
         for function in self.functions_in_use().await {
-            if self
+            if let Ok(module) = self
                 .modules
                 .prefetch(function.wasm_cid, Compile::Never)
                 .await
-                .is_ok()
             {
                 self.metrics.prefetched.with_label_values(&["loaded"]).inc();
                 if wants_snapshot(&function.spec) {
-                    self.fetch_snapshot(Program::from(&*function)).await;
+                    self.fetch_snapshot(module.program(&function)).await;
                 }
             } else if cannot_be_forwarded(&function) {
                 to_compile.push(function.wasm_cid);

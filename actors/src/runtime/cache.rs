@@ -2,7 +2,8 @@
 //! again.
 //!
 //! `compiled/<fingerprint>/<cid>.cwasm` holds the machine code, and `<cid>.check` its length and checksum,
-//! which is written after it. The files of a snapshot begin with `<cid>-` and a hash of the function's name.
+//! which is written after it. The files of a snapshot begin with `<cid>-` and a hash of the function's name,
+//! and of its variables if it has any.
 //! An empty `<cid>.script` marks the state of a script.
 //! The fingerprint stands for everything that machine code depends on (wasmtime's version, the engine's
 //! settings, the CPU's features), so that files of another engine are never read. A file that does not
@@ -18,7 +19,8 @@ use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
-use orama_proto::{ContentId, FunctionName, record};
+use orama_proto::gather::Program;
+use orama_proto::{ContentId, record};
 use serde::{Deserialize, Serialize};
 use wasmtime::{Engine, Module};
 use xxhash_rust::xxh3::Xxh3;
@@ -38,6 +40,8 @@ const SCRIPT: &str = "script";
 const TEMPORARY: &str = "tmp";
 /// Separates a module's content id from the name of its snapshot.
 const SNAPSHOT: char = '-';
+/// The file name suffix of a snapshot that holds environment variables.
+const WITH_ENV: &str = "-env";
 const FUNCTIONS: &str = "functions";
 /// The file name suffix of a script engine.
 const ENGINE: &str = "-engine";
@@ -65,7 +69,7 @@ pub(crate) struct Compiled {
 }
 
 /// The name of machine code: of a module, or of its snapshot for a function.
-#[derive(Debug, Clone, PartialEq, Eq, derive_more::Display)]
+#[derive(Debug, Clone, PartialEq, Eq, Hash, derive_more::Display)]
 pub(crate) struct CodeName(String);
 
 impl CodeName {
@@ -78,9 +82,19 @@ impl CodeName {
         Self(format!("{code}{ENGINE}"))
     }
 
-    pub(crate) fn snapshot(cid: &ContentId, function: &FunctionName) -> Self {
-        let function = xxhash_rust::xxh3::xxh3_128(function.as_str().as_bytes());
-        Self(format!("{cid}{SNAPSHOT}{function:032x}"))
+    pub(crate) fn snapshot(program: &Program) -> Self {
+        let Program {
+            module,
+            function,
+            env,
+        } = program;
+        if env.is_empty() {
+            let function = xxhash_rust::xxh3::xxh3_128(function.as_str().as_bytes());
+            return Self(format!("{module}{SNAPSHOT}{function:032x}"));
+        }
+        // Namespaces share modules, so none may be able to choose variables that collide with another's.
+        let settings = ContentId::of(serde_json::json!([function, env]).to_string().as_bytes());
+        Self(format!("{module}{SNAPSHOT}{settings}{WITH_ENV}"))
     }
 
     /// A module's individually compiled functions, which are kept until its snapshot is compiled.
@@ -99,9 +113,10 @@ pub(crate) enum Cached {
     Incompatible(String),
 }
 
-/// The directory of compiled modules that fit this engine.
+/// The directory of compiled modules that fit this node's engines.
 pub(crate) struct Cache {
     dir: PathBuf,
+    engines: Vec<Engine>,
     pub(crate) fingerprint: String,
 }
 
@@ -109,11 +124,11 @@ impl Cache {
     /// Opens the directory, and deletes files of other engines and of interrupted writes.
     pub(crate) fn open(
         root: &Path,
-        engine: &Engine,
+        engines: Vec<Engine>,
         tuning: Tuning,
         is_shared: bool,
     ) -> io::Result<Self> {
-        let name = fingerprint(engine, tuning, is_shared);
+        let name = fingerprint(&engines, tuning, is_shared);
         let dir = root.join(&name);
         DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
         for entry in fs::read_dir(root)? {
@@ -132,6 +147,7 @@ impl Cache {
         }
         Ok(Self {
             dir,
+            engines,
             fingerprint: name,
         })
     }
@@ -146,7 +162,7 @@ impl Cache {
     }
 
     /// Maps a compiled module after checking it against its record.
-    pub(crate) fn load(&self, engine: &Engine, name: &CodeName) -> io::Result<Cached> {
+    pub(crate) fn load(&self, name: &CodeName) -> io::Result<Cached> {
         let (Some(check), Some(mut code)) = (
             open(&self.path(name, CHECK))?,
             open(&self.path(name, CODE))?,
@@ -156,7 +172,7 @@ impl Cache {
             return Ok(Cached::Absent);
         };
         let rejected = match verify(check, &mut code) {
-            Ok(Check { metadata, .. }) => match map(engine, code) {
+            Ok(Check { metadata, .. }) => match self.map(&code) {
                 Ok(module) => return Ok(Cached::Module(Compiled { module, metadata })),
                 Err(e) => Cached::Incompatible(format!("{e:#}")),
             },
@@ -165,6 +181,18 @@ impl Cache {
         };
         self.remove(name)?;
         Ok(rejected)
+    }
+
+    /// Maps machine code with the engine that it was compiled for. The others reject it.
+    fn map(&self, code: &File) -> Result<Module, wasmtime::Error> {
+        let mut first_error = None;
+        for engine in &self.engines {
+            match map(engine, code.try_clone()?) {
+                Ok(module) => return Ok(module),
+                Err(error) => first_error = first_error.or(Some(error)),
+            }
+        }
+        Err(first_error.unwrap_or_else(|| wasmtime::Error::msg("there is no engine")))
     }
 
     /// Reads a file after checking it against its record, and deletes it. `None` when it is missing or damaged.
@@ -286,6 +314,23 @@ impl Cache {
         }
         Ok(removed)
     }
+
+    /// Deletes the snapshots with environment variables that are not in `keep`.
+    pub(crate) fn sweep_env_snapshots(&self, keep: &HashSet<CodeName>) -> io::Result<()> {
+        for entry in fs::read_dir(&self.dir)? {
+            let path = entry?.path();
+            let name = CodeName(
+                path.file_stem()
+                    .unwrap_or_default()
+                    .to_string_lossy()
+                    .into_owned(),
+            );
+            if name.0.ends_with(WITH_ENV) && !keep.contains(&name) {
+                self.remove(&name)?;
+            }
+        }
+        Ok(())
+    }
 }
 
 fn open(path: &Path) -> io::Result<Option<File>> {
@@ -349,7 +394,7 @@ fn map(engine: &Engine, code: File) -> Result<Module, wasmtime::Error> {
     unsafe { Module::deserialize_open_file(engine, code) }
 }
 
-fn fingerprint(engine: &Engine, tuning: Tuning, is_shared: bool) -> String {
+fn fingerprint(engines: &[Engine], tuning: Tuning, is_shared: bool) -> String {
     let mut hash = Xxh3::new();
     FORMAT.hash(&mut hash);
     // A production node must not run the code that `orama dev` left in its directory.
@@ -364,7 +409,9 @@ fn fingerprint(engine: &Engine, tuning: Tuning, is_shared: bool) -> String {
     if let Some(salt) = std::env::var_os("TEST_ORAMA_FINGERPRINT") {
         salt.hash(&mut hash);
     }
-    engine.precompile_compatibility_hash().hash(&mut hash);
+    for engine in engines {
+        engine.precompile_compatibility_hash().hash(&mut hash);
+    }
     format!("{:032x}", hash.digest128())
 }
 

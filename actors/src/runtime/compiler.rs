@@ -16,7 +16,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use orama_proto::FunctionName;
+use orama_proto::gather::Program;
 use orama_proto::limits::MIB;
 use rustix::process::{Pid, Signal};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWriteExt};
@@ -27,7 +27,7 @@ use wasmtime::Engine;
 use super::compiled_functions::WORTH_KEEPING_BYTES;
 use super::compiler_cpus::{CpuShares, Threads};
 use super::compiler_process::{
-    CODE_MAX_BYTES, COMPILE_ARGUMENT, COMPILE_TIMEOUT, EXIT_REJECTED, MEMORY_LIMIT, QUICKLY, Task,
+    CODE_MAX_BYTES, COMPILE_ARGUMENT, COMPILE_TIMEOUT, EXIT_REJECTED, MEMORY_LIMIT, Task,
     split_off_functions,
 };
 use super::engine::Tuning;
@@ -91,10 +91,10 @@ impl Compiler {
         }
     }
 
-    pub(super) fn for_fast_code(&self) -> Self {
+    pub(super) fn tuned_for(&self, tuning: Tuning) -> Self {
         match self {
             Self::InProcess => Self::InProcess,
-            Self::Child(program, _) => Self::Child(program.clone(), Tuning::FastCode),
+            Self::Child(program, _) => Self::Child(program.clone(), tuning),
         }
     }
 
@@ -102,25 +102,30 @@ impl Compiler {
     pub(super) async fn suspend(
         &self,
         wasm: Bytes,
-        name: &FunctionName,
+        program: &Program,
         start_up: StartUp,
         seed: u64,
         memory: &Arc<Holder>,
     ) -> Result<Vec<Frame>, ModuleError> {
         match self {
-            Self::InProcess => {
-                snapshot::suspend(&wasm, name, start_up, seed).map_err(|reason| rejected(&reason))
-            }
-            Self::Child(program, tuning) => {
-                let task = Task::Suspend(name.clone(), start_up, seed);
-                let child = with_memory(program, *tuning, &task, &[], &wasm, memory);
+            Self::InProcess => snapshot::suspend(&wasm, program, start_up, seed)
+                .map_err(|reason| rejected(&reason)),
+            Self::Child(binary, tuning) => {
+                let program = serde_json::to_vec(program).map_err(failed)?;
+                let task = Task::Suspend {
+                    program_bytes: program.len(),
+                    start_up,
+                    seed,
+                };
+                let child = with_memory(binary, *tuning, &task, &program, &wasm, memory);
                 let (frames, _memory) = child.await?;
                 serde_json::from_slice(&frames).map_err(failed)
             }
         }
     }
 
-    /// Compiles a module, and keeps its functions for its snapshot if it is large.
+    /// Compiles a module, and keeps its functions for its snapshot if it is large. In development, nobody waits for the
+    /// snapshot.
     pub(super) async fn compile(
         &self,
         engine: &Engine,
@@ -128,7 +133,9 @@ impl Compiler {
         memory: &Arc<Holder>,
     ) -> Result<MachineCode, ModuleError> {
         match self {
-            Self::Child(program, tuning) if wasm.len() >= WORTH_KEEPING_BYTES => {
+            Self::Child(program, tuning @ Tuning::FastCode)
+                if wasm.len() >= WORTH_KEEPING_BYTES =>
+            {
                 let compiling =
                     with_memory(program, *tuning, &Task::CompileAndKeep, &[], &wasm, memory);
                 let (mut code, _memory) = compiling.await?;
@@ -199,7 +206,7 @@ async fn with_memory(
     program: &Path,
     tuning: Tuning,
     task: &Task,
-    functions: &[u8],
+    preamble: &[u8],
     wasm: &[u8],
     memory: &Arc<Holder>,
 ) -> Result<(Vec<u8>, Option<Reservation>), ModuleError> {
@@ -212,6 +219,7 @@ async fn with_memory(
     };
     let mut wanted_bytes = usual_memory(threads, wasm.len());
     let task = serde_json::to_string(task).map_err(failed)?;
+    let tuning = serde_json::to_string(&tuning).map_err(failed)?;
     loop {
         let Ok(reserved) = timeout(MEMORY_TIMEOUT, memory.wait_for(wanted_bytes)).await else {
             memory.count_rejection();
@@ -220,9 +228,8 @@ async fn with_memory(
         let untouched = UNTOUCHED + UNTOUCHED_PER_THREAD * threads.total();
         let limit = (reserved.bytes() + untouched).to_string();
         let mut command = Command::new(program);
-        command.args([COMPILE_ARGUMENT, &limit, &task]);
-        command.args((tuning == Tuning::FastCompilation).then_some(QUICKLY));
-        match in_child(command, &[functions, wasm], threads, COMPILE_WAIT).await {
+        command.args([COMPILE_ARGUMENT, &limit, &task, &tuning]);
+        match in_child(command, &[preamble, wasm], threads, COMPILE_WAIT).await {
             Ok(output) => return Ok((output, Some(reserved))),
             // Tried again, unless it already had the fewest threads and the most memory that the node has.
             Err(ModuleError::NoMemory)

@@ -1,13 +1,12 @@
 //! The child process in which a node compiles (see `compiler.rs`).
 //!
-//! Its arguments are its limit of memory, its [`Task`], and perhaps [`QUICKLY`]. It reads the module from stdin, and
+//! Its arguments are its limit of memory, its [`Task`], and its [`Tuning`]. It reads the module from stdin, and
 //! writes its result to stdout and errors to stderr.
 
 use std::io::{Read, Write};
 use std::sync::Arc;
 use std::time::Duration;
 
-use orama_proto::FunctionName;
 use orama_proto::limits::{MIB, WASM_MAX_BYTES};
 use rustix::process::{Resource, Rlimit, setrlimit};
 use serde::{Deserialize, Serialize};
@@ -18,8 +17,6 @@ use super::snapshot::{self, StartUp};
 
 /// The argument that makes this program compile one module and exit.
 pub const COMPILE_ARGUMENT: &str = "compile-module";
-/// The argument for [`Tuning::FastCompilation`].
-pub(super) const QUICKLY: &str = "quickly";
 /// The CPU time of one compilation.
 pub(super) const COMPILE_TIMEOUT: Duration = Duration::from_secs(120);
 /// The maximum memory for one compilation, if the node has that much.
@@ -39,8 +36,13 @@ pub(super) enum Task {
     CompileAndKeep,
     /// Like `Compile`, but stdin starts with this many bytes of cached [`CompiledFunctions`].
     CompileAgain(usize),
-    /// Runs the module with this function name and seed to the end of its start-up, and writes its call stack.
-    Suspend(FunctionName, StartUp, u64),
+    /// Runs a program to the end of its start-up, and writes its call stack.
+    Suspend {
+        /// stdin starts with the program, as JSON. Other users of the machine can read arguments.
+        program_bytes: usize,
+        start_up: StartUp,
+        seed: u64,
+    },
 }
 
 /// Runs the child process. Returns its exit code.
@@ -51,11 +53,13 @@ pub fn compile_stdin() -> u8 {
     let task = args
         .next()
         .and_then(|task| serde_json::from_str(&task).ok());
-    let tuning = match args.next().as_deref() {
-        Some(QUICKLY) => Tuning::FastCompilation,
-        _ => Tuning::FastCode,
-    };
-    let written = match run_task(&task.unwrap_or_default(), tuning) {
+    let tuning = args
+        .next()
+        .and_then(|tuning| serde_json::from_str(&tuning).ok());
+    let written = match run_task(
+        &task.unwrap_or_default(),
+        tuning.unwrap_or(Tuning::FastCode),
+    ) {
         Ok(output) => std::io::stdout().write_all(&output).map(|()| 0),
         Err(reason) => std::io::stderr()
             .write_all(reason.as_bytes())
@@ -66,15 +70,21 @@ pub fn compile_stdin() -> u8 {
 }
 
 fn run_task(task: &Task, tuning: Tuning) -> Result<Vec<u8>, String> {
+    if let Task::Suspend {
+        program_bytes,
+        start_up,
+        seed,
+    } = *task
+    {
+        let program = serde_json::from_slice(&read(program_bytes)?).map_err(|e| e.to_string())?;
+        let frames = snapshot::suspend(&read(WASM_MAX_BYTES + 1)?, &program, start_up, seed)?;
+        return serde_json::to_vec(&frames).map_err(|e| e.to_string());
+    }
     let functions = Arc::new(match task {
         Task::CompileAgain(bytes) => CompiledFunctions::decode(&read(*bytes)?),
         _ => CompiledFunctions::default(),
     });
     let wasm = read(WASM_MAX_BYTES + 1)?;
-    if let Task::Suspend(name, start_up, seed) = task {
-        let frames = snapshot::suspend(&wasm, name, *start_up, *seed)?;
-        return serde_json::to_vec(&frames).map_err(|e| e.to_string());
-    }
     // The cache hashes and serializes every function, which is wasted if it starts empty and is not kept.
     let uses_cache = matches!(task, Task::CompileAndKeep | Task::CompileAgain(1..));
     let engine = engine::compiling(uses_cache.then(|| functions.clone()), tuning);

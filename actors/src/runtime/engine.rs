@@ -8,7 +8,11 @@ use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use orama_proto::limits::{KIB, MEMORY_MAX_MB, MIB};
-use wasmtime::{Config, Enabled, Engine, OptLevel, PoolingAllocationConfig, RegallocAlgorithm};
+use serde::{Deserialize, Serialize};
+use wasmtime::{
+    Config, Enabled, Engine, InstanceAllocationStrategy, OptLevel, PoolingAllocationConfig,
+    RegallocAlgorithm, Strategy,
+};
 
 use super::compiled_functions::CompiledFunctions;
 use super::warm_memory::WarmShares;
@@ -51,10 +55,7 @@ pub(crate) fn engine(
     let create = |scan| {
         let mut config = config(max_instances, share, scan);
         if tuning == Tuning::FastCompilation {
-            config
-                .wasm_backtrace_max_frames(NonZeroUsize::new(DEVELOPMENT_BACKTRACE_FRAMES))
-                .max_wasm_stack(DEVELOPMENT_STACK_BYTES)
-                .async_stack_size(DEVELOPMENT_STACK_BYTES + FIBER_STACK_BYTES);
+            use_development_stacks(&mut config);
         }
         Engine::new(&config)
     };
@@ -71,12 +72,32 @@ pub(crate) fn engine(
     }
 }
 
+/// The second engine of a development node, for code from [`Tuning::Winch`]. It has no pool, because the first engine's
+/// may take most of the address space and of the mappings.
+pub(crate) fn winch() -> Result<Engine, wasmtime::Error> {
+    let mut config = config(1, WarmShares::new(1, 0), Enabled::No);
+    config
+        .strategy(Strategy::Winch)
+        .allocation_strategy(InstanceAllocationStrategy::OnDemand);
+    use_development_stacks(&mut config);
+    Engine::new(&config)
+}
+
+fn use_development_stacks(config: &mut Config) {
+    config
+        .wasm_backtrace_max_frames(NonZeroUsize::new(DEVELOPMENT_BACKTRACE_FRAMES))
+        .max_wasm_stack(DEVELOPMENT_STACK_BYTES)
+        .async_stack_size(DEVELOPMENT_STACK_BYTES + FIBER_STACK_BYTES);
+}
+
 /// What a compiler is tuned for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Tuning {
     FastCode,
     /// Only for development: wasmtime gives no security guarantees for its single-pass register allocator.
     FastCompilation,
+    /// What [`Self::FastCompilation`] uses for standard Go, whose modules are large and need few WebAssembly features.
+    Winch,
 }
 
 /// An engine that only compiles, with `functions` as its incremental cache.
@@ -85,9 +106,13 @@ pub(super) fn compiling(
     tuning: Tuning,
 ) -> Result<Engine, wasmtime::Error> {
     let mut config = config(1, WarmShares::new(1, 0), Enabled::No);
-    if tuning == Tuning::FastCompilation {
-        config.cranelift_regalloc_algorithm(RegallocAlgorithm::SinglePass);
-    }
+    match tuning {
+        Tuning::FastCode => &mut config,
+        Tuning::FastCompilation => {
+            config.cranelift_regalloc_algorithm(RegallocAlgorithm::SinglePass)
+        }
+        Tuning::Winch => config.strategy(Strategy::Winch),
+    };
     if let Some(functions) = functions {
         config.enable_incremental_compilation(functions)?;
     }

@@ -159,20 +159,28 @@ impl Runtime {
         .map_err(to_error)?;
         let metrics = Metrics::register_all(registry, &engine, options.warm_memory);
         let metrics = Arc::new(metrics.map_err(|e| RuntimeError(e.to_string()))?);
+        // Winch does not support every CPU. Cranelift then compiles all modules.
+        let is_for_development = options.compiler.tuning() == Tuning::FastCompilation;
+        let winch = is_for_development.then(engine::winch).and_then(|created| {
+            created
+                .inspect_err(|error| tracing::info!(%error, "Winch is not available"))
+                .ok()
+        });
+        let engines = Vec::from_iter([engine.clone()].into_iter().chain(winch.clone()));
+        let ticker = Ticker::start(&engines).map_err(|e| RuntimeError(e.to_string()))?;
         let dir = &options.compiled_dir;
         let cache = Cache::open(
             dir,
-            &engine,
+            engines,
             options.compiler.tuning(),
             options.shares_code_with.is_some(),
         )
         .map_err(|e| RuntimeError(format!("{}: {e}", dir.display())))?;
-        let ticker = Ticker::start(&engine).map_err(|e| RuntimeError(e.to_string()))?;
         let warm_memory = WarmMemory::new(&engine, options.max_instances, options.warm_memory);
         let idle = IdlePool::new(&engine, options.max_instances, &options.memory, registry)
             .map_err(|e| RuntimeError(e.to_string()))?;
         let modules = Modules::new(
-            engine,
+            (engine, winch),
             options.compiler,
             cache,
             host_functions,
@@ -348,7 +356,7 @@ impl Runtime {
         if function.spec.options.snapshot == Some(false) {
             return None;
         }
-        let (snapshot, should_request) = module.starts.call(function);
+        let (snapshot, should_request) = module.count_start(function);
         if should_request {
             self.request_snapshot(module, function);
         }
@@ -361,12 +369,13 @@ impl Runtime {
             module: module.clone(),
             function: function.clone(),
         };
+        let program = module.program(function);
         // The state is set before the request is sent, so that it cannot overwrite the result.
-        if module.starts.set(&function.name, Start::Requested)
+        if module.starts.set(&program, Start::Requested)
             && self.inner.snapshot_sender.try_send(request).is_err()
         {
             let postponed = Start::postponed(CALLS_UNTIL_REQUEUE);
-            module.starts.set(&function.name, postponed);
+            module.starts.set(&program, postponed);
         }
     }
 
@@ -381,6 +390,27 @@ impl Runtime {
         module.script.is_none() && self.inner.modules.fetch_snapshot(program).await
     }
 
+    /// Whether a deploy is published before its snapshot is ready.
+    pub(crate) fn defers_snapshots(&self) -> bool {
+        self.inner.modules.is_for_development()
+    }
+
+    /// Deletes the snapshots that hold environment variables, except those of these versions.
+    pub(crate) async fn sweep_env_snapshots(
+        &self,
+        keep: &[Arc<FunctionVersion>],
+    ) -> Result<(), ModuleError> {
+        let programs = keep.iter().map(|function| Program {
+            module: function.wasm_cid,
+            function: function.name.clone(),
+            env: function.spec.env_vars.clone(),
+        });
+        self.inner
+            .modules
+            .sweep_env_snapshots(programs.collect())
+            .await
+    }
+
     /// The receiver of snapshot requests. Only the first call returns it.
     pub fn snapshot_requests(&self) -> Option<mpsc::Receiver<SnapshotRequest>> {
         self.inner.snapshot_receiver.lock().take()
@@ -389,7 +419,9 @@ impl Runtime {
     /// Postpones a requested snapshot for many calls.
     pub fn postpone_snapshot(&self, request: &SnapshotRequest) {
         let SnapshotRequest { module, function } = request;
-        module.starts.set(&function.name, Start::failed());
+        module
+            .starts
+            .set(&module.program(function), Start::failed());
     }
 
     /// Makes a snapshot from the module's bytes, or finds it on disk. Calls of the function then start from it, if
@@ -401,9 +433,9 @@ impl Runtime {
         wasm: impl Future<Output = Result<Bytes, String>>,
     ) -> Start {
         let _making = module.starts.making.lock().await;
-        if !module.starts.set(&program.function, Start::Requested) {
+        if !module.starts.set(program, Start::Requested) {
             let too_many = || Start::Unsupported("too many functions run the same module".into());
-            let existing = module.starts.get(&program.function);
+            let existing = module.starts.get(program);
             return existing.unwrap_or_else(too_many);
         }
         let _running = self.inner.ticker.enter();

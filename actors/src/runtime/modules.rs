@@ -4,6 +4,7 @@
 //! cancelled.
 
 mod compiler_queue;
+mod development;
 mod limits;
 mod loaded;
 mod scripts;
@@ -75,6 +76,8 @@ pub(crate) struct Modules {
     compiler: Compiler,
     pub(super) imports: Imports,
     linker: Linker<Guest>,
+    /// The linker of a development node's second engine.
+    winch: Option<Linker<Guest>>,
     engines: Engines,
     last_sweep: Mutex<Option<u64>>,
     cache: Cache,
@@ -93,7 +96,7 @@ pub(crate) struct Modules {
 
 impl Modules {
     pub(crate) fn new(
-        engine: Engine,
+        (engine, winch): (Engine, Option<Engine>),
         compiler: Compiler,
         cache: Cache,
         host_functions: ImportTable,
@@ -102,16 +105,22 @@ impl Modules {
         metrics: Arc<Metrics>,
     ) -> Result<Self, RuntimeError> {
         let imports = Imports::new(host_functions);
-        let mut linker = Linker::new(&engine);
-        imports
-            .link(&mut linker)
-            .map_err(|e| RuntimeError(format!("{e:#}")))?;
+        let link = |engine: &Engine| {
+            let mut linker = Linker::new(engine);
+            let linked = imports.link(&mut linker);
+            linked
+                .map(|()| linker)
+                .map_err(|e| RuntimeError(format!("{e:#}")))
+        };
+        let linker = link(&engine)?;
+        let winch = winch.as_ref().map(link).transpose()?;
         let compilers = CpuShares::for_this_machine().at_once;
         Ok(Self {
             engine,
             compiler,
             imports,
             linker,
+            winch,
             engines: Engines::default(),
             last_sweep: Mutex::default(),
             cache,
@@ -238,10 +247,9 @@ impl Modules {
             return Ok(module);
         }
         let started = Instant::now();
-        let compiling = self
-            .compiler
-            .compile(&self.engine, to_compile, &self.memory);
-        let code = compiling.await?;
+        let compiling = self.unless_superseded(Some(cid), self.machine_code(to_compile));
+        let superseded = || ModuleError::Unavailable("a newer deploy took the compiler".into());
+        let code = compiling.await.ok_or_else(superseded)??;
         let elapsed = started.elapsed();
         self.metrics.compilations.inc();
         self.metrics.compile_seconds.observe(elapsed.as_secs_f64());
@@ -300,7 +308,7 @@ impl Modules {
     }
 
     fn read_code(&self, name: &CodeName) -> Result<Option<PreparedModule>, ModuleError> {
-        let loaded = self.cache.load(&self.engine, name).map_err(unavailable)?;
+        let loaded = self.cache.load(name).map_err(unavailable)?;
         let why = match loaded {
             Cached::Module(module) => match self.link(&module) {
                 Ok(prepared) => {
@@ -333,7 +341,7 @@ impl Modules {
             .store(&name, &compiled.code, metadata)
             .map_err(unavailable)?;
         // Run from the file like after a restart: its pages are shared and can be dropped by the kernel.
-        let module = match self.cache.load(&self.engine, &name).map_err(unavailable)? {
+        let module = match self.cache.load(&name).map_err(unavailable)? {
             Cached::Module(module) => module,
             Cached::Absent => return Err(lost("it has vanished")),
             Cached::Damaged(why) => return Err(lost(&why)),

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use orama_proto::function::{Compatibility, FunctionSpec};
+use orama_proto::function::{Compatibility, FunctionSpec, FunctionVersion, WANTS_ENV_EXPORT};
+use orama_proto::gather::Program;
 use orama_proto::limits::{MEMORY_MAX_MB, MIB};
 use wasmtime::{Extern, ExternType, Instance, InstancePre, Linker, ModuleExport, Store, ValType};
 
@@ -17,6 +18,7 @@ use super::script::Script;
 use super::snapshot::ResumeState;
 use super::starts::Starts;
 use super::warm_memory::LastCall;
+use super::wasi;
 use crate::budget::RecentPeak;
 
 /// How a guest is run.
@@ -67,6 +69,8 @@ pub struct PreparedModule {
     pub(crate) reads_request: bool,
     /// Whether it is a command that can ask for another invocation.
     pub(crate) is_reusable: bool,
+    /// Whether it gets its function's variables through WASI.
+    pub(crate) wants_env: bool,
     /// The memory that the module declares.
     min_memory_bytes: usize,
 }
@@ -144,6 +148,7 @@ impl PreparedModule {
         };
         let is_reusable =
             start.is_some() && module.imports().any(|i| i.name() == "next_invocation");
+        let wants_env = module.get_export(WANTS_ENV_EXPORT).is_some();
         let pages = module.resources_required().max_initial_memory_size;
         let pages = usize::try_from(pages.unwrap_or(0)).unwrap_or(usize::MAX);
         let initial = pages.saturating_mul(PAGE);
@@ -167,6 +172,7 @@ impl PreparedModule {
             bursts: Bursts::default(),
             reads_request,
             is_reusable,
+            wants_env,
             recent: Arc::new(RecentPeak::new(initial.saturating_add(GUEST_BYTES))),
             min_memory_bytes: initial.saturating_sub(headroom.bytes as usize),
             script,
@@ -183,6 +189,25 @@ impl PreparedModule {
         match (&self.script, memory) {
             (Some(script), Some(memory)) => script.instantiate(store, instance, memory).await,
             _ => Ok(instance),
+        }
+    }
+
+    /// The variables that the module gets through WASI.
+    pub(crate) fn env<'a>(&self, spec: &'a FunctionSpec) -> &'a BTreeMap<String, String> {
+        static NONE: BTreeMap<String, String> = BTreeMap::new();
+        if self.wants_env {
+            &spec.env_vars
+        } else {
+            &NONE
+        }
+    }
+
+    /// The program of a version that runs this module.
+    pub fn program(&self, function: &FunctionVersion) -> Program {
+        Program {
+            module: function.wasm_cid,
+            function: function.name.clone(),
+            env: self.env(&function.spec).clone(),
         }
     }
 
@@ -244,6 +269,13 @@ impl PreparedModule {
             return Err(ModuleError::Invalid(format!(
                 "`reuse: true` needs a module that can serve more than one invocation: {remedy}"
             )));
+        }
+        for (name, value) in self.env(spec) {
+            if let Some(problem) = wasi::variable_problem(name, value) {
+                return Err(ModuleError::Invalid(format!(
+                    "{name:?} in `env` cannot be an environment variable: {problem}"
+                )));
+            }
         }
         if self.fits(spec) {
             return Ok(());

@@ -72,6 +72,7 @@ pub(super) fn store(module: &PreparedModule, call: Call) -> Store<Guest> {
         Mode::Reactor { .. } | Mode::Sockets => Stdout::Log(LineStream::new(LogLevel::Info)),
     };
     let mut guest = Guest::new(call, module.allocator(), stdout, module.headroom);
+    guest.wants_env = module.wants_env;
     if let Some(resumed) = &module.resumed {
         guest.monotonic_start = resumed.clock();
     }

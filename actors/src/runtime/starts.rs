@@ -7,16 +7,16 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
-use orama_proto::FunctionName;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
+use orama_proto::gather::Program;
 use parking_lot::RwLock;
 
 use super::prepared::PreparedModule;
 
 /// A postponed snapshot is requested again after this many calls. On a full disk, each attempt wastes seconds.
 const CALLS_UNTIL_RETRY: u32 = 100_000;
-/// The maximum number of functions of one module that have snapshots. Others start from the beginning.
-const FUNCTIONS_MAX: usize = 64;
+/// The maximum number of programs of one module that have snapshots. Others start from the beginning.
+const PROGRAMS_MAX: usize = 64;
 
 /// How one function starts.
 #[derive(Debug, Clone)]
@@ -61,26 +61,25 @@ pub struct SnapshotRequest {
     pub function: Arc<FunctionVersion>,
 }
 
-/// How each function that runs a module starts. A snapshot is for one function only, because the program sees
-/// the function's name as its own.
+/// How each program of a module starts.
 #[derive(Default)]
 pub(crate) struct Starts {
-    functions: RwLock<Vec<(FunctionName, Start)>>,
+    programs: RwLock<Vec<(Program, Start)>>,
     /// Held while a snapshot of the module is made, so that a deploy and a call do not both make the same one.
     pub(super) making: tokio::sync::Mutex<()>,
 }
 
 impl Starts {
-    /// How a function starts, or `None` if its snapshot was never requested.
-    pub(crate) fn get(&self, name: &FunctionName) -> Option<Start> {
-        let starts = self.functions.read();
-        let found = starts.iter().find(|(function, _)| function == name);
+    /// How a program starts, or `None` if its snapshot was never requested.
+    pub(crate) fn get(&self, program: &Program) -> Option<Start> {
+        let starts = self.programs.read();
+        let found = starts.iter().find(|(known, _)| known == program);
         found.map(|(_, start)| start.clone())
     }
 
-    /// The snapshots of all functions.
+    /// The snapshots of all programs.
     pub(super) fn snapshots(&self) -> Vec<Arc<PreparedModule>> {
-        let starts = self.functions.read();
+        let starts = self.programs.read();
         let snapshots = starts.iter().filter_map(|(_, start)| match start {
             Start::Snapshot(snapshot, _) => Some(Arc::clone(snapshot)),
             _ => None,
@@ -88,29 +87,41 @@ impl Starts {
         snapshots.collect()
     }
 
-    /// Records how a function starts, unless its state is final. Returns whether it was recorded.
-    pub(crate) fn set(&self, name: &FunctionName, start: Start) -> bool {
-        let mut starts = self.functions.write();
-        match starts.iter().position(|(function, _)| function == name) {
+    /// Records how a program starts, unless its state is final. Returns whether it was recorded.
+    pub(crate) fn set(&self, program: &Program, start: Start) -> bool {
+        let mut starts = self.programs.write();
+        match starts.iter().position(|(known, _)| known == program) {
             Some(at) if starts[at].1.is_settled() => return false,
             Some(at) => starts[at].1 = start,
-            None if starts.len() < FUNCTIONS_MAX => starts.push((name.clone(), start)),
+            None if starts.len() < PROGRAMS_MAX => starts.push((program.clone(), start)),
             None => return false,
         }
         true
     }
 
+    /// Forgets programs, and returns how they started.
+    pub(super) fn remove(&self, is_unwanted: impl Fn(&Program) -> bool) -> Vec<Start> {
+        let mut starts = self.programs.write();
+        let removed = starts.extract_if(.., |(program, _)| is_unwanted(program));
+        removed.map(|(_, start)| start).collect()
+    }
+}
+
+impl PreparedModule {
     /// Counts a call. Returns the snapshot to start from, and whether to request a snapshot.
-    pub(crate) fn call(&self, function: &FunctionVersion) -> (Option<Arc<PreparedModule>>, bool) {
-        let starts = self.functions.read();
-        let found = starts.iter().find(|(name, _)| *name == function.name);
+    pub(crate) fn count_start(&self, function: &FunctionVersion) -> (Option<Arc<Self>>, bool) {
+        let env = self.env(&function.spec);
+        let starts = self.starts.programs.read();
+        let found = starts
+            .iter()
+            .find(|(program, _)| program.function == function.name && program.env == *env);
         match found.map(|(_, start)| start) {
             Some(Start::Snapshot(module, _)) => {
                 (module.fits(&function.spec).then(|| module.clone()), false)
             }
             Some(Start::Plain(calls)) => (None, calls.fetch_sub(1, Ordering::Relaxed) == 1),
             Some(Start::Requested | Start::Unsupported(_)) => (None, false),
-            None => (None, starts.len() < FUNCTIONS_MAX),
+            None => (None, starts.len() < PROGRAMS_MAX),
         }
     }
 }

@@ -36,13 +36,13 @@ pub(crate) struct Ticker {
 pub(crate) struct Running<'a>(&'a Ticker);
 
 impl Ticker {
-    pub(crate) fn start(engine: &Engine) -> std::io::Result<Self> {
+    pub(crate) fn start(engines: &[Engine]) -> std::io::Result<Self> {
         let state = Arc::new(State::default());
-        let engine = engine.weak();
+        let engines = Vec::from_iter(engines.iter().map(Engine::weak));
         let shared = state.clone();
         let handle = std::thread::Builder::new()
             .name("orama-epoch".into())
-            .spawn(move || tick(&engine, &shared))?;
+            .spawn(move || tick(&engines, &shared))?;
         Ok(Self {
             state,
             thread: handle.thread().clone(),
@@ -88,14 +88,16 @@ impl Drop for Ticker {
     }
 }
 
-fn tick(engine: &EngineWeak, state: &State) {
+fn tick(engines: &[EngineWeak], state: &State) {
     let mut idle = 0;
     while !state.stop.load(Ordering::SeqCst) {
         std::thread::park_timeout(TICK_INTERVAL);
-        let Some(engine) = engine.upgrade() else {
-            return;
-        };
-        engine.increment_epoch();
+        for engine in engines {
+            let Some(engine) = engine.upgrade() else {
+                return;
+            };
+            engine.increment_epoch();
+        }
         state.ticks.fetch_add(1, Ordering::Relaxed);
         if state.running.load(Ordering::SeqCst) > 0 {
             idle = 0;
@@ -105,7 +107,6 @@ fn tick(engine: &EngineWeak, state: &State) {
         if idle < IDLE_TICKS {
             continue;
         }
-        drop(engine);
         state.asleep.store(true, Ordering::SeqCst);
         while state.running.load(Ordering::SeqCst) == 0 && !state.stop.load(Ordering::SeqCst) {
             std::thread::park();

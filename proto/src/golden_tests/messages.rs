@@ -10,7 +10,7 @@ use crate::client::{
 use crate::frame::{self, Head, Outcome};
 use crate::gather::{
     GATHER_VERSION, GatherRequest, GatherResponse, PrepareRequest, Program, SNAPSHOT_VERSION,
-    VisibleRequest, VisibleResponse,
+    SNAPSHOT_WITH_ENV_VERSION, VisibleRequest, VisibleResponse,
 };
 use crate::golden::{Golden, has_every_variant};
 use crate::host_error::HostError;
@@ -177,7 +177,18 @@ fn golden_messages_between_nodes() {
         golden,
         "snapshot-request",
         SNAPSHOT_VERSION,
-        &Program { module, function },
+        &(module, function.clone()),
+    );
+    let env = [("KEY".to_owned(), "value".to_owned())].into();
+    check_record(
+        golden,
+        "snapshot-request-with-env",
+        SNAPSHOT_WITH_ENV_VERSION,
+        &Program {
+            module,
+            function,
+            env,
+        },
     );
     let load = LoadReport {
         running: 1,

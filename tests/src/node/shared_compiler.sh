@@ -1,6 +1,6 @@
 #!/bin/sh
 # Wraps a test node's compiler, and caches each result for the other test nodes.
-# `orama`, the binary under test, is a link beside this file. Arguments: compile-module MEMORY_LIMIT TASK [TUNING].
+# `orama`, the binary under test, is a link beside this file. Arguments: compile-module MEMORY_LIMIT TASK TUNING.
 set -eu
 cd "${0%/*}"
 input=$(mktemp -p .)

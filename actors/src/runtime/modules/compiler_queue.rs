@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use orama_proto::ContentId;
 use parking_lot::Mutex;
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
 use super::permit;
 use crate::runtime::error::ModuleError;
@@ -42,6 +42,7 @@ pub(crate) struct CompilerQueue {
     permits: Arc<Semaphore>,
     awaited: Counts,
     queued: Counts,
+    arrivals: Notify,
 }
 
 impl CompilerQueue {
@@ -50,6 +51,7 @@ impl CompilerQueue {
             permits: Arc::new(Semaphore::new(at_once)),
             awaited: Counts::default(),
             queued: Counts::default(),
+            arrivals: Notify::new(),
         }
     }
 
@@ -69,6 +71,7 @@ impl CompilerQueue {
         module: Option<ContentId>,
     ) -> Result<OwnedSemaphorePermit, ModuleError> {
         let _queued = module.map(|module| self.queued.add(module));
+        self.arrivals.notify_waiters();
         loop {
             let permit = permit(&self.permits).await?;
             if !self.must_yield(module) {
@@ -76,6 +79,17 @@ impl CompilerQueue {
             }
             drop(permit);
             tokio::task::yield_now().await;
+        }
+    }
+
+    /// Completes when no caller waits for this compilation, while it delays one that a caller waits for.
+    pub(super) async fn superseded(&self, module: Option<ContentId>) {
+        loop {
+            let arrival = self.arrivals.notified();
+            if self.must_yield(module) {
+                return;
+            }
+            arrival.await;
         }
     }
 
@@ -94,6 +108,25 @@ impl CompilerQueue {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn only_work_without_a_caller_is_superseded() {
+        use futures::FutureExt;
+        let queue = CompilerQueue::new(1);
+        let older = ContentId::of(b"older");
+        let newer = ContentId::of(b"newer");
+        let _running = queue.acquire(Some(older)).await.unwrap();
+        let older_caller = queue.prioritize(older);
+        let mut snapshot = std::pin::pin!(queue.superseded(None));
+        assert!(snapshot.as_mut().now_or_never().is_none());
+        let _newer_caller = queue.prioritize(newer);
+        let mut waiting = std::pin::pin!(queue.acquire(Some(newer)));
+        assert!(waiting.as_mut().now_or_never().is_none());
+        assert!(snapshot.now_or_never().is_some());
+        assert!(queue.superseded(Some(older)).now_or_never().is_none());
+        drop(older_caller);
+        assert!(queue.superseded(Some(older)).now_or_never().is_some());
+    }
 
     #[tokio::test]
     async fn an_awaited_module_passes_earlier_work() {

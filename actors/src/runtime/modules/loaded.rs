@@ -185,6 +185,15 @@ impl LoadedModules {
         });
     }
 
+    /// All loaded modules. This does not count as their use.
+    pub(super) fn all(&self) -> Vec<(ContentId, Arc<PreparedModule>)> {
+        let table = self.table.read();
+        let entries = table.entries.iter();
+        entries
+            .map(|(cid, entry)| (*cid, Arc::clone(&entry.module)))
+            .collect()
+    }
+
     /// Unloads the modules that are not in `keep`.
     pub(super) fn retain(&self, keep: &HashSet<ContentId>) {
         self.change(|table| {

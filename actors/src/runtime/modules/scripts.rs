@@ -8,6 +8,7 @@ use orama_proto::ContentId;
 use tokio::runtime::Handle;
 
 use super::super::cache::{Cached, CodeMetadata, CodeName, Compiled};
+use super::super::engine::Tuning;
 use super::super::error::ModuleError;
 use super::super::prepared::PreparedModule;
 use super::super::script::{self, Bundle, Description, Dispatcher, Script, ScriptEngine};
@@ -70,7 +71,7 @@ impl Modules {
         })
         .await?;
         // No edit changes an engine, so it is compiled only once.
-        let compiler = self.compiler.for_fast_code();
+        let compiler = self.compiler.tuned_for(Tuning::FastCode);
         // An engine has no snapshot, so its functions are not kept.
         let compiling = compiler.compile_again(&self.engine, code, &[], &self.memory);
         let compiled = compiling.await?;
@@ -99,7 +100,7 @@ impl Modules {
             return Ok(Some(engine));
         }
         let name = CodeName::engine(id);
-        match self.cache.load(&self.engine, &name).map_err(unavailable)? {
+        match self.cache.load(&name).map_err(unavailable)? {
             Cached::Module(Compiled { module, .. }) => {
                 Ok(Some(self.engines.insert(*id, ScriptEngine { module })))
             }
@@ -115,7 +116,7 @@ impl Modules {
     /// Links compiled code. If it is a script's state, also loads the script's engine.
     pub(super) fn link(&self, compiled: &Compiled) -> Result<PreparedModule, String> {
         let Some(description) = Description::from_module(&compiled.module) else {
-            return PreparedModule::link(&self.linker, compiled);
+            return PreparedModule::link(self.linker_for(&compiled.module), compiled);
         };
         let engine = self
             .read_engine(&description.engine)

@@ -2,6 +2,7 @@
 //!
 //! The code runs unchecked. So it comes only from members, which hold every key anyway, and only from their own cache.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -13,7 +14,7 @@ use orama_cluster::{CallError, Callers, Cluster, Declined, Incoming, Lane, Mesh,
 use orama_proto::gather::Program;
 use orama_proto::limits::MIB;
 use orama_proto::topology::{Member, Release};
-use orama_proto::{ContentId, NodeId};
+use orama_proto::{ContentId, FunctionName, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use tokio::sync::Semaphore;
@@ -34,15 +35,29 @@ const BUSY_RETRY_DELAY: Duration = Duration::from_millis(20);
 pub(super) enum Code {
     Module(ContentId),
     Engine(ContentId),
-    Snapshot(Program),
+    Snapshot(ContentId, FunctionName),
+    SnapshotWithEnv(Program),
 }
 
 impl Code {
+    pub(super) fn snapshot(program: &Program) -> Self {
+        if program.env.is_empty() {
+            Self::Snapshot(program.module, program.function.clone())
+        } else {
+            Self::SnapshotWithEnv(program.clone())
+        }
+    }
+
     fn name(&self) -> CodeName {
         match self {
             Self::Module(cid) => CodeName::module(cid),
             Self::Engine(id) => CodeName::engine(id),
-            Self::Snapshot(program) => CodeName::snapshot(&program.module, &program.function),
+            Self::Snapshot(module, function) => CodeName::snapshot(&Program {
+                module: *module,
+                function: function.clone(),
+                env: BTreeMap::new(),
+            }),
+            Self::SnapshotWithEnv(program) => CodeName::snapshot(program),
         }
     }
 }

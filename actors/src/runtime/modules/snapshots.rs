@@ -1,12 +1,13 @@
 //! Creates the startup snapshots of modules, or loads them from disk or from a member.
 
 use std::cell::Cell;
+use std::collections::HashSet;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use orama_proto::FunctionName;
 use orama_proto::gather::Program;
 use tokio::runtime::Handle;
+use wasmtime::Engine;
 
 use super::{Code, Modules, blocking, lost, to_compile, unavailable};
 use crate::runtime::cache::CodeName;
@@ -17,12 +18,35 @@ use crate::runtime::starts::Start;
 
 impl Modules {
     pub(crate) fn has_snapshot(&self, program: &Program) -> bool {
-        let name = CodeName::snapshot(&program.module, &program.function);
-        self.cache.contains(&name)
+        self.cache.contains(&CodeName::snapshot(program))
     }
 
     pub(crate) async fn fetch_snapshot(self: &Arc<Self>, program: &Program) -> bool {
-        self.has_snapshot(program) || self.fetch(&Code::Snapshot(program.clone())).await.is_ok()
+        self.has_snapshot(program) || self.fetch(&Code::snapshot(program)).await.is_ok()
+    }
+
+    /// Deletes the snapshots with environment variables, except those of these programs.
+    pub(crate) async fn sweep_env_snapshots(
+        self: &Arc<Self>,
+        keep: Vec<Program>,
+    ) -> Result<(), ModuleError> {
+        let modules = self.clone();
+        blocking(move || {
+            let keep = HashSet::from_iter(keep.iter().map(CodeName::snapshot));
+            let is_unwanted = |program: &Program| {
+                !program.env.is_empty() && !keep.contains(&CodeName::snapshot(program))
+            };
+            for (cid, module) in modules.loaded.all() {
+                if !module.starts.remove(is_unwanted).is_empty() {
+                    modules.loaded.measure_again(&cid);
+                }
+            }
+            modules
+                .cache
+                .sweep_env_snapshots(&keep)
+                .map_err(unavailable)
+        })
+        .await
     }
 
     /// Makes a snapshot, or finds it on disk, and records the result with the module. `wasm`
@@ -34,16 +58,21 @@ impl Modules {
         wasm: impl Future<Output = Result<Bytes, String>>,
     ) -> Start {
         let (start, result) = match self.snapshot(module, program, wasm).await {
-            Ok(start) => (start, "ready"),
-            Err(ModuleError::Invalid(reason)) => (Start::Unsupported(reason.into()), "refused"),
+            Ok(start @ Start::Plain(_)) => (start, None),
+            Ok(start) => (start, Some("ready")),
+            Err(ModuleError::Invalid(reason)) => {
+                (Start::Unsupported(reason.into()), Some("refused"))
+            }
             // A transient error, such as a disk failure or an unreachable peer, so retry later.
             Err(error) => {
                 tracing::warn!(function = %program.function, %error, "a snapshot cannot be created yet");
-                (Start::failed(), "failed")
+                (Start::failed(), Some("failed"))
             }
         };
-        self.metrics.snapshots.with_label_values(&[result]).inc();
-        module.starts.set(&program.function, start.clone());
+        if let Some(result) = result {
+            self.metrics.snapshots.with_label_values(&[result]).inc();
+        }
+        module.starts.set(program, start.clone());
         if matches!(start, Start::Snapshot(..)) {
             let modules = self.clone();
             let cid = program.module;
@@ -63,16 +92,15 @@ impl Modules {
             return Err(ModuleError::Invalid("a script needs no snapshot".into()));
         }
         let module = module.clone();
-        let function = program.function.clone();
-        let name = CodeName::snapshot(&program.module, &function);
+        let name = CodeName::snapshot(program);
         let load_from_disk = {
             let modules = self.clone();
             let name = name.clone();
             let module = module.clone();
-            let function = function.clone();
+            let program = program.clone();
             move || match modules.read_code(&name)? {
                 Some(snapshot) => {
-                    let start = modules.verify_snapshot(&module, &function, snapshot);
+                    let start = modules.verify_snapshot(&module, &program, snapshot);
                     start.map(Some).map_err(ModuleError::Invalid)
                 }
                 None => Ok(None),
@@ -81,7 +109,7 @@ impl Modules {
         if let Some(start) = blocking(load_from_disk.clone()).await? {
             return Ok(start);
         }
-        let shared = Code::Snapshot(program.clone());
+        let shared = Code::snapshot(program);
         if self.fetch(&shared).await.is_ok()
             && let Some(start) = blocking(load_from_disk.clone()).await?
         {
@@ -96,6 +124,8 @@ impl Modules {
         }
         let modules = self.clone();
         let functions = CodeName::functions(&program.module);
+        let compiler = self.compiler_for(module.pre.module());
+        let program = program.clone();
         let taken = blocking(move || {
             let functions = modules.cache.take(&functions).map_err(unavailable)?;
             let (wasm, _) = to_compile(wasm);
@@ -104,7 +134,7 @@ impl Modules {
             let suspend = |start_up, seed| {
                 let frames = modules.compiler.suspend(
                     wasm.clone(),
-                    &function,
+                    &program,
                     start_up,
                     seed,
                     &modules.memory,
@@ -115,9 +145,8 @@ impl Modules {
                     error.to_string()
                 })
             };
-            let linker = &modules.linker;
-            let name = &function;
-            let taken = snapshot::take(&module, &wasm, linker, name, suspend);
+            let linker = modules.linker_for(module.pre.module());
+            let taken = snapshot::take(&module, &wasm, linker, &program, suspend);
             let snapshot = taken.map_err(|reason| {
                 if short_of_memory.get() {
                     ModuleError::NoMemory
@@ -129,10 +158,10 @@ impl Modules {
         });
         let (snapshot, functions) = taken.await?;
         let wasm = Bytes::from(snapshot.wasm);
-        let code = self
-            .compiler
-            .compile_again(&self.engine, wasm, &functions, &self.memory)
-            .await;
+        let compiling = compiler.compile_again(&self.engine, wasm, &functions, &self.memory);
+        let Some(code) = self.unless_superseded(None, compiling).await else {
+            return Ok(Start::postponed(1));
+        };
         // Treat errors as transient: the original module compiled, so the node must lack time or memory.
         let compiled = code.map_err(|error| ModuleError::Unavailable(error.to_string()))?;
         let modules = self.clone();
@@ -153,11 +182,15 @@ impl Modules {
     fn verify_snapshot(
         &self,
         module: &PreparedModule,
-        function: &FunctionName,
+        program: &Program,
         snapshot: PreparedModule,
     ) -> Result<Start, String> {
-        snapshot::compare(module, &snapshot, &self.linker, function)?;
-        let start_time = snapshot::start_time(&snapshot, &self.linker, function, StartUp::PLAIN)?;
+        let linker = self.linker_for(module.pre.module());
+        if !Engine::same(linker.engine(), snapshot.pre.module().engine()) {
+            return Err("another compiler has made its snapshot".into());
+        }
+        snapshot::compare(module, &snapshot, linker, program)?;
+        let start_time = snapshot::start_time(&snapshot, linker, program, StartUp::PLAIN)?;
         Ok(Start::Snapshot(Arc::new(snapshot), start_time))
     }
 }

@@ -9,6 +9,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
+use orama_proto::gather::Program;
 use orama_proto::invocation::{Lineage, LogLevel, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::MEMORY_MAX_MB;
@@ -206,11 +207,11 @@ fn frames(caller: &mut Caller<'_, Guest>) -> Result<Vec<Frame>, String> {
 pub(super) fn run_dry(
     module: &PreparedModule,
     linker: &Linker<Guest>,
-    name: &FunctionName,
+    program: &Program,
     until: Until,
     script: Script,
 ) -> Result<Run, String> {
-    let mut store = store(module, name)?;
+    let mut store = store(module, program)?;
     let run = run(&mut store, module, linker, until, script);
     warm_memory::release_pages(&mut store);
     run
@@ -220,27 +221,29 @@ pub(super) fn run_dry(
 pub(super) fn shortest_run(
     module: &PreparedModule,
     linker: &Linker<Guest>,
-    name: &FunctionName,
+    program: &Program,
     until: Until,
     script: Script,
 ) -> Result<Duration, String> {
     let mut shortest = Duration::MAX;
     // These runs keep their memory resident for the next run, like frequent invocations.
     for _ in 1..TIMED_RUNS {
-        let run = run(&mut store(module, name)?, module, linker, until, script)?;
+        let run = run(&mut store(module, program)?, module, linker, until, script)?;
         shortest = shortest.min(run.took);
     }
-    Ok(shortest.min(run_dry(module, linker, name, until, script)?.took))
+    Ok(shortest.min(run_dry(module, linker, program, until, script)?.took))
 }
 
-fn store(module: &PreparedModule, name: &FunctionName) -> Result<Store<Guest>, String> {
+fn store(module: &PreparedModule, program: &Program) -> Result<Store<Guest>, String> {
     let stdout = match module.mode {
         Mode::Command { .. } => Stdout::Result(Output::default()),
         _ => Stdout::Log(LineStream::new(LogLevel::Info)),
     };
-    let call = anonymous_call(name)?;
+    let mut call = anonymous_call(&program.function)?;
+    Arc::make_mut(&mut call.function).spec.env_vars = program.env.clone();
     let mut guest = Guest::new(call, module.allocator(), stdout, module.headroom);
     guest.becomes_snapshot = true;
+    guest.wants_env = module.wants_env;
     let mut store = Store::new(module.pre.module().engine(), guest);
     store.limiter(|guest| &mut guest.account);
     Ok(store)

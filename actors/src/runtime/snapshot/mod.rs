@@ -9,7 +9,7 @@ mod resume;
 
 use std::time::Duration;
 
-use orama_proto::FunctionName;
+use orama_proto::gather::Program;
 use serde::{Deserialize, Serialize};
 use wasmtime::{Linker, Module};
 
@@ -25,7 +25,7 @@ use dry_run::{End, Run, Script, Until, run_dry, shortest_run};
 pub(crate) use image::expose_globals;
 use image::{Additions, Functions};
 use origin::Origin;
-pub(crate) use origin::StartUp;
+pub(crate) use origin::{StartUp, is_standard_go};
 use random::RandomState;
 pub(crate) use resume::Frame;
 
@@ -75,7 +75,7 @@ pub(crate) fn take(
     original: &PreparedModule,
     wasm: &[u8],
     linker: &Linker<Guest>,
-    name: &FunctionName,
+    program: &Program,
     suspend: impl Fn(StartUp, u64) -> Result<Vec<Frame>, String>,
 ) -> Result<Snapshot, String> {
     let origin = Origin::detect(wasm);
@@ -88,13 +88,13 @@ pub(crate) fn take(
     let mut reason = String::new();
     for start_up in origin.start_ups() {
         let until = Until::StartedUp(*start_up);
-        let start = |seed| run_dry(original, linker, name, until, script(seed));
+        let start = |seed| run_dry(original, linker, program, until, script(seed));
         let first = start(seed)?;
         let other = start(!seed)?;
         let mut took = first.took.min(other.took);
         if took < SURELY_WORTHWHILE_START_UP {
             // Measure again, because page faults and load may have slowed the first two runs.
-            took = start_time(original, linker, name, *start_up)?;
+            took = start_time(original, linker, program, *start_up)?;
         }
         if took < WORTHWHILE_START_UP {
             if reason.is_empty() {
@@ -158,7 +158,7 @@ fn snapshot(
 /// module with an engine that tracks frames, so it runs in a child process.
 pub(crate) fn suspend(
     wasm: &[u8],
-    name: &FunctionName,
+    program: &Program,
     start_up: StartUp,
     seed: u64,
 ) -> Result<Vec<Frame>, String> {
@@ -174,20 +174,26 @@ pub(crate) fn suspend(
         .map_err(describe)?;
     let metadata = CodeMetadata::default();
     let module = PreparedModule::link(&linker, &Compiled { module, metadata })?;
-    let ticker = Ticker::start(&engine).map_err(|e| e.to_string())?;
+    let ticker = Ticker::start(&[engine]).map_err(|e| e.to_string())?;
     let _running = ticker.enter();
     let until = Until::StartedUp(start_up);
-    Ok(run_dry(&module, &linker, name, until, script(seed))?.frames)
+    Ok(run_dry(&module, &linker, program, until, script(seed))?.frames)
 }
 
 /// Measures how long it takes until a guest's own work begins.
 pub(crate) fn start_time(
     module: &PreparedModule,
     linker: &Linker<Guest>,
-    name: &FunctionName,
+    program: &Program,
     start_up: StartUp,
 ) -> Result<Duration, String> {
-    shortest_run(module, linker, name, Until::StartedUp(start_up), script(1))
+    shortest_run(
+        module,
+        linker,
+        program,
+        Until::StartedUp(start_up),
+        script(1),
+    )
 }
 
 /// Runs the guest from its beginning and from its snapshot, and compares the two results completely.
@@ -195,12 +201,12 @@ pub(crate) fn compare(
     original: &PreparedModule,
     snapshot: &PreparedModule,
     linker: &Linker<Guest>,
-    name: &FunctionName,
+    program: &Program,
 ) -> Result<(), String> {
     let Some(resumed) = &snapshot.resumed else {
         return Err("it is not a snapshot".into());
     };
-    let run = |module, script| run_dry(module, linker, name, Until::LeavesWasi, script);
+    let run = |module, script| run_dry(module, linker, program, Until::LeavesWasi, script);
     let from_start: Run = run(original, script(resumed.script.seed))?;
     let from_snapshot: Run = run(snapshot, resumed.script)?;
     let checks = [

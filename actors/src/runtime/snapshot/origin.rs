@@ -30,6 +30,10 @@ impl StartUp {
     };
 }
 
+pub(crate) fn is_standard_go(wasm: &[u8]) -> bool {
+    Origin::detect(wasm) == Origin::StandardGo
+}
+
 impl Origin {
     pub(super) fn detect(wasm: &[u8]) -> Self {
         for payload in Parser::new(0).parse_all(wasm).map_while(Result::ok) {

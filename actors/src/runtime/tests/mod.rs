@@ -2,6 +2,7 @@
 
 mod bursts;
 mod command;
+mod environment;
 mod long_requests;
 mod modules;
 mod reactor;

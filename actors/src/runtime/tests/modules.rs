@@ -4,8 +4,6 @@ use std::collections::HashSet;
 use std::fs;
 use std::path::PathBuf;
 
-use orama_proto::gather::Program;
-
 use super::*;
 use crate::runtime::{ModuleError, Start};
 
@@ -33,7 +31,7 @@ fn script(source: &str) -> String {
     )
 }
 
-fn id_of(wat: &str) -> ContentId {
+pub(super) fn id_of(wat: &str) -> ContentId {
     ContentId::of(&wat::parse_str(wat).unwrap())
 }
 
@@ -238,7 +236,7 @@ async fn snapshots_count_and_a_shared_engine_counts_once() {
         (func (export "handle") (param i32 i32) (result i64) (i64.const 0)))"#;
     let module = node.prepare(reactor).await;
     assert_eq!((node.gauge(FILES), node.counter(EVICTED)), (4, 0));
-    let program = Program::from(&FunctionVersion {
+    let program = module.program(&FunctionVersion {
         wasm_cid: id_of(reactor),
         ..version(FunctionSpec::default())
     });

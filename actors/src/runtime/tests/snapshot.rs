@@ -2,7 +2,6 @@
 
 use super::*;
 use crate::runtime::Start;
-use orama_proto::gather::Program;
 
 /// A reactor that counts for a while during its initialisation and returns the result. `end` comes after that.
 fn counter(from: u32, end: &str, more: &str) -> String {
@@ -41,7 +40,7 @@ async fn create_snapshot(node: &Node, wat: &str) -> (Arc<PreparedModule>, Start)
         .await
         .result
         .unwrap();
-    let program = Program::from(&*requests.try_recv().unwrap().function);
+    let program = module.program(&requests.try_recv().unwrap().function);
     let start = node
         .runtime
         .take_snapshot(&module, &program, async { Ok(wasm) })
@@ -65,9 +64,9 @@ async fn reactor_snapshot_starts_after_initialization() {
     }
     // A version whose memory limit is below the snapshot's size starts from the beginning.
     let mut function = (*node.call(b"").function).clone();
-    assert!(module.starts.call(&function).0.is_some());
+    assert!(module.count_start(&function).0.is_some());
     function.spec.memory_limit_mb = 0;
-    assert!(module.starts.call(&function).0.is_none());
+    assert!(module.count_start(&function).0.is_none());
 }
 
 #[tokio::test]
@@ -120,7 +119,7 @@ async fn transient_snapshot_failure_is_retried() {
     let node = Node::new();
     let module = node.prepare(&counter(0, "", "")).await;
     let function = node.call(b"").function;
-    let program = Program::from(&*function);
+    let program = module.program(&function);
     let missing_blob = async { Err("nobody has it".into()) };
     let start = node
         .runtime
@@ -128,7 +127,7 @@ async fn transient_snapshot_failure_is_retried() {
         .await;
     assert!(matches!(start, Start::Plain(_)), "{start:?}");
     let mut calls = 1;
-    while !module.starts.call(&function).1 {
+    while !module.count_start(&function).1 {
         calls += 1;
     }
     assert_eq!(calls, 100_000);

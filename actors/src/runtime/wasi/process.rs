@@ -1,7 +1,5 @@
 //! Arguments, environment, exit, random numbers.
 
-use std::sync::Arc;
-
 use wasmtime::Caller;
 
 use super::{Errno, to_errno};
@@ -13,10 +11,10 @@ use crate::runtime::slices;
 use crate::runtime::waits::WaitKind;
 
 pub(super) const TABLE: &[Import] = &[
-    import!([no_effect, errno] args_get(argv: u32, buffer: u32) -> u32 = |c, argv, buffer| to_errno(args_get(c, argv, buffer))),
-    import!([no_effect, errno] args_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(args_sizes_get(c, count, size))),
-    import!([no_effect, errno] environ_get(environ: u32, buffer: u32) -> u32 = |c, environ, buffer| to_errno(environ_get(c, environ, buffer))),
-    import!([no_effect, errno] environ_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(environ_sizes_get(c, count, size))),
+    import!([no_effect, errno] args_get(argv: u32, buffer: u32) -> u32 = |c, argv, buffer| to_errno(put_list(c, args, argv, buffer))),
+    import!([no_effect, errno] args_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(put_sizes(c, args, count, size))),
+    import!([no_effect, errno] environ_get(list: u32, buffer: u32) -> u32 = |c, list, buffer| to_errno(put_list(c, environ, list, buffer))),
+    import!([no_effect, errno] environ_sizes_get(count: u32, size: u32) -> u32 = |c, count, size| to_errno(put_sizes(c, environ, count, size))),
     import!([no_effect, errno] proc_exit(code: u32) = exit),
     import!([no_effect, errno] proc_raise(signal: u32) -> u32 = |_, _| to_errno(Err(Errno::NOTSUP))),
     import!([no_effect, errno] async random_get(buffer: u32, len: u32) -> u32 = random_get),
@@ -27,63 +25,81 @@ pub(super) const TABLE: &[Import] = &[
 /// Random bytes that are generated before other tasks may run.
 const RANDOM_CHUNK: u32 = 64 * 1024;
 
-/// The environment while a snapshot is taken. It signals that initialisation now runs once, and not in each call.
-/// Otherwise the environment is empty: a function reads its variables with `get_env`.
-const SNAPSHOT_ENV: &[u8] = b"ORAMA_SNAPSHOT=1";
+/// The first variable while a snapshot is taken. It signals that initialisation now runs once, and not in each call.
+const SNAPSHOT_VARIABLE: &str = "ORAMA_SNAPSHOT";
 
 /// The only argument is the function's name.
-fn args_get(caller: &mut Caller<'_, Guest>, argv: u32, buffer: u32) -> Result<(), Errno> {
-    let function = Arc::clone(&caller.data().function);
-    put_text(caller, argv, buffer, function.name.as_str().as_bytes())
+fn args(guest: &Guest) -> Vec<String> {
+    vec![guest.function.name.to_string()]
 }
 
-/// Writes an `argv`-style list with one NUL-terminated string.
-fn put_text(
+/// The function's variables, if its module wants them. Older Go SDKs take any variable for the sign of a snapshot.
+fn environ(guest: &Guest) -> Vec<String> {
+    let mut entries = Vec::new();
+    if guest.becomes_snapshot {
+        entries.push(format!("{SNAPSHOT_VARIABLE}=1"));
+    }
+    if guest.wants_env {
+        let variables = guest.function.spec.env_vars.iter();
+        entries.extend(variables.map(|(name, value)| format!("{name}={value}")));
+    }
+    entries
+}
+
+/// Why a variable cannot be passed through WASI, if it cannot.
+pub(crate) fn variable_problem(name: &str, value: &str) -> Option<&'static str> {
+    if name == SNAPSHOT_VARIABLE {
+        Some("the platform sets it")
+    } else if name.contains(['=', '\0']) {
+        Some("its name contains `=` or a NUL character")
+    } else {
+        value
+            .contains('\0')
+            .then_some("its value contains a NUL character")
+    }
+}
+
+/// The number of strings in a list, and their bytes with a NUL after each.
+fn sizes(texts: &[String]) -> Result<(u32, u32), Errno> {
+    let bytes: usize = texts.iter().map(|text| text.len() + 1).sum();
+    let count = u32::try_from(texts.len()).map_err(|_| Errno::INVAL)?;
+    Ok((count, u32::try_from(bytes).map_err(|_| Errno::INVAL)?))
+}
+
+/// Writes an `argv`-style list of NUL-terminated strings.
+fn put_list(
     caller: &mut Caller<'_, Guest>,
-    list: u32,
-    buffer: u32,
-    text: &[u8],
+    texts: fn(&Guest) -> Vec<String>,
+    mut list: u32,
+    mut buffer: u32,
 ) -> Result<(), Errno> {
-    let (mut memory, _) = split(caller);
-    let end = u32::try_from(text.len()).map_err(|_| Errno::INVAL)?;
+    let (mut memory, guest) = split(caller);
+    let texts = texts(guest);
+    let (count, bytes) = sizes(&texts)?;
+    if count == 0 {
+        return Ok(());
+    }
     // Both ranges are checked before anything is written.
-    memory.check(list, 4)?;
-    memory.check(buffer, end + 1)?;
-    memory.put_u32(list, buffer)?;
-    memory.write(buffer, text)?;
-    Ok(memory.write(buffer + end, &[0])?)
-}
-
-fn environ_get(caller: &mut Caller<'_, Guest>, environ: u32, buffer: u32) -> Result<(), Errno> {
-    if caller.data().becomes_snapshot {
-        put_text(caller, environ, buffer, SNAPSHOT_ENV)
-    } else {
-        Ok(())
+    memory.check(list, count * 4)?;
+    memory.check(buffer, bytes)?;
+    for mut text in texts {
+        text.push('\0');
+        memory.put_u32(list, buffer)?;
+        memory.write(buffer, text.as_bytes())?;
+        list += 4;
+        buffer += u32::try_from(text.len()).map_err(|_| Errno::INVAL)?;
     }
-}
-
-fn environ_sizes_get(caller: &mut Caller<'_, Guest>, count: u32, size: u32) -> Result<(), Errno> {
-    if caller.data().becomes_snapshot {
-        put_sizes(caller, count, size, 1, SNAPSHOT_ENV.len() as u32 + 1)
-    } else {
-        put_sizes(caller, count, size, 0, 0)
-    }
-}
-
-fn args_sizes_get(caller: &mut Caller<'_, Guest>, count: u32, size: u32) -> Result<(), Errno> {
-    let len = caller.data().function.name.as_str().len();
-    let len = u32::try_from(len).map_err(|_| Errno::INVAL)?;
-    put_sizes(caller, count, size, 1, len + 1)
+    Ok(())
 }
 
 fn put_sizes(
     caller: &mut Caller<'_, Guest>,
+    texts: fn(&Guest) -> Vec<String>,
     count_ptr: u32,
     size_ptr: u32,
-    count: u32,
-    size: u32,
 ) -> Result<(), Errno> {
-    let (mut memory, _) = split(caller);
+    let (mut memory, guest) = split(caller);
+    let (count, size) = sizes(&texts(guest))?;
     memory.put_u32(count_ptr, count)?;
     Ok(memory.put_u32(size_ptr, size)?)
 }
