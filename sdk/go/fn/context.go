@@ -62,7 +62,7 @@ func Trigger() TriggerKind {
 // RequestID returns the request ID, as shown in the X-Request-ID response header and in the logs.
 func RequestID() string { return string(takeResult(lockHost(), getRequestID())) }
 
-// Env returns an environment variable from `env` in function.yaml, or "".
+// Env returns an environment variable from `env` in function.yaml, or "". So does os.Getenv.
 func Env(name string) string { return string(takeResult(lockHost(), getEnv(text(name)))) }
 
 // Secret returns a secret of the namespace. A missing or empty secret is an error with the code NOT_FOUND. A secret

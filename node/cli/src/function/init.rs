@@ -145,11 +145,11 @@ const GO: Template = Template {
         WASM_IGNORED,
     ],
     sdk: sdk_files!("go/fn":
-        "array_rows.go" "cache.go" "context.go" "database.go" "durable.go" "errors.go" "fn.go" "fnslog/fnslog.go"
-        "fntest/fntest.go" "fntest/host.go" "fntest/http.go" "go.mod" "host_node.go" "host_other.go" "host_wasm.go"
-        "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go" "httpclient/httpclient.go" "httpclient/upload.go"
-        "internal/input/input.go" "internal/input/stream_other.go" "internal/input/stream_wasip1.go"
-        "internal/kinds/kinds.go" "internal/native/native.go" "internal/turn/turn.go"
+        "array_rows.go" "cache.go" "context.go" "database.go" "durable.go" "env_go.go" "env_tinygo.go" "errors.go"
+        "fn.go" "fnslog/fnslog.go" "fntest/fntest.go" "fntest/host.go" "fntest/http.go" "go.mod" "host_node.go"
+        "host_other.go" "host_wasm.go" "http.go" "httpclient/host_other.go" "httpclient/host_wasm.go"
+        "httpclient/httpclient.go" "httpclient/upload.go" "internal/input/input.go" "internal/input/stream_other.go"
+        "internal/input/stream_wasip1.go" "internal/kinds/kinds.go" "internal/native/native.go" "internal/turn/turn.go"
         "internal/warmup/snapshot_other.go" "internal/warmup/snapshot_wasm.go" "internal/warmup/warmup.go" "invoke.go"
         "json.go" "memory.go" "memory_go.go" "memory_tinygo.go" "messages.go" "objects_class.go" "objects_http.go"
         "objects_loop.go" "objects_messages.go" "objects_sockets.go" "objects_storage.go" "objects_stub.go" "payload.go"

@@ -66,6 +66,11 @@ func Start(t testing.TB) *Test {
 		// go test caches a result until a file that the test has looked at changes.
 		_, _ = os.Stat(path)
 	}
+	var variables map[string]string
+	test.check(json.Unmarshal(test.call("test_env").Bytes, &variables))
+	for name, value := range variables {
+		t.Setenv(name, value)
+	}
 	outer := current.Swap(test)
 	t.Cleanup(func() {
 		current.Store(outer)
@@ -83,8 +88,11 @@ func (test *Test) SetClaim(name, value string) { test.call("test_set_claim", nam
 // SetClient sets the result of fn.SocketClient.
 func (test *Test) SetClient(id string) { test.call("test_set_client", id) }
 
-// SetEnv sets a variable.
-func (test *Test) SetEnv(name, value string) { test.call("test_set_env", name, value) }
+// SetEnv sets a variable, for fn.Env and os.Getenv.
+func (test *Test) SetEnv(name, value string) {
+	test.call("test_set_env", name, value)
+	test.t.Setenv(name, value)
+}
 
 // SetSecret sets a secret.
 func (test *Test) SetSecret(name, value string) { test.call("test_set_secret", name, value) }

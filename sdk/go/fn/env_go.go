@@ -1,0 +1,8 @@
+//go:build wasm && !tinygo
+
+package fn
+
+// This export makes the host pass `env` as environment variables. It is never called.
+//
+//go:wasmexport orama_wants_env
+func wantsEnv() {}
