@@ -6,8 +6,15 @@ import (
 	"time"
 )
 
-// ErrNoRows is returned when a query for a single row finds none.
-var ErrNoRows = errors.New("query: no row was found")
+// ErrNoRows is returned when a query for a single row finds none. With errors.Is, it also matches sql.ErrNoRows.
+var ErrNoRows error = noRowsError{}
+
+type noRowsError struct{}
+
+func (noRowsError) Error() string { return "query: no row was found" }
+
+// Is compares the text, because importing database/sql would enlarge every module.
+func (noRowsError) Is(target error) bool { return target.Error() == "sql: no rows in result set" }
 
 // Database is the SQL database of the namespace.
 type Database struct{}
@@ -149,6 +156,7 @@ func (Database) Snapshot(freshness Freshness, queries ...Statement) error {
 type reply struct {
 	Rows         []byte
 	Columns      []string
+	Types        []string
 	RowsAffected int64
 	LastInsertID int64
 	RowsCut      bool
@@ -169,6 +177,10 @@ func (r *reply) read(in *jsonReader) {
 		case "columns":
 			for ok := in.enter('['); ok && in.more(); {
 				r.Columns = append(r.Columns, in.text())
+			}
+		case "types":
+			for ok := in.enter('['); ok && in.more(); {
+				r.Types = append(r.Types, in.text())
 			}
 		case "rows_affected":
 			r.RowsAffected = in.integer()
