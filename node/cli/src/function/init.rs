@@ -155,7 +155,8 @@ const GO: Template = Template {
         "json.go" "memory.go" "memory_go.go" "memory_tinygo.go" "messages.go" "objects_class.go" "objects_http.go"
         "objects_loop.go" "objects_messages.go" "objects_sockets.go" "objects_storage.go" "objects_stub.go" "payload.go"
         "people.go" "prepare.go" "push.go" "request.go" "rows.go" "sockets.go" "sockets_wasm.go" "stdout_other.go"
-        "stdout_wasm.go" "storage.go" "storage_wasm.go" "tables.go" "values.go" "web/web.go" "workflow.go"),
+        "stdout_wasm.go" "storage.go" "storage_wasm.go" "tables.go" "values.go" "web/host_other.go" "web/host_wasm.go"
+        "web/server.go" "web/web.go" "workflow.go"),
     descriptions: &[
         ("function.go", "the handler"),
         (GO_TESTS.0, "its tests: go test"),

@@ -7,7 +7,8 @@
 //
 // Paths, including those of redirects, are relative to the function's name. With `stream: true` in function.yaml,
 // http.Flusher streams the response. With `stream_request: true`, a large request body is read as it arrives. The
-// package requires the standard Go compiler, because TinyGo lacks parts of net/http.
+// request's context has the function's deadline, and stdout goes to the log. The package requires the standard Go
+// compiler, because TinyGo lacks parts of net/http.
 package web
 
 import (
@@ -33,11 +34,14 @@ func Serve(handler http.Handler) {
 		handler = http.DefaultServeMux
 	}
 	fn.RunReader(func(body io.Reader) ([]byte, error) {
+		logStdout()
 		incoming, ok := fn.Incoming()
 		if !ok || fn.Trigger() == fn.TriggerWebSocket {
 			return nil, fmt.Errorf("this function must be invoked by an HTTP request")
 		}
-		request, err := asRequest(incoming)
+		ctx, cancel := requestContext()
+		defer cancel()
+		request, err := asRequest(ctx, incoming)
 		if err != nil {
 			return nil, fn.Fail(http.StatusBadRequest, "the path is not valid")
 		}
@@ -55,11 +59,7 @@ func Serve(handler http.Handler) {
 // The host functions, which tests replace.
 var setResponse, stream = fn.SetResponseHeaders, fn.Stream
 
-// Only under a server does httputil.ReverseProxy abort a response whose upstream broke off. Its panic fails the
-// invocation.
-var serverContext = context.WithValue(context.Background(), http.ServerContextKey, &http.Server{})
-
-func asRequest(incoming fn.IncomingRequest) (*http.Request, error) {
+func asRequest(ctx context.Context, incoming fn.IncomingRequest) (*http.Request, error) {
 	target := incoming.Path
 	if incoming.Query != "" {
 		target += "?" + incoming.Query
@@ -87,7 +87,7 @@ func asRequest(incoming fn.IncomingRequest) (*http.Request, error) {
 		RemoteAddr: net.JoinHostPort(incoming.Client, "0"), // Functions do not learn the port.
 		RequestURI: target,
 	}
-	return request.WithContext(serverContext), nil
+	return request.WithContext(ctx), nil
 }
 
 func setBufferedBody(request *http.Request, body io.Reader) error {

@@ -32,7 +32,9 @@ func throughAdapter(t *testing.T, handler http.Handler, prefix, path string) (go
 		return nil
 	}
 	headers := map[string][]string{"Host": {"shop.example"}}
-	request, err := asRequest(fn.IncomingRequest{Method: "GET", Path: path, Headers: headers, Client: "127.0.0.1"})
+	ctx, cancel := requestContext()
+	defer cancel()
+	request, err := asRequest(ctx, fn.IncomingRequest{Method: "GET", Path: path, Headers: headers, Client: "127.0.0.1"})
 	if err != nil {
 		t.Fatal(err)
 	}
