@@ -20,7 +20,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"runtime"
 
 	"orama/fn/internal/input"
 )
@@ -50,17 +49,19 @@ func RunReader(handler func(input io.Reader) ([]byte, error)) {
 
 // serve runs one invocation, or several if the instance is reused.
 func serve(invoke func() error) {
-	goroutines := runtime.NumGoroutine()
+	goroutines := listGoroutines()
 	for {
 		code := 0
-		if err := invoke(); err != nil {
+		err := invoke()
+		hasLeaked := goroutines.haveLeaked()
+		if err != nil {
 			var line string
 			code, line = exitStatus(err)
 			// The previous line may lack its newline.
 			fmt.Fprintln(os.Stderr, "\n"+line)
 		}
 		// Reuse the instance only if no goroutine leaked, because it would run during the next caller's invocation.
-		if runtime.NumGoroutine() <= goroutines && nextInvocation(uint32(code)) == 1 {
+		if !hasLeaked && nextInvocation(uint32(code)) == 1 {
 			continue
 		}
 		if code != 0 {
