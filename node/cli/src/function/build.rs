@@ -3,9 +3,12 @@
 mod build_lock;
 pub(super) mod cache_dirs;
 mod cargo;
+pub(super) mod environment;
 mod esbuild;
 mod go_jumps;
 mod go_overlay;
+mod go_sizes;
+mod go_warnings;
 mod golang;
 mod inputs;
 pub mod on_save;
@@ -25,7 +28,9 @@ use serde_json::json;
 use tokio::process::Command;
 
 pub use self::build_lock::BuildLock;
-use self::golang::{Compiler, warn_of_unused_socket_handlers};
+pub use self::go_warnings::warn_of_sockets;
+use self::go_warnings::warn_of_unused_socket_handlers;
+use self::golang::Compiler;
 pub use self::inputs::BuildRecord;
 use self::inputs::{Inputs, LastBuild};
 use self::process_group::ProcessGroup;
@@ -71,6 +76,7 @@ pub async fn run(app: &mut App, dir: &Path, interrupt: &mut Interrupt) -> Result
         // An older module must not be mistaken for the result of this build.
         let _ = fs::remove_file(project.wasm());
     })?;
+    warn_of_sockets(&file_bytes(&built.path, BUILT_MAX_BYTES)?, &mut app.out);
     if app.out.json() {
         return app.out.value(&json!({
             "path": built.path,
@@ -163,11 +169,10 @@ pub async fn build(
     }
     let mut bytes = file_bytes(part, BUILT_MAX_BYTES)?;
     check_wasm(part, &bytes)?;
-    if matches!(tool, Tool::Go(_))
-        && !project.manifest.build.is_plain
-        && let Some(rewritten) = go_jumps::rewrite(&bytes)
+    if matches!(tool, Tool::Go(_) | Tool::TinyGo(_) | Tool::Cargo(_))
+        && let Some(marked) = environment::add_export(&bytes)
     {
-        bytes = rewritten;
+        bytes = marked;
         fs::write(part, &bytes).map_err(CliError::file("cannot change", part))?;
     }
     let mut file = fs::File::options()

@@ -22,7 +22,9 @@ use super::super::error::{ApiFailure, CliError, Result};
 use super::super::interrupt::Interrupt;
 use super::super::output::{printable, seconds};
 use super::advice;
-use super::build::{BuildLock, BuildRecord, MARK, build, external_sources};
+use super::build::{
+    BuildLock, BuildRecord, MARK, build, environment, external_sources, warn_of_sockets,
+};
 use super::class_changes;
 use super::project::{Freshness, Project, WASM, read_wasm};
 use super::static_assets;
@@ -342,9 +344,22 @@ pub(super) async fn prepare_module(
     } else if static_assets::is_static_only(project) {
         return Ok(static_assets::NOT_FOUND_MODULE.to_vec());
     }
-    if args.no_build {
-        return existing_module(app, project);
-    }
+    let module = if args.no_build {
+        existing_module(app, project)?
+    } else {
+        current_module(app, client, project, args).await?
+    };
+    warn_of_sockets(&module, &mut app.out);
+    environment::warn_of_secrets(app, client, project).await;
+    Ok(module)
+}
+
+async fn current_module(
+    app: &mut App,
+    client: &Client,
+    project: &Project,
+    args: &DeployArgs,
+) -> Result<Vec<u8>> {
     let tool = Finder::from_env(app.home.path()).choose(project);
     // Held until the module is read, since another build could delete it.
     let _lock = BuildLock::acquire(project, &mut app.out).await;

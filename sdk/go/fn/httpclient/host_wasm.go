@@ -1,25 +1,13 @@
 package httpclient
 
 import (
-	"crypto/tls"
 	"errors"
-	"net/http"
 	"os"
 	"syscall"
 	"unsafe"
 
 	"orama/fn/internal/turn"
 )
-
-// Modify http.DefaultTransport instead of replacing it, because libraries assert that it is an *http.Transport.
-func init() {
-	if standard, ok := http.DefaultTransport.(*http.Transport); ok {
-		// Disable HTTP/2, which would also try to register itself for https.
-		standard.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
-		standard.RegisterProtocol("http", Transport{})
-		standard.RegisterProtocol("https", Transport{})
-	}
-}
 
 //go:wasmimport env fetch_start
 func fetchStart(request unsafe.Pointer, requestLen uint32, body unsafe.Pointer, bodyLen uint32) uint32

@@ -1,5 +1,6 @@
-// Package httpclient makes the HTTP client of net/http work in an Orama function, which has no sockets. Importing it
-// is enough for http.Get, http.DefaultClient and every client that uses http.DefaultTransport:
+// Package httpclient makes the HTTP client of net/http work in an Orama function, which has no sockets. The CLI
+// adds it to a program that uses net/http, and sends the requests of every http.Transport through it. In another build,
+// importing it covers http.Get, http.DefaultClient and every client that uses http.DefaultTransport:
 //
 //	import _ "orama/fn/httpclient"
 //
@@ -22,7 +23,7 @@ import (
 	"orama/fn/internal/kinds"
 )
 
-// Transport sends requests through the platform. Use it where a library would create its own http.Transport.
+// Transport sends requests through the platform.
 type Transport struct{}
 
 // operation is a request in progress. Writes send the rest of its body, reads yield its frames, and Close cancels it.

@@ -2,14 +2,23 @@
 //! `-overlay`, so the project is not changed.
 
 use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use tempfile::TempDir;
 use wasmparser::{Parser, Payload};
 
+use super::go_warnings::contains;
 use crate::error::{CliError, Result};
 use crate::function::project::exports;
 use crate::new_file::write_with_parents;
+
+/// Pairs files of the Go SDK with their text.
+macro_rules! from_sdk {
+    ($($file:literal),*) => {
+        [$(($file, include_str!(concat!("../../../../../sdk/go/fn/", $file)))),*]
+    };
+}
 
 const ALLOCATOR: &str = include_str!("go_overlay/allocator.go.txt");
 const TIME_ZONES: &str = "package main\n\nimport _ \"time/tzdata\"\n";
@@ -30,28 +39,143 @@ const WARM_UP: [(&str, &str); 3] = [
         include_str!("../../../../../sdk/go/fn/internal/warmup/warmup.go"),
     ),
 ];
+const ROUND_TRIP: &str = include_str!("go_overlay/round_trip.go.txt");
+const TRANSPORT: &str = include_str!("go_overlay/transport.go.txt");
+const SDK: &str = "orama/fn";
+const SDK_CLIENT: &str = "orama/fn/httpclient";
+const DEFAULT_TRANSPORT_FILE: &str = "httpclient/default_transport_wasm.go";
+/// A program without the current SDK gets a copy of its HTTP client in this directory.
+const CLIENT_DIR: &str = "orama_added_client";
+const CLIENT: [(&str, &str); 7] = from_sdk!(
+    "httpclient/host_wasm.go",
+    "httpclient/httpclient.go",
+    "httpclient/upload.go",
+    "internal/input/input.go",
+    "internal/input/stream_other.go",
+    "internal/kinds/kinds.go",
+    "internal/turn/turn.go"
+);
+
+/// The packages of a program with their directories, the main package last.
+pub(super) struct Dependencies(Vec<(String, PathBuf)>);
+
+impl Dependencies {
+    /// The template of `go list -f`.
+    pub(super) const FORMAT: &str = "{{.ImportPath}}\t{{.Dir}}";
+
+    pub(super) fn parse(listing: &str) -> Self {
+        let lines = listing.lines().filter_map(|line| line.split_once('\t'));
+        Self(
+            lines
+                .map(|(path, dir)| (path.to_owned(), dir.into()))
+                .collect(),
+        )
+    }
+
+    pub(super) fn dir(&self, import_path: &str) -> Option<&Path> {
+        let found = self.0.iter().find(|(path, _)| path == import_path);
+        found.map(|(_, dir)| dir.as_path())
+    }
+
+    pub(super) fn import_paths(&self) -> impl Iterator<Item = &str> {
+        self.0.iter().map(|(path, _)| path.as_str())
+    }
+
+    /// The import path of the main package. Outside a module and GOPATH, a package has only a relative path.
+    fn main(&self) -> Option<&str> {
+        self.import_paths()
+            .last()
+            .filter(|path| !path.starts_with("_/"))
+    }
+}
 
 pub(super) struct Overlay {
     dir: TempDir,
-    /// The added files, by their path in the project.
+    /// The file that replaces each path. An empty name deletes it.
     paths: BTreeMap<String, String>,
+    /// A link to the toolchain, which must be used in its place.
+    pub(super) goroot: Option<PathBuf>,
 }
 
 impl Overlay {
     pub(super) fn new() -> Result<Self> {
         let dir =
             tempfile::tempdir().map_err(CliError::file("cannot write to", std::env::temp_dir()))?;
-        let paths = BTreeMap::new();
-        Ok(Self { dir, paths })
+        Ok(Self {
+            dir,
+            paths: BTreeMap::new(),
+            goroot: None,
+        })
     }
 
-    /// `main` is the import path of the program's package.
-    pub(super) fn add_warm_up(&mut self, main: &str) -> Result<()> {
+    pub(super) fn add_warm_up(&mut self, packages: &Dependencies) -> Result<()> {
         for (name, source) in WARM_UP {
             self.add(&format!("{WARM_UP_PACKAGE}/{name}"), source)?;
         }
+        let main = packages.main().unwrap_or(".");
         let import = format!("package main\n\nimport _ \"{main}/{WARM_UP_PACKAGE}\"\n");
         self.add(&format!("{WARM_UP_PACKAGE}.go"), &import)
+    }
+
+    pub(super) fn remove_warm_up(&mut self) {
+        self.paths
+            .retain(|path, _| !path.starts_with(WARM_UP_PACKAGE));
+    }
+
+    /// Sends the requests of every `http.Transport` through the node. The linker drops this code if there are none.
+    pub(super) fn add_transport(&mut self, packages: &Dependencies) -> Result<()> {
+        let Some(http) = packages.dir("net/http") else {
+            return Ok(());
+        };
+        let http = self.replaceable(http)?;
+        self.add(&http.join("roundtrip.go").to_string_lossy(), ROUND_TRIP)?;
+        let client = self.add_client(packages)?;
+        self.add(
+            "orama_added_transport.go",
+            &TRANSPORT.replace(SDK_CLIENT, &client),
+        )
+    }
+
+    /// Returns the import path of the SDK's client or its copy. The SDK's own knows of uploads and Durable Objects.
+    fn add_client(&mut self, packages: &Dependencies) -> Result<String> {
+        if packages.dir(SDK_CLIENT).is_some() {
+            return Ok(SDK_CLIENT.to_owned());
+        }
+        let unwanted = packages
+            .dir(SDK)
+            .map(|sdk| sdk.join(DEFAULT_TRANSPORT_FILE));
+        if let Some(file) = unwanted.filter(|file| file.is_file()) {
+            self.paths.insert(file.display().to_string(), String::new());
+            return Ok(SDK_CLIENT.to_owned());
+        }
+        let main = packages.main();
+        let sdk_copy = main.map_or("..".to_owned(), |main| format!("{main}/{CLIENT_DIR}"));
+        for (name, source) in CLIENT {
+            let lines = source
+                .lines()
+                .filter(|line| !line.starts_with("//go:build"));
+            let source = Vec::from_iter(lines).join("\n");
+            let source = source.replace(&format!("\"{SDK}/"), &format!("\"{sdk_copy}/"));
+            // The constraint sets the language version, which may be older in the program's go.mod.
+            self.add(
+                &format!("{CLIENT_DIR}/{name}"),
+                &format!("//go:build go1.21\n\n{source}\n"),
+            )?;
+        }
+        Ok(format!("{}/{CLIENT_DIR}/httpclient", main.unwrap_or(".")))
+    }
+
+    /// Go replaces no file in its module cache, which holds the toolchains that it has downloaded. A link hides that.
+    fn replaceable(&mut self, http: &Path) -> Result<PathBuf> {
+        let is_downloaded =
+            |goroot: &&Path| goroot.to_string_lossy().contains("/golang.org/toolchain@");
+        let Some(goroot) = http.ancestors().nth(3).filter(is_downloaded) else {
+            return Ok(http.to_owned());
+        };
+        let link = self.dir.path().join("goroot");
+        std::os::unix::fs::symlink(goroot, &link)
+            .map_err(CliError::file("cannot create", &link))?;
+        Ok(self.goroot.insert(link).join("src/net/http"))
     }
 
     /// Returns whether the module lacks anything.
@@ -60,26 +184,29 @@ impl Overlay {
         if needs_allocator(module) {
             self.add("orama_added_allocator.go", ALLOCATOR)?;
         }
-        let text = String::from_utf8_lossy(module);
-        if text.contains(LOADS_TIME_ZONES) && !text.contains(HAS_TIME_ZONES) {
+        if contains(module, LOADS_TIME_ZONES) && !contains(module, HAS_TIME_ZONES) {
             self.add("orama_added_time_zones.go", TIME_ZONES)?;
         }
         Ok(self.paths.len() > count)
     }
 
-    fn add(&mut self, name: &str, source: &str) -> Result<()> {
-        let path = self.dir.path().join(name);
-        write_with_parents(&path, source)?;
+    /// `path` is absolute, or relative to the project.
+    fn add(&mut self, path: &str, source: &str) -> Result<()> {
+        let file = self.dir.path().join(path.trim_start_matches('/'));
+        write_with_parents(&file, source)?;
         self.paths
-            .insert(name.to_owned(), path.display().to_string());
-        write_with_parents(
-            &self.dir.path().join(INDEX),
-            json!({ "Replace": self.paths }).to_string(),
-        )
+            .insert(path.to_owned(), file.display().to_string());
+        Ok(())
     }
 
-    pub(super) fn flag(&self) -> String {
-        format!("-overlay={}", self.dir.path().join(INDEX).display())
+    /// Writes the list of files, and returns the flag that names it. There is none without files.
+    pub(super) fn flag(&self) -> Result<Option<String>> {
+        if self.paths.is_empty() {
+            return Ok(None);
+        }
+        let index = self.dir.path().join(INDEX);
+        write_with_parents(&index, json!({ "Replace": self.paths }).to_string())?;
+        Ok(Some(format!("-overlay={}", index.display())))
     }
 }
 

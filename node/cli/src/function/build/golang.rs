@@ -5,6 +5,7 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use orama_proto::limits::WASM_MAX_BYTES;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use tokio::process::Command;
@@ -15,13 +16,14 @@ use super::super::super::prompt::file_bytes;
 use super::super::project::{Project, exports};
 use super::super::toolchain::{Tool, go_version};
 use super::cache_dirs::set_cache_dirs;
-use super::go_overlay::Overlay;
+use super::go_overlay::{Dependencies, Overlay};
 use super::inputs::Inputs;
 use super::process_group::ProcessGroup;
-use super::{BUILT_MAX_BYTES, run_compiler};
+use super::{BUILT_MAX_BYTES, go_jumps, go_sizes, run_compiler};
 
 /// The first TinyGo version that builds WASI reactors, whose exports can be called repeatedly.
 const REACTORS_SINCE: (u32, u32) = (0, 34);
+const AS_REACTOR: &str = "-buildmode=c-shared";
 
 /// A compiler of Go packages.
 #[derive(Debug, Clone, Copy)]
@@ -50,102 +52,93 @@ impl<'a> Compiler<'a> {
     /// # Errors
     /// The compiler's own messages are already on stderr.
     pub async fn build(self, project: &Project, part: &str, out: &mut Output) -> Result<()> {
-        let mut command = self.command(self.program, project)?;
-        command.args(["build", "-o", part]);
         let program = self.program.display();
-        let name = if self.is_tinygo {
+        let own_flags: &[&str] = if self.is_tinygo {
             out.progress(format_args!("  with TinyGo ({program})"));
             // TinyGo optimises for size by default. The project's flags come later and override these.
-            command.args(["-target", "wasi", "-opt=2", "-no-debug"]);
-            "tinygo"
+            &["-target", "wasi", "-opt=2", "-no-debug"]
         } else {
             let version = go_version(self.program)?;
             out.progress(format_args!("  with {version} ({program})"));
             // Without embedded paths and revisions, the build is reproducible and has the same content id everywhere.
-            command.args(["-trimpath", "-buildvcs=false", "-ldflags=-s -w"]);
-            "go"
+            &["-trimpath", "-buildvcs=false", "-ldflags=-s -w"]
         };
-        command.args(&project.manifest.build.flags);
+        let mut build = Build {
+            compiler: self,
+            project,
+            args: Vec::from_iter(
+                ["build", "-o", part]
+                    .iter()
+                    .chain(own_flags)
+                    .map(|&arg| arg.to_owned()),
+            ),
+            overlay: Overlay::new()?,
+        };
+        let flags = &project.manifest.build.flags;
+        build.args.extend(flags.iter().cloned());
         if project.manifest.spec.options.ws_persistent {
             self.require_reactor_support(project, "ws_persistent: true")
                 .await?;
             // A module that is called several times must not exit after `main`.
-            command.arg("-buildmode=c-shared");
+            build.args.push(AS_REACTOR.to_owned());
         }
         // Go reads only one overlay.
-        let mut flags = project.manifest.build.flags.iter();
-        let takes_overlay = !self.is_tinygo && !flags.any(|flag| flag.contains("-overlay"));
-        let mut overlay = None;
-        if takes_overlay {
-            overlay = self.build_with_warm_up(project, &command).await;
+        let takes_overlay = !self.is_tinygo && !flags.iter().any(|flag| flag.contains("-overlay"));
+        let has_default_overlay =
+            std::env::var("GOFLAGS").is_ok_and(|flags| flags.contains("-overlay"));
+        let mut packages = Dependencies::parse("");
+        if takes_overlay && !has_default_overlay {
+            packages = self.dependencies(project).await;
         }
-        if overlay.is_none() {
-            run_compiler(project, &mut command, name).await?;
+        build.overlay.add_transport(&packages)?;
+        if !build.run_with_warm_up(&packages).await? {
+            build.run().await?;
         }
-        let bytes = file_bytes(&project.dir.join(part), BUILT_MAX_BYTES)?;
-        let mut more_flags = Vec::new();
+        let read_module = || file_bytes(&project.dir.join(part), BUILT_MAX_BYTES);
+        let mut bytes = read_module()?;
         // A module that exports `handle` must be built as a reactor. Otherwise it also exports `_start`, `handle` is
         // never called, and an empty `main` returns nothing.
-        if exports(&bytes, "_start") && exports(&bytes, "handle") {
+        let is_reactor = exports(&bytes, "_start") && exports(&bytes, "handle");
+        if is_reactor {
             out.progress("  it exports `handle`: a reactor");
             self.require_reactor_support(project, "an exported `handle`")
                 .await?;
-            more_flags.push("-buildmode=c-shared".to_owned());
+            build.args.push(AS_REACTOR.to_owned());
         }
-        let is_warmed_up = overlay.is_some();
-        let mut is_incomplete = !more_flags.is_empty();
-        if takes_overlay {
-            let files = overlay.take().map_or_else(Overlay::new, Ok)?;
-            let files = overlay.insert(files);
-            let lacks_files = files.complete(&bytes)?;
-            more_flags.extend((lacks_files || is_warmed_up).then(|| files.flag()));
-            is_incomplete |= lacks_files;
+        let lacks_files = takes_overlay && build.overlay.complete(&bytes)?;
+        if is_reactor || lacks_files {
+            build.run().await?;
+            bytes = read_module()?;
         }
-        if is_incomplete {
-            run_compiler(project, command.args(more_flags), name).await?;
+        if self.is_tinygo {
+            return Ok(());
         }
-        Ok(())
+        if !project.manifest.build.is_plain
+            && let Some(rewritten) = go_jumps::rewrite(&bytes)
+        {
+            bytes = rewritten;
+            let path = project.dir.join(part);
+            fs::write(&path, &bytes).map_err(CliError::file("cannot change", &path))?;
+        }
+        if bytes.len() <= WASM_MAX_BYTES {
+            return Ok(());
+        }
+        // Only a module with symbols tells whose code it holds.
+        build.args.push("-ldflags=-w".to_owned());
+        build.run().await?;
+        Err(CliError::Build(go_sizes::explain(
+            bytes.len(),
+            &read_module()?,
+            &packages,
+        )))
     }
 
-    /// Runs the build with the warm-up of `encoding/json`. Returns `None` if the program does not need it, or if that
-    /// build fails. The plain build then reports the errors, if they are the program's.
-    async fn build_with_warm_up(self, project: &Project, plain: &Command) -> Option<Overlay> {
-        let manifest = &project.manifest;
-        let has_own_overlay =
-            std::env::var("GOFLAGS").is_ok_and(|flags| flags.contains("-overlay"));
-        // A persistent instance fills its caches only once anyway.
-        if manifest.build.is_plain || manifest.spec.options.ws_persistent || has_own_overlay {
-            return None;
-        }
-        let mut list = vec!["list", "-deps"];
-        list.extend(manifest.build.flags.iter().map(String::as_str));
-        let packages =
-            String::from_utf8(self.capture_output(self.program, project, &list).await?).ok()?;
-        packages.lines().find(|path| *path == "encoding/json")?;
-        // Outside a module and GOPATH, a package has only a relative path.
-        let main = packages
-            .lines()
-            .last()
-            .filter(|path| !path.starts_with("_/"));
-        let mut overlay = Overlay::new().ok()?;
-        overlay.add_warm_up(main.unwrap_or(".")).ok()?;
-        let mut command = self.command(self.program, project).ok()?;
-        command
-            .args(plain.as_std().get_args())
-            .arg(overlay.flag())
-            .current_dir(&project.dir);
-        command
-            .stdin(Stdio::null())
-            .stdout(std::io::stderr())
-            .stderr(Stdio::piped());
-        let (child, group) = ProcessGroup::spawn(&mut command).ok()?;
-        let output = child.wait_with_output().await.ok()?;
-        group.ended();
-        if !output.status.success() {
-            return None;
-        }
-        let _ = std::io::stderr().write_all(&output.stderr);
-        Some(overlay)
+    /// Returns no packages if they cannot be listed. The build then reports why.
+    async fn dependencies(self, project: &Project) -> Dependencies {
+        let mut list = vec!["list", "-deps", "-f", Dependencies::FORMAT];
+        list.extend(project.manifest.build.flags.iter().map(String::as_str));
+        let listing = self.capture_output(self.program, project, &list).await;
+        Dependencies::parse(&String::from_utf8_lossy(&listing.unwrap_or_default()))
     }
 
     /// Checks that the compiler can build reactors. An older TinyGo would only print its usage text.
@@ -175,13 +168,15 @@ impl<'a> Compiler<'a> {
     /// files that the compiler does not list.
     pub async fn inputs(self, project: &Project) -> Option<Inputs> {
         let flags = &project.manifest.build.flags;
-        let environment = self.environment(project).await?;
+        let (environment, packages) =
+            tokio::join!(self.environment(project), self.packages(project));
+        let environment = environment?;
+        let packages = packages?;
         let go_env = |name: &str| environment.get(name).and_then(Value::as_str).unwrap_or("");
         let mut all_flags = flags
             .iter()
             .map(String::as_str)
             .chain(go_env("GOFLAGS").split_whitespace());
-        let packages = self.packages(project).await?;
         // C files may include any others.
         if all_flags.any(|flag| flag_refers_to_file(project, flag))
             || packages.iter().any(Package::has_c)
@@ -300,6 +295,67 @@ impl<'a> Compiler<'a> {
     }
 }
 
+/// The command of a build, which may run several times.
+struct Build<'a> {
+    compiler: Compiler<'a>,
+    project: &'a Project,
+    args: Vec<String>,
+    overlay: Overlay,
+}
+
+impl Build<'_> {
+    fn command(&self) -> Result<Command> {
+        let goroot = self.overlay.goroot.as_ref();
+        let program = goroot.map_or_else(
+            || self.compiler.program.to_owned(),
+            |goroot| goroot.join("bin/go"),
+        );
+        let mut command = self.compiler.command(&program, self.project)?;
+        if let Some(goroot) = goroot {
+            command.env("GOROOT", goroot).env("GOTOOLCHAIN", "local");
+        }
+        command.args(&self.args).args(self.overlay.flag()?);
+        Ok(command)
+    }
+
+    async fn run(&self) -> Result<()> {
+        let name = if self.compiler.is_tinygo {
+            "tinygo"
+        } else {
+            "go"
+        };
+        run_compiler(self.project, &mut self.command()?, name).await
+    }
+
+    /// Runs the build with the warm-up of `encoding/json`. Returns false if the program does not need it, or if that
+    /// build fails. The plain build then reports the errors, if they are the program's.
+    async fn run_with_warm_up(&mut self, packages: &Dependencies) -> Result<bool> {
+        let manifest = &self.project.manifest;
+        // A persistent instance fills its caches only once anyway.
+        let is_unwanted = manifest.build.is_plain || manifest.spec.options.ws_persistent;
+        if is_unwanted || packages.dir("encoding/json").is_none() {
+            return Ok(false);
+        }
+        self.overlay.add_warm_up(packages)?;
+        let mut command = self.command()?;
+        command
+            .current_dir(&self.project.dir)
+            .stdin(Stdio::null())
+            .stdout(std::io::stderr())
+            .stderr(Stdio::piped());
+        let io_error = || CliError::file("cannot run", "go");
+        let (child, group) = ProcessGroup::spawn(&mut command).map_err(io_error())?;
+        let output = child.wait_with_output().await.map_err(io_error())?;
+        group.ended();
+        if output.status.success() {
+            let _ = std::io::stderr().write_all(&output.stderr);
+        } else {
+            self.overlay.remove_warm_up();
+        }
+        Ok(output.status.success())
+    }
+}
+
 /// The fields of `go list -json` that matter for a module.
 #[derive(Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
@@ -376,23 +432,4 @@ fn is_unlisted_in_workspace(module: &Path) -> bool {
         let is_module = |path: PathBuf| path.canonicalize().is_ok_and(|used| used == module);
         !args.any(|word| is_module(dir.join(word)))
     })
-}
-
-/// Warns if a function registers WebSocket handlers without `ws_persistent` or `ws_events`. It would silently return nothing.
-///
-/// This searches the sources, because every module contains the SDK's WebSocket exports.
-pub fn warn_of_unused_socket_handlers(project: &Project, out: &mut Output) {
-    if project.manifest.spec.options.has_socket_handlers() {
-        return;
-    }
-    for name in project.go_files().unwrap_or_default() {
-        let text = fs::read_to_string(project.dir.join(&name)).unwrap_or_default();
-        let mut lines = text.lines().map(str::trim_start);
-        if lines.any(|line| !line.starts_with("//") && line.contains("fn.OnFrame(")) {
-            out.warn(format_args!(
-                "{name} gives fn.OnFrame a handler, which is called only with `ws_persistent: true` or `ws_events: true` in function.yaml"
-            ));
-            return;
-        }
-    }
 }

@@ -1,0 +1,18 @@
+package httpclient
+
+import (
+	"crypto/tls"
+	"net/http"
+)
+
+// The CLI leaves this file out unless the program imports the package itself, because it links 2.5 MB of TLS.
+
+// Modify http.DefaultTransport instead of replacing it, because libraries assert that it is an *http.Transport.
+func init() {
+	if standard, ok := http.DefaultTransport.(*http.Transport); ok {
+		// Disable HTTP/2, which would also try to register itself for https.
+		standard.TLSNextProto = map[string]func(string, *tls.Conn) http.RoundTripper{}
+		standard.RegisterProtocol("http", Transport{})
+		standard.RegisterProtocol("https", Transport{})
+	}
+}
