@@ -13,6 +13,7 @@ use super::credentials::{Credentials, Default as DefaultKey};
 use super::environments::{Environments, LOCAL, base_url, normalized_url};
 use super::error::Result;
 use super::files::Home;
+pub use super::function::has_only_go_builds;
 pub use super::function::wrangler::is_project as is_wrangler_project;
 pub use super::function::wrangler::source_build::{
     WatchedPaths, is_test_file, stale_output, watched_paths,

@@ -22,6 +22,8 @@ use crate::gateway::Reload;
 
 /// The interval between two scans of the directory.
 const SCAN_INTERVAL: Duration = Duration::from_millis(200);
+/// The same after a change. Editors write in several steps, so a deploy waits for a scan that finds no further change.
+const SETTLE_INTERVAL: Duration = Duration::from_millis(50);
 /// The maximum size of a failed deploy's output that the browser shows.
 const SHOWN_MAX_BYTES: usize = 16 * 1024;
 /// How long output is read after a deploy has exited. A daemon that the build started may keep the pipes open.
@@ -45,14 +47,28 @@ pub(super) struct Watch {
 /// A running deploy process. Dropping it sends SIGINT, which makes the deploy stop its compiler too.
 struct Deploy(Child);
 
-impl Drop for Deploy {
-    fn drop(&mut self) {
+impl Deploy {
+    fn interrupt(&self) {
         let id = self.0.id().and_then(|id| Pid::from_raw(id.cast_signed()));
         if let Some(id) = id {
             // An error is ignored, since the process may have just exited.
             let _ = kill_process(id, Signal::INT);
         }
     }
+}
+
+impl Drop for Deploy {
+    fn drop(&mut self) {
+        self.interrupt();
+    }
+}
+
+enum Ending {
+    Deployed,
+    /// With the deploy's output.
+    Failed(String),
+    /// This file was saved meanwhile.
+    Superseded(PathBuf),
 }
 
 impl Watch {
@@ -64,8 +80,14 @@ impl Watch {
         }
         let mut rebuilds = Rebuilds::default();
         loop {
-            let failure = match self.deploy().await {
-                Ok(failure) => failure,
+            let failure = match self.deploy(self.next_save(Arc::clone(&files))).await {
+                Ok(Ending::Deployed) => None,
+                Ok(Ending::Failed(output)) => Some(output),
+                Ok(Ending::Superseded(path)) => {
+                    files = self.scan(&files).await;
+                    print_line(&format!("\n{} has changed.", path.display()));
+                    continue;
+                }
                 Err(error) => {
                     let text = format!("`orama deploy` cannot be run: {error}");
                     print_line(&text);
@@ -107,9 +129,9 @@ impl Watch {
                 "{state}. Watching {} for changes.",
                 self.watched.dir.display()
             ));
-            // Editors write in several steps, so the deploy waits for a scan that finds no further change.
             let changed = loop {
-                tokio::time::sleep(SCAN_INTERVAL).await;
+                tokio::time::sleep(changed.as_ref().map_or(SCAN_INTERVAL, |_| SETTLE_INTERVAL))
+                    .await;
                 let current = self.scan(&files).await;
                 let changes = BTreeSet::from_iter(current.changed_since(&files).cloned());
                 let new_change = changes.first().cloned();
@@ -126,6 +148,25 @@ impl Watch {
         }
     }
 
+    /// Waits for a Go file to be saved. Other builds may write source files, which must not cancel them.
+    async fn next_save(&self, mut files: Arc<SourceFiles>) -> PathBuf {
+        let dir = self.watched.dir.clone();
+        let checked = tokio::task::spawn_blocking(move || development::has_only_go_builds(&dir));
+        if !checked.await.unwrap_or(false) {
+            return std::future::pending().await;
+        }
+        loop {
+            tokio::time::sleep(SCAN_INTERVAL).await;
+            let current = self.scan(&files).await;
+            let is_go =
+                |path: &&PathBuf| path.extension().is_some_and(|extension| extension == "go");
+            if let Some(path) = current.changed_since(&files).find(is_go) {
+                return path.clone();
+            }
+            files = current;
+        }
+    }
+
     async fn scan(&self, before: &Arc<SourceFiles>) -> Arc<SourceFiles> {
         let previous = Arc::clone(before);
         let dir = self.watched.dir.clone();
@@ -133,8 +174,9 @@ impl Watch {
         current.map_or_else(|_| Arc::clone(before), Arc::new)
     }
 
-    /// Runs `orama deploy`. Returns its output if it failed.
-    async fn deploy(&self) -> std::io::Result<Option<String>> {
+    /// Runs `orama deploy`, and interrupts it after `newer_save`. It still waits for the process, so that an older version
+    /// is never published after a newer one.
+    async fn deploy(&self, newer_save: impl Future<Output = PathBuf>) -> std::io::Result<Ending> {
         let mut command = Command::new("/proc/self/exe");
         command.arg0("orama").args(["deploy", "--dev"]);
         command.args(&self.gateway);
@@ -162,16 +204,29 @@ impl Watch {
                 forward_output(stderr, &mut err)
             );
         };
+        let mut saved = None;
         let exited = async {
-            // The next `wait` returns the same status or error.
-            let _ = deploy.0.wait().await;
+            tokio::select! {
+                // The next `wait` returns the same status or error.
+                _ = deploy.0.wait() => {}
+                path = newer_save => {
+                    saved = Some(path);
+                    deploy.interrupt();
+                    let _ = deploy.0.wait().await;
+                }
+            }
             tokio::time::sleep(LAST_OUTPUT_TIMEOUT).await;
         };
         tokio::select! {
             () = forwarding => {}
             () = exited => {}
         }
-        Ok((!deploy.0.wait().await?.success()).then(|| err.concat() + &out.concat()))
+        let status = deploy.0.wait().await?;
+        Ok(match saved {
+            Some(path) => Ending::Superseded(path),
+            None if status.success() => Ending::Deployed,
+            None => Ending::Failed(err.concat() + &out.concat()),
+        })
     }
 }
 

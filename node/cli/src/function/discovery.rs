@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use orama_proto::manifest::FILE_NAME;
 
 use super::deploy_all::MIGRATIONS;
-use super::project::SKIPPED;
+use super::project::{Project, SKIPPED};
 use super::static_assets::PUBLIC;
 use super::wrangler;
 use super::wrangler::config::{REDIRECT, wrangler_file};
@@ -27,6 +27,19 @@ pub(super) fn project_dirs(dir: &Path) -> Result<Vec<PathBuf>> {
         found.push(dir.to_owned());
     }
     Ok(found)
+}
+
+/// Whether the CLI itself compiles every project in the directory from Go, which writes no source file.
+pub fn has_only_go_builds(dir: &Path) -> bool {
+    let is_go = |project: Project| {
+        project.wrangler.is_none()
+            && project.manifest.build.command.is_none()
+            && project.go_files().is_ok_and(|files| !files.is_empty())
+    };
+    project_dirs(dir).is_ok_and(|dirs| {
+        dirs.iter()
+            .all(|dir| Project::open(dir, None).is_ok_and(is_go))
+    })
 }
 
 fn find(dir: &Path, depth: usize, found: &mut Vec<PathBuf>) -> Result<()> {

@@ -32,6 +32,7 @@ mod vitest;
 pub(crate) mod wrangler;
 
 pub(crate) use build::on_save::IN_BUILD_VARIABLE;
+pub use discovery::has_only_go_builds;
 pub use init::{Language, Purpose};
 use orama_proto::FunctionName;
 pub(crate) use triggers::first_line;
