@@ -9,7 +9,7 @@ use tokio::io::{AsyncBufReadExt, BufReader, Lines};
 use tokio::process::ChildStdout;
 
 /// A node started the way a developer starts it, in the home directory.
-struct Dev {
+pub(super) struct Dev {
     process: tokio::process::Child,
     /// The output at startup.
     output: String,
@@ -17,7 +17,7 @@ struct Dev {
 }
 
 impl Dev {
-    async fn start(orama: &Orama, words: &[&str]) -> Self {
+    pub(super) async fn start(orama: &Orama, words: &[&str]) -> Self {
         let words = [&["dev", "--http-addr", "127.0.0.1:0"], words].concat();
         let mut process = orama
             .command(orama.home(), &words)
@@ -42,7 +42,7 @@ impl Dev {
         dev
     }
     /// Reads the output up to the next line that contains `text`.
-    async fn until(&mut self, text: &str) -> String {
+    pub(super) async fn until(&mut self, text: &str) -> String {
         let mut output = String::new();
         while !output.contains(text) {
             let line = tokio::time::timeout(PATIENCE, self.lines.next_line())
@@ -54,7 +54,7 @@ impl Dev {
         }
         output
     }
-    fn value_after(&self, label: &str) -> &str {
+    pub(super) fn value_after(&self, label: &str) -> &str {
         let line = self
             .output
             .lines()
@@ -62,7 +62,7 @@ impl Dev {
         line.unwrap_or_else(|| panic!("{label}: {}", self.output))
             .trim()
     }
-    async fn stop(mut self) {
+    pub(super) async fn stop(mut self) {
         let pid = self.process.id().unwrap().try_into().unwrap();
         let pid = rustix::process::Pid::from_raw(pid).unwrap();
         rustix::process::kill_process(pid, rustix::process::Signal::INT).unwrap();

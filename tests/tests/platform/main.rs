@@ -20,6 +20,7 @@ mod oidc;
 mod opentelemetry;
 mod operations;
 mod operators;
+mod ordinary_go;
 mod permissions;
 mod public_address;
 mod pubsub;

@@ -1,0 +1,222 @@
+//! The habits of ordinary Go programs, with the same results under `orama dev` and on a production node.
+
+use std::fs;
+use std::path::{Path, PathBuf};
+
+use orama_tests::{Node, Orama, Upstream, eventually, guests, http_client, orama_binary};
+use tokio::process::Command;
+
+use super::development::Dev;
+
+const PROGRAM: &str = include_str!("../../guests/packages/ordinary.go");
+
+async fn new_project(orama: &Orama, source: &str) -> PathBuf {
+    orama.ok(&["function", "init", "app"]).await;
+    let project = orama.home().join("app");
+    fs::remove_file(project.join("function_test.go")).unwrap();
+    fs::write(project.join("function.go"), source).unwrap();
+    configure(&project, "hello", "");
+    project
+}
+
+fn configure(project: &Path, greeting: &str, more: &str) {
+    let settings = format!(
+        "name: app\npublic: true\nraw_http_response: true\ntimeout: 3\nenv: {{GREETING: {greeting}}}\n{more}"
+    );
+    fs::write(project.join("function.yaml"), settings).unwrap();
+}
+
+/// `url` is that of the function.
+async fn check_habits(orama: &Orama, url: &str, build: &str) {
+    let upstream = Upstream::start(|_| (200, "from upstream".into())).await;
+    let get = async |path: &str| {
+        let response = http_client()
+            .get(format!("{url}{path}"))
+            .send()
+            .await
+            .unwrap();
+        response.text().await.unwrap()
+    };
+    guests::prepare_go_for_http();
+    let project = new_project(orama, PROGRAM).await;
+    orama.ok(&["secrets", "set", "TOKEN", "hidden"]).await;
+    for greeting in ["hello", "changed"] {
+        configure(
+            &project,
+            greeting,
+            &format!("reuse: {}\n{build}", greeting == "changed"),
+        );
+        let deployed = orama
+            .run(&["function", "deploy", "app"])
+            .await
+            .expect_code(0)
+            .all();
+        assert!(
+            deployed.contains("reads TOKEN from the environment"),
+            "{deployed}"
+        );
+        assert_eq!(deployed.matches("warning").count(), 1, "{deployed}");
+        let expected = format!("[{greeting} {greeting} ]");
+        eventually(async || {
+            assert_eq!(get("/env").await, expected);
+            let function = orama.json(&["function", "get", "app"]).await;
+            let has_snapshot = function["start"]["snapshot"] == true;
+            if has_snapshot {
+                Ok(())
+            } else {
+                Err(function.to_string())
+            }
+        })
+        .await;
+        assert_eq!(get("/env").await, expected);
+    }
+
+    assert_eq!(get("/context").await, "true");
+    for path in ["/default", "/own"] {
+        assert_eq!(
+            get(&format!("{path}?url={}", upstream.url)).await,
+            "from upstream"
+        );
+    }
+    assert!(get("/roots").await.contains("cannot have RootCAs"));
+    // The goroutine that database/sql starts for a query does not prevent reuse.
+    let first: u32 = get("/sql").await.parse().unwrap();
+    assert_eq!(get("/sql").await, (first + 1).to_string());
+    assert_eq!(get("/channel").await, "2");
+    assert_eq!(get("/goroutine").await, "started");
+    get("/panic").await;
+    assert!(get("/spin").await.contains("TIMEOUT"));
+    let logs = eventually(async || {
+        let logs = orama.ok(&["logs"]).await;
+        if logs.contains("printed before a timeout") {
+            Ok(logs)
+        } else {
+            Err(logs)
+        }
+    })
+    .await;
+    assert!(logs.contains("printed before a panic"), "{logs}");
+    assert_eq!(
+        logs.matches("their work is lost: main.").count(),
+        1,
+        "{logs}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn habits_work_in_development() {
+    let orama = Orama::new();
+    let dev = Dev::start(&orama, &[]).await;
+    let url = format!("{}/v1/invoke/default/app", dev.value_after("URL"));
+    check_habits(&orama, &url, "").await;
+    dev.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
+async fn habits_work_in_production_without_optimizations() {
+    let node = Node::start().await;
+    let shop = node.tenant("shop").await;
+    let url = format!("{}/v1/invoke/shop/app", shop.url());
+    check_habits(&Orama::for_tenant(&shop), &url, "build: {optimize: false}").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_sql_driver_passes_its_tests() {
+    let orama = Orama::new();
+    let project = new_project(&orama, "package main\nfunc main() {}").await;
+    let tests = include_str!("../../guests/packages/driver_test.go");
+    fs::write(project.join("driver_test.go"), tests).unwrap();
+    let mut go = Command::new(guests::go_toolchain());
+    go.args(["test", "-count=1", "-vet=off"])
+        .current_dir(project)
+        .envs(guests::go_environment())
+        .env("ORAMA_BIN", orama_binary());
+    let output = go.output().await.unwrap();
+    let printed = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+    assert!(output.status.success(), "{printed}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_build_leaves_out_tls_and_names_what_cannot_work() {
+    guests::prepare_go_for_http();
+    let orama = Orama::new();
+    let server = "package main\nimport \"orama/fn/web\"\nfunc main() { web.Serve(nil) }";
+    let project = new_project(&orama, server).await;
+    let build = async |source: &str| {
+        fs::write(project.join("function.go"), source).unwrap();
+        orama.run(&["function", "build", "app"]).await
+    };
+    assert!(!build(server).await.expect_code(0).all().contains("warning"));
+    let module = fs::read(project.join("function.wasm")).unwrap();
+    assert!(!String::from_utf8_lossy(&module).contains("tls.(*Conn).Handshake"));
+
+    // Without the SDK, and in an old version of the language.
+    fs::write(project.join("go.mod"), "module app\ngo 1.16\n").unwrap();
+    let listener = "package main\nimport \"net/http\"\nfunc main() { http.Get(\"\"); http.ListenAndServe(\"\", nil) }";
+    let output = build(listener).await.expect_code(0).all();
+    assert!(
+        output.contains("web.Serve") && !output.contains("refused"),
+        "{output}"
+    );
+
+    fs::write(project.join("overlay.json"), "{}").unwrap();
+    configure(&project, "hello", "build: {flags: -overlay=overlay.json}");
+    let output = build(listener).await.expect_code(0).all();
+    assert!(output.contains("Connection refused"), "{output}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
+async fn an_oversized_module_is_explained() {
+    let orama = Orama::new();
+    let source = "package main\nimport _ \"embed\"\n//go:embed large\nvar large string\nfunc main() { println(large) }";
+    let project = new_project(&orama, source).await;
+    fs::write(project.join("large"), vec![b'x'; 33 << 20]).unwrap();
+    let output = orama
+        .run(&["function", "build", "app"])
+        .await
+        .expect_code(1)
+        .all();
+    assert!(
+        output.contains("MiB  data") && output.contains("MiB  runtime\n"),
+        "{output}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_newer_save_cancels_a_build() {
+    let orama = Orama::new();
+    let printing = |text: &str| {
+        format!("package main\nimport \"os\"\nfunc main() {{ os.Stdout.WriteString(\"{text}\") }}")
+    };
+    let project = new_project(&orama, &printing("never")).await;
+    // This compiler hangs for as long as the source has its first text.
+    let compiler = orama.home().join("slow-go");
+    let script = format!(
+        "#!/bin/sh\n[ \"$1\" = build ] && grep -q never function.go && echo hanging >&2 && exec sleep 600\nexec {} \"$@\"\n",
+        guests::go_toolchain().display()
+    );
+    fs::write(&compiler, script).unwrap();
+    fs::set_permissions(
+        &compiler,
+        std::os::unix::fs::PermissionsExt::from_mode(0o755),
+    )
+    .unwrap();
+    let orama = orama.env("ORAMA_GO", compiler.to_string_lossy());
+    let mut dev = Dev::start(&orama, &["--watch", "app"]).await;
+    dev.until("hanging").await;
+    fs::write(project.join("function.go"), printing("newer")).unwrap();
+    let output = dev.until("for changes").await;
+    assert!(
+        output.contains("Deployed app version 1") && output.contains("Online"),
+        "{output}"
+    );
+    assert!(
+        orama
+            .ok(&["function", "invoke", "app"])
+            .await
+            .contains("newer")
+    );
+    dev.stop().await;
+}
