@@ -18,6 +18,7 @@ mod nginx;
 mod openapi;
 mod prometheus;
 mod quickstart;
+mod relay;
 mod sdk_parity;
 mod seats;
 mod shopping_list;

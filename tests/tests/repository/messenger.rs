@@ -16,13 +16,14 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::timeout;
 
-async fn copy_example(to: &Path) -> PathBuf {
+/// Copies an example in Go, with the SDK that it refers to.
+pub(super) async fn copy_example(name: &str, to: &Path) -> PathBuf {
+    let example = format!("examples/{name}");
     let mut copy = Command::new("cp");
-    copy.args(["-r", "--parents", "examples/messenger", "sdk/go"])
-        .arg(to);
+    copy.args(["-r", "--parents", &example, "sdk/go"]).arg(to);
     copy.current_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/.."));
     assert!(copy.status().await.unwrap().success());
-    to.join("examples/messenger")
+    to.join(example)
 }
 
 #[tokio::test]
@@ -31,7 +32,7 @@ async fn unit_tests_pass_and_ignore_the_deploy_target() {
     let dir = tempfile::tempdir().unwrap();
     let mut go = Command::new(guests::go_toolchain());
     go.args(["test", "-count=1", "./..."])
-        .current_dir(copy_example(dir.path()).await);
+        .current_dir(copy_example("messenger", dir.path()).await);
     go.envs(guests::go_environment())
         .env("ORAMA_BIN", orama_binary())
         .env("ORAMA_API_URL", &production.url);
@@ -179,7 +180,7 @@ async fn every_member_gets_every_message_once_and_in_order() {
     orama
         .ok(&["push", "config", "set", "--ntfy-url", &ntfy.url])
         .await;
-    let example = copy_example(orama.home()).await;
+    let example = copy_example("messenger", orama.home()).await;
     orama.ok_in(&example, &["db", "migrate"]).await;
     // On a busy machine, all together come close to the time limit of one command.
     for function in ["router", "notify"] {
