@@ -22,6 +22,7 @@ mod pages;
 mod plain_go;
 mod pubsub;
 mod restore;
+mod save;
 mod scaling;
 mod shop;
 mod sql;
@@ -49,6 +50,7 @@ const PAGE: &[Benchmark] = &[
     ("plain_go", || Box::pin(plain_go::section())),
     ("pages", || Box::pin(pages::section())),
     ("cold_start", || Box::pin(cold_start::section())),
+    ("save", || Box::pin(save::section())),
     ("javascript", || Box::pin(javascript::section())),
     ("sql/writes", || Box::pin(sql::writes::section())),
     ("sql/databases", || Box::pin(sql::databases::section())),
