@@ -23,13 +23,18 @@
 CREATE TABLE supabase_checks(
     addresses_with_two_accounts INTEGER CHECK (addresses_with_two_accounts = 0),
     -- Set such a password to NULL. Its user can then reset it.
-    passwords_in_other_formats INTEGER CHECK (passwords_in_other_formats = 0)
+    passwords_in_other_formats INTEGER CHECK (passwords_in_other_formats = 0),
+    -- Supabase links by address, so two accounts of one provider may belong to two people. Keep one, for example with
+    --     UPDATE supabase_users SET identities = json_remove(identities, '$[1]') WHERE id = '…'
+    providers_linked_twice INTEGER CHECK (providers_linked_twice = 0)
 );
 INSERT INTO supabase_checks VALUES (
     (SELECT count(*) - count(DISTINCT lower(email))
      FROM (SELECT email FROM people UNION ALL SELECT email FROM supabase_users)),
     (SELECT count(*) FROM supabase_users
-     WHERE password != '' AND password NOT GLOB '$2[aby]$*' AND password NOT GLOB '$argon2*')
+     WHERE password != '' AND password NOT GLOB '$2[aby]$*' AND password NOT GLOB '$argon2*'),
+    (SELECT count(*) - count(DISTINCT users.id || (value ->> 'provider'))
+     FROM supabase_users AS users, json_each(users.identities))
 );
 DROP TABLE supabase_checks;
 
@@ -47,9 +52,11 @@ SELECT person, lower(email), coalesce(password, ''), confirmed, joined
 FROM supabase_users JOIN supabase_ids ON supabase_id = id;
 UPDATE last_user_id SET id = (SELECT max(id) FROM people) WHERE id < (SELECT max(id) FROM people);
 
+-- A Workspace user may have been renamed, so any address of that domain follows the user.
 INSERT INTO identities(provider, subject, person, after_confirmation, managed_email, sets_address)
-SELECT provider, subject, person, confirmed, managed_email, managed_email IS lower(email) FROM (
+SELECT provider, subject, person, confirmed, managed_email, managed_email IS lower(email) OR is_in_workspace FROM (
     SELECT value ->> 'provider' AS provider, value ->> 'subject' AS subject, person, confirmed, email,
+        coalesce(email LIKE '%@' || (value ->> 'workspace'), 0) AS is_in_workspace,
         iif(value ->> 'workspace' != '', lower(value ->> 'email'), NULL) AS managed_email
     FROM supabase_users AS users JOIN supabase_ids ON supabase_id = users.id, json_each(users.identities)
 );

@@ -28,12 +28,12 @@ DELETE FROM letters
 WHERE purpose = 'reset' AND NOT EXISTS (SELECT 1 FROM sqlite_master WHERE name = 'revoke_credentials');
 DROP TRIGGER IF EXISTS revoke_credentials;
 
--- The old schema does not record which Google accounts belong to a Workspace. A confirmed link outside Gmail counts as
--- one, until its next sign-in shows the truth.
+-- The old schema does not record which Google accounts belong to a Workspace. The link of a confirmed account outside
+-- Gmail counts as one, until its next sign-in shows the truth.
 ALTER TABLE identities ADD COLUMN managed_email TEXT;
 ALTER TABLE identities ADD COLUMN sets_address INTEGER NOT NULL DEFAULT 0;
-UPDATE identities SET managed_email = lower(email), sets_address = 1 FROM people
-WHERE id = person AND provider = 'google' AND after_confirmation AND email NOT LIKE '%@gmail.com';
+UPDATE identities SET sets_address = 1 FROM people
+WHERE id = person AND provider = 'google' AND confirmed AND email NOT LIKE '%@gmail.com';
 
 ALTER TABLE letters ADD COLUMN email TEXT NOT NULL DEFAULT '';
 ALTER TABLE letters ADD COLUMN failures INTEGER NOT NULL DEFAULT 0;

@@ -69,6 +69,9 @@ async fn scenarios(language: &str) {
     // The deadline of this email and its retry delay elapse during the next scenarios.
     let hung_request = mail::service_hangs(&app).await;
     mail::undelivered_emails_do_not_use_up_the_limit(&app).await;
+    mail::hung_attempts_do_not_use_up_the_limit(&app).await;
+    oauth::a_link_during_a_reset_does_not_survive_it(&app).await;
+    a_service_binding_reaches_the_routes(&app).await;
     mail::a_retry_keeps_the_delivered_code(&app).await;
     addresses::a_user_changes_the_address(&app).await;
     addresses::a_reset_cancels_a_change_of_address(&app).await;
@@ -85,6 +88,26 @@ async fn scenarios(language: &str) {
     imports::rebuilding_people_keeps_revocation(&app).await;
     sequences::accounts_stay_with_their_owners(&app).await;
     mail::the_hung_email_is_retried(&app, hung_request).await;
+}
+
+async fn a_service_binding_reaches_the_routes(app: &App) {
+    let dir = app.orama.home().join("front");
+    std::fs::create_dir(&dir).unwrap();
+    let config = json!({
+        "name": "front",
+        "main": "index.js",
+        "compatibility_date": "2026-01-01",
+        "services": [{"binding": "ACCOUNTS", "service": "accounts"}],
+    });
+    let worker = r#"export default { async fetch(_, env) {
+        const response = await env.ACCOUNTS.fetch("https://accounts/login", { method: "POST", body: "{}" });
+        return new Response(`login: ${response.status}`);
+    } };"#;
+    std::fs::write(dir.join("wrangler.json"), config.to_string()).unwrap();
+    std::fs::write(dir.join("index.js"), worker).unwrap();
+    app.orama.ok_in(&dir, &["deploy"]).await;
+    let output = app.orama.ok(&["function", "invoke", "front"]).await;
+    assert!(output.contains("login: 401"), "{output}");
 }
 
 async fn codes_are_logged_only_on_request(app: &App) {

@@ -99,6 +99,12 @@ pub async fn supabase_users_log_in(app: &App) {
     std::fs::write(app.orama.home().join("import.sql"), FROM_SUPABASE).unwrap();
     let load = ["db", "import", "users.csv", "--table", "supabase_users"];
     app.orama.ok(&load).await;
+    // Yan was renamed, and the colleague with Yan's address was linked to the same user.
+    app.exec(
+        "UPDATE supabase_users SET identities = json_insert(json_set(identities, '$[0].email', 'y@corp.example'),
+             '$[#]', json_object('provider', 'google', 'subject', '2')) WHERE email = 'yan@corp.example'",
+    )
+    .await;
     // Ada already has an account, and a hash from Firebase cannot be verified.
     for (check, fix) in [
         (
@@ -108,6 +114,10 @@ pub async fn supabase_users_log_in(app: &App) {
         (
             "passwords_in_other_formats",
             "UPDATE supabase_users SET password = NULL WHERE password LIKE '$fbscrypt$%'",
+        ),
+        (
+            "providers_linked_twice",
+            "UPDATE supabase_users SET identities = json_remove(identities, '$[1]') WHERE email = 'yan@corp.example'",
         ),
     ] {
         let failed = app.orama.run(&["db", "import", "import.sql"]).await;

@@ -42,6 +42,34 @@ pub async fn undelivered_emails_do_not_use_up_the_limit(app: &App) {
     app.post("/reset", reset).await.expect(200);
 }
 
+pub async fn hung_attempts_do_not_use_up_the_limit(app: &App) {
+    let email = "mia@example.com";
+    app.sign_up(email).await;
+    let forgot = async || {
+        app.post("/forgot", json!({"email": email}))
+            .await
+            .expect(200)
+    };
+    let mut hung_requests = Vec::new();
+    for _ in 0..3 {
+        let (hung_request, released) = channel::<()>();
+        app.mail.fail_next(email, "reset", Outage::Hang(released));
+        forgot().await;
+        await_outage(app, email, "reset").await;
+        hung_requests.push(hung_request);
+    }
+    // The emails that hang are gone, as after a newer request. Only the next one can arrive.
+    app.exec(&format!("DELETE FROM letters WHERE email = '{email}'"))
+        .await;
+    forgot().await;
+    let untried = format!(
+        "SELECT count(*) AS n FROM letters WHERE email = '{email}' AND job IS NOT NULL AND failures = 0"
+    );
+    app.await_count(&untried, 0).await;
+    drop(hung_requests);
+    app.code(email, "reset").await;
+}
+
 pub async fn a_retry_keeps_the_delivered_code(app: &App) {
     let email = "ned@example.com";
     app.sign_up(email).await;
@@ -63,7 +91,7 @@ pub async fn await_outage(app: &App, to: &str, purpose: &str) {
 
 /// Resets the rate limits of one kind of email, as waiting for 15 minutes would.
 pub async fn reset_limits(app: &App, to: &str, purpose: &str) {
-    for action in [purpose.to_owned(), format!("request {purpose}")] {
+    for action in ["", "request ", "delivered "].map(|prefix| format!("{prefix}{purpose}")) {
         let key = format!("accounts:{action}:{}", hashed(to));
         let body = json!({"dmap": "default", "key": key});
         let reply = app.tenant.json(Method::POST, "/v1/cache/delete", &body);

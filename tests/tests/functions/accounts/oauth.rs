@@ -1,6 +1,7 @@
 //! Sign-in with Google and GitHub, against a mock of their token and user endpoints.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
@@ -266,5 +267,37 @@ pub async fn a_reset_locks_out_an_earlier_owner_of_the_address(app: &App) {
             .expect(200);
         reset().await;
         sign_in(app, provider, owner_identity).await.expect(200);
+    }
+}
+
+pub async fn a_link_during_a_reset_does_not_survive_it(app: &App) {
+    for id in 170..174 {
+        let email = &format!("owner{id}@example.com");
+        let github = verified(id, email);
+        let earlier_owner = sign_in(app, "github", github.clone())
+            .await
+            .expect(200)
+            .json();
+        let finish = authorize(app, "github", github.clone()).await;
+        let reset = app.reset_request(email, "battery staple").await;
+        let is_reset = AtomicBool::new(false);
+        let keep_linking = async || {
+            while !is_reset.load(Ordering::SeqCst) {
+                app.post_as(&earlier_owner, "/oauth/finish", finish.clone())
+                    .await;
+            }
+        };
+        let owner_resets = async {
+            app.post("/reset", reset).await.expect(200);
+            is_reset.store(true, Ordering::SeqCst);
+        };
+        tokio::join!(
+            keep_linking(),
+            keep_linking(),
+            keep_linking(),
+            keep_linking(),
+            owner_resets
+        );
+        sign_in(app, "github", github).await.expect(409);
     }
 }

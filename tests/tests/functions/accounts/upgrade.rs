@@ -4,7 +4,7 @@ use orama_tests::Tenant;
 use serde_json::{Value, json};
 
 use super::app::{App, PASSWORD, hashed, text};
-use super::oauth::{employee, sign_in};
+use super::oauth::{employee, sign_in, verified};
 
 const OLD_SCHEMA: &str = include_str!("schema-0.2.10.sql");
 const RECENT_SCHEMA: &str = include_str!("schema-0.2.17.sql");
@@ -78,8 +78,9 @@ pub async fn sessions_and_ids_are_kept(app: &App, recent: Tenant) {
         "PRAGMA foreign_keys = OFF;
          ALTER TABLE people ADD COLUMN name TEXT;
          INSERT INTO people(email, password, confirmed)
-             VALUES ('Abe@example.com', '', 1), ('bea@corp.example', '', 1), ('ABE@example.com', '', 0);
-         INSERT INTO identities VALUES ('google', '90', 2, 1);
+             VALUES ('Abe@example.com', '', 1), ('bea@corp.example', '', 1), ('ABE@example.com', '', 0),
+                 ('pat@other.example', '', 1);
+         INSERT INTO identities VALUES ('google', '90', 2, 0), ('google', '92', 4, 1);
          INSERT INTO sessions(hash, person, login, ends)
              VALUES ('{}', 1, '{}', unixepoch() + 3600), ('hash', 9, 'login', unixepoch() + 3600);
          INSERT INTO letters(hash, person, purpose, ends) VALUES ('{}', 1, 'reset', unixepoch() + 3600);",
@@ -104,6 +105,11 @@ pub async fn sessions_and_ids_are_kept(app: &App, recent: Tenant) {
     recent.post("/reset", reset).await.expect(200);
     recent.renew(&abe).await.expect(401);
     recent.log_in("abe@example.com").await;
+
+    // Pat's Google account is a personal one, so its address is not the account's.
+    let pat = sign_in(&recent, "google", verified(92, "pat@gmail.com")).await;
+    let profile = json!({"email": "pat@other.example", "confirmed": true});
+    assert_eq!(recent.me(&pat.expect(200).json()).await.json(), profile);
 
     // A colleague has got Bea's address, and Bea has not signed in since the upgrade.
     for (id, email, subject) in [

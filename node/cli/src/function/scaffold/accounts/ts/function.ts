@@ -37,12 +37,13 @@ export default {
     const respond = (status: number, body: unknown) =>
       Response.json(body, { status, headers: { "Cache-Control": "no-store" } });
     try {
-      // The retry of an email arrives as a delayed invocation.
-      if (trigger() === "function") {
+      const path = new URL(request.url).pathname;
+      // The retry of an email arrives as a delayed invocation. A call through a service binding names a route.
+      if (trigger() === "function" && path === "/") {
         await deliverEmail(String((await request.json()).job));
         return respond(200, {});
       }
-      const route = ROUTES[`${request.method} ${new URL(request.url).pathname}`] ?? reject(404, "no such route");
+      const route = ROUTES[`${request.method} ${path}`] ?? reject(404, "no such route");
       return respond(200, (await route(await readInput(request))) ?? {});
     } catch (error) {
       if (error instanceof Rejection) return respond(error.status, { error: error.message });

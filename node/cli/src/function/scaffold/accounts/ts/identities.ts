@@ -30,10 +30,13 @@ export async function userOfIdentity(provider: string, reported: Identity) {
  * Applies what a sign-in tells about managed addresses. An account that loses its address gets the placeholder
  * user_ID@invalid, which no mailbox has. Its sessions stay, and its provider still opens it.
  */
-async function followAddress(provider: string, { subject, email, managed }: Identity, signedIn: User | undefined) {
+async function followAddress(provider: string, identity: Identity, signedIn: User | undefined) {
+  const { subject, email, trusted, managed } = identity;
   const managedEmail = managed ? email : null;
   const thisIdentity = sql`provider = ${provider} AND subject = ${subject}`;
-  const follower = sql`SELECT person FROM identities WHERE ${thisIdentity} AND sets_address`;
+  // A link that an upgrade only took for managed has no managed_email.
+  const follower = sql`SELECT person FROM identities
+    WHERE ${thisIdentity} AND sets_address AND (${managed} OR managed_email IS NOT NULL)`;
   const release = sql`UPDATE people SET email = 'user_' || id || '@invalid', confirmed = 0`;
   const [, taken, renamed] = await db.transaction(
     // Replacing the table `people` with an older copy leaves the links of newer users behind.
@@ -44,7 +47,7 @@ async function followAddress(provider: string, { subject, email, managed }: Iden
       AND NOT EXISTS (SELECT 1 FROM identities WHERE person = people.id AND ${thisIdentity}) RETURNING *`,
     // This user has been renamed. The account gives up the old address, and takes the new one if that is free.
     sql`${release} WHERE id = (${follower}) AND email != ${email} COLLATE NOCASE RETURNING *`,
-    sql`UPDATE people SET email = ${email}, confirmed = 1 WHERE id = (${follower}) AND ${managed}
+    sql`UPDATE people SET email = ${email}, confirmed = 1 WHERE id = (${follower}) AND ${trusted}
       AND NOT EXISTS (SELECT 1 FROM people WHERE email = ${email} COLLATE NOCASE)`,
     sql`UPDATE identities SET managed_email = ${managedEmail}, sets_address = sets_address AND ${managed}
       WHERE ${thisIdentity}`,
@@ -70,9 +73,11 @@ async function link(provider: string, { subject, email, trusted, managed }: Iden
     if (!trusted) await queueEmail(user.id, email, "confirm");
     return user;
   }
+  // A reset may have revoked the session since it was checked. It has then changed the password too.
+  const isSignedIn = signedIn?.id === existing.id && signedIn.password === existing.password;
   // Anyone can sign up with another person's address and wait for the owner to move in (pre-hijacking). And a second
   // user of one provider is probably another person. In both cases, the caller must be signed in to the account.
-  const isAllowed = sql`${signedIn?.id === existing.id} OR (confirmed AND ${trusted}
+  const isAllowed = sql`${isSignedIn} OR (confirmed AND ${trusted}
     AND NOT EXISTS (SELECT 1 FROM identities WHERE person = people.id AND provider = ${provider}))`;
   const [saved] = await db.transaction(
     sql`UPDATE people SET confirmed = max(confirmed, ${trusted})

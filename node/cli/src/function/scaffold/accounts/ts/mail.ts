@@ -1,7 +1,7 @@
 // Emails. They are sent in the background, so neither the status nor the duration of a response depends on the mail
 // service or reveals whether an address has an account.
 import { db, env, invokeAsync, secret, sql } from "orama";
-import { hashed, overLimit, randomToken, refundLimit } from "./security.ts";
+import { addToLimit, hashed, overLimit, randomToken } from "./security.ts";
 
 /** How long a code is valid, and how long a failed email is retried. */
 const CODE_SECONDS = 3600;
@@ -57,14 +57,20 @@ export async function deliverEmail(job: string) {
   const letter = await db.first<Letter>`SELECT letters.* FROM letters JOIN people ON id = person
     WHERE job = ${job} AND ends > unixepoch()`;
   if (!letter) return;
-  if (!(await overLimit(letter.purpose, letter.email, EMAILS_MAX))) {
+  const { email, purpose } = letter;
+  if (await overLimit(purpose, email, EMAILS_MAX)) {
+    await addToLimit(purpose, email, -1);
+    // The limit also counts attempts that are still running, and those may fail.
+    if ((await addToLimit(`delivered ${purpose}`, email, 0)) < EMAILS_MAX) return scheduleRetry(job, letter);
+  } else {
     try {
       await sendWithCode(job, letter);
     } catch (error) {
       console.error(`attempt ${letter.failures + 1} to send an email failed:`, error);
-      await refundLimit(letter.purpose, letter.email);
+      await addToLimit(purpose, email, -1);
       return scheduleRetry(job, letter);
     }
+    await addToLimit(`delivered ${purpose}`, email, 1);
   }
   await db.exec`DELETE FROM letters WHERE job = ${job}`;
 }

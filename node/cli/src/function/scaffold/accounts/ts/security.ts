@@ -54,9 +54,13 @@ export async function overLimit(action: string, email: string, limit: number) {
   return count > limit;
 }
 
-/** Takes back one count of `overLimit`. */
-export const refundLimit = async (action: string, email: string) =>
-  cache.add(await counterKey(action, email), -1, { ttl: RATE_WINDOW_SECONDS }).catch(console.error);
+/** Changes a count of `overLimit`, and returns it. A failure is logged and counts as 0, so that no email is lost. */
+export async function addToLimit(action: string, email: string, change: number) {
+  return cache.add(await counterKey(action, email), change, { ttl: RATE_WINDOW_SECONDS }).catch((error) => {
+    console.error(error);
+    return 0;
+  });
+}
 
 export const clearLimit = async (action: string, email: string) =>
   cache.delete(await counterKey(action, email)).catch(console.error);
