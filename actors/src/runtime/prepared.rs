@@ -10,8 +10,9 @@ use wasmtime::{Extern, ExternType, Instance, InstancePre, Linker, ModuleExport, 
 
 use super::bursts::Bursts;
 use super::cache::Compiled;
+use super::call::Call;
 use super::error::ModuleError;
-use super::guest::{Allocator, Guest};
+use super::guest::{Allocator, Guest, Stdout};
 use super::headroom::{Headroom, PAGE};
 use super::limiter::GUEST_BYTES;
 use super::script::Script;
@@ -327,6 +328,13 @@ impl PreparedModule {
     /// Whether the module can run with a function's settings.
     pub(crate) fn fits(&self, spec: &FunctionSpec) -> bool {
         self.min_memory_bytes <= spec.memory_limit_bytes()
+    }
+
+    /// The state for a call of a new instance.
+    pub(crate) fn guest(&self, call: Call, stdout: Stdout) -> Guest {
+        let mut guest = Guest::new(call, self.allocator(), stdout, self.headroom);
+        guest.wants_env = self.wants_env;
+        guest
     }
 
     pub(crate) fn allocator(&self) -> Allocator {

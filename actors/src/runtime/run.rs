@@ -71,8 +71,7 @@ pub(super) fn store(module: &PreparedModule, call: Call) -> Store<Guest> {
         Mode::Command { .. } => Stdout::Result(Output::default()),
         Mode::Reactor { .. } | Mode::Sockets => Stdout::Log(LineStream::new(LogLevel::Info)),
     };
-    let mut guest = Guest::new(call, module.allocator(), stdout, module.headroom);
-    guest.wants_env = module.wants_env;
+    let mut guest = module.guest(call, stdout);
     if let Some(resumed) = &module.resumed {
         guest.monotonic_start = resumed.clock();
     }

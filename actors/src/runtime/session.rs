@@ -50,7 +50,7 @@ impl Session {
         // It is packed only between its calls.
         let connections = call.connections.take();
         let stdout = Stdout::Log(LineStream::new(LogLevel::Info));
-        let guest = Guest::new(call, module.allocator(), stdout, module.headroom);
+        let guest = module.guest(call, stdout);
         let mut store = new_store(module.pre.module().engine(), guest);
         let cpu_time = CpuTime::default();
         let initialized = match cpu_time.measure(Box::pin(begin(module, &mut store))).await {

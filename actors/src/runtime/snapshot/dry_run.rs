@@ -241,9 +241,8 @@ fn store(module: &PreparedModule, program: &Program) -> Result<Store<Guest>, Str
     };
     let mut call = anonymous_call(&program.function)?;
     Arc::make_mut(&mut call.function).spec.env_vars = program.env.clone();
-    let mut guest = Guest::new(call, module.allocator(), stdout, module.headroom);
+    let mut guest = module.guest(call, stdout);
     guest.becomes_snapshot = true;
-    guest.wants_env = module.wants_env;
     let mut store = Store::new(module.pre.module().engine(), guest);
     store.limiter(|guest| &mut guest.account);
     Ok(store)

@@ -82,3 +82,27 @@ async fn each_environment_has_its_own_snapshot_until_no_version_uses_it() {
     assert_eq!(output("old").await, "KEY=old\0");
     assert_eq!(output("new").await, "ORAMA_SNAPSHOT=1\0KEY=new\0");
 }
+
+#[tokio::test]
+async fn a_persistent_socket_gets_variables() {
+    // It accepts its client only if there is exactly one variable.
+    let wat = r#"(module
+        (import "wasi_snapshot_preview1" "environ_sizes_get" (func $sizes (param i32 i32) (result i32)))
+        (memory (export "memory") 1)
+        (func (export "orama_wants_env"))
+        (func (export "malloc") (param i32) (result i32) (i32.const 1024))
+        (func (export "ws_open") (param i32 i32) (result i32)
+            (drop (call $sizes (i32.const 0) (i32.const 4)))
+            (i32.ne (i32.load (i32.const 0)) (i32.const 1)))
+        (func (export "ws_frame") (param i32 i32) (result i32) (i32.const 0))
+        (func (export "ws_close") (param i32 i32)))"#;
+    let node = Node::new();
+    let module = node.prepare(wat).await;
+    for variables in [&[][..], &[("KEY", "value")]] {
+        let (session, _) = node
+            .runtime
+            .open_session(&module, call_with(&node, wat, variables))
+            .await;
+        assert_eq!(session.is_some(), !variables.is_empty());
+    }
+}
