@@ -5,6 +5,7 @@ package fn
 import (
 	"runtime"
 	"runtime/debug"
+	"slices"
 	"strings"
 )
 
@@ -15,6 +16,8 @@ type goroutines struct {
 	total int
 	// ofSQL counts those of database/sql, which starts one for each query with a context.
 	ofSQL int
+	// cleaners counts those of them that expire connections. One starts with the first query, and holds no caller's data.
+	cleaners int
 	// unfinished names the program's own functions in goroutines that have not started, sleep or wait for a request. One
 	// that waits for a channel or a lock may be idle, or about to return.
 	unfinished []string
@@ -28,13 +31,12 @@ func (before goroutines) haveLeaked() bool {
 	now := listGoroutines()
 	if len(now.unfinished) > len(before.unfinished) {
 		LogWarn("the handler returned before its goroutines finished, so their work is lost:",
-			strings.Join(now.unfinished[:min(len(now.unfinished), 5)], ", ")+".",
-			"Wait for them, or use fn.InvokeAsync")
+			strings.Join(slices.Compact(now.unfinished), ", ")+". Wait for them, or use fn.InvokeAsyncJSON")
 	} else if now.total-now.ofSQL <= before.total-before.ofSQL {
 		// Those of closed rows only need a turn to end.
 		runtime.Gosched()
 	}
-	return runtime.NumGoroutine() > before.total
+	return runtime.NumGoroutine()-now.cleaners > before.total-before.cleaners
 }
 
 func listGoroutines() goroutines {
@@ -48,6 +50,9 @@ func listGoroutines() goroutines {
 		_, creator, _ := strings.Cut(trace, "\ncreated by ")
 		if strings.HasPrefix(creator, "database/sql.") {
 			all.ofSQL++
+			if strings.HasPrefix(creator, "database/sql.(*DB).startCleaner") {
+				all.cleaners++
+			}
 		} else if lines := strings.Split(trace, "\n"); hasWorkLeft(lines) {
 			if name := ownFunction(lines); name != "" {
 				all.unfinished = append(all.unfinished, name)

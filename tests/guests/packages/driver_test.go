@@ -111,6 +111,9 @@ func TestATransactionIsAtomicAndHasNoEarlyResults(t *testing.T) {
 	tx, _ = begin()
 	tx.Exec("INSERT INTO t(v) SELECT v FROM t")
 	expect(t, fn.Code(tx.Commit()), "CONSTRAINT_VIOLATION")
+	tx, _ = begin()
+	_, err = tx.Exec("INSERT INTO t(v) VALUES ($2)", 1)
+	expect(t, err != nil && tx.Commit() == err, true)
 	expect(t, count(), int64(0))
 
 	tx, result = begin()

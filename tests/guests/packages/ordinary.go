@@ -34,6 +34,7 @@ func lateInsert(db *sql.DB) { db.Exec("INSERT INTO missing DEFAULT VALUES") }
 
 func main() {
 	db, _ := sql.Open("orama", "")
+	db.SetConnMaxLifetime(time.Minute)
 	route := func(path string, respond func(*http.Request) any) {
 		http.HandleFunc(path, func(w http.ResponseWriter, r *http.Request) { fmt.Fprint(w, respond(r)) })
 	}

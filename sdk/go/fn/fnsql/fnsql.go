@@ -1,4 +1,4 @@
-// Package fnsql is the database/sql driver for the namespace's database, and so works with sqlc, sqlx and GORM:
+// Package fnsql is the database/sql driver for the namespace's database:
 //
 //	import _ "orama/fn/fnsql"
 //
@@ -50,10 +50,12 @@ func (c *connection) Ping(ctx context.Context) error {
 
 func (c *connection) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
 	statement, err := bind(query, args)
-	if err != nil {
+	switch {
+	case err != nil && c.open != nil:
+		return nil, c.open.fail(err)
+	case err != nil:
 		return nil, err
-	}
-	if c.open != nil {
+	case c.open != nil:
 		return c.open.queue(statement), nil
 	}
 	table, err := run(ctx, statement)

@@ -11,7 +11,8 @@ import (
 // ErrNotCommitted is returned when a transaction is asked for rows or for a result before Commit.
 var ErrNotCommitted = errors.New("fnsql: a transaction runs at Commit, so it has no rows or results before. " +
 	"Read outside it and put the condition into the write, use last_insert_rowid() in a later statement, " +
-	"or get rows from fn.DB().Transaction. GORM needs SkipDefaultTransaction: true")
+	"or get rows from fn.DB().Transaction. GORM needs SkipDefaultTransaction: true, " +
+	"and cannot use its own Transaction or change a column")
 
 var errNoResult = errors.New("fnsql: the statement has no result, because its transaction did not report a commit")
 
@@ -43,6 +44,10 @@ func (t *transaction) queue(statement fn.Statement) driver.Result {
 }
 
 func (t *transaction) fail(err error) error {
+	// The caller may take its count of 0 for a missing row, and never reach Commit.
+	if t.err == nil {
+		fn.LogError(err)
+	}
 	t.err = err
 	return err
 }
