@@ -1,5 +1,4 @@
 name: receive
 public: true
-raw_http_response: true
 build:
   language: go

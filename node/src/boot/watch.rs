@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::io::Write;
 use std::path::PathBuf;
 use std::process::Stdio;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use orama_cli::development;
@@ -198,19 +198,21 @@ impl Watch {
         let stderr = deploy.0.stderr.take();
         let mut out = Vec::new();
         let mut err = Vec::new();
+        let saved = OnceLock::new();
+        // What a cancelled deploy prints is of no interest.
+        let is_shown = || saved.get().is_none();
         let forwarding = async {
             tokio::join!(
-                forward_output(stdout, &mut out),
-                forward_output(stderr, &mut err)
+                forward_output(stdout, is_shown, &mut out),
+                forward_output(stderr, is_shown, &mut err)
             );
         };
-        let mut saved = None;
         let exited = async {
             tokio::select! {
                 // The next `wait` returns the same status or error.
                 _ = deploy.0.wait() => {}
                 path = newer_save => {
-                    saved = Some(path);
+                    saved.get_or_init(|| path);
                     deploy.interrupt();
                     let _ = deploy.0.wait().await;
                 }
@@ -222,7 +224,7 @@ impl Watch {
             () = exited => {}
         }
         let status = deploy.0.wait().await?;
-        Ok(match saved {
+        Ok(match saved.into_inner() {
             Some(path) => Ending::Superseded(path),
             None if status.success() => Ending::Deployed,
             None => Ending::Failed(err.concat() + &out.concat()),
@@ -231,7 +233,11 @@ impl Watch {
 }
 
 /// Prints a deploy's output as it arrives, and keeps up to [`SHOWN_MAX_BYTES`] of its lines.
-async fn forward_output(stream: Option<impl AsyncRead + Unpin>, captured: &mut Vec<String>) {
+async fn forward_output(
+    stream: Option<impl AsyncRead + Unpin>,
+    is_shown: impl Fn() -> bool,
+    captured: &mut Vec<String>,
+) {
     let Some(stream) = stream else {
         return;
     };
@@ -239,7 +245,9 @@ async fn forward_output(stream: Option<impl AsyncRead + Unpin>, captured: &mut V
     let mut lines = BufReader::new(stream).split(b'\n');
     while let Ok(Some(line)) = lines.next_segment().await {
         let line = String::from_utf8_lossy(&line);
-        print_line(&line);
+        if is_shown() {
+            print_line(&line);
+        }
         if line.len() < SHOWN_MAX_BYTES / 2 {
             bytes += line.len() + 1;
             captured.push(format!("{line}\n"));

@@ -3,7 +3,9 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use orama_tests::{Node, Orama, Upstream, eventually, guests, http_client, orama_binary};
+use orama_tests::{
+    Node, Orama, Upstream, eventually, guests, http_client, older_release, orama_binary,
+};
 use tokio::process::Command;
 
 use super::development::Dev;
@@ -115,10 +117,59 @@ async fn habits_work_in_development() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "takes much CPU time; `./check --full` runs it"]
 async fn habits_work_in_production_without_optimizations() {
-    let node = Node::start().await;
+    let node = Node::builder()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
+        .start()
+        .await;
     let shop = node.tenant("shop").await;
     let url = format!("{}/v1/invoke/shop/app", shop.url());
     check_habits(&Orama::for_tenant(&shop), &url, "build: {optimize: false}").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "takes much CPU time; `./check --full` runs it"]
+async fn an_object_with_a_vendored_sdk_sends_requests() {
+    let upstream = Upstream::start(|_| (201, String::new())).await;
+    let orama = Orama::new();
+    let dev = Dev::start(&orama, &[]).await;
+    let project = new_project(
+        &orama,
+        include_str!("../../guests/packages/object_request.go"),
+    )
+    .await;
+    configure(&project, "hello", "durable_objects: [Caller]");
+    let mut go = Command::new(guests::go_toolchain());
+    go.args(["mod", "vendor"])
+        .current_dir(&project)
+        .envs(guests::go_environment());
+    assert!(go.status().await.unwrap().success());
+    orama.ok(&["function", "deploy", "app"]).await;
+    let output = orama
+        .ok(&["function", "invoke", "app", "--data", &upstream.url])
+        .await;
+    assert!(output.ends_with("Output:\n201\n"), "{output}");
+    dev.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs an older release; `./check --full` builds it"]
+async fn a_deploy_to_an_older_node_warns_of_its_empty_environment() {
+    let node = Node::builder()
+        .binary(&older_release("0.3.15"))
+        .start()
+        .await;
+    let orama = Orama::for_tenant(&node.tenant("shop").await);
+    new_project(
+        &orama,
+        "package main\nimport \"os\"\nfunc main() { println(os.Getenv(\"GREETING\")) }",
+    )
+    .await;
+    let output = orama
+        .run(&["function", "deploy", "app"])
+        .await
+        .expect_code(0)
+        .all();
+    assert!(output.contains("they need release 0.3.21"), "{output}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -208,6 +259,7 @@ async fn a_newer_save_cancels_a_build() {
     dev.until("hanging").await;
     fs::write(project.join("function.go"), printing("newer")).unwrap();
     let output = dev.until("for changes").await;
+    assert!(!output.contains("error"), "{output}");
     assert!(
         output.contains("Deployed app version 1") && output.contains("Online"),
         "{output}"

@@ -39,7 +39,10 @@ async fn a_signed_event_is_delivered_after_a_failure() {
         }
     };
     let target = Upstream::start(move |_| (status(), String::new())).await;
-    let node = Node::start().await;
+    let node = Node::builder()
+        .env("ORAMA_EGRESS_ALLOW", "127.0.0.1/32")
+        .start()
+        .await;
     let shop = node.tenant("shop").await;
     shop.set_secret("WEBHOOK_KEY", "key").await;
     let orama = Orama::for_tenant(&shop);

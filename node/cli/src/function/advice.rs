@@ -76,7 +76,7 @@ async fn with_canary<'a>(client: &Client, functions: &[&'a str]) -> Option<&'a s
     functions.iter().copied().find(has_canary)
 }
 
-async fn gateway_version(client: &Client) -> Option<String> {
+pub(super) async fn gateway_version(client: &Client) -> Option<String> {
     let response = client.get(&["version"], &[]).await.ok()?;
     Some(response.parse::<Version>().ok()?.version)
 }

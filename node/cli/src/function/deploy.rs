@@ -350,7 +350,7 @@ pub(super) async fn prepare_module(
         current_module(app, client, project, args).await?
     };
     warn_of_sockets(&module, &mut app.out);
-    environment::warn_of_secrets(app, client, project).await;
+    environment::warn_of_empty_variables(app, client, project).await;
     Ok(module)
 }
 

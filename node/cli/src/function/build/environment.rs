@@ -1,16 +1,19 @@
-//! Lets a compiled function read `env` with its standard library, and warns if it looks for a secret there.
+//! Lets a compiled function read `env` with its standard library, and warns of variables that will be empty.
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::path::Path;
 
 use orama_proto::api::SecretList;
 use orama_proto::function::WANTS_ENV_EXPORT;
+use orama_proto::topology::Release;
 use wasm_encoder::{Encode, ExportKind, Module, RawSection};
 use wasmparser::{ExportSectionReader, Parser, Payload};
 
 use super::BuildRecord;
 use crate::App;
 use crate::client::Client;
+use crate::function::advice;
 use crate::function::project::{Project, exports};
 use crate::output::printable;
 
@@ -50,42 +53,67 @@ fn with_export(wasm: &[u8], section: &ExportSectionReader<'_>) -> Option<Vec<u8>
     Some(data)
 }
 
-/// Warns if the sources of the last build read a secret's name from the environment, where it is empty.
-pub async fn warn_of_secrets(app: &mut App, client: &Client, project: &Project) {
+/// A place where the sources read an environment variable.
+struct Read<'a> {
+    name: String,
+    file: &'a Path,
+}
+
+/// Warns if the sources of the last build read a variable that will be empty.
+pub async fn warn_of_empty_variables(app: &mut App, client: &Client, project: &Project) {
     let Some((build, _)) = BuildRecord::for_project(project, app.home.path()).last() else {
         return;
     };
     let mut reads = Vec::new();
     for file in build.inputs.files.keys() {
-        let call = match file.extension().and_then(|extension| extension.to_str()) {
-            Some("go") => "fn.Secret",
-            Some("rs") => "orama_fn::secret",
-            _ => continue,
-        };
-        // The compiler has just read it.
-        let source = fs::read_to_string(file).unwrap_or_default();
-        let mut names = variable_names(&source);
-        // The SDK's own variables begin with this prefix.
-        names.retain(|name| {
-            !name.starts_with("ORAMA_") && !project.manifest.spec.env_vars.contains_key(*name)
-        });
-        reads.extend(names.into_iter().map(|name| (name.to_owned(), file, call)));
+        if file
+            .extension()
+            .is_some_and(|extension| extension == "go" || extension == "rs")
+        {
+            // The compiler has just read it.
+            let source = fs::read_to_string(file).unwrap_or_default();
+            let names = variable_names(&source).into_iter().map(str::to_owned);
+            reads.extend(names.map(|name| Read { name, file }));
+        }
     }
-    if reads.is_empty() {
-        return;
+    // The SDK's own variables begin with this prefix.
+    reads.retain(|read| !read.name.starts_with("ORAMA_"));
+    let env = &project.manifest.spec.env_vars;
+    let (known, unknown): (Vec<_>, Vec<_>) =
+        reads.iter().partition(|read| env.contains_key(&read.name));
+    // An older node ignores the module's export, so it cannot reject the deploy.
+    if !known.is_empty()
+        && let Some(version) = advice::gateway_version(client).await
+        && Release::from_version(&version) < Release::WASI_ENV
+    {
+        app.out.warn(format_args!(
+            "on this node ({}), os.Getenv and std::env::var return nothing: they need release 0.3.21. The SDK's fn.Env \
+             and env work",
+            printable(&version)
+        ));
     }
+    if !unknown.is_empty() {
+        warn_of_secrets(app, client, &unknown).await;
+    }
+}
+
+async fn warn_of_secrets(app: &mut App, client: &Client, reads: &[&Read<'_>]) {
     // The API key may not list secrets.
     let response = client.get(&["functions", "secrets"], &[]).await;
     let Ok(SecretList { secrets, .. }) = response.and_then(|response| response.parse()) else {
         return;
     };
-    for (name, file, call) in reads {
-        if secrets.iter().any(|secret| *secret == name) {
-            let file = printable(&file.to_string_lossy());
-            app.out.warn(format_args!(
-                "{file} reads {name} from the environment, where it is empty, because it is a secret; use {call}"
-            ));
-        }
+    for Read { name, file } in reads.iter().filter(|read| secrets.contains(&read.name)) {
+        let is_go = file.extension().is_some_and(|extension| extension == "go");
+        let call = if is_go {
+            "fn.Secret"
+        } else {
+            "orama_fn::secret"
+        };
+        let file = printable(&file.to_string_lossy());
+        app.out.warn(format_args!(
+            "{file} reads {name} from the environment, where it is empty, because it is a secret; use {call}"
+        ));
     }
 }
 

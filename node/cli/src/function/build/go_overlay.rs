@@ -44,7 +44,7 @@ const TRANSPORT: &str = include_str!("go_overlay/transport.go.txt");
 const SDK: &str = "orama/fn";
 const SDK_CLIENT: &str = "orama/fn/httpclient";
 const DEFAULT_TRANSPORT_FILE: &str = "httpclient/default_transport_wasm.go";
-/// A program without the current SDK gets a copy of its HTTP client in this directory.
+/// A program whose SDK is missing, older or vendored gets a copy of the HTTP client in this directory.
 const CLIENT_DIR: &str = "orama_added_client";
 const CLIENT: [(&str, &str); 7] = from_sdk!(
     "httpclient/host_wasm.go",
@@ -55,6 +55,10 @@ const CLIENT: [(&str, &str); 7] = from_sdk!(
     "internal/kinds/kinds.go",
     "internal/turn/turn.go"
 );
+
+/// The variables that the copy shares with the program's SDK, if it has one, by their packages.
+const SHARED_STATE: [(&str, &[&str]); 2] =
+    [("input", &["isStreamed"]), ("turn", &["Hook", "HostCall"])];
 
 /// The packages of a program with their directories, the main package last.
 pub(super) struct Dependencies(Vec<(String, PathBuf)>);
@@ -108,6 +112,11 @@ impl Overlay {
         })
     }
 
+    /// A directory that is deleted with the overlay.
+    pub(super) fn temporary_dir(&self) -> &Path {
+        self.dir.path()
+    }
+
     pub(super) fn add_warm_up(&mut self, packages: &Dependencies) -> Result<()> {
         for (name, source) in WARM_UP {
             self.add(&format!("{WARM_UP_PACKAGE}/{name}"), source)?;
@@ -136,7 +145,7 @@ impl Overlay {
         )
     }
 
-    /// Returns the import path of the SDK's client or its copy. The SDK's own knows of uploads and Durable Objects.
+    /// Returns the import path of the SDK's client or its copy.
     fn add_client(&mut self, packages: &Dependencies) -> Result<String> {
         if packages.dir(SDK_CLIENT).is_some() {
             return Ok(SDK_CLIENT.to_owned());
@@ -160,6 +169,18 @@ impl Overlay {
             self.add(
                 &format!("{CLIENT_DIR}/{name}"),
                 &format!("//go:build go1.21\n\n{source}\n"),
+            )?;
+        }
+        for (package, variables) in SHARED_STATE {
+            let mut source = format!("package {package}\n\nimport _ \"unsafe\"\n\n");
+            source.extend(
+                variables
+                    .iter()
+                    .map(|name| format!("//go:linkname {name} {SDK}/internal/{package}.{name}\n")),
+            );
+            self.add(
+                &format!("{CLIENT_DIR}/internal/{package}/shared.go"),
+                &source,
             )?;
         }
         Ok(format!("{}/{CLIENT_DIR}/httpclient", main.unwrap_or(".")))

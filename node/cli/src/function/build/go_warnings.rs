@@ -19,8 +19,7 @@ pub(super) fn contains(module: &[u8], text: &str) -> bool {
 pub fn warn_of_sockets(module: &[u8], out: &mut Output) {
     if contains(module, SERVES_LISTENER) && !contains(module, USES_ADAPTER) {
         out.warn(
-            "a function cannot listen on a port: replace http.ListenAndServe with web.Serve(handler) from \
-             orama/fn/web, and set `raw_http_response: true` in function.yaml",
+            "a function cannot listen on a port: replace http.ListenAndServe with web.Serve(handler) from orama/fn/web",
         );
     }
     if contains(module, DIALS) && !contains(module, ROUND_TRIP_IS_REPLACED) {

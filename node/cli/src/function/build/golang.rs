@@ -314,6 +314,10 @@ impl Build<'_> {
         if let Some(goroot) = goroot {
             command.env("GOROOT", goroot).env("GOTOOLCHAIN", "local");
         }
+        if std::env::var_os("GOTMPDIR").is_none() {
+            // Go leaves its temporary files behind when it is stopped.
+            command.env("GOTMPDIR", self.overlay.temporary_dir());
+        }
         command.args(&self.args).args(self.overlay.flag()?);
         Ok(command)
     }
