@@ -17,6 +17,8 @@ use tokio::process::{Child, Command};
 use crate::cluster::idle::cpu_seconds;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// An idle node spends less than this in a second, on watching files and on following its log.
+const IDLE_CPU_SECONDS: f64 = 0.3;
 /// Each program responds with this text, which a save replaces.
 const PLACEHOLDER: &str = "Hello";
 const WEB_APP: &str = include_str!("../../../save/web.go");
@@ -99,7 +101,7 @@ impl Subject {
         loop {
             let before = cpu_seconds(pid)?;
             tokio::time::sleep(Duration::from_secs(1)).await;
-            if cpu_seconds(pid)? - before < 0.05 && !has_children(pid)? {
+            if cpu_seconds(pid)? - before < IDLE_CPU_SECONDS && !has_children(pid)? {
                 return Ok(arrived);
             }
         }
@@ -147,7 +149,9 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         }
         for _ in 0..rounds {
             for (subject, samples) in &mut subjects {
-                samples.push(subject.save().await?);
+                let seconds = subject.save().await?;
+                eprintln!("{name}: {seconds:.1} s");
+                samples.push(seconds);
             }
         }
         let seconds = Vec::from_iter(subjects.into_iter().map(|(_, samples)| median(samples)));
