@@ -227,7 +227,7 @@ async fn an_oversized_module_is_explained() {
     let output = orama
         .run(&["function", "build", "app"])
         .await
-        .expect_code(1)
+        .expect_code(6)
         .all();
     assert!(
         output.contains("MiB  data") && output.contains("MiB  runtime\n"),

@@ -16,6 +16,8 @@ const EQUIVALENTS: &[(&str, &str)] = &[
     ("code", "a field in Rust"),
     ("error", "`Display` in Rust"),
     ("unwrap", "`source` of errors in Rust"),
+    ("is", "a method for Go's `errors.Is`"),
+    ("tables", "the base of Go's database/sql driver"),
     ("parse_json", "`Json::parse` in Rust"),
     ("log", "a macro in Rust"),
     ("log_info", "`Log` in Go"),
@@ -174,7 +176,8 @@ const JS_EQUIVALENTS: &[(&[&str], &str)] = &[
         &["set_response", "set_response_headers", "stream"],
         "the `Response`",
     ),
-    (&["code", "error", "unwrap"], "`OramaError`"),
+    (&["code", "error", "is", "unwrap"], "`OramaError`"),
+    (&["tables"], "`raw()` of D1's statements"),
     (&["into"], "results have their rows"),
     (
         &["cache_add_for", "storage_read", "invoke_async_with"],

@@ -110,3 +110,19 @@ fn one_row_cannot_be_larger_than_the_cap() {
     assert!(result.truncated);
     assert!(result.json.capacity() < 4_000_000);
 }
+
+#[test]
+fn older_rules_leave_the_prefix_of_declared_types_in_the_statement() {
+    use orama_proto::sql::SqlRules;
+    let typed = format!("{}SELECT 1", RowFormat::TypedArrays.prefix());
+    for (rules, expected) in [
+        (
+            SqlRules::DeclaredTypes,
+            (RowFormat::TypedArrays, "SELECT 1"),
+        ),
+        (SqlRules::KeptCounters, (RowFormat::Arrays, "\0SELECT 1")),
+        (SqlRules::First, (RowFormat::Objects, "\0\0SELECT 1")),
+    ] {
+        assert_eq!(RowFormat::under(rules, &typed), expected);
+    }
+}
