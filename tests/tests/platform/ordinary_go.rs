@@ -155,7 +155,7 @@ async fn an_object_with_a_vendored_sdk_sends_requests() {
 #[ignore = "needs an older release; `./check --full` builds it"]
 async fn a_deploy_to_an_older_node_warns_of_its_empty_environment() {
     let node = Node::builder()
-        .binary(&older_release("0.3.15"))
+        .binary(older_release("0.3.15"))
         .start()
         .await;
     let orama = Orama::for_tenant(&node.tenant("shop").await);
