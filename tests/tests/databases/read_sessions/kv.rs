@@ -80,21 +80,19 @@ async fn staleness_is_bounded(cluster: &mut Cluster, tenant: &Tenant, clock: &Cl
         clock.set_ahead(ahead);
     };
 
-    let written = run(&reader, "local", "ec").await;
-    assert_eq!(written[0], written[1]);
-    advance(61);
-    // Until the other members have reported the jump, the node may keep their earlier time.
-    eventually(async || match run(&reader, "local", "c").await[..] {
-        [None] => Ok(()),
-        _ => Err("the key has not expired".to_owned()),
-    })
-    .await;
-
     // Node 0 is cut off. Its own reads do not renew its confirmation.
     let written = run(&reader, "local", "wc").await[0];
     for peer in [1, 2] {
         cluster.begin_outage(peer, Outage::Pause);
     }
+    // A jump impairs a node that still has the members' clocks, and it stays so while it is cut off. So none comes earlier.
+    eventually(
+        async || match cluster.node(0).metric("orama_mesh_links").await {
+            ..=1.0 => Ok(()),
+            links => Err(format!("{links} links")),
+        },
+    )
+    .await;
     advance(TTL_SECS / 2);
     // A read with a shorter `cacheTtl` fails, and leaves the confirmation to the others.
     assert_eq!(run(&reader, "local", "sc").await, [None, written]);
@@ -121,4 +119,18 @@ async fn staleness_is_bounded(cluster: &mut Cluster, tenant: &Tenant, clock: &Cl
     let written = run(&writer, "strong", "w").await;
     advance(TTL_SECS);
     assert_eq!(run(&worker, "local", "c").await, written, "on a worker");
+
+    // Until the other members have reported a jump, the node may keep their earlier time.
+    let reader = cluster.node(0).client_for(tenant);
+    eventually(async || match run(&reader, "local", "ec").await[..] {
+        [written, read] if written == read => Ok(()),
+        _ => Err("the key has expired at once".to_owned()),
+    })
+    .await;
+    advance(61);
+    eventually(async || match run(&reader, "local", "c").await[..] {
+        [None] => Ok(()),
+        _ => Err("the key has not expired".to_owned()),
+    })
+    .await;
 }
