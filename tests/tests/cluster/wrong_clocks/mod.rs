@@ -65,9 +65,10 @@ async fn namespaces_show_their_logs_after_a_clock_was_ahead() {
         };
         clock.set_ahead(2 * DAY);
         let during = with_echo("during").await;
-        during.invoke("echo", "[1]").await.expect(200);
-        until("the record is in the log", async || {
-            during.logs("echo").await.count == 1
+        // Until a member has probed the others again, it may use their previous time.
+        until("a record from the future is in the log", async || {
+            during.invoke("echo", "[1]").await.expect(200);
+            during.logs("echo").await.count > 0
         })
         .await;
         node.tenant("deleted").await;
