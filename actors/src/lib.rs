@@ -6,6 +6,7 @@ pub mod admin;
 pub mod admission;
 pub mod assets;
 pub mod auth;
+mod block_on;
 pub mod budget;
 pub mod cache;
 pub mod database;

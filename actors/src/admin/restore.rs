@@ -129,6 +129,10 @@ impl Admin {
         let blobs = &self.blobs;
         let stored = blobs.store().put(module.clone()).await;
         let id = stored.map_err(|error| errors::blob_at_deploy(&error))?;
+        let replication = blobs
+            .replicate(id, Instant::now() + REPLICATION_TIMEOUT)
+            .await;
+        replication.map_err(|error| errors::too_few(&error))?;
         // Compiling is slow, so imports are checked only while older nodes exist. Compile errors are ignored, because
         // the blob may be an asset archive.
         let this_release = Release::from_version(env!("CARGO_PKG_VERSION"));
@@ -141,10 +145,6 @@ impl Admin {
                 self.meta.require_everywhere(Release::WASI_ENV)?;
             }
         }
-        let replication = blobs
-            .replicate(id, Instant::now() + REPLICATION_TIMEOUT)
-            .await;
-        replication.map_err(|error| errors::too_few(&error))?;
         Ok(id)
     }
 

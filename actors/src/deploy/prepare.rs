@@ -32,7 +32,7 @@ use super::Deployer;
 use super::classes::{ClassUpdate, note_changes};
 use crate::errors;
 use crate::metadata::unconfirmed_trigger_warning;
-use crate::runtime::{Compile, Runtime, wants_snapshot};
+use crate::runtime::{Compile, Runtime, compilers_for, wants_snapshot};
 
 /// How long a node may take to prepare a module, or its snapshot.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -260,7 +260,7 @@ impl Deployer {
         let members = self.cluster.others();
         // No node accepts code from a worker.
         if self.cluster.is_worker()
-            && let Some(compiler) = members.iter().find(|it| mesh.is_healthy(it.id))
+            && let Some(compiler) = compilers_for(&self.cluster, preparation.module).first()
             && preparation.module_on(mesh, compiler.id).await.is_ok()
         {
             preparation.snapshot_on(mesh, compiler.id).await;

@@ -111,6 +111,10 @@ impl Deployer {
         let cid = tokio::task::spawn_blocking(move || ContentId::of(&wasm_to_hash))
             .await
             .map_err(|_| errors::unexpected("hashing a module was interrupted"))?;
+        if self.cluster.is_worker() {
+            // A member compiles it, and takes modules only from members.
+            self.store_blob(wasm.clone(), REPLICATION_TIMEOUT).await?;
+        }
         let module = self
             .runtime
             .prepare(cid, wasm.clone())

@@ -1,5 +1,7 @@
 //! Errors of the engine and of modules.
 
+use crate::block_on::Stopped;
+
 /// The engine cannot be created.
 #[derive(Debug, thiserror::Error)]
 #[error("the WebAssembly engine cannot start: {0}")]
@@ -23,4 +25,10 @@ pub enum ModuleError {
     /// The disk is full.
     #[error("no space left to store the compiled module")]
     Full,
+}
+
+impl From<Stopped> for ModuleError {
+    fn from(stopped: Stopped) -> Self {
+        Self::Unavailable(stopped.to_string())
+    }
 }

@@ -7,6 +7,7 @@ mod compiler_queue;
 mod development;
 mod limits;
 mod loaded;
+mod member_compiler;
 mod scripts;
 mod sharing;
 mod snapshots;
@@ -40,6 +41,7 @@ use compiler_queue::CompilerQueue;
 pub(crate) use compiler_queue::CountGuard;
 pub use limits::ModuleLimits;
 use loaded::LoadedModules;
+pub(crate) use member_compiler::in_order as compilers_for;
 use sharing::{Code, Sharing};
 
 /// Modules that are read from disk at once.
@@ -241,7 +243,7 @@ impl Modules {
             Ok(to_compile(wasm))
         });
         let (to_compile, metadata) = validated.await?;
-        if self.fetch_before_compiling(&Code::Module(cid)).await
+        if self.fetch_before_compiling(&Code::Module(cid), cid).await
             && let Some(module) = self.load_from_disk(cid, now).await?
         {
             return Ok(module);

@@ -78,15 +78,54 @@ async fn one_member_compiles_and_a_worker_needs_no_compiler() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_member_takes_no_code_from_a_worker() {
+async fn a_member_compiles_a_deploy_that_lands_on_a_worker() {
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    let compiler = HeldCompiler::default();
+    compiler.hold();
+    let worker = start_worker(&mut cluster, compiler.variable()).await;
+    let tenant = cluster.node(worker).tenant("shop").await;
+    let script = guests::script("export default { fetch: () => new Response('js') };");
+    for (name, module, output) in [
+        ("script", script, "js"),
+        ("slow", guests::slow_to_start(1), "1"),
+    ] {
+        tenant.deploy(streaming(name, &module)).await;
+        assert_eq!(tenant.invoke(name, "").await.expect(200).text(), output);
+    }
+    assert!(starts_from_a_snapshot(&tenant).await);
+    assert_eq!(cluster.node(worker).metric(COMPILED).await, 0.0);
+    let mut compilations = 0.0;
+    for member in 0..3 {
+        compilations += cluster.node(member).metric(COMPILED).await;
+    }
+    assert_eq!(compilations, 2.0, "the engine and the module, once each");
+
+    let via_member = cluster.node(0).client_for(&tenant);
+    let truncated = &guests::constant("2")[..20];
+    let mut errors = Vec::new();
+    for client in [&tenant, &via_member] {
+        let reply = client.try_deploy(Deploy::new("broken", truncated)).await;
+        errors.push(reply.expect(400).json()["error"]["message"].clone());
+    }
+    assert!(
+        errors[0].is_string() && errors[0] == errors[1],
+        "{errors:?}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_takes_no_code_from_a_worker_with_another_cpu() {
     let mut cluster = Cluster::founder(Options::default()).await;
-    let worker = cluster.add_worker().await;
+    let other_cpu = ("TEST_ORAMA_FINGERPRINT".into(), "other".into());
+    let worker = start_worker(&mut cluster, other_cpu).await;
     let tenant = cluster.node(worker).tenant("shop").await;
     tenant
         .deploy(Deploy::new("f", &guests::constant("1")))
         .await;
-    assert_eq!(cluster.node(0).metric(COMPILED).await, 1.0);
-    assert_eq!(cluster.node(0).metric(FETCHED).await, 0.0);
+    for node in [0, worker] {
+        assert_eq!(cluster.node(node).metric(COMPILED).await, 1.0);
+        assert_eq!(cluster.node(node).metric(FETCHED).await, 0.0);
+    }
 }
 
 /// Deploys and uses two functions, of which only `forwarded` can run on another node.

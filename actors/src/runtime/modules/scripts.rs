@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use bytes::Bytes;
 use orama_proto::ContentId;
-use tokio::runtime::Handle;
 
 use super::super::cache::{Cached, CodeMetadata, CodeName, Compiled};
 use super::super::engine::Tuning;
@@ -14,6 +13,7 @@ use super::super::prepared::PreparedModule;
 use super::super::script::{self, Bundle, Description, Dispatcher, Script, ScriptEngine};
 use super::super::validate;
 use super::{Code, Compile, Modules, blocking, permit, unavailable};
+use crate::block_on::block_on;
 
 impl Modules {
     pub(super) async fn prepare_script(
@@ -27,7 +27,7 @@ impl Modules {
         blocking(move || {
             let state =
                 script::state_after_top_level(&engine.module, &bundle, &self.imports, &self.memory);
-            let state = Handle::current().block_on(state)?;
+            let state = block_on(state)??;
             self.keep(&cid, &state.into(), CodeMetadata::default(), now)
         })
         .await
@@ -58,7 +58,7 @@ impl Modules {
         }
         compile.check()?;
         let _compiler = self.compiler_queue.acquire(Some(script)).await?;
-        if self.fetch_before_compiling(&Code::Engine(id)).await
+        if self.fetch_before_compiling(&Code::Engine(id), script).await
             && let Some(engine) = read().await?
         {
             return Ok(engine);

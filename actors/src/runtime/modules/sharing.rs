@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use tokio::sync::Semaphore;
 
-use super::Modules;
+use super::{Modules, member_compiler};
 use crate::runtime::cache::{Cache, Check, CodeName};
 
 const RPC: Rpc<Request, Response> = Rpc::new(Service::MachineCode, 1);
@@ -52,13 +52,26 @@ impl Code {
         match self {
             Self::Module(cid) => CodeName::module(cid),
             Self::Engine(id) => CodeName::engine(id),
-            Self::Snapshot(module, function) => CodeName::snapshot(&Program {
-                module: *module,
-                function: function.clone(),
-                env: BTreeMap::new(),
-            }),
+            Self::Snapshot(module, function) => CodeName::snapshot(&without_env(module, function)),
             Self::SnapshotWithEnv(program) => CodeName::snapshot(program),
         }
+    }
+
+    /// The program of a snapshot.
+    fn program(&self) -> Option<Program> {
+        match self {
+            Self::Module(_) | Self::Engine(_) => None,
+            Self::Snapshot(module, function) => Some(without_env(module, function)),
+            Self::SnapshotWithEnv(program) => Some(program.clone()),
+        }
+    }
+}
+
+fn without_env(module: &ContentId, function: &FunctionName) -> Program {
+    Program {
+        module: *module,
+        function: function.clone(),
+        env: BTreeMap::new(),
     }
 }
 
@@ -146,9 +159,40 @@ impl Modules {
         Err(reason)
     }
 
-    /// The last attempt, since a member may have compiled the code while this node waited for its own compiler.
-    pub(super) async fn fetch_before_compiling(self: &Arc<Self>, code: &Code) -> bool {
-        let reason = match self.fetch(code).await {
+    /// The last attempt, since a member may have compiled the code while this node waited for its own compiler. A
+    /// worker also asks the members to compile `module`, which `code` belongs to.
+    pub(super) async fn fetch_before_compiling(
+        self: &Arc<Self>,
+        code: &Code,
+        module: ContentId,
+    ) -> bool {
+        let mut fetched = self.fetch(code).await;
+        if let Some(sharing) = self.sharing.get().filter(|it| it.cluster.is_worker()) {
+            for member in member_compiler::in_order(&sharing.cluster, module) {
+                if fetched.is_ok() {
+                    break;
+                }
+                // Only a member with the same release and CPU features says that it lacks the code.
+                match self.ask(sharing, &member, code).await {
+                    Err(NotFetched::Missing) => {}
+                    Ok(_) | Err(_) => continue,
+                }
+                let program = code.program();
+                match member_compiler::prepare(&sharing.mesh, member.id, module, program).await {
+                    Ok(()) => {
+                        fetched = self.fetch(code).await;
+                        // If it has prepared the module and still lacks this code, so would the others.
+                        if fetched != Err(NotFetched::Failed) {
+                            break;
+                        }
+                    }
+                    Err(error) => {
+                        tracing::warn!(name = %code.name(), member = member.name, %error, "a member has not compiled a module for this worker");
+                    }
+                }
+            }
+        }
+        let reason = match fetched {
             Ok(()) => return true,
             Err(NotFetched::Off) => return false,
             Err(NotFetched::Missing) => "missing",

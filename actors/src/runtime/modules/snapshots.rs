@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_proto::gather::Program;
-use tokio::runtime::Handle;
 use wasmtime::Engine;
 
 use super::{Code, Modules, blocking, lost, to_compile, unavailable};
+use crate::block_on::block_on;
 use crate::runtime::cache::CodeName;
 use crate::runtime::error::ModuleError;
 use crate::runtime::prepared::PreparedModule;
@@ -117,7 +117,7 @@ impl Modules {
         }
         let wasm = wasm.await.map_err(ModuleError::Unavailable)?;
         let _permit = self.compiler_queue.acquire(None).await?;
-        if self.fetch_before_compiling(&shared).await
+        if self.fetch_before_compiling(&shared, program.module).await
             && let Some(start) = blocking(load_from_disk.clone()).await?
         {
             return Ok(start);
@@ -139,7 +139,7 @@ impl Modules {
                     seed,
                     &modules.memory,
                 );
-                let frames = Handle::current().block_on(frames);
+                let frames = block_on(frames).unwrap_or_else(|stopped| Err(stopped.into()));
                 frames.map_err(|error| {
                     short_of_memory.set(matches!(error, ModuleError::NoMemory));
                     error.to_string()
