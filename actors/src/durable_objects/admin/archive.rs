@@ -14,10 +14,10 @@ use orama_proto::object_archive::{self, Item, Manifest};
 use orama_proto::sql::ReadOptions;
 use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode};
-use tokio::runtime::Handle;
 use tokio::sync::mpsc;
 
 use super::{ClassName, ObjectAdmin};
+use crate::block_on::block_on;
 use crate::database::{EXPORT_TIMEOUT, api_error, read_failed};
 use crate::durable_objects::ids::Ids;
 use crate::durable_objects::instances::Maintenance;
@@ -111,16 +111,22 @@ async fn stage(
     archive: impl Stream<Item = Result<Bytes, ApiError>>,
 ) -> Result<(Staging, Manifest), ApiError> {
     let (sender, chunks) = mpsc::channel(1);
-    let runtime = Handle::current();
     let parser = tokio::task::spawn_blocking(move || {
         let mut failure = None;
         let mut add = |item| {
             let added = match item {
-                Item::Page { number, page } => runtime.block_on(staging.add_page(number, &page)),
-                Item::Key { key, value } => runtime.block_on(staging.add_key(&key, &value)),
+                Item::Page { number, page } => block_on(staging.add_page(number, &page)),
+                Item::Key { key, value } => block_on(staging.add_key(&key, &value)),
+            };
+            let added = match added {
+                Ok(added) => added.map_err(ApiError::from),
+                Err(stopped) => Err(ApiError::new(
+                    ErrorCode::ServiceUnavailable,
+                    stopped.to_string(),
+                )),
             };
             added.map_err(|error| {
-                failure = Some(ApiError::from(error));
+                failure = Some(error);
                 io::ErrorKind::Other.into()
             })
         };

@@ -11,6 +11,7 @@ use serde_bytes::ByteBuf;
 
 use super::gather::encode;
 use super::handle::Sink;
+use crate::block_on::block_on;
 
 /// How long a member may take to write records.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
@@ -22,6 +23,11 @@ pub(super) struct Sender {
 }
 
 impl Sender {
+    /// The journal calls its sink on a thread that may block.
+    fn send_blocking(&self, request: JournalRequest) -> Result<(), JournalError> {
+        block_on(self.send(request)).map_err(|error| JournalError::Storage(error.to_string()))?
+    }
+
     /// Tries one member after another until the request succeeds.
     async fn send(&self, request: JournalRequest) -> Result<(), JournalError> {
         let storage_error =
@@ -51,8 +57,6 @@ impl Sender {
 
 impl Sink for Sender {
     fn append(&self, records: &[InvocationRecord]) -> Result<(), JournalError> {
-        // The journal calls this on a thread that may block.
-        let runtime = tokio::runtime::Handle::current();
         let mut request = Vec::new();
         let mut bytes = 0;
         for record in records {
@@ -61,7 +65,7 @@ impl Sink for Sender {
                 .map_err(|error| JournalError::Storage(error.to_string()))?;
             if bytes + encoded.len() > REQUEST_BYTES && !request.is_empty() {
                 let full_request = JournalRequest::Keep(std::mem::take(&mut request));
-                runtime.block_on(self.send(full_request))?;
+                self.send_blocking(full_request)?;
                 bytes = 0;
             }
             bytes += encoded.len();
@@ -70,7 +74,7 @@ impl Sink for Sender {
         if request.is_empty() {
             Ok(())
         } else {
-            runtime.block_on(self.send(JournalRequest::Keep(request)))
+            self.send_blocking(JournalRequest::Keep(request))
         }
     }
 
@@ -84,7 +88,7 @@ impl Sink for Sender {
 
     fn note_uses(&self, uses: &[(Namespace, UsedResource, Timestamp)]) -> Result<(), JournalError> {
         let request = JournalRequest::NoteUses(uses.to_vec());
-        tokio::runtime::Handle::current().block_on(self.send(request))
+        self.send_blocking(request)
     }
 
     fn is_local(&self) -> bool {
