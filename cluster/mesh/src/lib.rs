@@ -8,6 +8,7 @@ mod addresses;
 mod admission;
 pub mod channel;
 mod clock_sample;
+mod cork;
 mod duplicate_process;
 #[cfg(test)]
 pub mod fake_network;
@@ -54,6 +55,7 @@ use redial::Redialler;
 use shared::Shared;
 use transport::{Command, Driver};
 
+pub use cork::Cork;
 pub use key::NodeKey;
 pub use link_health::{LinkState, LinkStates};
 pub use rpc::{Callers, Rpc};

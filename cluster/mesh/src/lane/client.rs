@@ -144,6 +144,10 @@ impl Client {
         Ok((id, response))
     }
 
+    pub fn outbox(&self) -> &Outbox {
+        &self.outbox
+    }
+
     /// Whether a call is in flight, not counting control messages and probes.
     pub fn is_busy(&self) -> bool {
         let calls = self.calls.lock();

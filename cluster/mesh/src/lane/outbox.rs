@@ -2,14 +2,14 @@
 
 use std::collections::VecDeque;
 use std::io;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures::{AsyncWrite, AsyncWriteExt};
 use orama_proto::frame::{Head, encode_head};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
-use tokio::time::timeout;
+use tokio::time::{timeout, timeout_at};
 
 use crate::metrics::LaneMetrics;
 
@@ -32,6 +32,8 @@ pub struct Outbox {
     state: Mutex<State>,
     /// Wakes the writer.
     filled: Notify,
+    /// Wakes a writer that holds frames back.
+    uncorked: Notify,
     /// Wakes callers that wait for room.
     emptied: Notify,
     frames_max: usize,
@@ -44,6 +46,18 @@ struct State {
     queue: VecDeque<(Head, Bytes)>,
     bytes: usize,
     closed: bool,
+    /// Until when the writer holds frames back.
+    corked_until: Option<Instant>,
+    /// Whether frames of an ended cork are still queued. The next cork must not delay them again.
+    is_due: bool,
+}
+
+impl State {
+    fn held_until(&self) -> Option<Instant> {
+        let may_hold = !self.closed && !self.is_due && !self.queue.is_empty();
+        self.corked_until
+            .filter(|until| may_hold && Instant::now() < *until)
+    }
 }
 
 impl Outbox {
@@ -51,6 +65,7 @@ impl Outbox {
         Self {
             state: Mutex::default(),
             filled: Notify::new(),
+            uncorked: Notify::new(),
             emptied: Notify::new(),
             frames_max,
             bytes_max,
@@ -97,6 +112,29 @@ impl Outbox {
         }
     }
 
+    /// Holds frames back until [`Self::uncork`] or until `until`, so that they are written together.
+    pub fn cork(&self, until: Instant) {
+        self.state.lock().corked_until.get_or_insert(until);
+    }
+
+    pub fn uncork(&self) {
+        let mut state = self.state.lock();
+        state.corked_until = None;
+        state.is_due = !state.queue.is_empty();
+        drop(state);
+        self.uncorked.notify_one();
+    }
+
+    async fn wait_while_corked(&self) {
+        loop {
+            let Some(until) = self.state.lock().held_until() else {
+                return;
+            };
+            // The state decides, whichever of the two has happened.
+            let _ = timeout_at(until.into(), self.uncorked.notified()).await;
+        }
+    }
+
     /// Closes the outbox and drops the queued frames. They count as unsent, because `should_send` was not called for them.
     pub fn close(&self) {
         let dropped = {
@@ -129,6 +167,7 @@ impl Outbox {
             if buffer.capacity() > 2 * WRITE_MAX {
                 buffer.shrink_to(WRITE_MAX);
             }
+            self.wait_while_corked().await;
             let Some(tail) = self.gather(&mut buffer, &mut should_send)? else {
                 return Ok(());
             };
@@ -177,6 +216,7 @@ impl Outbox {
                     tail = body;
                 }
             }
+            state.is_due &= !state.queue.is_empty();
         }
         if dequeued > 0 {
             self.decrease_queued_gauge(dequeued);

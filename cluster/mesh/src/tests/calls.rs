@@ -250,3 +250,35 @@ async fn typed_calls_check_the_caller_the_version_and_the_state() {
     drop(state);
     assert!(error(ADD).await.to_string().contains("stopping"));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_cork_holds_only_the_calls_lane_and_a_held_call_is_not_sent() {
+    let (a, b) = pair().await;
+    b.mesh.serve(Service::Invoke, echo());
+    let body = Bytes::from("x");
+    let cork = a
+        .mesh
+        .cork(b.id, Instant::now() + Duration::from_secs(3600));
+    let soon = Instant::now() + Duration::from_millis(50);
+    let expired = a
+        .mesh
+        .call(b.id, Lane::Calls, Service::Invoke, body.clone(), soon);
+    assert!(!expired.await.unwrap_err().maybe_handled());
+
+    let mut held = std::pin::pin!(a.call(&b, Lane::Calls, body.clone()));
+    tokio::select! {
+        biased;
+        response = &mut held => panic!("{response:?} passed the cork"),
+        response = a.call(&b, Lane::Heartbeat, body.clone()) => assert_eq!(response.unwrap(), body),
+    }
+    drop(cork);
+    // The next cork must not catch it again.
+    let next = a
+        .mesh
+        .cork(b.id, Instant::now() + Duration::from_secs(3600));
+    assert_eq!(held.await.unwrap(), body);
+    drop(next);
+
+    let _forgotten = a.mesh.cork(b.id, Instant::now() + Duration::from_millis(2));
+    assert_eq!(a.call(&b, Lane::Calls, body.clone()).await.unwrap(), body);
+}
