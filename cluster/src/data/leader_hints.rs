@@ -29,17 +29,7 @@ impl DataGroups {
         let (Some(mesh), Some(&next)) = (&self.0.mesh, nodes.first()) else {
             return nodes;
         };
-        let mut hints = self.0.leader_hints.0.lock();
-        let hint = hints.entry(group).or_default();
-        if hint
-            .checked_at
-            .is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL)
-        {
-            hint.checked_at = Some(Instant::now());
-            tokio::spawn(self.clone().ask_for_leader(group, next));
-        }
-        let leader = hint.leader;
-        drop(hints);
+        let leader = self.presumed_leader(group, next);
         if let Some(at) = nodes
             .iter()
             .position(|node| Some(*node) == leader && mesh.is_healthy(*node))
@@ -47,6 +37,24 @@ impl DataGroups {
             nodes[..=at].rotate_right(1);
         }
         nodes
+    }
+
+    /// Asks `replica` in the background if the hint is old.
+    pub(super) fn presumed_leader(&self, group: GroupId, replica: NodeId) -> Option<NodeId> {
+        let mut hints = self.0.leader_hints.0.lock();
+        let hint = hints.entry(group).or_default();
+        let is_due = hint
+            .checked_at
+            .is_none_or(|at| at.elapsed() >= REFRESH_INTERVAL);
+        if is_due {
+            hint.checked_at = Some(Instant::now());
+        }
+        let leader = hint.leader;
+        drop(hints);
+        if is_due {
+            tokio::spawn(self.clone().ask_for_leader(group, replica));
+        }
+        leader
     }
 
     /// Records what a replica has said about its leader.

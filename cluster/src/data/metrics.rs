@@ -37,6 +37,8 @@ orama_proto::metrics! {
         pub(super) read_seconds: Histogram("orama_sql_read_seconds", &seconds()),
         /// Reads and database copies that are waiting for a concurrency slot.
         pub(super) reads_waiting: IntGauge("orama_sql_reads_waiting"),
+        /// SQL and cache calls that this worker sent to the members together. A lone call is not counted.
+        pub(super) burst_calls: Histogram("orama_worker_burst_calls", &[1.0, 2.0, 4.0, 8.0, 16.0, 24.0]),
         /// Rows returned by reads.
         pub(super) rows: IntCounter("orama_sql_rows_answered_total"),
         /// Bytes of rows returned by reads.

@@ -6,6 +6,7 @@
 
 mod adoption;
 mod apply;
+mod bursts;
 mod command;
 mod compact;
 mod compare;
@@ -28,6 +29,7 @@ mod rebuild;
 pub(crate) mod recovered;
 mod registers;
 mod repair;
+mod replica_choice;
 mod rewrite_space;
 mod scheduler;
 mod shape;
@@ -72,6 +74,7 @@ use transfers::Transfers;
 use writes::Writes;
 
 pub use adoption::{AdoptionError, DatabaseUpload};
+pub(crate) use bursts::Recipient;
 pub use copies::Export;
 pub use history::{Histories, HistoryError, Restored};
 pub(crate) use inventory::{Inventory, RestoreCopy};
@@ -189,6 +192,8 @@ pub(crate) struct DataOptions {
     pub(crate) history: orama_sql::HistoryOptions,
     /// The memory of the connections to all databases.
     pub(crate) connection_bytes: usize,
+    /// A worker has no replicas, and sends its calls in bursts.
+    pub(crate) is_worker: bool,
 }
 
 impl DataOptions {
@@ -203,6 +208,7 @@ impl DataOptions {
             compact_every: Duration::from_secs(10),
             history: orama_sql::HistoryOptions::default(),
             connection_bytes: usize::MAX,
+            is_worker: false,
         }
     }
 }
@@ -222,6 +228,9 @@ struct Inner {
     /// A round-robin counter for choosing replicas.
     turn: AtomicUsize,
     leader_hints: leader_hints::LeaderHints,
+    /// Only a worker has them.
+    bursts: Option<Arc<bursts::Bursts>>,
+    read_latencies: replica_choice::ReadLatencies,
     metrics: Metrics,
     counters: orama_sql::Metrics,
     /// Limits the file handles of all groups together.
@@ -268,6 +277,10 @@ impl DataGroups {
         registry: &prometheus::Registry,
     ) -> Result<Self, prometheus::Error> {
         let metrics = Metrics::register(registry)?;
+        let bursts = mesh
+            .clone()
+            .filter(|_| options.is_worker)
+            .map(|mesh| bursts::Bursts::new(mesh, metrics.burst_calls.clone()));
         let inner = Arc::new(Inner {
             node,
             groups,
@@ -276,6 +289,8 @@ impl DataGroups {
             machines: RwLock::default(),
             turn: AtomicUsize::new(0),
             leader_hints: leader_hints::LeaderHints::default(),
+            bursts,
+            read_latencies: replica_choice::ReadLatencies::default(),
             counters: orama_sql::Metrics::register(registry)?,
             databases: DatabasesOptions::for_memory(options.connection_bytes)
                 .with_history(options.history),

@@ -12,7 +12,7 @@ use super::command::Command;
 use super::reads::ReadRequest;
 use super::transfers::Source;
 use super::wire::{self, COMPARED_MAX, Copied, INLINE_MAX_BYTES, Request, Response};
-use super::{DataError, DataGroups, Inner, LimitCause, attempt_deadline};
+use super::{DataError, DataGroups, Inner, LimitCause, Recipient, attempt_deadline};
 use orama_mesh::{CallError, Callers, Declined, Incoming, Lane, Service, rpc};
 
 /// The longest response that is fetched.
@@ -318,10 +318,12 @@ impl DataGroups {
     ) -> Result<(Response, NodeId), DataError> {
         let body = wire::encode(request).map_err(|why| DataError::Stopped { group, why })?;
         let mut last_error = fallback;
-        let nodes = self.peers_with_replica(group);
+        let nodes = self.peers_for_read(group);
         let count = nodes.len();
         for (n, node) in nodes.into_iter().enumerate() {
             let until = attempt_deadline(deadline, count - n);
+            let _waiting = self.join_burst(group, node, Recipient::AnyReplica);
+            let read = self.0.read_latencies.begin(node);
             match self.call_node(node, body.clone(), until).await {
                 Ok(Response::Stale(why)) => last_error = DataError::Stale(why),
                 Ok(Response::Fenced(why)) => last_error = DataError::Fenced(why),
@@ -330,6 +332,7 @@ impl DataGroups {
                 Ok(response) => return Ok((response, node)),
                 Err(error) => tracing::debug!(%group, %node, %error, "asking another replica"),
             }
+            read.failed();
             if Instant::now() >= deadline {
                 break;
             }
@@ -347,6 +350,7 @@ impl DataGroups {
     ) -> Result<Response, DataError> {
         let body = wire::encode(request).map_err(|why| DataError::Stopped { group, why })?;
         for node in self.peers_leader_first(group) {
+            let _waiting = self.join_burst(group, node, Recipient::Leader);
             match self.call_node(node, body.clone(), deadline).await {
                 Ok(response) => return outcome(response, group),
                 Err(error) if error.maybe_handled() => return Err(DataError::Unknown(group)),

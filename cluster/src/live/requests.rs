@@ -17,7 +17,7 @@ use super::local::Local;
 use super::value::LiveValue;
 use super::wire::{self, Request, RequestKind, Response};
 use super::{Inner, LiveError, LiveState, notice};
-use crate::data::LIVE_RECORD_KEY;
+use crate::data::{LIVE_RECORD_KEY, Recipient};
 use orama_mesh::{Callers, Declined, Incoming};
 
 /// The delay before the next attempt to find a group's leader.
@@ -283,6 +283,7 @@ impl Inner {
         let Some(mesh) = &self.mesh else {
             return Response::NotLeader(None);
         };
+        let _waiting = self.data.join_burst(request.group, node, Recipient::Leader);
         let call = wire::RPC.call(mesh, node, request, deadline);
         let replica = self.groups.get(request.group);
         // A hint may name a newer leader than this replica knows, whose response must be awaited.

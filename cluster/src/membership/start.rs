@@ -93,6 +93,7 @@ impl StartingNode {
         let meta = MetaStore::new(group.clone(), machine);
         let mut options = DataOptions::new(self.databases.clone(), group_options);
         options.connection_bytes = self.options.storage_cache_bytes / 4 * 3;
+        options.is_worker = self.is_worker();
         options.history = self.options.database_history;
         options.drop_every = options.drop_every.min(self.options.erasure_deadline / 8);
         let data = DataGroups::new(

@@ -1,11 +1,13 @@
-//! Chaos test: the register, list and bank workloads use every node during kills, pauses, partitions, address changes
-//! and full disks. The history must be linearizable, the bank's total constant, and no acknowledged write lost.
+//! Chaos test: the register, list and bank workloads use three members and a worker during kills, pauses,
+//! partitions, address changes and full disks. The history must be linearizable, the bank's total constant, and no
+//! acknowledged write lost.
 //!
 //! CI injects each fault once, which takes about a minute. `tests/chaos` runs longer. `ORAMA_CHAOS_SECS` sets the
 //! length of one run, and `ORAMA_TEST_SEED` replays it.
 
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use orama_tests::cluster::{Chaos, Cluster, Convergence, Net, in_private_network};
 use orama_tests::history::{self, Outcome, Recorder};
 use orama_tests::sql::bank::Bank;
@@ -17,6 +19,8 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 
 const NODES: usize = 3;
+/// The index of the worker.
+const WORKER: usize = NODES;
 const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
@@ -36,7 +40,9 @@ struct Workloads {
 
 async fn workloads(cluster: &Cluster, namespace: &str, recorder: &Recorder) -> Workloads {
     let tenant = cluster.node(0).tenant(namespace).await;
+    // Half of the operations go through the worker.
     let nodes: Vec<Database> = (0..NODES)
+        .chain([WORKER; NODES])
         .map(|i| Database::for_tenant(&cluster.node(i).client_for(&tenant).with_own_connections()))
         .collect();
     for table in [rows::TABLE, lists::TABLE] {
@@ -50,6 +56,15 @@ async fn workloads(cluster: &Cluster, namespace: &str, recorder: &Recorder) -> W
     }
 }
 
+/// Sends several reads at once, so that the workloads' calls are held in bursts.
+async fn keep_busy(worker: Database, pause: Duration, stopped: watch::Receiver<bool>) {
+    let worker = worker.timeout(Duration::from_secs(5));
+    while !*stopped.borrow() {
+        join_all((0..4).map(|_| worker.query("SELECT 1", vec![]))).await;
+        tokio::time::sleep(pause).await;
+    }
+}
+
 async fn chaos(net: Net, length: Duration) {
     let seed = seed();
     let mut rng = Rng::new(seed);
@@ -59,6 +74,7 @@ async fn chaos(net: Net, length: Duration) {
     options.env.push(snapshot_setting);
     let mut cluster = Cluster::start(NODES, options).await;
     cluster.converged(THREE_NODES).await;
+    cluster.add_worker().await;
 
     let recorder = Recorder::default();
     let mut all_workloads = Vec::new();
@@ -80,6 +96,15 @@ async fn chaos(net: Net, length: Duration) {
             let bank = workloads.bank.clone();
             clients.spawn(bank.client(rng.fork(), pause * 2, stopped.clone()));
         }
+    }
+
+    for workloads in &all_workloads {
+        let worker = cluster.node(WORKER).client_for(&workloads.tenant);
+        clients.spawn(keep_busy(
+            Database::for_tenant(&worker),
+            pause,
+            stopped.clone(),
+        ));
     }
 
     let began = Instant::now();
@@ -109,6 +134,13 @@ async fn chaos(net: Net, length: Duration) {
     }
     cluster.converged(THREE_NODES).await;
 
+    assert!(
+        cluster
+            .node(WORKER)
+            .metric("orama_worker_burst_calls_count")
+            .await
+            > 0.0
+    );
     for workloads in &all_workloads {
         workloads.rows.final_reads().await;
         workloads.lists.final_reads().await;
