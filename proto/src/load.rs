@@ -10,6 +10,8 @@ use crate::record::{self, RecordError};
 pub const LOAD_VERSION: u8 = 1;
 /// The version of a [`LoadReport`] that is followed by a [`CpuLoad`]. Since release 0.2.10; older nodes decline it.
 const LOAD_VERSION_CPU: u8 = 2;
+/// The version that also has [`LoadMessage::waiting_calls`]. Since release 0.3.22; older nodes decline it.
+const LOAD_VERSION_WAITING: u8 = 3;
 
 /// The load of a node.
 #[derive(
@@ -28,22 +30,40 @@ pub struct LoadReport {
     pub closed: bool,
 }
 
-impl LoadReport {
-    /// Encodes the report.
-    pub fn encode(&self, cpu: Option<CpuLoad>) -> Result<Vec<u8>, RecordError> {
-        match cpu {
-            Some(cpu) => record::encode(LOAD_VERSION_CPU, &(self, cpu)),
-            None => record::encode(LOAD_VERSION, self),
+/// What a node sends to one peer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct LoadMessage {
+    pub report: LoadReport,
+    pub cpu: Option<CpuLoad>,
+    /// How many SQL and cache calls of a worker wait for data groups that the recipient has a replica of.
+    pub waiting_calls: u32,
+}
+
+impl LoadMessage {
+    /// Uses the oldest version that holds the message.
+    pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
+        match (self.cpu, self.waiting_calls) {
+            (None, 0) => record::encode(LOAD_VERSION, &self.report),
+            (Some(cpu), 0) => record::encode(LOAD_VERSION_CPU, &(self.report, cpu)),
+            (cpu, calls) => record::encode(LOAD_VERSION_WAITING, &(self.report, cpu, calls)),
         }
     }
 
-    /// Decodes a report of either version.
-    pub fn decode(body: &[u8]) -> Result<(Self, Option<CpuLoad>), RecordError> {
-        if body.first() != Some(&LOAD_VERSION_CPU) {
-            return Ok((record::decode(LOAD_VERSION, body)?, None));
-        }
-        let (report, cpu) = record::decode(LOAD_VERSION_CPU, body)?;
-        Ok((report, Some(cpu)))
+    /// Decodes a message of any version.
+    pub fn decode(body: &[u8]) -> Result<Self, RecordError> {
+        let (report, cpu, waiting_calls) = match body.first() {
+            Some(&LOAD_VERSION_WAITING) => record::decode(LOAD_VERSION_WAITING, body)?,
+            Some(&LOAD_VERSION_CPU) => {
+                let (report, cpu) = record::decode(LOAD_VERSION_CPU, body)?;
+                (report, Some(cpu), 0)
+            }
+            _ => (record::decode(LOAD_VERSION, body)?, None, 0),
+        };
+        Ok(Self {
+            report,
+            cpu,
+            waiting_calls,
+        })
     }
 }
 
@@ -77,20 +97,21 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn report_round_trips_with_and_without_cpu_load(running: u32, cpu: Option<(u64, u32, u8)>) {
+        fn message_round_trips_in_every_version(running: u32, cpu: Option<(u64, u32, u8)>, waiting_calls in 0..3_u32) {
             let report = LoadReport { running, ..LoadReport::default() };
             let cpu = cpu.map(|(work_us, millicores, utilization_percent)| {
                 CpuLoad { work_us, millicores, utilization_percent }
             });
-            let body = report.encode(cpu).unwrap();
-            assert_eq!(LoadReport::decode(&body).unwrap(), (report, cpu));
+            let message = LoadMessage { report, cpu, waiting_calls };
+            let body = message.encode().unwrap();
+            assert_eq!(LoadMessage::decode(&body).unwrap(), message);
             let older_node_reads = record::decode::<LoadReport>(LOAD_VERSION, &body);
-            assert_eq!(older_node_reads.is_ok(), cpu.is_none());
+            assert_eq!(older_node_reads.is_ok(), cpu.is_none() && waiting_calls == 0);
         }
 
         #[test]
         fn any_bytes_are_rejected_or_decoded_without_panic(version in 0..4_u8, bytes: Vec<u8>) {
-            if let Ok((_, Some(cpu))) = LoadReport::decode(&[&[version][..], &bytes].concat()) {
+            if let Ok(LoadMessage { cpu: Some(cpu), .. }) = LoadMessage::decode(&[&[version][..], &bytes].concat()) {
                 assert!(cpu.cores() > 0.0 && cpu.delay() < Duration::MAX);
             }
         }

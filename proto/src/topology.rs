@@ -121,6 +121,8 @@ gates! {
     KEPT_COUNTERS = (0, 3, 20);
     /// Gives a module its `env` through WASI, and returns the declared types of columns.
     WASI_ENV = (0, 3, 21);
+    /// Reads from a worker's load report how many of its calls wait for this member's data.
+    WAITING_CALLS = (0, 3, 22);
 }
 
 impl Release {

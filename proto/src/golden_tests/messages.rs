@@ -19,7 +19,7 @@ use crate::journal::{
     FunctionCalls, HttpFilter, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange,
     JournalRequest, OriginFilter, UsedResource,
 };
-use crate::load::{LOAD_VERSION, LoadReport};
+use crate::load::{LOAD_VERSION, LoadMessage, LoadReport};
 use crate::rate_limit::{Charge, Charged, RATE_LIMIT_VERSION, RateLimitRule};
 use crate::{ContentId, RequestId, Timestamp, Topic};
 
@@ -198,11 +198,17 @@ fn golden_messages_between_nodes() {
         closed: true,
     };
     check_record(golden, "load", LOAD_VERSION, &load);
-    let with_cpu = load.encode(Some(super::cpu_load())).unwrap();
-    golden.holds("load-with-cpu", &with_cpu, |bytes| {
-        let (load, cpu) = LoadReport::decode(bytes).unwrap();
-        load.encode(cpu).unwrap()
-    });
+    for (name, waiting_calls) in [("load-with-cpu", 0), ("load-with-waiting-calls", 300)] {
+        let message = LoadMessage {
+            report: load,
+            cpu: Some(super::cpu_load()),
+            waiting_calls,
+        };
+        golden.holds(name, &message.encode().unwrap(), |bytes| {
+            let decoded = LoadMessage::decode(bytes).unwrap();
+            decoded.encode().unwrap()
+        });
+    }
 }
 
 fn journal(golden: &mut Golden) {

@@ -5,7 +5,8 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Node, PATIENCE, Reply, Tenant, gate, guests};
+use orama_tests::sql::Database;
+use orama_tests::{Deploy, Node, PATIENCE, Reply, Tenant, eventually, gate, guests};
 use reqwest::Method;
 use serde_json::json;
 
@@ -258,4 +259,64 @@ async fn busy_node_rebalances_connections_without_failing_requests() {
     }
     let closed = cluster.node(0).metric("orama_connections_rebalanced_total");
     assert!(closed.await >= 3.0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_yields_only_while_workers_wait_for_its_data() {
+    const FORWARDED: &str = r#"orama_forwarded_total{reason="yield"}"#;
+    const HELD: &str = "orama_yield_seconds_count";
+    const SLOW_QUERY: &str = "WITH RECURSIVE t (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t WHERE n < 30000) \
+                              SELECT max(n) FROM t";
+    let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
+    let member = cluster.node(0);
+    let worker = cluster.node(1);
+    tenant.deploy(work()).await;
+    let stream = Deploy::new("stream", &guests::computes(20_000_000, 0));
+    tenant
+        .deploy(stream.timeout(120).metadata("stream", json!(true)))
+        .await;
+    let invoke = async |function: &str| {
+        for reply in burst(&tenant, function, 12).await {
+            reply.expect(200);
+        }
+    };
+    for function in ["work", "stream"] {
+        invoke(function).await;
+    }
+    assert_eq!(
+        member.metric(FORWARDED).await + member.metric(HELD).await,
+        0.0
+    );
+
+    let database = Database::for_tenant(&worker.client_for(&tenant));
+    let reads = join_all((0..8).map(|_| async {
+        loop {
+            assert_eq!(database.value(SLOW_QUERY, vec![]).await, 30_000);
+        }
+    }));
+    let invocations = async {
+        for (function, metric) in [("stream", HELD), ("work", FORWARDED)] {
+            let began = Instant::now();
+            while member.metric(metric).await == 0.0 {
+                assert!(began.elapsed() < PATIENCE, "{metric} stays at 0");
+                // The streams keep the member busy, whatever is forwarded.
+                tokio::join!(invoke("stream"), invoke(function));
+            }
+        }
+    };
+    tokio::select! {
+        _ = reads => unreachable!("the reads never end"),
+        () = invocations => {}
+    }
+    assert!(worker.metric("orama_worker_burst_calls_count").await > 0.0);
+
+    eventually(async || {
+        let held = member.metric(HELD).await;
+        invoke("stream").await;
+        let more = member.metric(HELD).await - held;
+        (more == 0.0)
+            .then_some(())
+            .ok_or(format!("{more} were held"))
+    })
+    .await;
 }

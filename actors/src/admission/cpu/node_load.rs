@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use orama_proto::load::CpuLoad;
-use parking_lot::Mutex;
+use parking_lot::{MappedMutexGuard, Mutex, MutexGuard};
 use rustix::time::ClockId;
 
 use super::cpu_time;
@@ -25,11 +25,21 @@ const BURST: f64 = 0.03;
 /// linearly from zero at `BUSY_UTILIZATION` to this value at the target.
 const SATURATED_DELAY: f64 = 0.02;
 const BUSY_UTILIZATION: f64 = 0.7;
+/// A node is saturated when its start queues hold this many seconds of work.
+const SATURATED_QUEUE: f64 = 0.1;
+/// A member that workers wait for starts its own invocations from the CPU that is left below this utilization.
+const SPARE_BELOW: f64 = 0.85;
+/// The share of the capacity that those invocations get even if none is left.
+const RESERVED_SHARE: f64 = 0.05;
+/// The most CPU time that has to be made up for, in seconds at full capacity.
+const DEBT_MAX: f64 = 0.1;
 
 /// The load of this node.
 pub(crate) struct NodeLoad {
     /// Microseconds of CPU time that runnable invocations still need.
     runnable: Arc<AtomicU64>,
+    /// The part of that which is in start queues.
+    queued: Arc<AtomicU64>,
     /// Microseconds of CPU time expected for the invocations that were forwarded to peers.
     forwarded: Arc<AtomicU64>,
     /// CPU time and wall time in which guests ran since the last sample, in nanoseconds.
@@ -42,6 +52,7 @@ impl NodeLoad {
         let model = Model::new(cores, threads);
         Self {
             runnable: Arc::default(),
+            queued: Arc::default(),
             forwarded: Arc::default(),
             ran: Default::default(),
             model: Mutex::new((model, Instant::now(), cpu_time(ClockId::ProcessCPUTime))),
@@ -51,6 +62,11 @@ impl NodeLoad {
     /// Counts work that waits for this node's CPU.
     pub(crate) fn runnable(&self, cpu: Duration) -> Work {
         Work::new(&self.runnable, cpu)
+    }
+
+    /// Counts runnable work that has not started, because other invocations of its function occupy the thread.
+    pub(super) fn queued(&self, cpu: Duration) -> Work {
+        Work::new(&self.queued, cpu)
     }
 
     /// Counts work that a peer does for this node.
@@ -66,7 +82,20 @@ impl NodeLoad {
     }
 
     pub(crate) fn now(&self) -> CpuLoad {
-        let seconds = |micros: &AtomicU64| micros.load(Ordering::Relaxed) as f64 / 1e6;
+        self.sampled().load(seconds(&self.runnable))
+    }
+
+    /// How full the CPU is, from 0 to 1.
+    pub(crate) fn saturation(&self) -> f64 {
+        self.sampled().saturation(seconds(&self.queued))
+    }
+
+    /// Whether an invocation that needs this much CPU time can start without delaying the node's other work.
+    pub(crate) fn take_spare(&self, cpu: Duration) -> bool {
+        self.sampled().take_spare(cpu.as_secs_f64())
+    }
+
+    fn sampled(&self) -> MappedMutexGuard<'_, Model> {
         let mut state = self.model.lock();
         let (model, sampled_at, used_before) = &mut *state;
         let elapsed = sampled_at.elapsed();
@@ -83,8 +112,12 @@ impl NodeLoad {
             *sampled_at += elapsed;
             *used_before = used;
         }
-        model.load(seconds(&self.runnable))
+        MutexGuard::map(state, |(model, ..)| model)
     }
+}
+
+fn seconds(micros: &AtomicU64) -> f64 {
+    micros.load(Ordering::Relaxed) as f64 / 1e6
 }
 
 /// CPU time that is part of a total until this is dropped.
@@ -137,6 +170,10 @@ struct Model {
     guest_wall: f64,
     /// CPU time that was used beyond the target utilization: a leaky bucket.
     excess: f64,
+    /// CPU time that was left below [`SPARE_BELOW`]: a token bucket, which can be overdrawn.
+    spare: f64,
+    /// The same for [`RESERVED_SHARE`].
+    reserved: f64,
 }
 
 impl Model {
@@ -163,6 +200,21 @@ impl Model {
         self.excess = (self.excess + sample.used - allowed)
             .min(max_excess)
             .max(0.0);
+        let bounded = |tokens: f64| tokens.clamp(-DEBT_MAX * capacity, BURST * capacity);
+        self.spare = bounded(self.spare + SPARE_BELOW * capacity * sample.elapsed - sample.used);
+        self.reserved = bounded(self.reserved + RESERVED_SHARE * capacity * sample.elapsed);
+    }
+
+    /// The next sample takes the invocation's CPU time from `spare`, with that of its HTTP and SQL.
+    fn take_spare(&mut self, cpu: f64) -> bool {
+        if self.spare > 0.0 || self.usage < BUSY_UTILIZATION * self.capacity() {
+            return true;
+        }
+        let has_reserved = self.reserved > 0.0;
+        if has_reserved {
+            self.reserved -= cpu;
+        }
+        has_reserved
     }
 
     /// The available cores: the CPU share that runnable threads actually get, capped by the quota.
@@ -170,6 +222,12 @@ impl Model {
         let share = (self.guest_cpu + ASSUMED_RUNNING) / (self.guest_wall + ASSUMED_RUNNING);
         let available = (self.threads * share.min(1.0)).max(self.usage);
         available.min(self.cores).max(0.001)
+    }
+
+    /// The capacity already lacks the time in which threads wait for a core. A queue can also grow on one thread while
+    /// the others are idle.
+    fn saturation(&self, queued: f64) -> f64 {
+        (self.usage.max(queued / SATURATED_QUEUE) / self.capacity()).min(1.0)
     }
 
     fn load(&self, runnable: f64) -> CpuLoad {
@@ -229,6 +287,25 @@ mod tests {
     }
 
     #[test]
+    fn waiting_for_the_cpu_saturates_a_node_and_a_light_load_does_not() {
+        let saturation = |usage, share, queued| {
+            let mut model = Model::new(16.0, 16);
+            run(&mut model, usage, share, 0.0);
+            model.saturation(queued)
+        };
+        assert!(
+            saturation(1.6, 0.1, 0.0) > 0.9,
+            "all threads wait for a core"
+        );
+        assert_eq!(saturation(1.0, 1.0, 65.0), 1.0, "one thread has a queue");
+        assert!(
+            saturation(0.1, 0.1, 0.0) < 0.1,
+            "a light load on a busy machine"
+        );
+        assert!(saturation(1.0, 1.0, 0.02) < 0.1, "a short queue");
+    }
+
+    #[test]
     fn usage_above_the_target_counts_only_while_forwarding() {
         let mut model = Model::new(0.5, 1);
         let alone = run(&mut model, 0.5, 0.5, 0.0).delay();
@@ -236,6 +313,32 @@ mod tests {
         let forwarding = run(&mut model, 0.5, 0.5, 0.1).delay();
         assert!(forwarding > Duration::from_millis(400), "{forwarding:?}");
         assert_eq!(run(&mut model, 0.3, 1.0, 0.1).work_us, 0);
+    }
+
+    /// The cores that an endless line of invocations of 2 ms gets on one core, beside `other` work.
+    fn own_usage(other: f64) -> f64 {
+        let mut model = Model::new(1.0, 1);
+        let mut started = 0;
+        for _ in 0..10_000 {
+            let own = if model.take_spare(0.002) { 0.002 } else { 0.0 };
+            started += u32::from(own > 0.0);
+            model.advance(&Sample {
+                elapsed: 0.002,
+                used: own + other * 0.002,
+                guest_cpu: own,
+                guest_wall: own,
+                forwarded: 0.0,
+            });
+        }
+        f64::from(started) / 10_000.0
+    }
+
+    #[test]
+    fn own_invocations_get_the_spare_cpu_and_a_minimum_share() {
+        for (other, least, most) in [(0.0, 0.84, 0.9), (0.5, 0.34, 0.4), (0.95, 0.05, 0.08)] {
+            let own = own_usage(other);
+            assert!((least..most).contains(&own), "{own} beside {other}");
+        }
     }
 
     #[test]

@@ -8,6 +8,7 @@ use actix::fut::wrap_future;
 use actix::{Actor, AsyncContext, Context};
 use bytes::Bytes;
 use orama_cluster::{Lane, Service};
+use orama_proto::load::LoadMessage;
 use tokio::time::MissedTickBehavior;
 
 use super::Shared;
@@ -94,14 +95,24 @@ pub(super) fn round(shared: &Arc<Shared>, peers: &Arc<dyn Peers>) {
     let Some(report) = shared.report() else {
         return;
     };
-    let cpu = shared.cpu.node.now();
+    let waiting_calls = shared.peer_loads.waiting_calls(now);
+    shared.metrics.waiting_calls.set(waiting_calls.into());
+    shared.yielding.round(waiting_calls);
+    let cpu = shared.advertised_load();
     let others = shared.peer_loads.cpu_loads(None).into_iter();
     let lowest_peer_percent = others.map(|load| load.utilization_percent).min();
-    shared
-        .rebalancer
-        .round(cpu.utilization_percent, lowest_peer_percent);
+    shared.rebalancer.round(
+        cpu.utilization_percent,
+        lowest_peer_percent,
+        shared.take_displaced(),
+    );
     for peer in members.iter() {
-        match report.encode(Some(cpu)) {
+        let message = LoadMessage {
+            report,
+            cpu: Some(cpu),
+            waiting_calls: peers.calls_waiting_for(peer.id),
+        };
+        match message.encode() {
             Ok(body) => send_report(shared, peers, peer, body.into()),
             Err(error) => tracing::error!(%error, "failed to encode a load report"),
         }

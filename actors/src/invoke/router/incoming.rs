@@ -12,7 +12,7 @@ use orama_cluster::mesh::BoxFuture;
 use orama_cluster::{Declined, Handler, Incoming};
 use orama_proto::forward::{FORWARD_HOPS_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
 use orama_proto::invocation_kind::InvocationKind;
-use orama_proto::load::LoadReport;
+use orama_proto::load::LoadMessage;
 use orama_proto::{ContentId, NodeId, RequestId};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
@@ -33,13 +33,13 @@ pub(super) struct Loads(pub(super) Weak<Shared>);
 
 impl Handler for Loads {
     fn call(&self, incoming: Incoming) -> BoxFuture<'static, Result<Bytes, Declined>> {
-        let result = LoadReport::decode(&incoming.body)
+        let result = LoadMessage::decode(&incoming.body)
             .map_err(|error| Declined(format!("a load report: {error}")))
-            .map(|(report, cpu)| {
+            .map(|message| {
                 if let Some(shared) = self.0.upgrade() {
                     shared
                         .peer_loads
-                        .report(incoming.from, report, cpu, Instant::now());
+                        .report(incoming.from, message, Instant::now());
                 }
                 Bytes::new()
             });
@@ -102,7 +102,7 @@ impl Handler for Invocations {
                     }
                 },
             };
-            match reply.encode(Some(shared.cpu.node.now()), &output) {
+            match reply.encode(Some(shared.advertised_load()), &output) {
                 Ok(body) => Ok(Bytes::from(body)),
                 Err(error) => {
                     // This must not be declined, because the function may have run.

@@ -26,7 +26,7 @@ const LOCAL_REASONS: [&str; 4] = [
     "cost_unknown",
     "streaming",
 ];
-const REASONS: [&str; 3] = ["cpu", "slots", "module"];
+const REASONS: [&str; 4] = ["cpu", "slots", "module", "yield"];
 
 /// How offering an invocation to a peer ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -126,12 +126,16 @@ orama_proto::metrics! {
             RECEIVED_LABELS.map(|(result, name)| (result, _received.with_label_values(&[name]))),
         /// Invocations that a peer ran for this node, by the reason for forwarding.
         _reasons: Counters("orama_forwarded_total", &[("reason", &REASONS)]),
-        ran_elsewhere: [IntCounter; 3] = REASONS.map(|name| _reasons.with_label_values(&[name])),
+        ran_elsewhere: [IntCounter; 4] = REASONS.map(|name| _reasons.with_label_values(&[name])),
         /// Invocations that this node ran although its CPU was busy, by reason. Cheap functions are not counted.
         _not_forwarded: Counters("orama_not_forwarded_total", &[("reason", &LOCAL_REASONS)]),
         ran_locally: [IntCounter; 4] = LOCAL_REASONS.map(|name| _not_forwarded.with_label_values(&[name])),
-        /// Keep-alive connections closed because this node stayed much busier than a peer.
+        /// Keep-alive connections closed because this node stayed much busier than a peer, or kept yielding to workers.
         pub(super) rebalanced: IntCounter("orama_connections_rebalanced_total"),
+        /// SQL and cache calls of workers that wait for this member's data groups.
+        pub(super) waiting_calls: IntGauge("orama_worker_calls_waiting"),
+        /// Time for which this member held an invocation back, to serve the data that workers wait for.
+        pub(super) yield_seconds: Histogram("orama_yield_seconds", &[0.005, 0.025, 0.1, 0.2]),
         /// Time from forwarding an invocation to receiving its response.
         pub(super) seconds: Histogram("orama_forwarded_seconds", BUCKETS),
         /// Forwarding attempts made after a peer rejected the invocation.
@@ -155,11 +159,12 @@ impl Metrics {
     }
 
     pub(super) fn ran_elsewhere(&self, reason: Reason) {
-        let [cpu, slots, module] = &self.ran_elsewhere;
+        let [cpu, slots, module, yielded] = &self.ran_elsewhere;
         match reason {
             Reason::Cpu(_) => cpu.inc(),
             Reason::Slots => slots.inc(),
             Reason::Module => module.inc(),
+            Reason::Yield => yielded.inc(),
         }
     }
 

@@ -16,6 +16,7 @@ mod relay;
 #[cfg(test)]
 mod tests;
 mod threads;
+mod yielding;
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -39,8 +40,10 @@ use peers::{Members, Peers};
 use rebalance::Rebalancer;
 use relay::Relays;
 use threads::Threads;
+use yielding::Yielding;
 
 pub(crate) use offer::{Offer, OfferResult, Reason};
+pub(crate) use yielding::Place;
 
 const NOT_RUNNING: &str = "this node is starting or shutting down";
 
@@ -62,6 +65,7 @@ struct Shared {
     peer_loads: PeerLoadTable,
     cpu: Arc<Cpu>,
     rebalancer: Rebalancer,
+    yielding: Yielding,
     metrics: Metrics,
     /// Set once at the start. Weak, because the invoker holds the router.
     invoker: OnceLock<Weak<Invoker>>,
@@ -107,6 +111,7 @@ impl Router {
                 peer_loads: PeerLoadTable::default(),
                 cpu: Arc::clone(cpu),
                 rebalancer: Rebalancer::default(),
+                yielding: Yielding::default(),
                 metrics: Metrics::register(registry)?,
                 invoker: OnceLock::new(),
                 threads: OnceLock::new(),

@@ -35,6 +35,8 @@ pub(crate) enum Reason {
     Slots,
     /// This node lacks the module. All peers with a free slot are tried, because any of them may have it.
     Module,
+    /// This member needs its CPU for the data that workers wait for. Only workers with room are tried.
+    Yield,
 }
 
 /// An invocation that a peer may run.
@@ -114,7 +116,7 @@ impl Router {
         let client = offer.request.streaming_client();
         let token = client.map(|_| Token::random());
         let max_peers = match offer.reason {
-            Reason::Cpu(_) | Reason::Slots => PEERS_TRIED_MAX,
+            Reason::Cpu(_) | Reason::Slots | Reason::Yield => PEERS_TRIED_MAX,
             Reason::Module => usize::MAX,
         };
         while tried.len() < max_peers {
@@ -187,8 +189,10 @@ impl Shared {
 
     /// Chooses a peer that has not been `tried`.
     fn choose(&self, offer: &Offer<'_>, tried: &[NodeId]) -> Option<Arc<PeerLoad>> {
-        let Reason::Cpu(job) = offer.reason else {
-            return self.peer_with_slot(offer, tried);
+        let job = match offer.reason {
+            Reason::Cpu(job) => job,
+            Reason::Slots | Reason::Module => return self.peer_with_slot(offer, tried),
+            Reason::Yield => return self.worker_with_room(offer.request, tried),
         };
         let faster = self.faster_peer(&job, offer.request, tried);
         if faster.is_none() {

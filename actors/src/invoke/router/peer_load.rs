@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use arc_swap::ArcSwap;
-use orama_proto::load::{CpuLoad, LoadReport};
+use orama_proto::load::{CpuLoad, LoadMessage, LoadReport};
 use orama_proto::{ContentId, Namespace, NodeId};
 use parking_lot::Mutex;
 
@@ -41,6 +41,8 @@ struct State {
     report: Option<(LoadReport, Instant)>,
     /// The newest CPU load from a report or a response, plus the work that was sent since.
     cpu: Option<CpuLoad>,
+    /// The worker's calls that waited for this node's data groups at its report.
+    waiting_calls: u32,
     /// The shortest recent round trip of a report.
     round_trip: Option<Duration>,
     /// Incremented with each report, so that invocations sent before the report do not decrement `sent`.
@@ -91,18 +93,13 @@ impl PeerLoadTable {
 
     /// Records a member's newest report. A report of an unknown node is dropped: the next round of gossip adds
     /// the node, and its next report follows.
-    pub(super) fn report(
-        &self,
-        from: NodeId,
-        report: LoadReport,
-        cpu: Option<CpuLoad>,
-        now: Instant,
-    ) {
+    pub(super) fn report(&self, from: NodeId, message: LoadMessage, now: Instant) {
         if let Some(peer) = self.members.load().iter().find(|p| p.id == from) {
             let mut state = peer.state.lock();
             *state = State {
-                report: Some((report, now)),
-                cpu,
+                report: Some((message.report, now)),
+                cpu: message.cpu,
+                waiting_calls: message.waiting_calls,
                 round_trip: state.round_trip,
                 round: state.round + 1,
                 ..State::default()
@@ -116,6 +113,16 @@ impl PeerLoadTable {
         let now = Instant::now();
         let candidates = members.iter().filter_map(|p| p.candidate(target, now));
         candidates.map(|peer| peer.load).collect()
+    }
+
+    /// The calls of all workers that wait for this node's data groups.
+    pub(super) fn waiting_calls(&self, now: Instant) -> u32 {
+        let members = self.members.load();
+        let calls = members.iter().filter_map(|peer| {
+            let state = peer.state.lock();
+            state.fresh(now).map(|_| state.waiting_calls)
+        });
+        calls.fold(0, u32::saturating_add)
     }
 
     /// The reports that are not too old.

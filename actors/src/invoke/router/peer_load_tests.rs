@@ -15,6 +15,13 @@ fn peer_loads(active: bool) -> PeerLoadTable {
     peer_loads
 }
 
+fn message(report: LoadReport) -> LoadMessage {
+    LoadMessage {
+        report,
+        ..LoadMessage::default()
+    }
+}
+
 fn report(running: u32) -> LoadReport {
     LoadReport {
         running,
@@ -36,7 +43,7 @@ fn load_report_expires() {
     let now = Instant::now();
     assert_eq!(busy(&peer_loads, now), None, "nothing is known yet");
     assert_eq!(peer_loads.members()[0].age(now), None);
-    peer_loads.report(ID, report(1), None, now);
+    peer_loads.report(ID, message(report(1)), now);
     assert_eq!(busy(&peer_loads, now + REPORT_MAX_AGE), Some(1));
     let late = now + REPORT_MAX_AGE + Duration::from_millis(1);
     assert_eq!(
@@ -44,7 +51,7 @@ fn load_report_expires() {
         (None, vec![])
     );
     assert_eq!(peer_loads.fresh(now), [(ID, report(1))]);
-    peer_loads.report(ID, report(2), None, late);
+    peer_loads.report(ID, message(report(2)), late);
     assert_eq!(busy(&peer_loads, late), Some(2));
     assert_eq!(peer_loads.members()[0].age(late), Some(Duration::ZERO));
 }
@@ -54,7 +61,7 @@ fn full_queued_closed_and_inactive_peers_are_ineligible() {
     let table = peer_loads(true);
     let now = Instant::now();
     let eligible = |report| {
-        table.report(ID, report, None, now);
+        table.report(ID, message(report), now);
         busy(&table, now).is_some()
     };
     assert!(eligible(report(3)) && !eligible(report(4)));
@@ -68,7 +75,7 @@ fn full_queued_closed_and_inactive_peers_are_ineligible() {
     };
     assert!(!eligible(queued) && !eligible(closed) && eligible(report(0)));
     let inactive = peer_loads(false);
-    inactive.report(ID, report(0), None, now);
+    inactive.report(ID, message(report(0)), now);
     assert_eq!(busy(&inactive, now), None);
 }
 
@@ -76,7 +83,7 @@ fn full_queued_closed_and_inactive_peers_are_ineligible() {
 fn invocations_sent_since_the_report_count_as_load() {
     let peer_loads = peer_loads(true);
     let now = Instant::now();
-    peer_loads.report(ID, report(2), None, now);
+    peer_loads.report(ID, message(report(2)), now);
     let peer = Arc::clone(&peer_loads.members()[0]);
     let first = peer.send(Duration::ZERO);
     assert_eq!(busy(&peer_loads, now), Some(3));
@@ -85,7 +92,7 @@ fn invocations_sent_since_the_report_count_as_load() {
     drop(second);
     assert_eq!(busy(&peer_loads, now), Some(3));
     // The next report includes the first invocation, whose end then frees a slot at once.
-    peer_loads.report(ID, report(3), None, now);
+    peer_loads.report(ID, message(report(3)), now);
     assert_eq!(busy(&peer_loads, now), Some(3));
     let third = peer.send(Duration::ZERO);
     assert_eq!(busy(&peer_loads, now), None);
@@ -101,7 +108,7 @@ fn rejection_holds_until_the_next_report() {
     let now = Instant::now();
     let a = ContentId::of(b"a");
     let b = ContentId::of(b"b");
-    peer_loads.report(ID, report(0), None, now);
+    peer_loads.report(ID, message(report(0)), now);
     let peer = Arc::clone(&peer_loads.members()[0]);
     let free_namespace = ns("ours");
     let busy_namespace = ns("theirs");
@@ -112,7 +119,7 @@ fn rejection_holds_until_the_next_report() {
     assert!(!eligible(&b, &busy_namespace) && eligible(&b, &free_namespace));
     peer.mark_busy();
     assert!(!eligible(&b, &free_namespace));
-    peer_loads.report(ID, report(0), None, now);
+    peer_loads.report(ID, message(report(0)), now);
     assert!(eligible(&a, &busy_namespace));
     for i in 0..100_u8 {
         peer.mark_module_missing(ContentId::of(&[i]));
@@ -131,9 +138,9 @@ fn ns(text: &str) -> Namespace {
 fn only_connected_members_are_tracked() {
     let peer_loads = peer_loads(true);
     let now = Instant::now();
-    peer_loads.report(NodeId(99), report(0), None, now);
+    peer_loads.report(NodeId(99), message(report(0)), now);
     assert!(peer_loads.fresh(now).is_empty());
-    peer_loads.report(ID, report(0), None, now);
+    peer_loads.report(ID, message(report(0)), now);
     let connected_peer = || ConnectedPeer {
         id: ID,
         name: "b".into(),
@@ -158,4 +165,17 @@ fn only_one_report_per_peer_is_in_flight() {
     assert!(first.is_some() && peer.begin_report().is_none());
     drop(first);
     assert!(peer.begin_report().is_some());
+}
+
+#[test]
+fn waiting_calls_of_a_silent_worker_stop_counting() {
+    let peer_loads = peer_loads(true);
+    let now = Instant::now();
+    let busy = LoadMessage {
+        waiting_calls: 9,
+        ..message(report(9))
+    };
+    peer_loads.report(ID, busy, now);
+    assert_eq!(peer_loads.waiting_calls(now + REPORT_MAX_AGE), 9);
+    assert_eq!(peer_loads.waiting_calls(now + 2 * REPORT_MAX_AGE), 0);
 }

@@ -31,6 +31,8 @@ pub(super) trait Peers: Send + Sync + 'static {
     fn is_worker(&self) -> bool;
     /// Whether every member and worker has this release.
     fn all_know(&self, release: Release) -> bool;
+    /// How many calls of this worker wait for the data groups of a member. 0 if the member is too old to be told.
+    fn calls_waiting_for(&self, member: NodeId) -> u32;
     /// See [`Mesh::call`].
     fn call(
         &self,
@@ -87,6 +89,15 @@ impl Peers for Members {
 
     fn all_know(&self, release: Release) -> bool {
         self.cluster.topology().all_nodes_support(release)
+    }
+
+    fn calls_waiting_for(&self, member: NodeId) -> u32 {
+        match self.cluster.topology().nodes.get(&member) {
+            Some(it) if it.release() >= Release::WAITING_CALLS => {
+                self.cluster.data().calls_waiting_for(member)
+            }
+            _ => 0,
+        }
     }
 
     fn call(

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU32, Ordering};
 
 /// The CPU utilization, in percent, at which a node starts closing connections.
-const BUSY_PERCENT: u32 = 70;
+pub(super) const BUSY_PERCENT: u32 = 70;
 /// A peer is much less busy when its utilization is below this percentage of this node's.
 const MUCH_LESS_PERCENT: u32 = 60;
 /// The number of report rounds (2 s) that the imbalance must last.
@@ -19,13 +19,19 @@ pub(super) struct Rebalancer {
 }
 
 impl Rebalancer {
-    /// Begins a round, given the utilization of this node and of its least busy peer.
-    pub(super) fn round(&self, local_percent: u8, lowest_peer_percent: Option<u8>) {
+    /// Begins a round, given the utilization of this node and of its least busy peer, and whether invocations have
+    /// yielded to the data of workers.
+    pub(super) fn round(
+        &self,
+        local_percent: u8,
+        lowest_peer_percent: Option<u8>,
+        has_yielded: bool,
+    ) {
         let local_percent = u32::from(local_percent);
         let is_much_less_busy =
             |peer: u8| u32::from(peer) * 100 < local_percent * MUCH_LESS_PERCENT;
         let rounds = if local_percent >= BUSY_PERCENT
-            && lowest_peer_percent.is_some_and(is_much_less_busy)
+            && (has_yielded || lowest_peer_percent.is_some_and(is_much_less_busy))
         {
             self.busier_rounds.load(Ordering::Relaxed).saturating_add(1)
         } else {
@@ -57,7 +63,7 @@ mod tests {
         lowest_peer_percent: Option<u8>,
     ) -> u32 {
         let round = |_| {
-            rebalancer.round(local_percent, lowest_peer_percent);
+            rebalancer.round(local_percent, lowest_peer_percent, false);
             (0..100).map(|_| u32::from(rebalancer.take())).sum::<u32>()
         };
         (0..rounds).map(round).sum()
@@ -70,6 +76,16 @@ mod tests {
         assert_eq!(closed(&node, 4, 100, Some(5)), 4 * CLOSED_PER_ROUND);
         assert_eq!(closed(&node, 1, 100, Some(80)), 0);
         assert_eq!(closed(&node, SUSTAINED_ROUNDS, 100, Some(5)), 0);
+    }
+
+    #[test]
+    fn a_member_that_keeps_yielding_closes_although_its_peers_are_busy() {
+        let member = Rebalancer::default();
+        for _ in 0..=SUSTAINED_ROUNDS {
+            assert!(!member.take());
+            member.round(85, Some(95), true);
+        }
+        assert!(member.take());
     }
 
     #[test]

@@ -34,7 +34,7 @@ use crate::budget::MemoryBudget;
 use crate::errors;
 use crate::instrumentation::journal::Journal;
 use crate::instrumentation::telemetry::Telemetry;
-use crate::invoke::router::{OfferResult, Reason, Router};
+use crate::invoke::router::{OfferResult, Place, Reason, Router};
 use crate::invoke::{Invoke, InvokeOutput};
 use crate::runtime::{Call, Connections, LongRequests, PartialOutcome, Runtime};
 use crate::tenant_limit::TenantLimit;
@@ -161,11 +161,6 @@ impl Invoker {
                 "the function has a new version; reconnect",
             ));
         }
-        // This node counts the invocation against the concurrency quota, even if a peer runs it.
-        let _running = match **principal {
-            Principal::Admin => None,
-            _ => self.quotas.start_invocation(namespace.as_str()).await?,
-        };
         let request = Request {
             principal: resolve::seen_by_guest(&invoke.principal, &function.namespace),
             id: invoke.request_id,
@@ -183,6 +178,23 @@ impl Invoker {
         let input = &invoke.input;
         let repeatable = invoke.repeatable;
         let cost = self.cpu.costs.for_function(&request.function);
+        // This comes before the quota and the slot, so that the wait uses up neither.
+        let place = if self.router.is_yielding() {
+            Box::pin(self.router.wait_for_place(&request, &cost, input.len())).await
+        } else {
+            Place::Here
+        };
+        // This node counts the invocation against the concurrency quota, even if a peer runs it.
+        let _running = match **principal {
+            Principal::Admin => None,
+            _ => self.quotas.start_invocation(namespace.as_str()).await?,
+        };
+        if place == Place::Worker {
+            let offer = self.offer(&request, input, repeatable, Reason::Yield);
+            if let Some(result) = Box::pin(offer).await.ended() {
+                return result.map_err(|error| failures::for_caller(error, &request));
+            }
+        }
         let mut _shedding_guard = None;
         if !cost.is_cheap() {
             self.shed(&request, &cost, input.len())?;

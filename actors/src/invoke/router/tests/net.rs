@@ -59,6 +59,10 @@ impl Peers for FakePeers {
         false
     }
 
+    fn calls_waiting_for(&self, _: NodeId) -> u32 {
+        0
+    }
+
     fn linked(&self) -> Vec<ConnectedPeer> {
         let members = self.net.members.lock();
         let others = members.values().filter(|member| member.id != self.node_id);
