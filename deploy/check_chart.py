@@ -382,6 +382,46 @@ def workers() -> None:
     refused("workers.enabled=true", "cluster.enabled=false", saying="workers.enabled needs cluster.enabled")
 
 
+def workers_only() -> None:
+    name = "test-orama"
+    base = ("replicas=3", "workers.enabled=true", "workers.autoscaling.enabled=false")
+    only = (*base, "service.workersOnly=true")
+    backup = ("backup.enabled=true", "backup.bucket=s3://b/p", "backup.existingSecret=keys")
+    shared, objects = render(*base), render(*only, *backup)
+    kinds = {"member": f"StatefulSet/{name}", "worker": f"Deployment/{name}-workers"}
+
+    def selected(objects: dict[str, dict], service: str) -> set[str]:
+        selector = objects[f"Service/{service}"]["spec"]["selector"].items()
+        labels = {kind: objects[of]["spec"]["template"]["metadata"]["labels"] for kind, of in kinds.items()}
+        return {kind for kind in kinds if selector <= labels[kind].items()}
+
+    check(selected(shared, name) == selected(objects, f"{name}-headless") == set(kinds), "a Service has lost nodes")
+    check(selected(objects, name) == {"worker"}, "clients reach the members")
+    check(selected(objects, f"{name}-members") == {"member"}, "the members' Service")
+    check(all(objects[of] == shared[of] for of in kinds.values()), "switching restarts the pods")
+    job = objects[f"CronJob/{name}-backup"]["spec"]["jobTemplate"]["spec"]["template"]
+    for pod in [job["spec"], objects[f"Pod/{name}-test"]["spec"]]:
+        check(pod["containers"][0]["env"][0]["value"] == f"http://{name}-members:6001", "a job depends on workers")
+    budget = objects[f"PodDisruptionBudget/{name}-workers"]["spec"]
+    check((budget["minAvailable"], budget["selector"]["matchExpressions"][0]["operator"]) == ("50%", "In"), f"{budget}")
+    check(not {f"Service/{name}-members", f"PodDisruptionBudget/{name}-workers"} & set(shared), "more objects")
+
+    render(*only, "workers.replicas=null")
+    render("workers.enabled=true", "service.workersOnly=true", "workers.autoscaling.minReplicas=2")
+    refused("service.workersOnly=true", saying="needs workers.enabled")
+    refused("workers.enabled=true", "service.workersOnly=true", saying="workers.autoscaling.minReplicas is 1")
+    for count in (0, 1):
+        refused(*only, f"workers.replicas={count}", saying=f"workers.replicas is {count}")
+    selectors = [o[f"Service/{name}"]["spec"]["selector"] for o in (shared, objects)]
+    with cluster_with({}, service_selector=selectors[0]) as cluster:
+        refused(*only, saying="no worker is ready", cluster=cluster)
+    with cluster_with({}, service_selector=selectors[0], ready_workers=1) as cluster:
+        render(*only, cluster=cluster)
+    # An upgrade that repairs the workers.
+    with cluster_with({}, service_selector=selectors[1]) as cluster:
+        render(*only, cluster=cluster)
+
+
 def worker_requests() -> None:
     """Workers with their own resources get the members' CPU request only if an autoscaler may need it."""
     memory = {"requests": {"memory": "1Gi"}, "limits": {"memory": "2Gi"}}
@@ -845,7 +885,8 @@ def page() -> None:
     label, value = re.search(r"-l (\S+)=(\S+)", commands).groups()
     check(spec["volumeClaimTemplates"][0]["metadata"]["labels"][label] == value, "the claims' label")
 
-    made = ["ValidatingAdmissionPolicy/orama.orama.rollout", "HorizontalPodAutoscaler/orama-workers", "PodMonitor/orama"]
+    made = ["ValidatingAdmissionPolicy/orama.orama.rollout", "HorizontalPodAutoscaler/orama-workers"]
+    made += ["Service/orama-members", "PodMonitor/orama"]
     made += ["Ingress/orama", "HealthCheckPolicy/orama", "CronJob/orama-backup", "ServiceAccount/orama-backup"]
     examples = {}
     for block, name in zip(blocks["yaml"], [*made, "Job/orama-restore"], strict=True):
@@ -883,6 +924,7 @@ choices()
 strings_stay_strings()
 three_nodes()
 workers()
+workers_only()
 worker_requests()
 ordinary_values()
 open_telemetry()

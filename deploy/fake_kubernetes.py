@@ -14,10 +14,12 @@ def cluster_with(
     replicas: int = 1,
     annotations: dict[str, str] | None = None,
     ready: dict[int, bool] | None = None,
+    service_selector: dict[str, str] | None = None,
+    ready_workers: int = 0,
 ) -> Iterator[str]:
     """Serves a Secret with this data and a StatefulSet with these claims, and yields the URL.
 
-    `ready` has the readiness of the pods that exist, by ordinal.
+    `ready` has the readiness of the members' pods that exist, by ordinal.
     """
 
     def of_helm(name: str) -> dict:
@@ -43,7 +45,7 @@ def cluster_with(
             "groups": [group("apps"), group("policy"), group("rbac.authorization.k8s.io")],
         },
         "/api/v1": resources("v1", "ConfigMap", "Pod", "Secret", "Service", "ServiceAccount"),
-        "/apis/apps/v1": resources("apps/v1", "StatefulSet"),
+        "/apis/apps/v1": resources("apps/v1", "Deployment", "StatefulSet"),
         "/apis/policy/v1": resources("policy/v1", "PodDisruptionBudget"),
         "/apis/rbac.authorization.k8s.io/v1": resources("rbac.authorization.k8s.io/v1", "Role", "RoleBinding"),
         "/api/v1/namespaces/apps/secrets/test-orama-keys": {
@@ -61,6 +63,20 @@ def cluster_with(
             "spec": {"replicas": replicas, "volumeClaimTemplates": claims},
         }
         answers["/apis/apps/v1/namespaces/apps/statefulsets/test-orama"]["metadata"]["annotations"] |= annotations or {}
+    if service_selector:
+        answers["/api/v1/namespaces/apps/services/test-orama"] = {
+            "kind": "Service",
+            "apiVersion": "v1",
+            "metadata": of_helm("test-orama"),
+            "spec": {"selector": service_selector},
+        }
+    if ready_workers:
+        answers["/apis/apps/v1/namespaces/apps/deployments/test-orama-workers"] = {
+            "kind": "Deployment",
+            "apiVersion": "apps/v1",
+            "metadata": of_helm("test-orama-workers"),
+            "status": {"readyReplicas": ready_workers},
+        }
     for ordinal, is_ready in (ready or {}).items():
         answers[f"/api/v1/namespaces/apps/pods/test-orama-{ordinal}"] = {
             "kind": "Pod",

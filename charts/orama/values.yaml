@@ -38,8 +38,8 @@ cluster:
 admissionPolicy:
   enabled: false
 
-# Stateless nodes that only run functions. They are behind the same Service as the members and need no volumes. See
-# "Workers" in docs/operations/cluster.md.
+# Stateless nodes that only run functions. They need no volumes, and share the Service with the members unless
+# service.workersOnly is set. See "Workers" in docs/operations/cluster.md.
 workers:
   enabled: false
   # Number of workers when autoscaling is off. null leaves it to another autoscaler, such as KEDA.
@@ -69,7 +69,8 @@ workers:
   tolerations: []
   affinity: {}
 
-# Lets Kubernetes evict only one member at a time. Created only with more than one replica.
+# Lets Kubernetes evict only one member at a time, if there are several. With service.workersOnly, it also keeps half of
+# the workers.
 podDisruptionBudget:
   enabled: true
 
@@ -153,6 +154,9 @@ extraContainers: []
 service:
   type: ClusterIP
   port: 6001
+  # Sends clients only to workers, which leaves the members' CPU to the data. Needs at least two workers. The chart's
+  # jobs then use a second Service, NAME-members. See "Autoscaling" in docs/operations/kubernetes.md.
+  workersOnly: false
   # A second port, without the admin API. 0 means none, or 6002 if `blockAdminApi` needs it.
   publicPort: 0
   # SingleStack, PreferDualStack or RequireDualStack. Uses the cluster's default when empty.

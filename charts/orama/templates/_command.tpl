@@ -93,7 +93,7 @@ tolerations:
   args: {{ rest .step | toJson }}
   env:
     - name: ORAMA_API_URL
-      {{- $service := printf "%s://%s:%d" (include "orama.scheme" .) (include "orama.fullname" .) (int .Values.service.port) }}
+      {{- $service := printf "%s://%s:%d" (include "orama.scheme" .) (include "orama.adminService" .) (int .Values.service.port) }}
       value: {{ (.Values.tls).apiUrl | default $service | quote }}
     {{- if (.Values.tls).existingSecret }}
     # Buckets still need the public CAs.

@@ -18,7 +18,17 @@ app.kubernetes.io/name: {{ include "orama.name" . | quote }}
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end -}}
 
-{{- /* Only workers have this label. The Services select both workers and members. */}}
+{{- /* Only members have this label. A Service cannot select pods by a label that they lack. */}}
+{{- define "orama.memberLabel" -}}
+orama/member: "true"
+{{- end -}}
+
+{{- /* The Service that the chart's jobs use, which must not depend on workers. */}}
+{{- define "orama.adminService" -}}
+{{ include "orama.fullname" . }}{{ if .Values.service.workersOnly }}-members{{ end }}
+{{- end -}}
+
+{{- /* Only workers have this label. */}}
 {{- define "orama.workerLabel" -}}
 app.kubernetes.io/component: worker
 {{- end -}}

@@ -8,6 +8,8 @@ metadata:
     {{- include "orama.labels" . | nindent 4 }}
     {{- if .worker }}
     {{- include "orama.workerLabel" . | nindent 4 }}
+    {{- else }}
+    {{- include "orama.memberLabel" . | nindent 4 }}
     {{- end }}
   annotations:
     {{- if .Values.metrics.scrape }}

@@ -23,6 +23,9 @@ spec:
   {{- end }}
   selector:
     {{- include "orama.selectorLabels" . | nindent 4 }}
+    {{- if .Values.service.workersOnly }}
+    {{- include "orama.workerLabel" . | nindent 4 }}
+    {{- end }}
   ports:
     {{- range $name, $port := dict "http" .Values.service.port "http-public" (include "orama.publicPort" .) }}
     {{- if $port }}
