@@ -3,7 +3,9 @@ package main
 
 import (
 	"errors"
+	"math"
 	"math/rand"
+	"strconv"
 
 	"orama/fn"
 )
@@ -12,18 +14,25 @@ type input struct {
 	WriteOneIn int `json:"write_one_in"`
 }
 
+// popularID draws one of 10,000 ids, each about as often as the inverse of its rank.
+func popularID() int {
+	return int(math.Pow(10_001, rand.Float64())) - 1
+}
+
 func handle(in input) (string, error) {
 	if _, err := fn.Secret("KEY"); err != nil {
 		return "", err
 	}
 	var product struct{ Name string }
-	for id := 1; id <= 3; id++ {
+	var id int
+	for range 3 {
+		id = popularID()
 		if err := fn.DB().Query(&product, "SELECT name FROM products WHERE id = ?", id); err != nil {
 			return "", err
 		}
 	}
 	var discount int
-	if _, err := fn.CacheGet("discount", &discount); err != nil || rand.Intn(in.WriteOneIn) > 0 {
+	if _, err := fn.CacheGet("discount:"+strconv.Itoa(id), &discount); err != nil || rand.Intn(in.WriteOneIn) > 0 {
 		return product.Name, err
 	}
 	_, err := fn.DB().Exec("INSERT INTO orders DEFAULT VALUES")

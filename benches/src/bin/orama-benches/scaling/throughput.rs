@@ -2,6 +2,9 @@
 
 use std::fmt::Write as _;
 use std::net::SocketAddr;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 use anyhow::ensure;
@@ -119,9 +122,22 @@ pub(crate) async fn closed_loop(
     duration: Duration,
 ) -> anyhow::Result<Measurement> {
     let from = Instant::now() + WARM_UP;
-    let window = from..from + duration;
+    closed_loop_in(from..from + duration, nodes, request, connections).await
+}
+
+/// Begins now, and measures in `window`. A closed connection reconnects to the next node, as through a load balancer.
+pub(crate) async fn closed_loop_in(
+    window: Range<Instant>,
+    nodes: &[SocketAddr],
+    request: &Request,
+    connections: usize,
+) -> anyhow::Result<Measurement> {
+    let duration = window.end - window.start;
+    let reconnects = Arc::new(AtomicUsize::new(0));
     let mut clients = JoinSet::new();
     for &node in nodes.iter().cycle().take(connections) {
+        let nodes = nodes.to_vec();
+        let reconnects = Arc::clone(&reconnects);
         let request = request.clone();
         let window = window.clone();
         clients.spawn(async move {
@@ -132,6 +148,10 @@ pub(crate) async fn closed_loop(
                 connection.exchange(&request).await?;
                 if window.contains(&Instant::now()) {
                     nanos.push(sent_at.elapsed().as_nanos() as u64);
+                }
+                if connection.is_closed() {
+                    let turn = reconnects.fetch_add(1, Ordering::Relaxed);
+                    connection = Connection::open(nodes[turn % nodes.len()]).await?;
                 }
             }
             anyhow::Ok(nanos)
