@@ -119,7 +119,9 @@ impl ReadLatencies {
     ) -> Option<NodeId> {
         let nodes = self.0.lock();
         let cost = |node: NodeId| {
-            let cost = nodes.get(&node).map_or(LATENCY_MIN_SECS, |recent| recent.cost(now));
+            let cost = nodes
+                .get(&node)
+                .map_or(LATENCY_MIN_SECS, |recent| recent.cost(now));
             cost * if Some(node) == leader {
                 LEADER_FACTOR
             } else {
