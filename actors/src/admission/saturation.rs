@@ -1,11 +1,10 @@
 //! How full this node is, for autoscalers. It counts only what another worker would relieve.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use prometheus::{Gauge, GaugeVec, Registry};
-use rustix::time::{ClockId, clock_gettime};
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
 /// The weight of a sample in the moving average, which therefore covers about five seconds.
@@ -57,24 +56,12 @@ pub struct Saturation {
 }
 
 impl Saturation {
-    /// Begins with the CPU time of this process, which excludes the compilers.
-    pub(crate) fn register(cores: f64, registry: &Registry) -> prometheus::Result<Arc<Self>> {
+    pub(crate) fn register(registry: &Registry) -> prometheus::Result<Arc<Self>> {
         let saturation = Self {
             sources: Mutex::default(),
             metrics: Metrics::register(registry)?,
         };
         saturation.sample();
-        let cpu_time =
-            || Duration::try_from(clock_gettime(ClockId::ProcessCPUTime)).unwrap_or_default();
-        let mut sampled_at = Instant::now();
-        let mut sampled_cpu = cpu_time();
-        saturation.watch(Resource::Cpu, move || {
-            let used = cpu_time().saturating_sub(sampled_cpu);
-            let elapsed = sampled_at.elapsed();
-            sampled_cpu += used;
-            sampled_at += elapsed;
-            used.div_duration_f64(elapsed) / cores
-        });
         Ok(Arc::new(saturation))
     }
 

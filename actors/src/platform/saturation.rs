@@ -16,6 +16,7 @@ pub(super) fn watch_limits(
         let invoker = Arc::clone(invoker);
         saturation.watch(resource, move || ratio(&invoker));
     };
+    watch(Resource::Cpu, |invoker| invoker.cpu.node.saturation());
     watch(Resource::Slots, slots);
     watch(Resource::Memory, memory);
     watch(Resource::Memory, |invoker| invoker.bodies.saturation());

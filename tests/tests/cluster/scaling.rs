@@ -320,3 +320,20 @@ async fn a_member_yields_only_while_workers_wait_for_its_data() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invocations_that_wait_for_one_thread_saturate_the_node() {
+    let node = Node::builder().env("ORAMA_WORKERS", "1").start().await;
+    let tenant = node.tenant("shop").await;
+    tenant.deploy(work()).await;
+    let began = Instant::now();
+    // One thread uses at most half of the CPU of a machine with two cores.
+    while node
+        .metric(r#"orama_resource_saturation_ratio{resource="cpu"}"#)
+        .await
+        < 0.6
+    {
+        assert!(began.elapsed() < PATIENCE, "the saturation stays low");
+        burst(&tenant, "work", 24).await;
+    }
+}

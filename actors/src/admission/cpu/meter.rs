@@ -74,7 +74,9 @@ impl<'a> Meter<'a> {
 
     /// Waits until the attempt may start. The caller gives up at `deadline`.
     pub(crate) async fn wait_for_turn(&mut self, waiter: &Waiter<'_>, deadline: Instant) {
+        let queued = self.node.queued(self.expected);
         self.active = Some(Arc::clone(&self.queue).acquire(waiter, deadline).await);
+        drop(queued);
         // Yield so that the thread reads its sockets first: unread requests are not counted in the load.
         let _ = tokio::spawn(async {}).await;
     }
