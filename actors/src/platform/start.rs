@@ -127,6 +127,7 @@ impl Services {
             objects: features.durable_objects.store.clone(),
             storage: features.storage.clone(),
             storage_usage: StorageUsage {
+                database_max_bytes: base.sql.max_bytes(),
                 cluster: base.cluster.clone(),
                 meta: base.meta.clone(),
                 storage: features.storage.clone(),
@@ -152,7 +153,7 @@ impl Services {
             meta: base.meta.clone(),
             gather,
         };
-        let saturation = Saturation::register(options.cpu.cores, registry)?;
+        let saturation = Saturation::register(registry)?;
         watch_limits(&saturation, &invoker, &base.outbound);
         Ok(Self {
             cluster: base.cluster.clone(),

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use futures::StreamExt;
 use orama_cluster::Cluster;
+use orama_proto::quotas::Limit;
 use orama_proto::sql::DatabaseId;
 use orama_proto::{GroupId, Namespace, RequestId};
 
@@ -31,14 +32,38 @@ impl NamespaceSize {
     }
 }
 
+/// The size limits in force for a namespace.
+pub(crate) struct SizeLimits {
+    pub(crate) database_bytes: u64,
+    pub(crate) file_bytes: u64,
+}
+
+impl SizeLimits {
+    /// The larger of the two shares in use.
+    pub(crate) fn used_by(&self, size: &NamespaceSize) -> f64 {
+        let database = size.database_bytes as f64 / self.database_bytes as f64;
+        database.max(size.file_bytes as f64 / self.file_bytes as f64)
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct StorageUsage {
+    /// The node's `--database-max-bytes`.
+    pub(crate) database_max_bytes: u64,
     pub(crate) cluster: Cluster,
     pub(crate) meta: Metadata,
     pub(crate) storage: Storage,
 }
 
 impl StorageUsage {
+    pub(crate) fn limits(&self, namespace: &Namespace) -> SizeLimits {
+        let limit = |limit, ceiling| self.meta.size_limit(namespace, limit, ceiling);
+        SizeLimits {
+            database_bytes: limit(Limit::DatabaseBytes, self.database_max_bytes),
+            file_bytes: limit(Limit::FileBytes, self.storage.max_bytes()),
+        }
+    }
+
     /// The size of each namespace, and of the platform's database. Unreachable data counts as 0.
     pub(crate) async fn measure(&self, request_id: &RequestId) -> (Vec<NamespaceSize>, u64) {
         let databases = self.database_sizes().await;

@@ -63,7 +63,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         {
             core.expel(ALREADY_RUNNING);
         }
-        core.metrics.topology(&topology, &core.options);
+        core.metrics.topology(core.node, &topology, &core.options);
         keep(&core, &mesh, &topology, &mut link_addresses);
         let linked = core.linked(&topology);
         let all_linked =

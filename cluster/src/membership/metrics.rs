@@ -1,5 +1,6 @@
 //! Metrics of membership.
 
+use orama_proto::NodeId;
 use orama_proto::metrics::Counters;
 use orama_proto::topology::{NodeState, Topology};
 use prometheus::{Gauge, IntCounter, IntGauge, IntGaugeVec};
@@ -11,8 +12,8 @@ use super::quorum::Step;
 orama_proto::metrics! {
     #[derive(Debug, Clone)]
     pub(super) struct Metrics {
-        /// Always 1. The labels give this node's cluster, its name and its role: member or worker.
-        info: IntGaugeVec("orama_node_info", &["cluster_id", "name", "role"]),
+        /// Always 1. The labels give this node's cluster, its id, its name and its role: member or worker.
+        info: IntGaugeVec("orama_node_info", &["cluster_id", "name", "node_id", "role"]),
         /// Cluster members, by state.
         members: IntGaugeVec("orama_cluster_members", &["cluster_id", "state"]),
         /// Worker nodes in the cluster.
@@ -63,7 +64,7 @@ orama_proto::metrics! {
 impl Metrics {
     /// Updates the topology gauges. Workers do not report the member count, because alerts compare it with the number
     /// of nodes that report it.
-    pub(super) fn topology(&self, topology: &Topology, options: &ClusterOptions) {
+    pub(super) fn topology(&self, node: NodeId, topology: &Topology, options: &ClusterOptions) {
         self.workers
             .set(i64::try_from(topology.workers.len()).unwrap_or(i64::MAX));
         self.epoch
@@ -74,7 +75,7 @@ impl Metrics {
         let cluster = cluster.to_string();
         let role = if options.worker { "worker" } else { "member" };
         self.info
-            .with_label_values(&[cluster.as_str(), &options.name, role])
+            .with_label_values(&[cluster.as_str(), &options.name, &node.to_string(), role])
             .set(1);
         if options.worker {
             return;

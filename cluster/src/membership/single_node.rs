@@ -22,7 +22,8 @@ pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterErro
         return Err(error);
     }
     core.watch_membership(&core.meta.topology());
-    core.metrics.topology(&core.meta.topology(), &core.options);
+    core.metrics
+        .topology(core.node, &core.meta.topology(), &core.options);
     core.metrics.voters.set(1);
     core.spawn(replicas::run(Arc::clone(&core)));
     core.spawn(core.live.clone().run());

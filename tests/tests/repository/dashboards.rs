@@ -142,12 +142,13 @@ fn missing(selector: &Selector, series: &[&str]) -> Option<String> {
 }
 
 /// Metrics that have series only for namespaces with limits or data. `prometheus.rs` tests their panels and alerts.
-const TENANT_METRICS: [&str; 6] = [
+const TENANT_METRICS: [&str; 7] = [
     "orama_durable_object_storage_ratio",
     "orama_namespace_limit",
     "orama_namespace_limit_used",
     "orama_namespace_limited_total",
     "orama_namespace_storage_bytes",
+    "orama_namespace_storage_limit_bytes",
     "orama_namespace_suspended",
 ];
 
