@@ -56,16 +56,25 @@ metadata:
   annotations:
     {{- toYaml . | nindent 4 }}
   {{- end }}
+# It has the defaults that the API server would fill in, because Argo CD reports those as a difference.
 spec:
   parentRefs:
-    {{- toYaml .parentRefs | nindent 4 }}
+    {{- range .parentRefs }}
+    {{- $defaults := dict "group" "gateway.networking.k8s.io" "kind" "Gateway" }}
+    - {{ mergeOverwrite $defaults . | toJson }}
+    {{- end }}
   {{- with .hosts }}
   hostnames:
     {{- concat . $namespaces | uniq | toYaml | nindent 4 }}
   {{- end }}
   rules:
-    - backendRefs:
-        - name: {{ $name | quote }}
+    - matches:
+        - path: {type: PathPrefix, value: /}
+      backendRefs:
+        - group: ""
+          kind: Service
+          name: {{ $name | quote }}
+          weight: 1
           port: {{ empty .blockAdminApi | ternary $.Values.service.port (include "orama.publicPort" $) }}
       {{- /* GKE's Gateway rejects this field. */}}
       {{- with and (not ($.Values.gke).enabled) .requestTimeout }}

@@ -60,7 +60,10 @@ spec:
   template:
     {{- $pod | nindent 4 }}
   volumeClaimTemplates:
-    - metadata:
+    # Argo CD reports a difference if the API server has to fill in these two.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
           {{- include "orama.selectorLabels" . | nindent 10 }}

@@ -46,9 +46,11 @@ spec:
   metrics:
     {{- range $resource, $percent := dict "cpu" $scaling.cpuPercent "memory" $scaling.memoryPercent }}
     {{- if $percent }}
-    - type: Resource
-      resource:
+    # The pod as a whole has no utilization if a sidecar lacks a request.
+    - type: ContainerResource
+      containerResource:
         name: {{ $resource }}
+        container: orama
         target:
           type: Utilization
           averageUtilization: {{ $percent }}
