@@ -364,8 +364,9 @@ def workers() -> None:
 
     scaler = objects[f"HorizontalPodAutoscaler/{name}-workers"]["spec"]
     check(scaler["scaleTargetRef"]["name"] == f"{name}-workers", "another target")
-    measured = {m["resource"]["name"]: m["resource"]["target"]["averageUtilization"] for m in scaler["metrics"]}
-    check(measured == {"cpu": 70}, f"{measured}")
+    sources = [metric["containerResource"] for metric in scaler["metrics"]]
+    measured = {(source["container"], source["name"]): source["target"]["averageUtilization"] for source in sources}
+    check(measured == {(one["name"], "cpu"): 70}, f"{measured}")
     waiting = render("workers.enabled=true", "workers.autoscaling.waitingCalls=5")
     pods = waiting[f"HorizontalPodAutoscaler/{name}-workers"]["spec"]["metrics"][-1]["pods"]
     check((pods["metric"]["name"], pods["target"]["averageValue"]) == ("orama_invocations_queued", "5"), f"{pods}")
@@ -539,6 +540,12 @@ def extras() -> None:
     check(len(alerts) > 20 and "$value" in json.dumps(alerts), "the alerts are not those of the file")
     links = [alert["annotations"]["runbook_url"] for alert in alerts if "alert" in alert]
     check(all(re.match(r"https://docs\.example/(operations|guides)/", link) for link in links), f"{links}")
+    labelled = render("metrics.rules.enabled=true", values={"metrics": {"rules": {"alertLabels": {"team": "007, {x}"}}}})
+    for item in (it for group in labelled[f"PrometheusRule/{name}"]["spec"]["groups"] for it in group["rules"]):
+        expected = "007, {x}" if "alert" in item else None
+        check(item.get("labels", {}).get("team") == expected, f"the labels of {item}")
+    for label in ("severity", "tenant"):
+        refused("metrics.rules.enabled=true", f"metrics.rules.alertLabels.{label}=x", saying=f"cannot set {label}")
     (scraped,) = objects[f"PodMonitor/{name}"]["spec"]["podMetricsEndpoints"]
     check(scraped["honorLabels"], "the pod's namespace replaces the tenant's")
     check(rule["metadata"]["labels"]["release"] == "prometheus", "the operator's label")
@@ -575,7 +582,15 @@ def ingress_and_route() -> None:
     check([rule["host"] for rule in rules] == route["hostnames"] == ["api.example", "*.fn.example"], "the hosts")
     backend = rules[1]["http"]["paths"][0]["backend"]["service"]
     check(backend == {"name": name, "port": {"name": port["name"]}}, f"{backend}")
-    check(route["rules"][0]["backendRefs"] == [{"name": name, "port": port["port"]}], f"{route}")
+    # Argo CD reports every default that the API server fills in.
+    service = {"group": "", "kind": "Service", "name": name, "port": port["port"], "weight": 1}
+    check(route["rules"][0]["backendRefs"] == [service], f"{route}")
+    check(route["rules"][0]["matches"] == [{"path": {"type": "PathPrefix", "value": "/"}}], f"{route}")
+    gateway = {"group": "gateway.networking.k8s.io", "kind": "Gateway", "name": "gateway"}
+    check(route["parentRefs"] == [gateway], f"{route}")
+    mesh = [{"group": "", "kind": "Service", "name": "mesh", "port": 80}]
+    own = render(values={"httpRoute": {"enabled": True, "parentRefs": mesh}})[f"HTTPRoute/{name}"]["spec"]
+    check(own["parentRefs"] == mesh, f"{own}")
     check(port["appProtocol"] == "kubernetes.io/ws", "a Gateway may reject WebSockets")
     check(route["rules"][0]["timeouts"] == {"request": "0s"}, "the Gateway's own timeout applies")
 
@@ -774,6 +789,9 @@ def fixed(objects: dict[str, dict]) -> dict:
 def upgrades() -> None:
     labels = {"app.kubernetes.io/name": "orama", "app.kubernetes.io/instance": "test"}
     claim = {
+        # Earlier releases left these two to the API server.
+        "apiVersion": "v1",
+        "kind": "PersistentVolumeClaim",
         "metadata": {"name": "data", "labels": labels},
         "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "10Gi"}}},
     }

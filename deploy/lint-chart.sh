@@ -16,8 +16,13 @@ export KUBECONFIG=/dev/null
 "$helm" lint --strict --quiet "$chart"
 python3 -B deploy/check_chart.py "$helm" "$chart"
 
+"$helm" template test "$chart" --show-only templates/monitoring.yaml \
+    --set metrics.rules.enabled=true,metrics.rules.alertLabels.namespace=apps | sed '1,/^spec:/d' >"$scratch/rendered.yaml"
+
 cd deploy/prometheus
-if ! { "$promtool" check rules rules.yaml && "$promtool" test rules tests.yaml tests-long.yaml; } >"$scratch/alerts" 2>&1; then
+cp tests-chart.yaml "$scratch"
+tests=(tests.yaml tests-long.yaml "$scratch/tests-chart.yaml")
+if ! { "$promtool" check rules rules.yaml && "$promtool" test rules "${tests[@]}"; } >"$scratch/alerts" 2>&1; then
     cat "$scratch/alerts" >&2
     exit 1
 fi

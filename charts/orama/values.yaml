@@ -49,7 +49,7 @@ workers:
     enabled: true
     minReplicas: 1
     maxReplicas: 10
-    # Target average utilization, in percent of the requests in `resources`. 0 disables that metric; one must stay.
+    # Target average utilization of the node's container, in percent of its requests. 0 disables that metric; one must stay.
     cpuPercent: 70
     memoryPercent: 0
     # Target number of queued invocations per worker; 0 disables it. Needs a custom metrics adapter that exposes the
@@ -275,6 +275,8 @@ metrics:
   rules:
     enabled: false
     labels: {}
+    # Labels for every alert. An AlertmanagerConfig gets only alerts whose label `namespace` is its own namespace.
+    alertLabels: {}
     # The URL of the manual's directory, such as https://git.example/orama/blob/main/docs, for the alerts' runbook_url.
     docsUrl: ""
   # Dashboards as ConfigMaps, which Grafana's sidecar discovers by label.

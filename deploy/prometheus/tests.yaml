@@ -283,7 +283,7 @@ tests:
       - alertname: OramaTenantNearLimit
         eval_time: 40m
         exp_alerts:
-          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, limit: requests}
+          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, tenant: shop, limit: requests}
             exp_annotations:
               runbook_url: docs/operations/tenants.md#limit-a-namespace
               summary: "shop uses 90% of its requests limit"
@@ -293,13 +293,13 @@ tests:
       - alertname: OramaTenantStorageNearLimit
         eval_time: 20m
         exp_alerts:
-          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, kind: files}
+          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, tenant: shop, kind: files}
             exp_annotations:
               runbook_url: docs/operations/tenants.md#size-limits
               summary: "shop uses 95% of its files storage"
               description: >-
                 At the limit, writes that need more space are rejected. Ask the tenant to delete data, or raise the
-                limit with `orama namespace limits`.
+                limit with `orama namespace limits`, or else --database-max-bytes or --storage-max-bytes.
 
   # A burst that drains raises nothing. The replicated outbox raises one alert, and so does each node's buffer.
   - interval: 1m
@@ -554,7 +554,7 @@ tests:
       - alertname: OramaObjectStorageNearLimit
         eval_time: 20m
         exp_alerts:
-          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop}
+          - exp_labels: {severity: ticket, cluster_id: a, namespace: shop, tenant: shop}
             exp_annotations:
               runbook_url: docs/operations/tenants.md#size-limits
               summary: "The Durable Objects of shop use over 85% of their room"
@@ -628,9 +628,9 @@ tests:
   # Only the platform's own failures page, also in clusters before 0.3.14. Functions run on another node.
   - interval: 1m
     input_series:
-      - series: orama_node_info{instance="failing",cluster_id="failing"}
+      - series: orama_node_info{instance="failing",cluster_id="failing",name="failing"}
         values: 1x20
-      - series: orama_node_info{instance="failing-peer",cluster_id="failing"}
+      - series: orama_node_info{instance="failing-peer",cluster_id="failing",name="failing-peer"}
         values: 1x20
       - series: orama_http_requests_total{instance="failing",route="/",status="200"}
         values: 0+60x20
@@ -640,9 +640,9 @@ tests:
         values: 0+0x20
       - series: orama_http_platform_failures_total{instance="failing"}
         values: 0+540x20
-      - series: orama_node_info{instance="tenant",cluster_id="tenant"}
+      - series: orama_node_info{instance="tenant",cluster_id="tenant",name="tenant"}
         values: 1x20
-      - series: orama_node_info{instance="tenant-peer",cluster_id="tenant"}
+      - series: orama_node_info{instance="tenant-peer",cluster_id="tenant",name="tenant-peer"}
         values: 1x20
       - series: orama_http_requests_total{instance="tenant",route="/",status="503"}
         values: 0+540x20
@@ -686,3 +686,53 @@ tests:
         exp_samples:
           - {labels: '{cluster_id="failing"}', value: 1}
           - {labels: '{cluster_id="old-failing"}', value: 1}
+
+  # Two jobs scrape the two members that are left of three, and name one of them differently.
+  - name: a node that is scraped twice counts once
+    interval: 1m
+    input_series:
+      - series: orama_node_info{job="pods",instance="10.0.0.1:9090",cluster_id="a",name="n1"}
+        values: 1x30
+      - series: orama_node_info{job="monitor",instance="10.0.0.1:9090",cluster_id="a",name="n1"}
+        values: 1x30
+      - series: orama_node_info{job="pods",instance="10.0.0.2:9090",cluster_id="a",name="n2"}
+        values: 1x30
+      - series: orama_node_info{job="monitor",instance="n2",cluster_id="a",name="n2"}
+        values: 1x30
+      - series: orama_cluster_members{job="pods",instance="10.0.0.1:9090",cluster_id="a",state="active"}
+        values: 3x30
+      - series: orama_cluster_members{job="monitor",instance="10.0.0.1:9090",cluster_id="a",state="active"}
+        values: 3x30
+      - series: orama_cluster_members{job="pods",instance="10.0.0.2:9090",cluster_id="a",state="active"}
+        values: 3x30
+      - series: orama_cluster_members{job="monitor",instance="n2",cluster_id="a",state="active"}
+        values: 3x30
+      - series: orama_forwarded_out_total{job="pods",instance="10.0.0.1:9090",outcome="lost"}
+        values: 0+2x30
+      - series: orama_forwarded_out_total{job="monitor",instance="10.0.0.1:9090",outcome="lost"}
+        values: 0+2x30
+      - series: orama_forwarded_out_total{job="pods",instance="10.0.0.2:9090",outcome="lost"}
+        values: 0+2x30
+      - series: orama_forwarded_out_total{job="monitor",instance="n2",outcome="lost"}
+        values: 0+2x30
+      - series: orama_invocations_refused_total{job="pods",instance="10.0.0.1:9090"}
+        values: 0+45x30
+      - series: orama_invocations_refused_total{job="monitor",instance="10.0.0.1:9090"}
+        values: 0+45x30
+    promql_expr_test:
+      # Doubled, the lost and the rejected invocations would raise alerts too.
+      - expr: count by (alertname) (ALERTS)
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="OramaNodeDown"}', value: 1}
+    alert_rule_test:
+      - alertname: OramaNodeDown
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {severity: page, cluster_id: a}
+            exp_annotations:
+              runbook_url: docs/operations/cluster.md#replacing-a-failed-node
+              summary: "Cluster nodes down: 1"
+              description: >-
+                `orama cluster status` names the nodes. In a three-node cluster, another failure blocks all
+                writes. After --replace-after, their replicas move to other members, if there are any.

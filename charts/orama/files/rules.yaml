@@ -3,8 +3,8 @@
 # Severity `page` should wake someone: users are affected, or soon will be. Severity `ticket` can wait for working
 # hours. Each `runbook_url` is a section of the manual. Replace its first part with the URL of your copy.
 #
-# No rule depends on a job name or another scrape label. Any service discovery works, and one Prometheus can monitor
-# several clusters. `promtool test rules tests.yaml` runs the unit tests.
+# No rule depends on a job name or another scrape label. Any service discovery works, also if it scrapes a node twice,
+# and one Prometheus can monitor several clusters. `promtool test rules tests.yaml` runs the unit tests.
 
 groups:
   - name: orama-cluster
@@ -18,6 +18,12 @@ groups:
           (group by (cluster_id) (orama_cluster_members)
           and on () count without (cluster_id) (group by (cluster_id) (orama_cluster_members)) == 1)
           or on (instance) group by (instance) (orama_cluster_workers)
+      # The targets that scrape a node which another target has already. Sums and counts leave them out.
+      # Nodes before 0.3.22 report no node_id.
+      - record: orama:duplicate
+        expr: >-
+          group by (instance, job) (orama_node_info)
+          unless on (instance, job) topk by (cluster_id, name, node_id) (1, orama_node_info)
       - alert: OramaGroupWithoutLeader
         expr: >-
           max by (cluster_id) (orama_cluster_groups_without_leader
@@ -35,7 +41,8 @@ groups:
       - alert: OramaNodeDown
         expr: >-
           max by (cluster_id) (sum without (state) (orama_cluster_members))
-          - count by (cluster_id) (orama_cluster_members{state="active"}) > 0
+          - count by (cluster_id) (group by (cluster_id, instance) (orama_cluster_members{state="active"}
+          unless on (instance, job) orama:duplicate)) > 0
         for: 1m
         labels: {severity: page}
         annotations:
@@ -177,7 +184,9 @@ groups:
             Workers can take over functions, but not SQL, caches or Durable Objects. If the workers have CPU to
             spare, more of them will not help: give the members more CPU.
       - alert: OramaAdmissionsRefused
-        expr: sum by (instance) (increase(orama_mesh_admissions_total{result=~"wrong_secret|refused|version|noise"}[10m])) > 5
+        expr: >-
+          max by (instance) (sum by (instance, job)
+          (increase(orama_mesh_admissions_total{result=~"wrong_secret|refused|version|noise"}[10m]))) > 5
         labels: {severity: ticket}
         annotations:
           runbook_url: docs/operations/cluster.md#ports-and-firewall
@@ -188,7 +197,7 @@ groups:
       - alert: OramaForwardedLost
         expr: >-
           sum by (cluster_id) (rate(orama_forwarded_out_total{outcome="lost"}[10m])
-          * on (instance) group_left (cluster_id) orama:node) > 0.1
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -347,7 +356,7 @@ groups:
       - alert: OramaDatabaseWritesUnknown
         expr: >-
           sum by (cluster_id) (rate(orama_sql_transactions_total{result="unknown"}[10m])
-          * on (instance) group_left (cluster_id) orama:node) > 0.1
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -381,20 +390,20 @@ groups:
       - record: orama:http_requests:rate5m
         expr: >-
           sum by (cluster_id, status) (rate(orama_http_requests_total{route!~".*/health"}[5m])
-          * on (instance) group_left (cluster_id) orama:node)
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate)
       # An estimate for nodes before 0.3.14: the 5xx responses that no function accounts for, and at most the 503s.
       - record: orama:http_unexplained_503:rate5m
         expr: >-
           sum by (cluster_id) (orama:http_requests:rate5m{status=~"5.."}
           or (rate(orama_modules_unavailable_total[5m]) or -rate(orama_function_responses_total{class="5xx"}[5m]))
-          * on (instance) group_left (cluster_id) orama:node)
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate)
           < sum by (cluster_id) (orama:http_requests:rate5m{status="503"})
           or sum by (cluster_id) (orama:http_requests:rate5m{status="503"})
       - record: orama:http_platform_failures:rate5m
         expr: >-
           orama:http_unexplained_503:rate5m and on (cluster_id) (orama:node unless on (instance) orama_node_info)
           or sum by (cluster_id) (rate(orama_http_platform_failures_total[5m])
-          * on (instance) group_left (cluster_id) orama:node)
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate)
       - alert: OramaRequestsFailing
         expr: >-
           (orama:http_platform_failures:rate5m > 0.1)
@@ -408,7 +417,9 @@ groups:
             Clients get 500 or 503, and no function is the cause. `orama cluster status` shows a lost quorum or a
             faulty node, and the cluster dashboard shows an overload.
       - alert: OramaRefusing
-        expr: sum by (instance) (rate(orama_invocations_refused_total[5m])) > 1
+        expr: >-
+          max by (instance) (sum by (instance, job)
+          (rate(orama_invocations_refused_total[5m]))) > 1
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -418,7 +429,9 @@ groups:
             A namespace is over its limits, or no node has capacity. Compare the running and queued
             invocations of all nodes.
       - alert: OramaMemoryShort
-        expr: sum by (instance) (rate(orama_memory_refused_total[10m])) > 0.1
+        expr: >-
+          max by (instance) (sum by (instance, job)
+          (rate(orama_memory_refused_total[10m]))) > 0.1
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -430,9 +443,9 @@ groups:
       - alert: OramaFunctionErrors
         expr: >-
           (sum by (cluster_id, function) (rate(orama_function_seconds_count{status="failed"}[10m])
-          * on (instance) group_left (cluster_id) orama:node) > 0.01)
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0.01)
           / sum by (cluster_id, function) (rate(orama_function_seconds_count[10m])
-          * on (instance) group_left (cluster_id) orama:node) > 0.05
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0.05
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -443,9 +456,9 @@ groups:
       - alert: OramaFunction5xx
         expr: >-
           (sum by (cluster_id, function) (rate(orama_function_responses_total{class="5xx"}[5m])
-          * on (instance) group_left (cluster_id) orama:node) > 0.02)
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0.02)
           / sum by (cluster_id, function) (rate(orama_function_responses_total[5m])
-          * on (instance) group_left (cluster_id) orama:node) > 0.05
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0.05
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -454,6 +467,7 @@ groups:
           description: >-
             `orama logs --status 5xx` shows the requests. If they began with a deploy, roll the function back.
 
+  # `tenant` tells these alerts apart if `namespace` is replaced, as by the chart's `metrics.rules.alertLabels`.
   # Only members are queried, because all nodes report the same limits and usage.
   - name: orama-tenants
     rules:
@@ -464,29 +478,30 @@ groups:
           max by (cluster_id, namespace, limit) (orama_namespace_limit_used / orama_namespace_limit
           * on (instance) group_left (cluster_id) orama:member) > 0.8
         for: 15m
-        labels: {severity: ticket}
+        labels: {severity: ticket, tenant: "{{ $labels.namespace }}"}
         annotations:
           runbook_url: docs/operations/tenants.md#limit-a-namespace
           summary: "{{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its {{ $labels.limit }} limit"
           description: >-
             Above the limit, requests get 429 and events wait. Check the tenants dashboard, and raise the limit
             with `orama namespace limits` if the load is legitimate.
+      # Nodes before 0.3.22 report only the limits that an operator has set, in orama_namespace_limit.
       - alert: OramaTenantStorageNearLimit
         expr: >-
           max by (cluster_id, namespace, kind) (orama_namespace_storage_bytes
           * on (instance) group_left (cluster_id) orama:member)
-          / max by (cluster_id, namespace, kind) ((
-          label_replace(orama_namespace_limit{limit="database_bytes"}, "kind", "database", "", "")
+          / min by (cluster_id, namespace, kind) ((orama_namespace_storage_limit_bytes
+          or label_replace(orama_namespace_limit{limit="database_bytes"}, "kind", "database", "", "")
           or label_replace(orama_namespace_limit{limit="file_bytes"}, "kind", "files", "", ""))
           * on (instance) group_left (cluster_id) orama:member) > 0.9
         for: 15m
-        labels: {severity: ticket}
+        labels: {severity: ticket, tenant: "{{ $labels.namespace }}"}
         annotations:
           runbook_url: docs/operations/tenants.md#size-limits
           summary: "{{ $labels.namespace }} uses {{ $value | humanizePercentage }} of its {{ $labels.kind }} storage"
           description: >-
             At the limit, writes that need more space are rejected. Ask the tenant to delete data, or raise the
-            limit with `orama namespace limits`.
+            limit with `orama namespace limits`, or else --database-max-bytes or --storage-max-bytes.
       # The outbox is replicated, so it is one series for the cluster. Each node has its own buffer.
       - alert: OramaAuditBacklog
         expr: >-
@@ -517,7 +532,7 @@ groups:
       - alert: OramaDeadLetters
         expr: >-
           sum by (cluster_id) (increase(orama_events_total{result="dead"}[15m])
-          * on (instance) group_left (cluster_id) orama:node) > 0
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0
         labels: {severity: ticket}
         annotations:
           runbook_url: docs/guides/triggers.md#dead-letters
@@ -528,7 +543,7 @@ groups:
       - alert: OramaEventsRefused
         expr: >-
           sum by (cluster_id) (increase(orama_events_refused_total[5m])
-          * on (instance) group_left (cluster_id) orama:node) > 0
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0
         for: 5m
         labels: {severity: ticket}
         annotations:
@@ -540,7 +555,7 @@ groups:
       - alert: OramaDeadLettersDropped
         expr: >-
           sum by (cluster_id) (increase(orama_dead_letters_dropped_total[15m])
-          * on (instance) group_left (cluster_id) orama:node) > 0
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0
         labels: {severity: ticket}
         annotations:
           runbook_url: docs/guides/triggers.md#dead-letters
@@ -552,7 +567,9 @@ groups:
   - name: orama-messages
     rules:
       - alert: OramaMessagesLost
-        expr: sum by (instance) (rate(orama_pubsub_dropped_total{reason="lost"}[10m])) > 0
+        expr: >-
+          max by (instance) (sum by (instance, job)
+          (rate(orama_pubsub_dropped_total{reason="lost"}[10m]))) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -576,7 +593,7 @@ groups:
       - alert: OramaCacheLost
         expr: >-
           sum by (cluster_id) (increase(orama_live_lost_total[15m])
-          * on (instance) group_left (cluster_id) orama:node) > 0
+          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate) > 0
         labels: {severity: ticket}
         annotations:
           runbook_url: docs/guides/cache.md#consistency-and-durability
@@ -603,7 +620,9 @@ groups:
             No member has an intact copy. `orama cluster status` names their namespaces. Upload the files
             again, or delete them.
       - alert: OramaWebSocketsRefused
-        expr: sum by (instance) (increase(orama_websockets_refused_total{limit="node"}[15m]) + increase(orama_websocket_instances_refused_total{limit="node"}[15m])) > 0
+        expr: >-
+          max by (instance) (sum by (instance, job)
+          (increase(orama_websockets_refused_total{limit="node"}[15m]) + increase(orama_websocket_instances_refused_total{limit="node"}[15m]))) > 0
         for: 15m
         labels: {severity: ticket}
         annotations:
@@ -626,7 +645,8 @@ groups:
     rules:
       - alert: OramaObjectResets
         expr: >-
-          sum by (cluster_id) (rate(orama_durable_object_stops_total{reason=~"failed|storage|alarm_timeout|socket_timeout"}[5m])) > 0.05
+          sum by (cluster_id) (rate(orama_durable_object_stops_total{reason=~"failed|storage|alarm_timeout|socket_timeout"}[5m])
+          unless on (instance, job) orama:duplicate) > 0.05
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -646,7 +666,8 @@ groups:
             Check the CPU and memory of the replicas, and the limits of the namespaces.
       - alert: OramaObjectAlarmsWaiting
         expr: >-
-          sum by (cluster_id) (rate(orama_durable_object_alarms_unstarted_total[5m])) > 0
+          sum by (cluster_id) (rate(orama_durable_object_alarms_unstarted_total[5m])
+          unless on (instance, job) orama:duplicate) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -656,7 +677,8 @@ groups:
             A class has no alarm handler, or its constructor fails. Fix the function, or roll it back.
       - alert: OramaObjectAlarmsExhausted
         expr: >-
-          sum by (cluster_id) (increase(orama_durable_object_alarms_abandoned_total[1h])) > 0
+          sum by (cluster_id) (increase(orama_durable_object_alarms_abandoned_total[1h])
+          unless on (instance, job) orama:duplicate) > 0
         labels: {severity: ticket}
         annotations:
           runbook_url: docs/operations/durable-objects.md#failed-alarms
@@ -665,7 +687,8 @@ groups:
             Fix the cause, and run `orama durable-object retry-alarm` within 14 days.
       - alert: OramaObjectsOverloaded
         expr: >-
-          sum by (cluster_id) (rate(orama_durable_object_overloads_total[5m])) > 0
+          sum by (cluster_id) (rate(orama_durable_object_overloads_total[5m])
+          unless on (instance, job) orama:duplicate) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -677,7 +700,7 @@ groups:
         expr: >-
           max by (cluster_id, namespace) (orama_durable_object_storage_ratio) > 0.85
         for: 5m
-        labels: {severity: ticket}
+        labels: {severity: ticket, tenant: "{{ $labels.namespace }}"}
         annotations:
           runbook_url: docs/operations/tenants.md#size-limits
           summary: "The Durable Objects of {{ $labels.namespace }} use over 85% of their room"

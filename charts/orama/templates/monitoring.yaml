@@ -35,7 +35,20 @@ spec:
   {{- with .Values.metrics.rules.docsUrl }}
   {{- $rules = replace "runbook_url: docs/" (printf "runbook_url: %s/" (trimSuffix "/" .)) $rules }}
   {{- end }}
-  {{- $rules | replace "for: 26h" (printf "for: %dh" $hours) | nindent 2 }}
+  {{- $spec := $rules | replace "for: 26h" (printf "for: %dh" $hours) | fromYaml }}
+  {{- range $label, $value := .Values.metrics.rules.alertLabels }}
+  {{- range $group := $spec.groups }}
+  {{- range $rule := $group.rules }}
+  {{- if $rule.alert }}
+  {{- if hasKey $rule.labels $label }}
+  {{- fail (printf "metrics.rules.alertLabels cannot set %s, which the alerts have themselves" $label) }}
+  {{- end }}
+  {{- $_ := set $rule.labels $label $value }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
+  {{- end }}
+  {{- toYaml $spec | nindent 2 }}
 {{- end }}
 {{- if .Values.metrics.dashboards.enabled }}
 {{- range $path, $_ := .Files.Glob "files/dashboards/*.json" }}

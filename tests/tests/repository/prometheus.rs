@@ -141,6 +141,9 @@ async fn dashboards_count_the_load_of_members_and_workers() {
         let total = dashboard.fill(r#"sum(orama_invocations_total{instance=~"$instance"})"#);
         await_value(&prometheus, &total, "5").await;
     }
+    // From now on, each node is scraped twice.
+    prometheus.scrape(&[cluster.node(worker), cluster.node(0)].repeat(2));
+    await_value(&prometheus, "sum(orama_invocations_total)", "10").await;
     let dashboard = Dashboard::open(&root().join("deploy/grafana/cluster.json"), &prometheus).await;
     for (title, expected) in [
         ("Request rate", "5"),
@@ -169,6 +172,7 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
     let node = Node::builder()
         .env("ORAMA_CLUSTER_SECRET", "cluster-secret-of-this-test-9a31")
         .env("ORAMA_MESH_LISTEN", "/ip4/127.0.0.1/tcp/0")
+        .env("ORAMA_DATABASE_MAX_BYTES", "1MiB")
         .start()
         .await;
     let prometheus = Prometheus::start(&[&node]).await;
@@ -181,12 +185,13 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
     blog.deploy(Deploy::new("fails", &fails)).await;
     shop.deploy(Deploy::new("echo", &guests::echo())).await;
     Database::for_tenant(&shop)
-        .exec("CREATE TABLE t (n)", vec![])
+        // Near the node's limit, since the namespace has no size limit of its own.
+        .exec("CREATE TABLE t AS SELECT zeroblob(970000)", vec![])
         .await
         .done();
     let operator = Orama::for_tenant(&shop).env("ORAMA_ADMIN_TOKEN", node.admin_token());
     for command in [
-        "namespace limits shop --requests 2/s --database-bytes 4KiB --file-bytes 1MiB --force",
+        "namespace limits shop --requests 2/s --file-bytes 1MiB --force",
         "namespace suspend suspended",
     ] {
         operator.ok(&command.split(' ').collect::<Vec<_>>()).await;
