@@ -9,6 +9,7 @@ mod directory;
 mod forget;
 mod generated;
 mod mock_s3;
+mod real_buckets;
 mod releases;
 mod retention;
 

@@ -99,7 +99,7 @@ impl Backend {
                 Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
                 Err(error) => Err(CliError::file("cannot read", dir.join(name))(error)),
             },
-            Self::Bucket(bucket) => bucket.read(name),
+            Self::Bucket(bucket) => Ok(bucket.begin_read(name)?.wait()?),
         }
     }
 
@@ -107,29 +107,56 @@ impl Backend {
     pub fn has(&self, name: &str) -> Result<bool> {
         match self {
             Self::Directory { dir, .. } => Ok(dir.join(name).is_file()),
-            Self::Bucket(bucket) => bucket.has(name),
+            Self::Bucket(bucket) => Ok(bucket.size(name)?.is_some()),
         }
     }
 
-    /// Writes a file. It is either complete and durable afterwards, or does not exist.
+    /// The bucket, whose requests are worth overlapping.
+    pub fn bucket(&self) -> Option<&Bucket> {
+        match self {
+            Self::Directory { .. } => None,
+            Self::Bucket(bucket) => Some(bucket),
+        }
+    }
+
+    /// Waits for the queued writes and deletions.
+    fn flush(&self) -> Result<()> {
+        self.bucket().map_or(Ok(()), Bucket::flush)
+    }
+
+    /// Writes a file after all queued ones. It is either complete and durable afterwards, or does not exist.
     pub fn write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
+        self.flush()?;
+        self.queue_write(name, bytes)?;
+        self.flush()
+    }
+
+    /// Like [`Self::write`], but in a bucket it overlaps with others, and a later call may report its failure.
+    pub fn queue_write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
         match self {
             Self::Directory { dir, .. } => {
                 let path = dir.join(name);
                 write(&path, &bytes).map_err(CliError::file("cannot write", path))
             }
-            Self::Bucket(bucket) => bucket.write(name, bytes),
+            Self::Bucket(bucket) => bucket.queue_write(name, bytes),
         }
     }
 
-    /// Deletes a file.
+    /// Deletes a file after all queued changes.
     pub fn delete(&self, name: &str) -> Result<()> {
+        self.flush()?;
+        self.queue_delete(name)?;
+        self.flush()
+    }
+
+    /// Deletes a file, at the latest with the next [`Self::sync`].
+    pub fn queue_delete(&self, name: &str) -> Result<()> {
         match self {
             Self::Directory { dir, .. } => {
                 let path = dir.join(name);
                 fs::remove_file(&path).map_err(CliError::file("cannot delete", path))
             }
-            Self::Bucket(bucket) => bucket.delete(name),
+            Self::Bucket(bucket) => bucket.queue_delete(name),
         }
     }
 
@@ -140,7 +167,7 @@ impl Backend {
                 let synced = File::open(dir.join(prefix)).and_then(|dir| dir.sync_all());
                 synced.map_err(CliError::file("cannot sync", dir))
             }
-            _ => Ok(()),
+            _ => self.flush(),
         }
     }
 

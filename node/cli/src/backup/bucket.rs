@@ -1,11 +1,13 @@
 //! Backup storage in an S3 bucket, such as `s3://backups/orama`.
 
-use std::collections::HashSet;
+use std::collections::HashMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use futures::TryStreamExt;
+use futures::{StreamExt, TryStreamExt};
+use object_store::aws::Checksum;
 use object_store::client::{HttpError, HttpErrorKind};
 use object_store::path::Path;
 use object_store::{BackoffConfig, Error, ObjectStore, ObjectStoreExt, RetryConfig};
@@ -13,6 +15,7 @@ use parking_lot::Mutex;
 use tokio::runtime::Runtime;
 
 use super::aws_settings::AwsSettings;
+use super::window::Window;
 use super::{BACKUPS_DIR, KEY_CHECK_FILE};
 use crate::error::{CliError, Result};
 
@@ -31,20 +34,66 @@ const RETRY: RetryConfig = RetryConfig {
 const STALL_ATTEMPTS: u32 = 3;
 /// S3 reports a stalled upload as a 400 with this code. The S3 client exposes the response only as text.
 const REQUEST_TIMEOUT: &str = "<Code>RequestTimeout</Code>";
+/// The end of the message with which a bucket with a default retention period rejects an upload without a checksum.
+const CHECKSUM_REQUIRED: &str = "is required for Put Object requests with Object Lock parameters";
 
 /// A key prefix within a bucket.
+///
+/// Uploads and deletions can be queued. Every other request waits for them first, and fails if one of them has failed.
 pub struct Bucket {
     store: Arc<dyn ObjectStore>,
+    /// Only for buckets that demand it, because not every service accepts the header.
+    with_checksums: Arc<dyn ObjectStore>,
+    needs_checksums: Arc<AtomicBool>,
+    queued: Mutex<Result<Window<Request<()>>, Failure>>,
     name: String,
     prefix: Path,
-    /// The names of all files. They are listed once, to avoid an existence request per chunk.
-    cached_names: Mutex<Option<HashSet<String>>>,
+    /// The names and sizes of all files. They are listed once, to avoid an existence request per chunk.
+    listing: Mutex<Option<HashMap<String, u64>>>,
     /// A separate runtime for requests, so that callers can block on them as on disk I/O.
     runtime: Option<Runtime>,
 }
 
+#[derive(Clone)]
+pub struct Failure {
+    action: &'static str,
+    shown: String,
+    reason: String,
+}
+
+/// A [`CliError::File`], as for a directory.
+impl From<Failure> for CliError {
+    fn from(failure: Failure) -> Self {
+        Self::file(failure.action, failure.shown)(std::io::Error::other(failure.reason))
+    }
+}
+
+/// A request in flight.
+pub struct Request<T> {
+    action: &'static str,
+    shown: String,
+    response: mpsc::Receiver<Result<T, Error>>,
+}
+
+impl<T> Request<T> {
+    pub fn wait(self) -> Result<T, Failure> {
+        let reason = match self.response.recv() {
+            Ok(Ok(response)) => return Ok(response),
+            Ok(Err(error)) => summarize(&error),
+            Err(_) => "the command is ending".to_owned(),
+        };
+        Err(Failure {
+            action: self.action,
+            shown: self.shown,
+            reason,
+        })
+    }
+}
+
 impl Drop for Bucket {
     fn drop(&mut self) {
+        // Only a command that has failed leaves requests queued. The next run reuses what they write.
+        let _ = self.flush();
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }
@@ -118,8 +167,11 @@ impl Bucket {
                 .map_err(|error| failed(&error))?;
             builder = builder.with_credentials(Arc::clone(fail_fast.credentials()));
         }
-        let store = builder
-            .with_retry(RETRY)
+        let builder = builder.with_retry(RETRY);
+        let store = builder.clone().build().map_err(|error| failed(&error))?;
+        let with_checksums = builder
+            .with_credentials(Arc::clone(store.credentials()))
+            .with_checksum_algorithm(Checksum::SHA256)
             .build()
             .map_err(|error| failed(&error))?;
         let runtime = tokio::runtime::Builder::new_multi_thread()
@@ -129,9 +181,12 @@ impl Bucket {
             .map_err(|error| failed(&error))?;
         let mut opened = Self {
             store: Arc::new(store),
+            with_checksums: Arc::new(with_checksums),
+            needs_checksums: Arc::default(),
+            queued: Mutex::new(Ok(Window::default())),
             name: bucket.to_owned(),
             prefix: Path::from(prefix),
-            cached_names: Mutex::new(None),
+            listing: Mutex::new(None),
             runtime: Some(runtime),
         };
         // Releases before 0.3.4 percent-encoded the prefix, and their backups stay there.
@@ -139,27 +194,33 @@ impl Bucket {
             && literal != opened.prefix
         {
             let encoded = std::mem::replace(&mut opened.prefix, literal);
-            if !opened.shows(opened.path(KEY_CHECK_FILE))?
-                && opened.shows(below(&encoded, KEY_CHECK_FILE))?
-            {
+            if !opened.has_backups(&opened.prefix)? && opened.has_backups(&encoded)? {
                 opened.prefix = encoded;
             }
         }
         Ok(opened)
     }
 
-    /// Whether an object exists and may be read. A policy may allow only one of the two forms of a prefix.
-    fn shows(&self, path: Path) -> Result<bool> {
-        self.block_on("cannot read", "", |store, _| {
-            let path = path.clone();
+    /// Whether a prefix has the key check file or a manifest. A policy may allow only one of the two forms of a prefix.
+    fn has_backups(&self, prefix: &Path) -> Result<bool> {
+        let key_check = below(prefix, KEY_CHECK_FILE);
+        let manifests = below(prefix, BACKUPS_DIR);
+        let request = self.begin("cannot read", "", move |store, _| {
+            let key_check = key_check.clone();
+            let manifests = manifests.clone();
             async move {
-                match store.get(&path).await {
+                match store.get(&key_check).await {
                     Ok(_) => Ok(true),
-                    Err(Error::NotFound { .. } | Error::PermissionDenied { .. }) => Ok(false),
+                    Err(Error::NotFound { .. }) => {
+                        let first = store.list(Some(&manifests)).next().await;
+                        Ok(first.transpose()?.is_some())
+                    }
+                    Err(Error::PermissionDenied { .. }) => Ok(false),
                     Err(error) => Err(error),
                 }
             }
-        })
+        });
+        Ok(request.wait()?)
     }
 
     /// The full name of a file, for messages.
@@ -171,93 +232,146 @@ impl Bucket {
         below(&self.prefix, name)
     }
 
-    /// Runs a request on the other runtime and waits for it. A failure is a [`CliError::File`], as for a directory.
-    fn block_on<T, F>(
+    /// Starts a request on the other runtime.
+    fn begin<T, F>(
         &self,
         action: &'static str,
         name: &str,
-        request: impl Fn(Arc<dyn ObjectStore>, Path) -> F,
-    ) -> Result<T>
+        request: impl Fn(Arc<dyn ObjectStore>, Path) -> F + Send + 'static,
+    ) -> Request<T>
     where
         T: Send + 'static,
         F: Future<Output = Result<T, Error>> + Send + 'static,
     {
-        let failed =
-            |reason: String| CliError::file(action, self.show(name))(std::io::Error::other(reason));
-        let runtime = self
-            .runtime
-            .as_ref()
-            .ok_or_else(|| failed("the command is ending".into()))?;
-        let mut attempt = 1;
-        loop {
-            let (sender, receiver) = mpsc::sync_channel(1);
-            let response = request(Arc::clone(&self.store), self.path(name));
-            runtime.spawn(async move { sender.send(response.await).is_ok() });
-            match receiver.recv().map_err(|error| failed(error.to_string()))? {
-                Err(error) if attempt < STALL_ATTEMPTS && is_stall(&error) => attempt += 1,
-                result => return result.map_err(|error| failed(summarize(&error))),
+        let (sender, response) = mpsc::sync_channel(1);
+        let store = Arc::clone(&self.store);
+        let path = self.path(name);
+        let attempts = async move {
+            let mut attempt = 1;
+            loop {
+                let response = request(Arc::clone(&store), path.clone());
+                match response.await {
+                    Err(error) if attempt < STALL_ATTEMPTS && is_stall(&error) => attempt += 1,
+                    result => return sender.send(result).is_ok(),
+                }
             }
+        };
+        if let Some(runtime) = &self.runtime {
+            runtime.spawn(attempts);
+        }
+        Request {
+            action,
+            shown: self.show(name),
+            response,
         }
     }
 
-    /// Reads a file; `None` when it does not exist.
-    pub fn read(&self, name: &str) -> Result<Option<Vec<u8>>> {
-        self.block_on("cannot read", name, |store, path| async move {
+    /// Runs `change` on the queued requests. A failure stays, so that no later request can overlook it.
+    fn with_queued(
+        &self,
+        change: impl FnOnce(&mut Window<Request<()>>) -> Result<(), Failure>,
+    ) -> Result<()> {
+        let mut queued = self.queued.lock();
+        let window = queued.as_mut().map_err(|failure| failure.clone())?;
+        Ok(change(window).inspect_err(|failure| *queued = Err(failure.clone()))?)
+    }
+
+    fn queue(&self, bytes: u64, begin: impl FnOnce() -> Request<()>) -> Result<()> {
+        self.with_queued(|window| {
+            while !window.has_room(bytes) {
+                window.pop().map_or(Ok(()), Request::wait)?;
+            }
+            window.push(begin(), bytes);
+            Ok(())
+        })
+    }
+
+    /// Waits for the queued uploads and deletions.
+    pub fn flush(&self) -> Result<()> {
+        self.with_queued(|window| std::iter::from_fn(|| window.pop()).try_for_each(Request::wait))
+    }
+
+    /// Starts to read a file. The response is `None` when it does not exist.
+    pub fn begin_read(&self, name: &str) -> Result<Request<Option<Vec<u8>>>> {
+        self.flush()?;
+        Ok(self.begin("cannot read", name, |store, path| async move {
             match store.get(&path).await {
                 Ok(found) => Ok(Some(found.bytes().await?.to_vec())),
                 Err(Error::NotFound { .. }) => Ok(None),
                 Err(error) => Err(error),
             }
-        })
+        }))
     }
 
-    /// Whether a file exists.
-    pub fn has(&self, name: &str) -> Result<bool> {
-        let mut cached_names = self.cached_names.lock();
-        let names = match cached_names.take() {
-            Some(names) => names,
-            None => self.list("")?.into_iter().map(|(name, _)| name).collect(),
+    /// The size of a file; `None` when it does not exist.
+    pub fn size(&self, name: &str) -> Result<Option<u64>> {
+        let mut listing = self.listing.lock();
+        let files = match listing.take() {
+            Some(files) => files,
+            None => self.list("")?.into_iter().collect(),
         };
-        Ok(cached_names.insert(names).contains(name))
+        Ok(listing.insert(files).get(name).copied())
     }
 
-    /// Writes a file.
-    pub fn write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
+    /// Makes [`Self::size`] list the files again.
+    pub fn forget_listing(&self) {
+        *self.listing.lock() = None;
+    }
+
+    pub fn queue_write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {
+        let size = bytes.len() as u64;
         let payload = object_store::PutPayload::from(bytes);
-        self.block_on("cannot write", name, |store, path| {
+        let with_checksums = Arc::clone(&self.with_checksums);
+        let needs_checksums = Arc::clone(&self.needs_checksums);
+        let put = move |store: Arc<dyn ObjectStore>, path: Path| {
             let payload = payload.clone();
-            async move { store.put(&path, payload).await }
-        })?;
-        if let Some(cached_names) = &mut *self.cached_names.lock() {
-            cached_names.insert(name.to_owned());
+            let with_checksums = Arc::clone(&with_checksums);
+            let needs_checksums = Arc::clone(&needs_checksums);
+            async move {
+                if !needs_checksums.load(Ordering::Relaxed) {
+                    match store.put(&path, payload.clone()).await {
+                        Err(error) if error.to_string().contains(CHECKSUM_REQUIRED) => {
+                            needs_checksums.store(true, Ordering::Relaxed);
+                        }
+                        result => return result.map(drop),
+                    }
+                }
+                with_checksums.put(&path, payload).await.map(drop)
+            }
+        };
+        self.queue(size, || self.begin("cannot write", name, put))?;
+        if let Some(listing) = &mut *self.listing.lock() {
+            listing.insert(name.to_owned(), size);
         }
         Ok(())
     }
 
-    /// Deletes a file.
-    pub fn delete(&self, name: &str) -> Result<()> {
-        self.block_on("cannot delete", name, |store, path| async move {
+    pub fn queue_delete(&self, name: &str) -> Result<()> {
+        let delete = |store: Arc<dyn ObjectStore>, path: Path| async move {
             match store.delete(&path).await {
                 // An earlier attempt may have deleted it.
                 Err(Error::NotFound { .. }) => Ok(()),
                 result => result,
             }
-        })?;
-        if let Some(cached_names) = &mut *self.cached_names.lock() {
-            cached_names.remove(name);
+        };
+        self.queue(0, || self.begin("cannot delete", name, delete))?;
+        if let Some(listing) = &mut *self.listing.lock() {
+            listing.remove(name);
         }
         Ok(())
     }
 
     /// The names of all files below a directory, with their sizes.
     pub fn list(&self, prefix: &str) -> Result<Vec<(String, u64)>> {
-        let listed = self.block_on("cannot list", prefix, |store, path| async move {
+        self.flush()?;
+        let request = self.begin("cannot list", prefix, |store, path| async move {
             let objects = store.list(Some(&path));
             objects
                 .map_ok(|object| (object.location, object.size))
                 .try_collect::<Vec<_>>()
                 .await
-        })?;
+        });
+        let listed = request.wait()?;
         let root = self.path("");
         let name = |(path, bytes): (Path, u64)| {
             let parts: Vec<String> = path

@@ -13,6 +13,7 @@ mod details;
 mod extract;
 mod forget;
 mod key;
+mod key_check;
 mod list;
 mod prune;
 mod references;
@@ -22,6 +23,7 @@ mod retry;
 mod store;
 mod take;
 mod verify;
+mod window;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

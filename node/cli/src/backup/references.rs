@@ -7,7 +7,7 @@ use orama_proto::backup::{ChunkId, NamespaceBackup, StoredFile};
 
 use super::catalog::Backup;
 use super::chunks::{Content, modules};
-use super::store::Store;
+use super::store::{Store, Wanted};
 use super::{PLATFORM_DATABASE, archives};
 use crate::error::{CliError, Result};
 
@@ -147,11 +147,13 @@ pub fn has_complete_copy(
         return Ok(false);
     }
     let mut is_complete = Ok(true);
+    let mut wanted = Vec::new();
     let mut walk = Walk::new(store, |reference| {
         if matches!(is_complete, Ok(true)) {
             is_complete = match reference {
                 Reference::Chunk(id, owner) if to_read.contains(&id) => {
-                    store.get(id, owner).map(|_| true)
+                    wanted.push(Wanted::new(id, owner));
+                    Ok(true)
                 }
                 Reference::Chunk(id, _) => store.has(id),
                 Reference::Database(..) => Ok(true),
@@ -161,5 +163,29 @@ pub fn has_complete_copy(
         }
     });
     walk.namespace(backup, name, chunks);
+    for (_, chunk) in store.get_all(wanted) {
+        chunk?;
+    }
     is_complete
+}
+
+/// Describes what a backup lacks of the chunks that it refers to, which a lifecycle rule of a bucket may have deleted.
+pub fn missing_chunks(store: &Store, backup: &Backup) -> Result<Option<String>> {
+    store.forget_listing();
+    let mut missing = Ok(None);
+    let mut walk = Walk::new(store, |reference| {
+        if matches!(missing, Ok(None)) {
+            missing = match reference {
+                Reference::Chunk(id, owner) => store.has(id).map(|exists| {
+                    (!exists)
+                        .then(|| format!("{} is missing; it belongs to {owner}", store.show(id)))
+                }),
+                Reference::Database(..) => Ok(None),
+                Reference::Unreadable(CliError::Damaged(damage)) => Ok(Some(damage)),
+                Reference::Unreadable(error) => Err(error),
+            };
+        }
+    });
+    walk.backup(backup);
+    missing
 }

@@ -20,20 +20,37 @@ use serde::de::DeserializeOwned;
 use super::backend::{Access, Backend};
 use super::details::Details;
 use super::key::BackupKey;
-use super::{BACKUPS_DIR, KEY_CHECK_FILE};
+use super::window::Window;
+use super::{BACKUPS_DIR, key_check};
 use crate::error::{CliError, Result};
 use crate::output::short_time;
 
 /// The size of a chunk before encryption. An object's last chunk may be shorter.
 pub const CHUNK_BYTES: usize = 4 << 20;
-const KEY_CHECK_TEXT: &[u8] = b"a backup of Orama";
-const DETAILS_DIR: &str = "details";
-const CHUNKS_DIR: &str = "pieces";
-/// Files that may be in a directory before its first backup.
-const OTHER_FILES: [&str; 2] = ["lock", "orama-backup.part"];
+pub const DETAILS_DIR: &str = "details";
+pub const CHUNKS_DIR: &str = "pieces";
 
 /// Identifies a cluster by the keys that hash its API keys. An empty cluster inherits this id from a restored backup.
 pub type ClusterId = [u8; 32];
+
+/// A chunk to read.
+pub struct Wanted {
+    pub id: ChunkId,
+    /// Named in errors.
+    pub owner: String,
+    /// Its size, if known. Otherwise a bucket is listed to find it.
+    pub bytes: Option<u64>,
+}
+
+impl Wanted {
+    pub fn new(id: ChunkId, owner: &str) -> Self {
+        Self {
+            id,
+            owner: owner.to_owned(),
+            bytes: None,
+        }
+    }
+}
 
 /// The backups in one directory or bucket, open for one command.
 pub struct Store {
@@ -48,7 +65,8 @@ impl Store {
     /// When there are no backups, or they were encrypted with a different key.
     pub fn open(location: &Path, key: BackupKey, access: Access) -> Result<Self> {
         let backend = Backend::open(location, access)?;
-        Self { backend, key }.verify_key(location)
+        key_check::verify(&backend, &key, location)?;
+        Ok(Self { backend, key })
     }
 
     /// Opens a directory or bucket for a new backup, and prepares it when it is empty.
@@ -57,35 +75,8 @@ impl Store {
     /// When it contains unrelated files, or backups encrypted with a different key.
     pub fn create(location: &Path, key: BackupKey) -> Result<Self> {
         let backend = Backend::open(location, Access::Add)?;
-        if !backend.has(KEY_CHECK_FILE)? {
-            let files = backend.list("")?;
-            let mut names = files.iter().map(|(name, _)| name.as_str());
-            if let Some(other) = names.find(|name| !OTHER_FILES.contains(name)) {
-                return Err(CliError::Usage(format!(
-                    "{} contains other files, such as {other}: backups need a dedicated directory or prefix",
-                    location.display()
-                )));
-            }
-            backend.write(KEY_CHECK_FILE, key.seal(KEY_CHECK_FILE, KEY_CHECK_TEXT)?)?;
-        }
-        Self { backend, key }.verify_key(location)
-    }
-
-    fn verify_key(self, location: &Path) -> Result<Self> {
-        let Some(sealed) = self.backend.read(KEY_CHECK_FILE)? else {
-            return Err(CliError::NotFound(format!(
-                "{} has no backups",
-                location.display()
-            )));
-        };
-        match self.key.open(KEY_CHECK_FILE, &sealed) {
-            Some(text) if text == KEY_CHECK_TEXT => Ok(self),
-            _ => Err(CliError::Failed(format!(
-                "the backups in {} were encrypted with a different key than ORAMA_BACKUP_KEY, or {} is damaged",
-                location.display(),
-                self.backend.show(KEY_CHECK_FILE)
-            ))),
-        }
+        key_check::verify_or_write(&backend, &key, location)?;
+        Ok(Self { backend, key })
     }
 
     /// See [`Backend::without_readers`].
@@ -130,7 +121,7 @@ impl Store {
         let name = chunk_path(id);
         let sealed = self.key.seal(&name, bytes)?;
         let written = sealed.len() as u64;
-        self.backend.write(&name, sealed)?;
+        self.backend.queue_write(&name, sealed)?;
         Ok(written)
     }
 
@@ -145,6 +136,10 @@ impl Store {
     /// # Errors
     /// When the chunk is missing or damaged.
     pub fn get(&self, id: ChunkId, owner: &str) -> Result<Vec<u8>> {
+        self.unseal(id, owner, self.backend.read(&chunk_path(id))?)
+    }
+
+    fn unseal(&self, id: ChunkId, owner: &str, sealed: Option<Vec<u8>>) -> Result<Vec<u8>> {
         let name = chunk_path(id);
         let failed = |problem: &str| {
             CliError::Damaged(format!(
@@ -152,10 +147,48 @@ impl Store {
                 self.backend.show(&name)
             ))
         };
-        let sealed = self.backend.read(&name)?.ok_or_else(|| failed("missing"))?;
+        let sealed = sealed.ok_or_else(|| failed("missing"))?;
         self.key
             .open(&name, &sealed)
             .ok_or_else(|| failed("damaged"))
+    }
+
+    /// Like [`Self::get`] for many chunks, in their order. From a bucket, it reads ahead.
+    pub fn get_all(
+        &self,
+        chunks: impl IntoIterator<Item = Wanted>,
+    ) -> impl Iterator<Item = (ChunkId, Result<Vec<u8>>)> {
+        let mut chunks = chunks.into_iter().peekable();
+        let mut window = Window::default();
+        std::iter::from_fn(move || {
+            let Some(bucket) = self.backend.bucket() else {
+                return chunks.next().map(|it| (it.id, self.get(it.id, &it.owner)));
+            };
+            while let Some(chunk) = chunks.peek() {
+                let name = chunk_path(chunk.id);
+                let size = match chunk.bytes {
+                    Some(bytes) => Ok(bytes),
+                    None => bucket.size(&name).map(Option::unwrap_or_default),
+                };
+                // After a failure, the next chunk waits until it has been reported.
+                let bytes = *size.as_ref().unwrap_or(&(CHUNK_BYTES as u64));
+                if !window.has_room(bytes) {
+                    break;
+                }
+                let request = size.and_then(|_| bucket.begin_read(&name));
+                window.push((chunks.next()?, request), bytes);
+            }
+            let (Wanted { id, owner, .. }, request) = window.pop()?;
+            let read = request.and_then(|request| self.unseal(id, &owner, request.wait()?));
+            Some((id, read))
+        })
+    }
+
+    /// Makes [`Self::has`] notice what others have deleted since this command began.
+    pub fn forget_listing(&self) {
+        if let Some(bucket) = self.backend.bucket() {
+            bucket.forget_listing();
+        }
     }
 
     /// Writes a record as chunks.
@@ -232,14 +265,9 @@ impl Store {
     /// The names of all complete backups, oldest first.
     pub fn backups(&self) -> Result<Vec<String>> {
         let files = self.backend.list(BACKUPS_DIR)?.into_iter();
-        let names = files.filter_map(|(file, _)| {
-            Some(file.strip_prefix(BACKUPS_DIR)?.trim_matches('/').to_owned())
-        });
-        // Skips unfinished manifests, and files such as `.DS_Store`.
-        let is_manifest = |name: &String| {
-            name.starts_with(|c: char| c.is_ascii_digit()) && !name.contains(['.', '/'])
-        };
-        let mut names: Vec<String> = names.filter(is_manifest).collect();
+        let manifests = files.filter(|(file, _)| key_check::is_manifest(file));
+        let names = manifests.filter_map(|(file, _)| Some(file.split_once('/')?.1.to_owned()));
+        let mut names: Vec<String> = names.collect();
         names.sort_unstable();
         Ok(names)
     }
@@ -305,7 +333,7 @@ impl Store {
                 .any(|name| *file == format!("{DETAILS_DIR}/{name}"))
         };
         for (name, _) in unused.iter().chain(details.iter().filter(is_orphan)) {
-            self.backend.delete(name)?;
+            self.backend.queue_delete(name)?;
             dirs.extend(name.rsplit_once('/').map(|(dir, _)| dir));
         }
         for dir in dirs {

@@ -16,6 +16,7 @@ use self::copier::Copier;
 use super::catalog::{Backup, Catalog};
 use super::details::Details;
 use super::prune::prune;
+use super::references::missing_chunks;
 use super::retention::Retention;
 use super::store::Store;
 use super::{PLATFORM_DATABASE, format_size, namespace_states};
@@ -46,10 +47,14 @@ pub async fn run(
     let (mut backup, failed) = copy_all(app, &mut copier, only).await?;
     backup.manifest.namespaces.sort_unstable();
     backup.manifest.ended_at = Timestamp::now();
+    let missing = missing_chunks(store, &backup)?;
     let name = store.publish(&backup.manifest, &backup.details)?;
 
     let lost = backup.lost_items();
     let mut gaps = backup.outdated_parts();
+    gaps.extend(missing.map(|missing| {
+        format!("{missing}. Check that nothing else deletes files there, such as a lifecycle rule, and back up again")
+    }));
     if !lost.is_empty() {
         gaps.push(format!(
             "the cluster could not read {} file(s) or module(s)",

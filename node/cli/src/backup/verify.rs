@@ -1,5 +1,6 @@
 //! `orama backup verify`: reads every chunk, and checks each database as a node does before it installs one.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 
 use orama_proto::backup::ChunkId;
@@ -9,10 +10,13 @@ use super::catalog::{Backup, Catalog};
 use super::database_file::DatabaseFile;
 use super::format_size;
 use super::references::{Reference, Walk};
-use super::store::Store;
+use super::store::{Store, Wanted};
 use crate::App;
 use crate::error::{CliError, Result};
 use crate::interrupt::Interrupt;
+
+/// Chunks that are collected before they are read together.
+const BATCH_CHUNKS: usize = 4_096;
 
 /// Runs the command.
 ///
@@ -95,27 +99,41 @@ struct Findings {
 
 impl Findings {
     fn read_chunks(&mut self, store: &Store, backups: &[Backup]) {
+        let mut databases = BTreeMap::new();
+        let mut batch = Vec::new();
         let mut walk = Walk::new(store, |reference| match reference {
-            Reference::Chunk(id, _) if self.is_intact.contains_key(&id) => {}
             Reference::Chunk(id, owner) => {
-                let chunk = store.get(id, owner);
-                self.is_intact.insert(id, chunk.is_ok());
-                match chunk {
-                    Ok(chunk) => self.bytes += chunk.len() as u64,
-                    Err(error) => drop(self.damage.insert(error.to_string())),
+                if let Entry::Vacant(unread) = self.is_intact.entry(id) {
+                    unread.insert(false);
+                    batch.push(Wanted::new(id, owner));
+                }
+                if batch.len() == BATCH_CHUNKS {
+                    self.read_batch(store, std::mem::take(&mut batch));
                 }
             }
             Reference::Database(chunks, owner) => {
-                if chunks
-                    .iter()
-                    .all(|id| self.is_intact.get(id) == Some(&true))
-                {
-                    self.databases.insert(chunks.to_vec(), owner.to_owned());
-                }
+                databases.insert(chunks.to_vec(), owner.to_owned());
             }
             Reference::Unreadable(error) => drop(self.damage.insert(error.to_string())),
         });
         backups.iter().for_each(|backup| walk.backup(backup));
+        self.read_batch(store, batch);
+        databases.retain(|chunks, _| {
+            chunks
+                .iter()
+                .all(|id| self.is_intact.get(id) == Some(&true))
+        });
+        self.databases = databases;
+    }
+
+    fn read_batch(&mut self, store: &Store, batch: Vec<Wanted>) {
+        for (id, chunk) in store.get_all(batch) {
+            self.is_intact.insert(id, chunk.is_ok());
+            match chunk {
+                Ok(chunk) => self.bytes += chunk.len() as u64,
+                Err(error) => drop(self.damage.insert(error.to_string())),
+            }
+        }
     }
 
     async fn check_databases(&mut self, store: &Store) -> Result<()> {

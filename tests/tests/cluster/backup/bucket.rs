@@ -150,6 +150,7 @@ async fn folder_markers_an_umlaut_and_a_request_timeout_do_no_harm() {
             let name = key.strip_prefix("büro/").unwrap();
             objects.insert(format!("b%C3%BCro/{name}"), bytes);
         }
+        objects.remove("b%C3%BCro/orama-backup").unwrap();
     });
     orama.ok(&["backup", location]).await;
     assert_eq!(orama.json(&verify).await["backups"], 2);

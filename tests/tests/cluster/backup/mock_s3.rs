@@ -5,7 +5,10 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{SocketAddr, TcpListener, TcpStream};
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use orama_tests::Orama;
 use parking_lot::Mutex;
 use reqwest::Url;
@@ -29,11 +32,21 @@ pub enum Fault {
 /// Decides from a request's method and path, such as `PUT /bucket/key`, whether it fails.
 type Faults = Box<dyn FnMut(&str) -> Option<Fault> + Send>;
 
+type Change = Box<dyn FnOnce(&mut BTreeMap<String, Vec<u8>>) + Send>;
+
 #[derive(Default)]
 struct State {
+    on_next_upload: Option<Change>,
     objects: BTreeMap<String, Vec<u8>>,
     faults: Option<Faults>,
     last_head: String,
+    /// Whether the bucket has Object Lock with a default retention period.
+    is_locked: bool,
+    rejected_uploads: usize,
+    latency: Duration,
+    in_flight: usize,
+    /// The most requests that were in flight together.
+    peak: usize,
 }
 
 pub struct MockS3 {
@@ -84,9 +97,34 @@ impl MockS3 {
         self.state.lock().faults = Some(Box::new(faults));
     }
 
+    pub fn enable_object_lock(&self) {
+        self.state.lock().is_locked = true;
+    }
+
+    /// The uploads that lacked a checksum since the last call.
+    pub fn take_rejected_uploads(&self) -> usize {
+        std::mem::take(&mut self.state.lock().rejected_uploads)
+    }
+
+    pub fn set_latency(&self, latency: Duration) {
+        self.state.lock().latency = latency;
+    }
+
+    /// The most requests that were in flight together since the last call.
+    pub fn take_peak(&self) -> usize {
+        std::mem::take(&mut self.state.lock().peak)
+    }
+
     /// Reads or changes the objects, by key.
     pub fn with_objects<T>(&self, change: impl FnOnce(&mut BTreeMap<String, Vec<u8>>) -> T) -> T {
         change(&mut self.state.lock().objects)
+    }
+
+    pub fn on_next_upload(
+        &self,
+        change: impl FnOnce(&mut BTreeMap<String, Vec<u8>>) + Send + 'static,
+    ) {
+        self.state.lock().on_next_upload = Some(Box::new(change));
     }
 
     /// The request line and headers of the last request.
@@ -153,13 +191,23 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> io::Result<()> {
         stream.read_exact(&mut body)?;
         let line = head.split(" HTTP/").next().unwrap();
         let fault = state.lock().faults.as_mut().and_then(|faults| faults(line));
+        wait_for_latency(state);
         let (status, body) = match fault {
             Some(Fault::Stall) => return io::copy(&mut stream, &mut io::sink()).map(drop),
             Some(Fault::Status(status)) => (status, Vec::new()),
             Some(Fault::RequestTimeout) => {
                 (400, b"<Error><Code>RequestTimeout</Code></Error>".to_vec())
             }
-            None => respond(&mut state.lock().objects, line, body),
+            None => {
+                let mut state = state.lock();
+                if let Some(change) = state.on_next_upload.take_if(|_| line.starts_with("PUT ")) {
+                    change(&mut state.objects);
+                }
+                match check_upload(&mut state, &head, &body) {
+                    Err(error) => (400, error.into()),
+                    Ok(()) => respond(&mut state.objects, line, body),
+                }
+            }
         };
         state.lock().last_head = head;
         let head = format!(
@@ -170,6 +218,34 @@ fn serve(stream: impl Read + Write, state: &Mutex<State>) -> io::Result<()> {
             .get_mut()
             .write_all(&[head.into_bytes(), body].concat())?;
         stream.get_mut().flush()?;
+    }
+}
+
+fn wait_for_latency(state: &Mutex<State>) {
+    let latency = {
+        let mut state = state.lock();
+        state.in_flight += 1;
+        state.peak = state.peak.max(state.in_flight);
+        state.latency
+    };
+    std::thread::sleep(latency);
+    state.lock().in_flight -= 1;
+}
+
+/// Applies S3's rules for checksums. Without Object Lock, it stands for a service that does not know them.
+fn check_upload(state: &mut State, head: &str, body: &[u8]) -> Result<(), &'static str> {
+    let digest = || STANDARD.encode(ring::digest::digest(&ring::digest::SHA256, body));
+    match between(head, "x-amz-checksum-sha256: ", "\r") {
+        Some(_) if !state.is_locked => Err("<Error><Code>NotImplemented</Code></Error>"),
+        Some(checksum) if checksum != digest() => Err("<Error><Code>BadDigest</Code></Error>"),
+        None if state.is_locked && head.starts_with("PUT ") => {
+            state.rejected_uploads += 1;
+            Err(
+                "<Error><Code>InvalidRequest</Code><Message>Content-MD5 OR x-amz-checksum- HTTP header is required \
+                 for Put Object requests with Object Lock parameters</Message></Error>",
+            )
+        }
+        _ => Ok(()),
     }
 }
 

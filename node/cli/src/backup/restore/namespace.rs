@@ -5,6 +5,7 @@ use std::fs::File;
 use std::io::Read;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use futures::{StreamExt, stream};
 use orama_proto::Namespace;
 use orama_proto::api::kv_and_r2::PART_FILE_NAME;
@@ -20,7 +21,7 @@ use super::super::catalog::Backup;
 use super::super::chunks::{Content, modules};
 use super::super::database_file::DatabaseFile;
 use super::super::retry::{has_status, retrying};
-use super::super::store::Store;
+use super::super::store::{CHUNK_BYTES, Store, Wanted};
 use super::super::{TRANSFER_TIMEOUT, namespace_states, send};
 use super::{files, replay};
 use crate::App;
@@ -104,9 +105,16 @@ impl Target<'_> {
         let mut lost = Vec::new();
         for module in modules(copy) {
             let upload = async || {
+                let owner = self.owner(&module);
+                let ids = archives::chunks_of(self.store, &module, &owner)?;
+                let wanted = ids.into_iter().map(|id| Wanted {
+                    // Only an archive has small chunks.
+                    bytes: (!module.is_large_archive()).then_some(CHUNK_BYTES as u64),
+                    ..Wanted::new(id, &owner)
+                });
                 let mut bytes = Vec::new();
-                for id in archives::chunks_of(self.store, &module, &self.owner(&module))? {
-                    bytes.extend(self.store.get(id, &self.owner(&module))?);
+                for (_, chunk) in self.store.get_all(wanted) {
+                    bytes.extend(chunk?);
                 }
                 let path = ["admin", "restore", "modules"];
                 let request = self
@@ -190,9 +198,31 @@ impl Target<'_> {
         files: Vec<StoredFile>,
         unread: &Unread,
     ) -> Result<Vec<StoredFile>> {
-        let mut uploads = stream::iter(files)
-            .map(async |file| {
-                let uploaded = retrying(async || self.file(&file).await).await;
+        // Files of one chunk are read ahead, and the others are streamed.
+        let (small, large): (Vec<_>, Vec<_>) = files
+            .iter()
+            .partition(|file| file.bytes <= CHUNK_BYTES as u64);
+        let wanted = small.iter().flat_map(|file| {
+            let content = Content::file(file);
+            let ids = content.chunks(self.store.key()).into_iter();
+            ids.map(move |id| Wanted {
+                id,
+                owner: self.owner(&content),
+                bytes: Some(file.bytes),
+            })
+        });
+        let contents = self.store.get_all(wanted).map(|(_, chunk)| Some(chunk));
+        let small = small.iter().copied().zip(contents);
+        let large = large.into_iter().map(|file| (file, None));
+        let mut uploads = stream::iter(small.chain(large))
+            .map(async |(file, content)| {
+                let uploaded = match content.transpose() {
+                    Ok(content) => {
+                        let content = content.map(Bytes::from);
+                        retrying(async || self.file(file, content.clone()).await).await
+                    }
+                    Err(error) => Err(error),
+                };
                 (file, uploaded)
             })
             .buffer_unordered(UPLOADS);
@@ -204,7 +234,7 @@ impl Target<'_> {
                     if !unread.contains_key(&file.cid) {
                         app.out.warn(damage);
                     }
-                    lost.push(file);
+                    lost.push(file.clone());
                 }
                 Err(error) => return Err(error),
             }
@@ -212,14 +242,15 @@ impl Target<'_> {
         Ok(lost)
     }
 
-    async fn file(&self, file: &StoredFile) -> Result<()> {
+    /// `bytes` is the file's content, if it has been read.
+    async fn file(&self, file: &StoredFile, bytes: Option<Bytes>) -> Result<()> {
         let content = Content::file(file);
         let ids = content.chunks(self.store.key()).into_iter();
         let owner = self.owner(&content);
         let store = Arc::clone(self.store);
         let chunk_owner = owner.clone();
         let chunks = ids.map(move |id| store.get(id, &chunk_owner));
-        let chunks = Body::wrap_stream(stream::iter(chunks));
+        let chunks = bytes.map_or_else(|| Body::wrap_stream(stream::iter(chunks)), Body::from);
         // The database knows which files are parts, and an upload cannot have their name.
         let name = file.name.replace(PART_FILE_NAME, "");
         let part = Part::stream_with_length(chunks, file.bytes).file_name(name);
