@@ -30,9 +30,9 @@ use tokio::time::timeout;
 
 use super::Deployer;
 use super::classes::{ClassUpdate, note_changes};
-use crate::errors;
+use crate::errors::{self, LoadError};
 use crate::metadata::unconfirmed_trigger_warning;
-use crate::runtime::{Compile, Runtime, compilers_for, wants_snapshot};
+use crate::runtime::{Compile, ModuleError, REJECTED, Runtime, compilers_for, wants_snapshot};
 
 /// How long a node may take to prepare a module, or its snapshot.
 const PREPARE_TIMEOUT: Duration = Duration::from_secs(30);
@@ -318,7 +318,10 @@ impl Deployer {
     async fn load_module(&self, module: ContentId) -> Result<(), String> {
         self.modules.get(module).await.map(drop).map_err(|error| {
             tracing::warn!(%module, %error, "a module that is to be published was not prepared");
-            "it could not load the module".to_owned()
+            match error {
+                LoadError::Module(ModuleError::Invalid(why)) => format!("{REJECTED}{why}"),
+                _ => "it could not load the module".to_owned(),
+            }
         })
     }
 

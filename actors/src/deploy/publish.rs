@@ -112,6 +112,8 @@ impl Deployer {
             .await
             .map_err(|_| errors::unexpected("hashing a module was interrupted"))?;
         if self.cluster.is_worker() {
+            let valid = self.runtime.validate(wasm.clone()).await;
+            valid.map_err(errors::module_at_deploy)?;
             // A member compiles it, and takes modules only from members.
             self.store_blob(wasm.clone(), REPLICATION_TIMEOUT).await?;
         }

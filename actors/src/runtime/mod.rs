@@ -73,7 +73,7 @@ pub use error::{ModuleError, RuntimeError};
 pub(crate) use failure::Stop;
 pub use import::ImportTable;
 pub use modules::ModuleLimits;
-pub(crate) use modules::{Compile, compilers_for};
+pub(crate) use modules::{Compile, REJECTED, compilers_for};
 pub use prepared::PreparedModule;
 pub use request_body::{BodyError, RequestBody};
 pub(crate) use resident::Resident;
@@ -225,6 +225,11 @@ impl Runtime {
         let _priority = self.prioritize(cid);
         let wasm = || std::future::ready(Ok(wasm.clone()));
         self.prepare_from(cid, wasm, Compile::IfNeeded).await
+    }
+
+    /// Checks an uploaded module without compiling it.
+    pub(crate) async fn validate(&self, wasm: Bytes) -> Result<(), ModuleError> {
+        self.inner.modules.validate(wasm).await
     }
 
     /// Like [`Self::prepare`], for a module whose bytes `wasm` reads when they are needed.

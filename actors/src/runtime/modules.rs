@@ -41,7 +41,7 @@ use compiler_queue::CompilerQueue;
 pub(crate) use compiler_queue::CountGuard;
 pub use limits::ModuleLimits;
 use loaded::LoadedModules;
-pub(crate) use member_compiler::in_order as compilers_for;
+pub(crate) use member_compiler::{REJECTED, in_order as compilers_for};
 use sharing::{Code, Sharing};
 
 /// Modules that are read from disk at once.
@@ -222,6 +222,17 @@ impl Modules {
         Ok(module)
     }
 
+    /// Checks a module as far as that needs no compiler.
+    pub(crate) async fn validate(self: &Arc<Self>, wasm: Bytes) -> Result<(), ModuleError> {
+        let _permit = permit(&self.inspecting).await?;
+        let modules = self.clone();
+        let check = move || match Bundle::parse(&wasm)? {
+            Some(_) => Ok(()),
+            None => validate::check(&wasm, &modules.imports).map(drop),
+        };
+        blocking(move || check().map_err(ModuleError::Invalid)).await
+    }
+
     fn inspect(&self, cid: &ContentId, wasm: &Bytes, now: u64) -> Result<Inspection, ModuleError> {
         if let Some(module) = self.read(cid, now)? {
             return Ok(Inspection::Compiled(module));
@@ -237,19 +248,33 @@ impl Modules {
         now: u64,
     ) -> Result<Arc<PreparedModule>, ModuleError> {
         let modules = self.clone();
-        let wasm_bytes = wasm.len();
         let validated = blocking(move || {
             validate::check(&wasm, &modules.imports).map_err(ModuleError::Invalid)?;
             Ok(to_compile(wasm))
         });
         let (to_compile, metadata) = validated.await?;
-        if self.fetch_before_compiling(&Code::Module(cid), cid).await
+        let fetched = self.fetch_before_compiling(&Code::Module(cid), cid).await;
+        if fetched.is_ok()
             && let Some(module) = self.load_from_disk(cid, now).await?
         {
             return Ok(module);
         }
+        let rejection = fetched.err().and_then(|it| it.rejection);
+        let compiled = self.compile_here(cid, to_compile, metadata, now).await;
+        // The members have to load every module, so their reason is the one to act on.
+        compiled.map_err(|error| rejection.map_or(error, ModuleError::Invalid))
+    }
+
+    async fn compile_here(
+        self: Arc<Self>,
+        cid: ContentId,
+        wasm: Bytes,
+        metadata: CodeMetadata,
+        now: u64,
+    ) -> Result<Arc<PreparedModule>, ModuleError> {
+        let wasm_bytes = wasm.len();
         let started = Instant::now();
-        let compiling = self.unless_superseded(Some(cid), self.machine_code(to_compile));
+        let compiling = self.unless_superseded(Some(cid), self.machine_code(wasm));
         let superseded = || ModuleError::Unavailable("a newer deploy took the compiler".into());
         let code = compiling.await.ok_or_else(superseded)??;
         let elapsed = started.elapsed();

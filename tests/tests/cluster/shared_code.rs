@@ -1,6 +1,7 @@
 //! A cluster compiles each module once, and a node compiles only what no member can supply.
 
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 
 use orama_proto::function::FunctionInfo;
 use orama_tests::cluster::{Cluster, Options};
@@ -84,6 +85,9 @@ async fn a_member_compiles_a_deploy_that_lands_on_a_worker() {
     compiler.hold();
     let worker = start_worker(&mut cluster, compiler.variable()).await;
     let tenant = cluster.node(worker).tenant("shop").await;
+    let throws = guests::script("throw new Error('oops'); export default { fetch() {} };");
+    let rejected = tenant.try_deploy(Deploy::new("throws", &throws)).await;
+    assert!(rejected.expect(400).text().contains("oops"));
     let script = guests::script("export default { fetch: () => new Response('js') };");
     for (name, module, output) in [
         ("script", script, "js"),
@@ -102,6 +106,8 @@ async fn a_member_compiles_a_deploy_that_lands_on_a_worker() {
 
     let via_member = cluster.node(0).client_for(&tenant);
     let truncated = &guests::constant("2")[..20];
+    let blobs = || files_below(&cluster.node(0).data_dir().join("blobs"));
+    let stored = blobs();
     let mut errors = Vec::new();
     for client in [&tenant, &via_member] {
         let reply = client.try_deploy(Deploy::new("broken", truncated)).await;
@@ -110,6 +116,40 @@ async fn a_member_compiles_a_deploy_that_lands_on_a_worker() {
     assert!(
         errors[0].is_string() && errors[0] == errors[1],
         "{errors:?}"
+    );
+    assert!(
+        stored > 0 && blobs() == stored,
+        "an invalid module was stored"
+    );
+}
+
+fn files_below(path: &Path) -> usize {
+    match path.read_dir() {
+        Ok(entries) => entries.map(|it| files_below(&it.unwrap().path())).sum(),
+        Err(_) => 1,
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_worker_reports_why_a_member_has_rejected_a_module() {
+    let mut cluster = Cluster::start(3, Options::default()).await;
+    let worker = cluster.add_worker().await;
+    let tenant = cluster.node(worker).tenant("shop").await;
+    // It is valid, and exceeds a limit that only the engine checks.
+    let globals = "(global i64 (i64.const 0))".repeat(300_000);
+    let module =
+        format!(r#"(module (memory (export "memory") 1) {globals} (func (export "_start")))"#);
+    let rejected = tenant
+        .try_deploy(Deploy::new("large", &guests::wat(&module)))
+        .await;
+    let rejected = rejected.expect(400);
+    let rejected = rejected.text();
+    let has_tried = |member: &usize| cluster.node(*member).log().contains("was not prepared");
+    let tried = Vec::from_iter((0..3).filter(has_tried));
+    assert_eq!(tried.len(), 1, "{rejected}");
+    assert!(
+        rejected.contains(&format!("on member {}", cluster.name(tried[0]))),
+        "{rejected}"
     );
 }
 

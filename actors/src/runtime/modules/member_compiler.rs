@@ -16,8 +16,13 @@ use crate::runtime::compiler_process::COMPILE_TIMEOUT;
 /// A member gives up a request after 30 seconds, and goes on compiling. So the worker asks again before that.
 const CALL_TIMEOUT: Duration = Duration::from_secs(25);
 
+/// Begins the reason with which a node declines a module that it would never load.
+pub(crate) const REJECTED: &str = "it rejects the module: ";
+
 #[derive(Debug, thiserror::Error)]
 pub(super) enum NotPrepared {
+    #[error("{REJECTED}{0}")]
+    Rejected(String),
     #[error(transparent)]
     Request(#[from] RecordError),
     #[error(transparent)]
@@ -49,7 +54,7 @@ pub(super) async fn prepare(
     Ok(())
 }
 
-async fn call(mesh: &Mesh, member: NodeId, request: Bytes) -> Result<(), CallError> {
+async fn call(mesh: &Mesh, member: NodeId, request: Bytes) -> Result<(), NotPrepared> {
     let give_up_at = Instant::now() + COMPILE_TIMEOUT + CALL_TIMEOUT;
     loop {
         let deadline = Instant::now() + CALL_TIMEOUT;
@@ -62,7 +67,10 @@ async fn call(mesh: &Mesh, member: NodeId, request: Bytes) -> Result<(), CallErr
         );
         match call.await {
             Err(CallError::Deadline(_)) if Instant::now() < give_up_at => {}
-            result => return result.map(drop),
+            Err(CallError::Declined { why, .. }) if why.starts_with(REJECTED) => {
+                return Err(NotPrepared::Rejected(why[REJECTED.len()..].to_owned()));
+            }
+            result => return Ok(result.map(drop)?),
         }
     }
 }

@@ -58,7 +58,10 @@ impl Modules {
         }
         compile.check()?;
         let _compiler = self.compiler_queue.acquire(Some(script)).await?;
-        if self.fetch_before_compiling(&Code::Engine(id), script).await
+        if self
+            .fetch_before_compiling(&Code::Engine(id), script)
+            .await
+            .is_ok()
             && let Some(engine) = read().await?
         {
             return Ok(engine);

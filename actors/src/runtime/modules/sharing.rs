@@ -19,7 +19,8 @@ use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 use tokio::sync::Semaphore;
 
-use super::{Modules, member_compiler};
+use super::Modules;
+use super::member_compiler::{self, NotPrepared};
 use crate::runtime::cache::{Cache, Check, CodeName};
 
 const RPC: Rpc<Request, Response> = Rpc::new(Service::MachineCode, 1);
@@ -101,6 +102,12 @@ pub(super) enum NotFetched {
     Failed,
 }
 
+/// No member has supplied the code.
+pub(super) struct MustCompile {
+    /// Why a member has rejected the module. A worker still tries, because it may have more memory.
+    pub(super) rejection: Option<String>,
+}
+
 pub(super) struct Sharing {
     cluster: Cluster,
     mesh: Mesh,
@@ -165,26 +172,32 @@ impl Modules {
         self: &Arc<Self>,
         code: &Code,
         module: ContentId,
-    ) -> bool {
+    ) -> Result<(), MustCompile> {
         let mut fetched = self.fetch(code).await;
+        let mut rejection = None;
         if let Some(sharing) = self.sharing.get().filter(|it| it.cluster.is_worker()) {
             for member in member_compiler::in_order(&sharing.cluster, module) {
                 if fetched.is_ok() {
                     break;
                 }
-                // Only a member with the same release and CPU features says that it lacks the code.
-                match self.ask(sharing, &member, code).await {
-                    Err(NotFetched::Missing) => {}
-                    Ok(_) | Err(_) => continue,
-                }
-                let program = code.program();
-                match member_compiler::prepare(&sharing.mesh, member.id, module, program).await {
-                    Ok(()) => {
-                        fetched = self.fetch(code).await;
-                        // If it has prepared the module and still lacks this code, so would the others.
-                        if fetched != Err(NotFetched::Failed) {
-                            break;
-                        }
+                let prepared = match self.ask(sharing, &member, code).await {
+                    // Only a member with the same release and CPU features says that it lacks the code.
+                    Err(NotFetched::Missing) => {
+                        let program = code.program();
+                        member_compiler::prepare(&sharing.mesh, member.id, module, program).await
+                    }
+                    Ok(_) => Ok(()),
+                    Err(_) => continue,
+                };
+                // Also after a failure: a script that the member rejects has still made it compile the engine.
+                fetched = self.fetch(code).await;
+                match prepared {
+                    Ok(()) if fetched == Err(NotFetched::Failed) => {}
+                    // The other members would come to the same result.
+                    Ok(()) => break,
+                    Err(NotPrepared::Rejected(why)) => {
+                        rejection = Some(format!("on member {}: {why}", member.name));
+                        break;
                     }
                     Err(error) => {
                         tracing::warn!(name = %code.name(), member = member.name, %error, "a member has not compiled a module for this worker");
@@ -193,8 +206,8 @@ impl Modules {
             }
         }
         let reason = match fetched {
-            Ok(()) => return true,
-            Err(NotFetched::Off) => return false,
+            Ok(()) => return Ok(()),
+            Err(NotFetched::Off) => return Err(MustCompile { rejection }),
             Err(NotFetched::Missing) => "missing",
             Err(NotFetched::Incompatible) => "incompatible",
             Err(NotFetched::Failed) => "failed",
@@ -203,7 +216,7 @@ impl Modules {
             .code_not_fetched
             .with_label_values(&[reason])
             .inc();
-        false
+        Err(MustCompile { rejection })
     }
 
     fn request(&self, code: &Code, offset: Option<u64>) -> Request {

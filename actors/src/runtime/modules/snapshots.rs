@@ -117,7 +117,10 @@ impl Modules {
         }
         let wasm = wasm.await.map_err(ModuleError::Unavailable)?;
         let _permit = self.compiler_queue.acquire(None).await?;
-        if self.fetch_before_compiling(&shared, program.module).await
+        if self
+            .fetch_before_compiling(&shared, program.module)
+            .await
+            .is_ok()
             && let Some(start) = blocking(load_from_disk.clone()).await?
         {
             return Ok(start);
