@@ -313,9 +313,14 @@ impl Bucket {
         Ok(listing.insert(files).get(name).copied())
     }
 
-    /// Makes [`Self::size`] list the files again.
-    pub fn forget_listing(&self) {
-        *self.listing.lock() = None;
+    /// Refreshes [`Self::size`]. Returns whether a file that it knew is gone.
+    pub fn list_again(&self) -> Result<bool> {
+        let files: HashMap<String, u64> = self.list("")?.into_iter().collect();
+        let mut listing = self.listing.lock();
+        let mut known = listing.iter().flat_map(HashMap::keys);
+        let has_lost = known.any(|name| !files.contains_key(name));
+        *listing = Some(files);
+        Ok(has_lost)
     }
 
     pub fn queue_write(&self, name: &str, bytes: Vec<u8>) -> Result<()> {

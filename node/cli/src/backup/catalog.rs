@@ -66,6 +66,8 @@ impl Backup {
             .retain(|(name, _)| name.as_str() == only);
         self.details.left_out.retain(|name| name.as_str() == only);
         self.details.platform_failed = false;
+        // It may be about another namespace, and reading this one finds what that lacks.
+        self.details.lacked_chunks = false;
     }
 
     /// A phrase for each part that is missing, or older than the backup.
@@ -81,6 +83,9 @@ impl Backup {
         }
         if self.details.platform_failed {
             parts.push(format!("{PLATFORM_DATABASE} is an older copy, or missing"));
+        }
+        if self.details.lacked_chunks {
+            parts.push("pieces were missing when it ended".to_owned());
         }
         parts
     }

@@ -14,6 +14,9 @@ pub struct Details {
     pub left_out: BTreeSet<Namespace>,
     /// Whether the platform's database could not be copied, so that the backup has an earlier copy or none.
     pub platform_failed: bool,
+    /// Whether a chunk was already gone when the backup ended.
+    #[serde(default)]
+    pub lacked_chunks: bool,
 }
 
 /// The details of one namespace's copy.

@@ -5,7 +5,7 @@
 
 use std::path::Path;
 
-use super::backend::Backend;
+use super::backend::{Access, Backend};
 use super::key::BackupKey;
 use super::store::{CHUNKS_DIR, DETAILS_DIR};
 use super::{BACKUPS_DIR, KEY_CHECK_FILE};
@@ -18,7 +18,7 @@ const OTHER_FILES: [&str; 2] = ["lock", "orama-backup.part"];
 const TRIED_MAX: usize = 8;
 
 /// For a command that needs existing backups. It writes nothing.
-pub fn verify(backend: &Backend, key: &BackupKey, location: &Path) -> Result<()> {
+pub fn verify(backend: &Backend, key: &BackupKey, location: &Path, access: Access) -> Result<()> {
     if let Some(sealed) = backend.read(KEY_CHECK_FILE)? {
         return verify_file(backend, key, location, &sealed);
     }
@@ -28,13 +28,21 @@ pub fn verify(backend: &Backend, key: &BackupKey, location: &Path) -> Result<()>
         let text = format!("{} has no backups", location.display());
         return Err(CliError::NotFound(text));
     }
-    verify_by_others(backend, key, location, manifests)
+    verify_by_others(backend, key, location, manifests)?;
+    if access == Access::Delete && backend.bucket().is_none() {
+        return Err(CliError::Failed(format!(
+            "{} is missing, and readers lock that file: run `orama backup`, which writes it again",
+            backend.show(KEY_CHECK_FILE)
+        )));
+    }
+    Ok(())
 }
 
 /// For a new backup. Writes the key check file if the location is empty, or has only backups with this key.
 pub fn verify_or_write(backend: &Backend, key: &BackupKey, location: &Path) -> Result<()> {
-    if let Some(sealed) = backend.read(KEY_CHECK_FILE)? {
-        return verify_file(backend, key, location, &sealed);
+    // Some services return 403 for reading a missing object, so the listing decides.
+    if backend.has(KEY_CHECK_FILE)? {
+        return verify(backend, key, location, Access::Add);
     }
     let mut files = names(backend.list("")?);
     files.retain(|name| !OTHER_FILES.contains(&name.as_str()));

@@ -171,7 +171,7 @@ pub fn has_complete_copy(
 
 /// Describes what a backup lacks of the chunks that it refers to, which a lifecycle rule of a bucket may have deleted.
 pub fn missing_chunks(store: &Store, backup: &Backup) -> Result<Option<String>> {
-    store.forget_listing();
+    let may_have_lost_chunks = store.list_again()?;
     let mut missing = Ok(None);
     let mut walk = Walk::new(store, |reference| {
         if matches!(missing, Ok(None)) {
@@ -186,6 +186,15 @@ pub fn missing_chunks(store: &Store, backup: &Backup) -> Result<Option<String>> 
             };
         }
     });
-    walk.backup(backup);
+    if may_have_lost_chunks {
+        walk.backup(backup);
+    } else {
+        // A new copy has found or written each of its chunks.
+        for (name, chunks) in &backup.manifest.namespaces {
+            if backup.copy_of(name).copied_at != backup.manifest.begun_at {
+                walk.namespace(backup, name, chunks);
+            }
+        }
+    }
     missing
 }

@@ -18,6 +18,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::backend::{Access, Backend};
+use super::bucket::Bucket;
 use super::details::Details;
 use super::key::BackupKey;
 use super::window::Window;
@@ -65,7 +66,7 @@ impl Store {
     /// When there are no backups, or they were encrypted with a different key.
     pub fn open(location: &Path, key: BackupKey, access: Access) -> Result<Self> {
         let backend = Backend::open(location, access)?;
-        key_check::verify(&backend, &key, location)?;
+        key_check::verify(&backend, &key, location, access)?;
         Ok(Self { backend, key })
     }
 
@@ -184,11 +185,10 @@ impl Store {
         })
     }
 
-    /// Makes [`Self::has`] notice what others have deleted since this command began.
-    pub fn forget_listing(&self) {
-        if let Some(bucket) = self.backend.bucket() {
-            bucket.forget_listing();
-        }
+    /// Makes [`Self::has`] notice what others have deleted since this command began. Returns false if that is certainly
+    /// nothing.
+    pub fn list_again(&self) -> Result<bool> {
+        self.backend.bucket().map_or(Ok(true), Bucket::list_again)
     }
 
     /// Writes a record as chunks.

@@ -48,13 +48,16 @@ pub async fn run(
     backup.manifest.namespaces.sort_unstable();
     backup.manifest.ended_at = Timestamp::now();
     let missing = missing_chunks(store, &backup)?;
+    if let Some(missing) = &missing {
+        backup.details.lacked_chunks = true;
+        app.out.warn(format_args!(
+            "{missing}. Check that no lifecycle rule deletes pieces, and back up again"
+        ));
+    }
     let name = store.publish(&backup.manifest, &backup.details)?;
 
     let lost = backup.lost_items();
     let mut gaps = backup.outdated_parts();
-    gaps.extend(missing.map(|missing| {
-        format!("{missing}. Check that nothing else deletes files there, such as a lifecycle rule, and back up again")
-    }));
     if !lost.is_empty() {
         gaps.push(format!(
             "the cluster could not read {} file(s) or module(s)",
@@ -71,7 +74,7 @@ pub async fn run(
     }
     let count = backup.manifest.namespaces.len();
     let mut json = serde_json::json!({
-        "backup": name, "namespaces": count, "failed": failed, "lost": lost,
+        "backup": name, "namespaces": count, "failed": failed, "lost": lost, "missing": missing,
         "bytes_read": copier.bytes_read, "bytes_written": copier.bytes_written,
     });
     let text = format!(

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use orama_tests::{Node, Orama};
 
-use super::mock_s3::MockS3;
+use super::mock_s3::{Fault, MockS3};
 use super::{operator, upload};
 
 const LOCATION: &str = "s3://backups/orama";
@@ -48,7 +48,10 @@ async fn without_the_key_check_file_the_other_files_check_the_key() {
         assert!(refused.stderr.contains(why), "{refused:?}");
         assert!(!has_key_check());
     };
+    // Some services refuse to read a missing object.
+    s3.fail(|line| (line == "GET /backups/orama/orama-backup").then_some(Fault::Status(403)));
     orama.ok(&BACKUP).await;
+    s3.fail(|_| None);
 
     expire(KEY_CHECK);
     assert_eq!(orama.json(&VERIFY).await["backups"], 1);
@@ -88,6 +91,8 @@ async fn a_backup_is_partial_if_a_piece_expires_while_it_runs() {
         partial.stderr.contains("is missing") && partial.stderr.contains("old.bin"),
         "{partial:?}"
     );
+    let listed = orama.ok(&["backup", "list", LOCATION]).await;
+    assert!(listed.contains("when it ended"), "{listed:?}");
     orama.ok(&BACKUP).await;
     assert_eq!(orama.json(&VERIFY).await["backups"], 3);
 }
@@ -122,4 +127,24 @@ async fn requests_for_small_files_overlap_within_a_bound() {
     orama.ok(&BACKUP).await;
     assert_overlaps(&["backup", "prune", LOCATION, "--keep", "1"]).await;
     assert!(s3.with_objects(|all| all.len()) < FILES / 4);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_directory_without_the_key_check_file_is_read_but_not_pruned() {
+    let node = Node::start().await;
+    node.tenant("shop").await;
+    let orama = operator(&node);
+    let dir = node.scratch().join("backups");
+    let location = dir.to_str().unwrap();
+    orama.ok(&["backup", location]).await;
+    std::fs::remove_file(dir.join("orama-backup")).unwrap();
+    orama.ok(&["backup", "verify", location]).await;
+    let prune = ["backup", "prune", location, "--keep", "1"];
+    let refused = orama.run(&prune).await.expect_code(1);
+    assert!(
+        refused.stderr.contains("readers lock that file"),
+        "{refused:?}"
+    );
+    orama.ok(&["backup", location]).await;
+    orama.ok(&prune).await;
 }
