@@ -1,12 +1,12 @@
 //! Measures the databases, files and modules that each namespace stores.
 
 use std::collections::{BTreeMap, HashMap};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use futures::StreamExt;
-use orama_cluster::Cluster;
+use orama_cluster::{Cluster, SqlQuery};
 use orama_proto::quotas::Limit;
-use orama_proto::sql::DatabaseId;
+use orama_proto::sql::{DatabaseId, ReadOptions};
 use orama_proto::{GroupId, Namespace, RequestId};
 
 use crate::database::SqlCaller;
@@ -15,6 +15,8 @@ use crate::storage::Storage;
 
 /// How long a node may take to report the sizes of its databases.
 pub(crate) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+/// The share of its limit from which a database is opened to count its pages.
+const NEAR_LIMIT: f64 = 0.75;
 /// The number of namespaces that are measured concurrently.
 const CONCURRENCY: usize = 16;
 
@@ -32,17 +34,15 @@ impl NamespaceSize {
     }
 }
 
-/// The size limits in force for a namespace.
-pub(crate) struct SizeLimits {
-    pub(crate) database_bytes: u64,
-    pub(crate) file_bytes: u64,
+/// The shares that a namespace uses of its size limits in force.
+pub(crate) struct Fullness {
+    pub(crate) database: f64,
+    pub(crate) files: f64,
 }
 
-impl SizeLimits {
-    /// The larger of the two shares in use.
-    pub(crate) fn used_by(&self, size: &NamespaceSize) -> f64 {
-        let database = size.database_bytes as f64 / self.database_bytes as f64;
-        database.max(size.file_bytes as f64 / self.file_bytes as f64)
+impl Fullness {
+    pub(crate) fn highest(&self) -> f64 {
+        self.database.max(self.files)
     }
 }
 
@@ -56,12 +56,42 @@ pub(crate) struct StorageUsage {
 }
 
 impl StorageUsage {
-    pub(crate) fn limits(&self, namespace: &Namespace) -> SizeLimits {
-        let limit = |limit, ceiling| self.meta.size_limit(namespace, limit, ceiling);
-        SizeLimits {
-            database_bytes: limit(Limit::DatabaseBytes, self.database_max_bytes),
-            file_bytes: limit(Limit::FileBytes, self.storage.max_bytes()),
+    pub(crate) async fn fullness(&self, size: &NamespaceSize) -> Fullness {
+        let share = |bytes: u64, limit, ceiling| {
+            let limit = self.meta.size_limit(&size.id.namespace, limit, ceiling);
+            bytes as f64 / limit.max(1) as f64
+        };
+        let of_database = |bytes| share(bytes, Limit::DatabaseBytes, self.database_max_bytes);
+        let mut database = of_database(size.database_bytes);
+        // The size of the files is an upper bound, which stays if the database does not respond.
+        if database > NEAR_LIMIT
+            && let Some(bytes) = self.bytes_in_use(&size.id).await
+        {
+            database = of_database(bytes);
         }
+        Fullness {
+            database,
+            files: share(size.file_bytes, Limit::FileBytes, self.storage.max_bytes()),
+        }
+    }
+
+    /// What counts toward a database's limit: neither free pages nor the write-ahead log.
+    async fn bytes_in_use(&self, id: &DatabaseId) -> Option<u64> {
+        let pragmas = ["page_count", "freelist_count", "page_size"];
+        let queries = pragmas.map(|name| SqlQuery {
+            sql: format!("PRAGMA {name}"),
+            args: Vec::new(),
+        });
+        let deadline = Instant::now() + RESPONSE_TIMEOUT;
+        let data = self.cluster.data();
+        let response = data.query(id, queries.into(), ReadOptions::default(), deadline);
+        let results = response.await.ok()?.results;
+        let value = |at: usize| {
+            let rows = results.get(at)?.as_ref().ok()?;
+            let rows: serde_json::Value = serde_json::from_slice(&rows.json).ok()?;
+            rows[0][pragmas[at]].as_u64()
+        };
+        Some(value(0)?.saturating_sub(value(1)?) * value(2)?)
     }
 
     /// The size of each namespace, and of the platform's database. Unreachable data counts as 0.

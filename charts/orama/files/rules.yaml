@@ -485,15 +485,17 @@ groups:
           description: >-
             Above the limit, requests get 429 and events wait. Check the tenants dashboard, and raise the limit
             with `orama namespace limits` if the load is legitimate.
-      # Nodes before 0.3.22 report only the limits that an operator has set, in orama_namespace_limit.
+      # The second part is for nodes before 0.3.22, which report only the limits that an operator has set.
       - alert: OramaTenantStorageNearLimit
         expr: >-
-          max by (cluster_id, namespace, kind) (orama_namespace_storage_bytes
+          (max by (cluster_id, namespace, kind) (orama_namespace_storage_ratio
           * on (instance) group_left (cluster_id) orama:member)
-          / min by (cluster_id, namespace, kind) ((orama_namespace_storage_limit_bytes
-          or label_replace(orama_namespace_limit{limit="database_bytes"}, "kind", "database", "", "")
+          or max by (cluster_id, namespace, kind) (orama_namespace_storage_bytes
+          * on (instance) group_left (cluster_id) orama:member)
+          / max by (cluster_id, namespace, kind) ((
+          label_replace(orama_namespace_limit{limit="database_bytes"}, "kind", "database", "", "")
           or label_replace(orama_namespace_limit{limit="file_bytes"}, "kind", "files", "", ""))
-          * on (instance) group_left (cluster_id) orama:member) > 0.9
+          * on (instance) group_left (cluster_id) orama:member)) > 0.9
         for: 15m
         labels: {severity: ticket, tenant: "{{ $labels.namespace }}"}
         annotations:

@@ -148,7 +148,7 @@ const TENANT_METRICS: [&str; 7] = [
     "orama_namespace_limit_used",
     "orama_namespace_limited_total",
     "orama_namespace_storage_bytes",
-    "orama_namespace_storage_limit_bytes",
+    "orama_namespace_storage_ratio",
     "orama_namespace_suspended",
 ];
 

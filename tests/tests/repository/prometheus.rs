@@ -184,7 +184,8 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
     );
     blog.deploy(Deploy::new("fails", &fails)).await;
     shop.deploy(Deploy::new("echo", &guests::echo())).await;
-    Database::for_tenant(&shop)
+    let full = node.tenant("full").await;
+    Database::for_tenant(&full)
         // Near the node's limit, since the namespace has no size limit of its own.
         .exec("CREATE TABLE t AS SELECT zeroblob(970000)", vec![])
         .await
@@ -238,6 +239,11 @@ async fn a_flooding_tenant_fills_the_panels_and_raises_the_alerts() {
             .queries()[0];
         let busiest = prometheus.query(first).await;
         assert_eq!(busiest[0]["metric"]["namespace"], "shop", "{busiest:?}");
+        // Deleted rows leave the file as large as it was.
+        let full = Database::for_tenant(&full);
+        full.exec("DELETE FROM t", vec![]).await.done();
+        let alerts = r#"count(ALERTS{alertname="OramaTenantStorageNearLimit"}) or vector(0)"#;
+        await_value(&prometheus, alerts, "0").await;
     };
     tokio::select! {
         () = load => {}

@@ -1,6 +1,6 @@
 //! Metrics of usage and of the platform's database.
 
-use prometheus::{IntCounter, IntGauge, IntGaugeVec};
+use prometheus::{GaugeVec, IntCounter, IntGauge, IntGaugeVec};
 
 orama_proto::metrics! {
     pub(super) struct Metrics {
@@ -12,10 +12,10 @@ orama_proto::metrics! {
         pub(super) rows: IntGauge("orama_usage_rows"),
         /// Size of the database with usage and the audit log. One node of the cluster reports it, the others 0.
         pub(super) database_bytes: IntGauge("orama_platform_database_bytes"),
-        /// Storage of the 100 largest namespaces and of up to 100 more that are near a size limit, without replicas. One
-        /// node of the cluster reports it.
+        /// Storage of the 100 largest namespaces, without replicas. One node of the cluster reports it.
         pub(super) storage: IntGaugeVec("orama_namespace_storage_bytes", &["namespace", "kind"]),
-        /// The size limits in force for the same namespaces: their own, the default or the node's setting.
-        pub(super) storage_limit: IntGaugeVec("orama_namespace_storage_limit_bytes", &["namespace", "kind"]),
+        /// The share in use of the size limit in force, for the 100 fullest namespaces. Near the limit, it leaves out a
+        /// database's free pages and write-ahead log. One node of the cluster reports it.
+        pub(super) storage_ratio: GaugeVec("orama_namespace_storage_ratio", &["namespace", "kind"]),
     }
 }

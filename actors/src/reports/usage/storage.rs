@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use orama_proto::api::usage::Month;
 use orama_proto::sql::{DatabaseId, SqlError};
 use orama_proto::{RequestId, Timestamp};
-use prometheus::IntGaugeVec;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -22,8 +21,6 @@ use crate::reports::storage_usage::{NamespaceSize, StorageUsage};
 const TICK: Duration = Duration::from_secs(2);
 const SAMPLE_INTERVAL_MAX: Duration = Duration::from_secs(300);
 const NAMESPACES_IN_METRICS: usize = 100;
-/// The share of a size limit from which a small namespace is in the metrics too.
-const NEAR_LIMIT: f64 = 0.75;
 const BATCH_ROWS: usize = 1_000;
 
 /// Extends the rows that end in the previous hour and have the same sizes. `CROSS JOIN` avoids a scan of the month.
@@ -67,7 +64,7 @@ impl Usage {
                 // Samples are frequent at first, so that a new cluster has metrics soon.
                 due = Instant::now() + (leading_since.elapsed() / 2).min(SAMPLE_INTERVAL_MAX);
             }
-            self.export(&[], &storage_usage);
+            self.export(&[], &storage_usage).await;
             self.metrics.rows.set(0);
             self.metrics.database_bytes.set(0);
         }
@@ -85,7 +82,7 @@ impl Usage {
         self.metrics
             .database_bytes
             .set(platform_bytes.cast_signed());
-        self.export(&sizes, storage_usage);
+        self.export(&sizes, storage_usage).await;
         let hour = current_hour();
         if progress.hour != hour {
             *progress = Progress {
@@ -110,31 +107,34 @@ impl Usage {
     }
 
     /// `sizes` has the largest first.
-    fn export(&self, sizes: &[NamespaceSize], storage_usage: &StorageUsage) {
-        let with_limits = sizes
-            .iter()
-            .map(|size| (size, storage_usage.limits(&size.id.namespace)));
-        let mut shown = Vec::from_iter(with_limits);
-        let mut smaller = shown.split_off(NAMESPACES_IN_METRICS.min(shown.len()));
-        smaller.retain(|(size, limits)| limits.used_by(size) > NEAR_LIMIT);
-        smaller.sort_by(|a, b| b.1.used_by(b.0).total_cmp(&a.1.used_by(a.0)));
-        shown.extend(smaller.into_iter().take(NAMESPACES_IN_METRICS));
-        self.metrics.storage.reset();
-        self.metrics.storage_limit.reset();
-        for (size, limits) in shown {
-            for (kind, bytes, limit) in [
-                ("database", size.database_bytes, Some(limits.database_bytes)),
-                ("files", size.file_bytes, Some(limits.file_bytes)),
-                ("modules", size.module_bytes, None),
+    async fn export(&self, sizes: &[NamespaceSize], storage_usage: &StorageUsage) {
+        let mut fullest = Vec::new();
+        for size in sizes {
+            fullest.push((
+                size.id.namespace.as_str(),
+                storage_usage.fullness(size).await,
+            ));
+        }
+        fullest.sort_by(|(_, a), (_, b)| b.highest().total_cmp(&a.highest()));
+        let ratios = &self.metrics.storage_ratio;
+        ratios.reset();
+        for (name, fullness) in fullest.into_iter().take(NAMESPACES_IN_METRICS) {
+            for (kind, ratio) in [("database", fullness.database), ("files", fullness.files)] {
+                ratios.with_label_values(&[name, kind]).set(ratio);
+            }
+        }
+        let gauges = &self.metrics.storage;
+        gauges.reset();
+        for size in sizes.iter().take(NAMESPACES_IN_METRICS) {
+            let name = size.id.namespace.as_str();
+            for (kind, bytes) in [
+                ("database", size.database_bytes),
+                ("files", size.file_bytes),
+                ("modules", size.module_bytes),
             ] {
-                let set = |gauges: &IntGaugeVec, bytes: u64| {
-                    let gauge = gauges.with_label_values(&[size.id.namespace.as_str(), kind]);
-                    gauge.set(i64::try_from(bytes).unwrap_or(i64::MAX));
-                };
-                set(&self.metrics.storage, bytes);
-                if let Some(limit) = limit {
-                    set(&self.metrics.storage_limit, limit);
-                }
+                gauges
+                    .with_label_values(&[name, kind])
+                    .set(bytes.cast_signed());
             }
         }
     }
