@@ -16,7 +16,8 @@ export KUBECONFIG=/dev/null
 "$helm" lint --strict --quiet "$chart"
 python3 -B deploy/check_chart.py "$helm" "$chart"
 
-"$helm" template test "$chart" --show-only templates/monitoring.yaml \
+"$helm" template test "$chart" --namespace apps --show-only templates/monitoring.yaml \
+    --set workers.enabled=true,workers.autoscaling.minReplicas=2,service.workersOnly=true \
     --set metrics.rules.enabled=true,metrics.rules.alertLabels.namespace=apps | sed '1,/^spec:/d' >"$scratch/rendered.yaml"
 
 cd deploy/prometheus

@@ -32,6 +32,11 @@ metadata:
 spec:
   {{- $hours := int .Values.backup.alertAfterHours }}
   {{- $rules := .Files.Get "files/rules.yaml" | replace "> 26 * 3600" (printf "> %d * 3600" $hours) }}
+  {{- if .Values.service.workersOnly }}
+  {{- $members := printf `namespace=%q,pod=~"%s-[0-9]+"` .Release.Namespace $name }}
+  {{- $group := .Files.Get "files/workers-only-rules.yaml" | replace "MEMBERS" $members | fromYaml }}
+  {{- $rules = printf "%s\n  - %s" $rules (toYaml $group | indent 4 | trim) }}
+  {{- end }}
   {{- with .Values.metrics.rules.docsUrl }}
   {{- $rules = replace "runbook_url: docs/" (printf "runbook_url: %s/" (trimSuffix "/" .)) $rules }}
   {{- end }}
