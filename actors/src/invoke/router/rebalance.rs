@@ -8,6 +8,8 @@ pub(super) const BUSY_PERCENT: u32 = 70;
 const MUCH_LESS_PERCENT: u32 = 60;
 /// The number of report rounds (2 s) that the imbalance must last.
 const SUSTAINED_ROUNDS: u32 = 8;
+/// A round in which invocations have yielded counts this often, because their clients are already being slowed down.
+const YIELDED_ROUND_WEIGHT: u32 = 3;
 /// Connections that are closed in one round: 20 a second.
 const CLOSED_PER_ROUND: u32 = 5;
 
@@ -30,10 +32,13 @@ impl Rebalancer {
         let local_percent = u32::from(local_percent);
         let is_much_less_busy =
             |peer: u8| u32::from(peer) * 100 < local_percent * MUCH_LESS_PERCENT;
-        let rounds = if local_percent >= BUSY_PERCENT
-            && (has_yielded || lowest_peer_percent.is_some_and(is_much_less_busy))
-        {
-            self.busier_rounds.load(Ordering::Relaxed).saturating_add(1)
+        let earlier = self.busier_rounds.load(Ordering::Relaxed);
+        let rounds = if local_percent < BUSY_PERCENT {
+            0
+        } else if has_yielded {
+            earlier.saturating_add(YIELDED_ROUND_WEIGHT)
+        } else if lowest_peer_percent.is_some_and(is_much_less_busy) {
+            earlier.saturating_add(1)
         } else {
             0
         };
@@ -81,7 +86,7 @@ mod tests {
     #[test]
     fn a_member_that_keeps_yielding_closes_although_its_peers_are_busy() {
         let member = Rebalancer::default();
-        for _ in 0..=SUSTAINED_ROUNDS {
+        for _ in 0..3 {
             assert!(!member.take());
             member.round(85, Some(95), true);
         }

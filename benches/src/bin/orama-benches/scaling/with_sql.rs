@@ -21,7 +21,7 @@ const MEMBERS: usize = 3;
 const WORKERS_MAX: usize = 6;
 const CONNECTIONS_PER_NODE: usize = 24;
 /// Long enough for connections to move.
-const WARM_UP: Duration = Duration::from_secs(6);
+const WARM_UP: Duration = Duration::from_secs(10);
 
 struct Measured {
     per_second: f64,
