@@ -435,7 +435,7 @@ groups:
         for: 10m
         labels: {severity: ticket}
         annotations:
-          runbook_url: docs/operations/single-node.md#out-of-memory
+          runbook_url: docs/reference/memory.md#out-of-memory
           summary: "{{ $labels.instance }} is out of memory for functions"
           description: >-
             Invocations are rejected or aborted for lack of memory. If `orama_memory_reserved_bytes` is near
@@ -638,7 +638,7 @@ groups:
         for: 15m
         labels: {severity: ticket}
         annotations:
-          runbook_url: docs/operations/single-node.md#waiting-instances
+          runbook_url: docs/reference/memory.md#waiting-instances
           summary: "{{ $labels.instance }} has no memory for more streams and sockets"
           description: >-
             The idle connections of a namespace have used up their share. Add nodes or memory.
