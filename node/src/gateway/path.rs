@@ -35,7 +35,7 @@ pub(crate) fn decode(text: &str, plus_is_space: bool) -> Result<Cow<'_, str>, Ap
         .map_err(|_| invalid())
 }
 
-/// The first value of a parameter of the query.
+/// The first value of a parameter of the query. Handlers use their route's declarations instead.
 ///
 /// # Errors
 /// 400 for a broken escape.
@@ -47,32 +47,6 @@ pub(crate) fn query<'a>(query: &'a str, name: &str) -> Result<Option<Cow<'a, str
         }
     }
     Ok(None)
-}
-
-/// A parameter of the query that is 1 or 0. Without a value it is 1.
-///
-/// # Errors
-/// 400 for anything else.
-pub(crate) fn flag(text: &str, name: &str) -> Result<bool, ApiError> {
-    match query(text, name)?.as_deref() {
-        None | Some("0" | "false") => Ok(false),
-        Some("1" | "true" | "") => Ok(true),
-        Some(_) => Err(ApiError::validation(format!("{name} must be 1 or 0"))),
-    }
-}
-
-/// A parameter of the query that is a whole number.
-///
-/// # Errors
-/// 400 for anything else.
-pub(crate) fn number(text: &str, name: &str) -> Result<Option<u64>, ApiError> {
-    let Some(value) = query(text, name)? else {
-        return Ok(None);
-    };
-    let is_digits = value.bytes().all(|byte| byte.is_ascii_digit());
-    let number = value.parse().ok().filter(|_| is_digits);
-    let invalid = || ApiError::validation(format!("{name} must be a whole number"));
-    number.ok_or_else(invalid).map(Some)
 }
 
 /// A function, or one version of it, in a path.

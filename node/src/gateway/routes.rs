@@ -12,6 +12,7 @@ pub(super) mod openapi;
 #[cfg(test)]
 mod page;
 mod parameter;
+pub(super) mod value_types;
 
 use actix_web::http::Method;
 use futures::future::LocalBoxFuture;
@@ -24,7 +25,7 @@ pub(crate) use super::policy::Policy;
 use super::respond::HttpResult;
 use contents::Content;
 pub(crate) use find::{RouteMatch, Table};
-pub(crate) use parameter::{Parameter, flag, header, integer, query};
+pub(crate) use parameter::{Header, Parameters, Query, header, query};
 
 /// Responds to an authorized request.
 pub(crate) type Handler = fn(&Api, Call) -> LocalBoxFuture<'_, HttpResult>;
@@ -50,7 +51,7 @@ pub(crate) struct Route {
     /// A sentence for the reference.
     summary: &'static str,
     /// Parameters besides those in the path.
-    parameters: &'static [Parameter],
+    parameters: Parameters,
     body: Option<Content>,
     /// The successful responses by status. All others have the error envelope.
     responses: &'static [(u16, Content)],
@@ -183,7 +184,7 @@ impl RouteBuilder {
         self.0.is_strict = true;
         self
     }
-    pub(crate) const fn with(mut self, parameters: &'static [Parameter]) -> Self {
+    pub(crate) const fn with(mut self, parameters: Parameters) -> Self {
         self.0.parameters = parameters;
         self
     }

@@ -214,7 +214,7 @@ async fn audit_log_is_tenant_scoped_escaped_and_samples_auth_failures() {
         (&blog, "namespace=shop", ErrorCode::Forbidden),
         (&shop, "action=secret.steal", ErrorCode::ValidationFailed),
         (&shop, "since=fortnight", ErrorCode::ValidationFailed),
-        (&shop, "limit=0", ErrorCode::ValidationFailed),
+        (&shop, "limit=-1", ErrorCode::ValidationFailed),
         (&shop, "actor=ci", ErrorCode::ValidationFailed),
     ] {
         let reply = caller.get(&format!("/v1/audit?{query}")).await;

@@ -156,8 +156,14 @@ async fn files_by_name(shop: &Tenant) {
             .await;
         assert_eq!(page.expect(200).json()["count"], count);
     }
-    let empty = shop.get("/v1/storage/files?prefix=&limit=0").await;
-    empty.expect_error(ErrorCode::ValidationFailed, &["limit"]);
+    for (limit, count) in [(0, 1), (1_001, 4)] {
+        let page = shop
+            .get(&format!("/v1/storage/files?prefix=&limit={limit}"))
+            .await;
+        assert_eq!(page.expect(200).json()["count"], count);
+    }
+    let invalid = shop.get("/v1/storage/files?prefix=&limit=few").await;
+    invalid.expect_error(ErrorCode::ValidationFailed, &["limit"]);
 }
 
 async fn warnings(node: &Node) {

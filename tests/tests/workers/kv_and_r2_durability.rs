@@ -144,7 +144,7 @@ async fn generated_listings_match_a_model() {
     for invalid in [
         "",
         "store=data",
-        "store=kv:a&limit=1001",
+        "store=kv:a&limit=-1",
         "store=kv:a&cursor=*",
     ] {
         shop.get(&format!("/v1/objects/keys?{invalid}"))

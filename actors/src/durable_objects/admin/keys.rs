@@ -8,7 +8,7 @@ use orama_proto::api::durable_objects::{DurableKey, DurableKeyPage, DurableValue
 use orama_proto::durable_objects::ObjectKey;
 use serde::de::IgnoredAny;
 
-use super::{ObjectAdmin, graph, page_size};
+use super::{ObjectAdmin, graph};
 use crate::database::api_error;
 use crate::durable_objects::store::KeyRange;
 
@@ -22,9 +22,8 @@ impl ObjectAdmin<'_> {
         key: ObjectKey,
         prefix: &str,
         after: Option<&str>,
-        limit: Option<u64>,
+        limit: usize,
     ) -> Result<DurableKeyPage, ApiError> {
-        let limit = page_size(limit)?;
         let cursor = URL_SAFE_NO_PAD
             .decode(after.unwrap_or_default())
             .map_err(|_| ApiError::validation("after is not a cursor of keys"))?;

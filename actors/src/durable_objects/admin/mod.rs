@@ -26,9 +26,6 @@ pub use archive::IMPORT_MEMORY_BYTES;
 pub(super) use export::EXPORTS_PER_NAMESPACE;
 pub use export::ObjectExport;
 
-const PAGE_SIZE_DEFAULT: usize = 100;
-const PAGE_SIZE_MAX: usize = 1000;
-
 /// A class, by its current name or a former one.
 pub struct ClassName {
     pub function: FunctionName,
@@ -103,9 +100,8 @@ impl<'a> ObjectAdmin<'a> {
         name: &ClassName,
         filter: ObjectFilter,
         after: Option<ObjectId>,
-        limit: Option<u64>,
+        limit: usize,
     ) -> Result<DurableObjectPage, ApiError> {
-        let limit = page_size(limit)?;
         let class = self.class(name).await?;
         let store = &self.objects.store;
         let failures_min = match filter {
@@ -259,10 +255,4 @@ fn describe_object(object: ObjectSummary) -> DurableObjectInfo {
         alarm_retry: object.due.filter(|_| failures > 0 && !is_exhausted),
         exhausted_alarm: object.alarm.filter(|_| is_exhausted),
     }
-}
-
-fn page_size(limit: Option<u64>) -> Result<usize, ApiError> {
-    let size = limit.map_or(Some(PAGE_SIZE_DEFAULT), |it| usize::try_from(it).ok());
-    size.filter(|size| (1..=PAGE_SIZE_MAX).contains(size))
-        .ok_or_else(|| ApiError::validation(format!("limit must be 1 to {PAGE_SIZE_MAX}")))
 }

@@ -27,6 +27,7 @@ pub use quantity::{Quantity, Totals};
 
 use busiest::Busiest;
 use canaries::Canaries;
+pub use history::HISTORY_MINUTES;
 use history::{Excerpt, History, MinuteRecord, Selection};
 use tally::Table;
 

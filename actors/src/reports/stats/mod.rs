@@ -12,7 +12,7 @@ use orama_cluster::{Callers, Cluster, Declined, Incoming, Lane, Service, rpc};
 use orama_proto::api::stats::{
     CanaryTraffic, ClusterStats, FunctionTraffic, NamespaceTraffic, NodeStats, Stats, TrafficPoint,
 };
-use orama_proto::{ApiError, FunctionName, Namespace, NodeId, Timestamp};
+use orama_proto::{FunctionName, Namespace, NodeId, Timestamp};
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -36,8 +36,8 @@ pub struct StatsQuery {
     pub namespace: Option<Namespace>,
     /// Only this function of the namespace.
     pub function: Option<FunctionName>,
-    /// The length of the period, which ends with the current minute. By default an hour.
-    pub minutes: Option<u64>,
+    /// The length of the period, which ends with the current minute. The nodes keep [`HISTORY_MINUTES`].
+    pub minutes: u64,
 }
 
 /// A node's response to a [`Selection`]. Both are JSON on the wire, so that they can gain fields.
@@ -181,18 +181,10 @@ impl Statistics {
     }
 
     /// Merges the samples of all nodes.
-    ///
-    /// # Errors
-    /// 400 for a period of more than an hour.
-    pub async fn gather(&self, query: StatsQuery) -> Result<ClusterStats, ApiError> {
-        let minutes = query.minutes.unwrap_or(HISTORY_MINUTES);
-        if !(1..=HISTORY_MINUTES).contains(&minutes) {
-            let text = format!("minutes must be from 1 to {HISTORY_MINUTES}");
-            return Err(ApiError::validation(text));
-        }
+    pub async fn gather(&self, query: StatsQuery) -> ClusterStats {
         let meta = self.cluster.meta();
         let now = minute_of(Timestamp::now());
-        let first = (now + 1).saturating_sub(minutes);
+        let first = (now + 1).saturating_sub(query.minutes);
         // Skip samples from before the namespace was created: they belong to a deleted namespace with the same name.
         let namespace = query.namespace.as_ref();
         let created = namespace.and_then(|it| crate::metadata::record_start::of(meta, it));
@@ -227,7 +219,7 @@ impl Statistics {
                     namespace: namespace.into(),
                     traffic: counts.into(),
                 });
-        Ok(ClusterStats {
+        ClusterStats {
             stats: Stats {
                 step_seconds: 60,
                 total: total.into(),
@@ -237,7 +229,7 @@ impl Statistics {
             },
             namespaces: namespaces.collect(),
             nodes,
-        })
+        }
     }
 }
 

@@ -1,21 +1,21 @@
 //! `GET /v1/audit`: reads the audit log.
 
-use std::borrow::Cow;
-
 use orama_actors::reports::audit::AuditQuery;
-use orama_proto::audit::{AuditPage, PAGE_DEFAULT, PAGE_MAX};
-use orama_proto::{ApiError, Namespace};
+use orama_proto::ApiError;
+use orama_proto::audit::AuditPage;
 
-use super::logs::{number, time};
+use super::parameters::audit::{
+    ACTION, AFTER, BEFORE, FAILED, LIMIT, NAMESPACE, PRINCIPAL, REQUEST_ID, RESOURCE, SINCE, UNTIL,
+};
 use super::{Api, HttpResult};
 use crate::gateway::audit::actions;
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
-use crate::gateway::{path, respond};
+use crate::gateway::respond;
 
 impl Api {
     pub(super) async fn audit_log(&self, call: &Call) -> HttpResult {
-        let mut query = parse(call.request.query_string())?;
+        let mut query = parse(call)?;
         if let Some(key_namespace) = call.principal.namespace() {
             if let Some(requested) = &query.namespace
                 && requested != key_namespace
@@ -37,38 +37,20 @@ impl Api {
     }
 }
 
-fn parse(query: &str) -> Result<AuditQuery, ApiError> {
-    // Empty filters are ignored, because clients of Orama Network may send them.
-    let text = |name| {
-        let value = path::query(query, name)?.filter(|value| !value.is_empty());
-        Ok::<_, ApiError>(value.map(Cow::into_owned))
-    };
-    let timestamp = |name| text(name)?.map(|value| time(&value, name)).transpose();
-    let limit = match text("limit")?.map(|limit| limit.parse()) {
-        None => PAGE_DEFAULT,
-        Some(Ok(limit @ 1..)) => PAGE_MAX.min(limit),
-        Some(_) => return Err(ApiError::validation("limit must be a number of at least 1")),
-    };
-    let failed = match text("result")?.as_deref() {
-        None => None,
-        Some("success") => Some(false),
-        Some("failure") => Some(true),
-        Some(_) => return Err(ApiError::validation("result must be success or failure")),
-    };
-    let namespace = text("namespace")?.map(|name| Namespace::parse(&name));
+fn parse(call: &Call) -> Result<AuditQuery, ApiError> {
     Ok(AuditQuery {
-        namespace: namespace.transpose()?,
+        namespace: call.get(&NAMESPACE)?,
         is_tenant_query: false,
-        action: text("action")?.map(known_action).transpose()?,
-        principal: text("principal")?,
-        resource: text("resource")?,
-        request_id: text("request_id")?,
-        failed,
-        since: timestamp("since")?,
-        until: timestamp("until")?,
-        before: number(query, "before")?,
-        after: number(query, "after")?,
-        limit: limit as usize,
+        action: call.get(&ACTION)?.map(known_action).transpose()?,
+        principal: call.get(&PRINCIPAL)?,
+        resource: call.get(&RESOURCE)?,
+        request_id: call.get(&REQUEST_ID)?,
+        failed: call.get(&FAILED)?,
+        since: call.get(&SINCE)?,
+        until: call.get(&UNTIL)?,
+        before: call.get(&BEFORE)?,
+        after: call.get(&AFTER)?,
+        limit: call.get(&LIMIT)?,
     })
 }
 

@@ -25,6 +25,7 @@ use serde::de::DeserializeOwned;
 use super::admin::message;
 use super::database::database_file;
 use super::older_clis::is_cli_before;
+use super::parameters::backup::{DEFAULT_LIMITS, LOST_MODULES, UNLESS_VERSION};
 use super::{Api, HttpResult};
 use crate::gateway::credential::forbidden;
 use crate::gateway::headers::{ORAMA_BACKUP_KEY, ORAMA_DATABASE_VERSION};
@@ -77,7 +78,7 @@ impl Api {
         let admin = self.platform.admin();
         // The version comes first. If it is the same at the next backup, so was the database in between.
         let version = admin.database_version(caller).await?;
-        let known = path::query(call.request.query_string(), "unless_version")?;
+        let known = call.get(&UNLESS_VERSION)?;
         let mut response = if known.as_deref() == Some(&version) {
             octets(Bytes::new())
         } else {
@@ -143,10 +144,9 @@ impl Api {
             .await?;
         let record: NamespaceRecord = decode(&body)?;
         check_cli_restores_all(&call, &record)?;
-        let query = call.request.query_string();
         let options = RestoreOptions {
-            with_default_limits: path::flag(query, "default_limits")?,
-            lost_modules: path::number(query, "lost_modules")?.unwrap_or(0),
+            with_default_limits: call.get(&DEFAULT_LIMITS)?,
+            lost_modules: call.get(&LOST_MODULES)?.unwrap_or(0),
         };
         self.reauthenticate(&call).await?;
         let actor = self.actor(&call);

@@ -1,7 +1,5 @@
 //! `/v1/admin/cluster`: the members of the cluster, and operations on them.
 
-use std::borrow::Cow;
-
 use actix_web::http::StatusCode;
 use orama_actors::reports::audit::AuditScope;
 use orama_cluster::membership::Departure;
@@ -13,23 +11,23 @@ use orama_proto::limits::{DATA_GROUPS_MAX, JSON_BODY_MAX_BYTES};
 use orama_proto::{ApiError, GroupId, NodeId};
 
 use super::admin::message;
+use super::parameters::cluster::{UNDO, WITHOUT};
 use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
-use crate::gateway::path;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
 impl Api {
     pub(super) async fn cluster_status(&self, call: &Call) -> HttpResult {
         let admin = self.platform.admin();
-        match path::query(call.request.query_string(), "without")? {
+        match call.get(&WITHOUT)? {
             Some(node) => respond::ok(&admin.cluster_status_without(&node).await?),
             None => respond::ok(&admin.cluster_status().await),
         }
     }
 
     pub(super) async fn drain_node(&self, mut call: Call) -> HttpResult {
-        let undo_in_query = parse_undo(path::query(call.request.query_string(), "undo")?)?;
+        let undo_in_query = UNDO.read_if_given(call.request.query_string())?;
         let body = call.read_uncompressed(JSON_BODY_MAX_BYTES).await?;
         let request = if body.is_empty() {
             DrainRequest::default()
@@ -126,16 +124,6 @@ impl Api {
     }
 }
 
-/// Reads `?undo`, `?undo=1` or `?undo=true`, and their opposites.
-fn parse_undo(value: Option<Cow<'_, str>>) -> Result<Option<bool>, ApiError> {
-    match value.as_deref() {
-        None => Ok(None),
-        Some("" | "1" | "true") => Ok(Some(true)),
-        Some("0" | "false") => Ok(Some(false)),
-        Some(_) => Err(ApiError::validation("undo: must be 1 or 0")),
-    }
-}
-
 /// Parses a group in a path: its number, `meta`, or `data-N`.
 pub(super) fn parse_group(text: &str) -> Result<GroupId, ApiError> {
     let data_number = text.strip_prefix("data-");
@@ -225,16 +213,6 @@ mod tests {
             assert_eq!(error.code, ErrorCode::ValidationFailed, "{text}");
             assert!(error.message.starts_with("group: "), "{text}");
         }
-    }
-
-    #[test]
-    fn undo_is_accepted_as_a_query_parameter() {
-        let undo = |query: &'static str| parse_undo(path::query(query, "undo").unwrap());
-        assert_eq!(undo("").unwrap(), None);
-        assert_eq!(undo("undo").unwrap(), Some(true));
-        assert_eq!(undo("undo=1").unwrap(), Some(true));
-        assert_eq!(undo("x=2&undo=0").unwrap(), Some(false));
-        assert!(undo("undo=yes").unwrap_err().message.starts_with("undo: "));
     }
 
     #[test]

@@ -11,12 +11,15 @@ use orama_actors::durable_objects::admin::{
 };
 use orama_actors::reports::audit::AuditScope;
 use orama_proto::ApiError;
-use orama_proto::durable_objects::{ObjectId, ObjectKey};
+use orama_proto::durable_objects::ObjectKey;
 
 use super::admin::message;
 use super::database::exported_file;
+use super::parameters::durable_objects::{
+    AFTER_KEY, AFTER_OBJECT, CONFIRM, ID, LIMIT, NAME, PREFIX,
+};
 use super::{Api, HttpResult};
-use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{body, download, respond};
 
@@ -27,18 +30,11 @@ fn class_name(call: &Call) -> Result<ClassName, ApiError> {
     })
 }
 
-fn id_parameter(query: &str, name: &str) -> Result<Option<ObjectId>, ApiError> {
-    let id = path::query(query, name)?.map(|text| text.parse::<ObjectId>());
-    id.transpose()
-        .map_err(|_| ApiError::validation(format!("{name} must be 64 hexadecimal digits")))
-}
-
 /// Finds the object that a request addresses. The audit log gets its id, because a name may be personal data.
 async fn find_object(admin: &ObjectAdmin<'_>, call: &Call) -> Result<ObjectKey, ApiError> {
-    let query = call.request.query_string();
-    let address = match (id_parameter(query, "id")?, path::query(query, "name")?) {
+    let address = match (call.get(&ID)?, call.get(&NAME)?) {
         (Some(id), None) => ObjectAddress::Id(id),
-        (None, Some(name)) => ObjectAddress::Name(name.into_owned()),
+        (None, Some(name)) => ObjectAddress::Name(name),
         _ => return Err(ApiError::validation("give either id or name")),
     };
     let key = admin.find(&class_name(call)?, &address).await?;
@@ -58,18 +54,16 @@ impl Api {
     }
 
     pub(super) async fn delete_durable_class(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
         let name = class_name(call)?;
-        let is_confirmed = path::query(query, "confirm")?.is_some_and(|it| it == name.class);
+        let is_confirmed = call.get(&CONFIRM)?.is_some_and(|it| it == name.class);
         let admin = self.object_admin(call).await?;
         admin.delete_class(&name, is_confirmed).await?;
         message("Class deleted")
     }
 
     pub(super) async fn durable_objects(&self, call: &Call, filter: ObjectFilter) -> HttpResult {
-        let query = call.request.query_string();
-        let after = id_parameter(query, "after")?;
-        let limit = path::number(query, "limit")?;
+        let after = call.get(&AFTER_OBJECT)?;
+        let limit = call.get(&LIMIT)?;
         let admin = self.object_admin(call).await?;
         respond::ok(&admin.list(&class_name(call)?, filter, after, limit).await?)
     }
@@ -88,10 +82,9 @@ impl Api {
     }
 
     pub(super) async fn durable_object_keys(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
-        let prefix = path::query(query, "prefix")?.unwrap_or_default();
-        let after = path::query(query, "after")?;
-        let limit = path::number(query, "limit")?;
+        let prefix = call.get(&PREFIX)?.unwrap_or_default();
+        let after = call.get(&AFTER_KEY)?;
+        let limit = call.get(&LIMIT)?;
         let admin = self.object_admin(call).await?;
         let key = find_object(&admin, call).await?;
         respond::ok(&admin.keys(key, &prefix, after.as_deref(), limit).await?)
@@ -116,12 +109,11 @@ impl Api {
     }
 
     async fn import_from(&self, call: &Call, payload: &mut Payload) -> HttpResult {
-        let query = call.request.query_string();
         let headers = call.request.headers();
         body::reject_encoding(headers)?;
         let admin = self.object_admin(call).await?;
         let key = find_object(&admin, call).await?;
-        let name = path::query(query, "name")?.map(String::from);
+        let name = call.get(&NAME)?;
         let limit = usize::try_from(admin.archive_max_bytes()).unwrap_or(usize::MAX);
         let archive = body::stream(headers, payload, limit, "the archive")?;
         let namespace = call.namespace()?;

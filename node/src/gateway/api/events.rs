@@ -1,7 +1,5 @@
 //! Handlers for messages, triggers, dead letters and asynchronous invocations.
 
-use std::borrow::Cow;
-
 use actix_web::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
@@ -18,10 +16,10 @@ use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, FunctionName, Scope, Topic};
 
 use super::functions::not_found;
-use super::logs::number;
+use super::parameters::events::{AFTER, ERROR, INPUT, LIMIT, SINCE, UNTIL};
 use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
-use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
@@ -29,9 +27,6 @@ use crate::gateway::respond;
 const PUBLISH_BODY_MAX_BYTES: usize = 2 * MIB;
 /// The size limit of a body with a batch.
 const BATCH_BODY_MAX_BYTES: usize = 16 * MIB;
-/// Dead letters in a page: default and maximum.
-const PAGE_SIZE_DEFAULT: u64 = 100;
-const PAGE_SIZE_MAX: u64 = 1_000;
 
 impl Api {
     pub(super) async fn publish(&self, mut call: Call) -> HttpResult {
@@ -171,7 +166,7 @@ impl Api {
     pub(super) async fn dead_letters(&self, call: &Call) -> HttpResult {
         let function = FunctionRef::without_version(call.capture(0))?;
         let namespace = call.namespace()?;
-        let (filter, page) = dead_letters_query(call.request.query_string())?;
+        let (filter, page) = dead_letters_query(call)?;
         let queue = self.platform.events().queue();
         let found = queue.dead_letters(&namespace, &function, &filter, &page);
         respond::ok(&found.await?)
@@ -284,24 +279,17 @@ fn decode_message(message: &PublishRequest) -> Result<(Topic, Bytes), ApiError> 
 }
 
 /// Parses the filter and the page of a request that lists dead letters.
-fn dead_letters_query(query: &str) -> Result<(DeadLetterChoice, DeadLetterPage), ApiError> {
-    let time = |name: &str| {
-        path::query(query, name)?
-            .map(|text| super::logs::time(&text, name))
-            .transpose()
-    };
+fn dead_letters_query(call: &Call) -> Result<(DeadLetterChoice, DeadLetterPage), ApiError> {
     let filter = DeadLetterChoice {
         event_id: None,
-        since: time("since")?,
-        until: time("until")?,
-        error: path::query(query, "error")?.map(Cow::into_owned),
+        since: call.get(&SINCE)?,
+        until: call.get(&UNTIL)?,
+        error: call.get(&ERROR)?,
     };
     let page = DeadLetterPage {
-        after: number(query, "after")?,
-        limit: number(query, "limit")?
-            .unwrap_or(PAGE_SIZE_DEFAULT)
-            .clamp(1, PAGE_SIZE_MAX),
-        with_input: path::flag(query, "input")?,
+        after: call.get(&AFTER)?,
+        limit: call.get(&LIMIT)? as u64,
+        with_input: call.get(&INPUT)?,
     };
     Ok((filter, page))
 }

@@ -6,9 +6,9 @@ use orama_proto::node_settings::Origin;
 use orama_proto::{ApiError, FunctionName};
 
 use super::Api;
+use super::parameters::functions::URLS;
 use crate::gateway::connection::Encrypted;
 use crate::gateway::console::GatewayPort;
-use crate::gateway::path;
 use crate::gateway::pipeline::{self, Call};
 
 impl Api {
@@ -19,7 +19,7 @@ impl Api {
         call: &Call,
         functions: impl IntoIterator<Item = &'a mut FunctionInfo>,
     ) -> Result<(), ApiError> {
-        if !path::flag(call.request.query_string(), "urls").unwrap_or(false) {
+        if !call.get(&URLS).unwrap_or(false) {
             return Ok(());
         }
         let listener = call.request.extensions().get::<GatewayPort>().copied();

@@ -15,9 +15,10 @@ use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::trigger::TriggerSource;
 use orama_proto::{ApiError, FunctionName};
 
+use super::parameters::functions::{ALL_VERSIONS, CALLS, DISCARD, IF_VERSION, SETTINGS, SIZES};
 use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
-use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{deploy, respond};
 
@@ -54,13 +55,13 @@ impl Api {
         let namespace = call.namespace()?;
         let meta = self.platform.meta();
         let mut functions = meta.functions(&namespace);
-        if path::flag(call.request.query_string(), "all")? {
+        if call.get(&ALL_VERSIONS)? {
             let versions = functions
                 .iter()
                 .filter_map(|it| meta.versions(&namespace, &it.name));
             functions = versions.flatten().collect();
         }
-        let ((calls, silent), (uses, _)) = if path::flag(call.request.query_string(), "calls")? {
+        let ((calls, silent), (uses, _)) = if call.get(&CALLS)? {
             let calls = self.platform.logs().calls(&namespace);
             futures::try_join!(calls, self.platform.logs().uses(&namespace))?
         } else {
@@ -85,7 +86,7 @@ impl Api {
 
     pub(super) async fn deploy(&self, mut call: Call) -> HttpResult {
         let namespace = call.namespace()?;
-        let replaces = path::number(call.request.query_string(), "if_version")?;
+        let replaces = call.get(&IF_VERSION)?;
         let form = deploy::read(&call.request, call.body.take(), &namespace, &self.uploads).await?;
         let deploy = Deploy {
             namespace,
@@ -107,7 +108,7 @@ impl Api {
 
     pub(super) async fn get_function(&self, call: &Call) -> HttpResult {
         let found = self.named_version(call).await?;
-        let settings = path::flag(call.request.query_string(), "settings")?;
+        let settings = call.get(&SETTINGS)?;
         let canary = self.platform.meta().canary(&found.namespace, &found.name);
         let mut function = FunctionInfo {
             canary_version: canary.map(|canary| canary.version),
@@ -175,9 +176,9 @@ impl Api {
             .meta()
             .versions(&call.namespace()?, &name)
             .ok_or_else(|| not_found(&name, None))?;
-        let settings = path::flag(call.request.query_string(), "settings")?;
+        let settings = call.get(&SETTINGS)?;
         let mut added_asset_bytes = BTreeMap::new();
-        if path::flag(call.request.query_string(), "sizes")? {
+        if call.get(&SIZES)? {
             let oldest_first = versions.iter().rev();
             let (numbers, archives): (Vec<_>, Vec<_>) = oldest_first
                 .filter_map(|it| Some((it.version, it.spec.options.pages?.cid)))
@@ -204,7 +205,7 @@ impl Api {
         let waiting = if enabled {
             deployer.enable(&call.request_id, &namespace, &name).await?
         } else {
-            let discard = path::flag(call.request.query_string(), "discard")?;
+            let discard = call.get(&DISCARD)?;
             deployer
                 .disable(&call.request_id, &namespace, &name, discard)
                 .await?

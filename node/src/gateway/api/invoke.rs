@@ -18,13 +18,14 @@ use orama_proto::{ApiError, Namespace, Timestamp};
 use super::function_response::completed;
 use super::invoke_input::Versions;
 use super::outcome::Tracker;
+use super::parameters::invoke::{ASYNC, NAMESPACE};
 use super::{Api, HttpResult, static_assets};
 use crate::gateway::batching::yield_to_ready_tasks;
 use crate::gateway::credential::{forbidden, strip_from_query};
 use crate::gateway::headers::{
     IDEMPOTENCY_KEY, ORAMA_AT, ORAMA_DELAY, ORAMA_INVOCATION_ID, ORAMA_KEY,
 };
-use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::request_head::Purpose;
 use crate::gateway::routes::RouteKind;
@@ -46,7 +47,7 @@ fn async_options(call: &Call) -> Result<Option<Box<InvokeOptions>>, ApiError> {
         return Ok(None);
     }
     let headers = call.request.headers();
-    if !path::flag(call.request.query_string(), "async")? {
+    if !call.get(&ASYNC)? {
         let mut names = headers.keys();
         let is_option = |name: &&HeaderName| {
             **name == ORAMA_DELAY
@@ -390,10 +391,7 @@ pub(super) fn target(call: &Call) -> Result<(Namespace, FunctionRef), ApiError> 
     }
     let function = FunctionRef::parse(call.capture(0))?;
     let implied = call.principal.namespace().or(call.host_namespace.as_ref());
-    let requested = match path::query(call.request.query_string(), "namespace")? {
-        None => None,
-        Some(text) => Some(Namespace::parse(&text)?),
-    };
+    let requested = call.get(&NAMESPACE)?;
     match (implied, requested) {
         (Some(implied), Some(requested)) if *implied != requested => Err(forbidden(
             "?namespace= names a different namespace than the credential or the host name",

@@ -9,12 +9,12 @@ use orama_proto::invocation::Principal;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{ApiError, KeyLimits, Namespace, Scope, Timestamp};
 
-use super::logs::time;
+use super::parameters::credentials::{KEY_CREATOR, KEY_NAMESPACE, KEYS_SINCE};
 use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
-use crate::gateway::{path, respond};
+use crate::gateway::respond;
 
 /// The longest TTL of an API key that expires: ten years.
 const KEY_TTL_MAX_SECS: u64 = 3650 * 24 * 60 * 60;
@@ -27,14 +27,9 @@ impl Api {
     }
 
     pub(super) async fn list_all_keys(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
-        let namespace = path::query(query, "namespace")?
-            .map(|name| Namespace::parse(&name))
-            .transpose()?;
-        let creator = path::query(query, "created_by")?;
-        let since = path::query(query, "since")?
-            .map(|text| time(&text, "since"))
-            .transpose()?;
+        let namespace = call.get(&KEY_NAMESPACE)?;
+        let creator = call.get(&KEY_CREATOR)?;
+        let since = call.get(&KEYS_SINCE)?;
         self.await_consistency(call).await?;
         let mut list = self.key_list(namespace.as_ref()).await;
         if let Some(creator) = creator.as_deref() {

@@ -6,30 +6,18 @@ use actix_web::dev::Payload;
 use futures::{StreamExt, TryStreamExt, stream};
 use orama_actors::storage::{ListObjects, PutObject, api_error};
 use orama_proto::ApiError;
-use orama_proto::api::kv_and_r2::{ObjectDeleted, Store, StoreList};
+use orama_proto::api::kv_and_r2::{ObjectDeleted, StoreList};
 use tokio::time::timeout;
 
+use super::parameters::storage::{
+    CURSOR, DELIMITER, EXPIRES, KEY, KEY_LIMIT, KEY_PREFIX, METADATA, STORE, USAGE,
+};
 use super::storage::caller;
 use super::{Api, HttpResult};
 use crate::gateway::download::Download;
 use crate::gateway::multipart::STALL_TIMEOUT;
 use crate::gateway::pipeline::Call;
-use crate::gateway::{body, path, respond};
-
-fn optional(call: &Call, name: &str) -> Result<String, ApiError> {
-    let value = path::query(call.request.query_string(), name)?;
-    Ok(value.unwrap_or_default().into_owned())
-}
-
-fn required(call: &Call, name: &str) -> Result<String, ApiError> {
-    let value = path::query(call.request.query_string(), name)?.map(String::from);
-    value.ok_or_else(|| ApiError::validation(format!("the parameter {name} is missing")))
-}
-
-fn store_parameter(call: &Call) -> Result<Store, ApiError> {
-    let store = required(call, "store")?.parse::<Store>();
-    store.map_err(|error| ApiError::validation(error.to_string()))
-}
+use crate::gateway::{body, respond};
 
 impl Api {
     pub(super) async fn list_stores(&self, call: &Call) -> HttpResult {
@@ -39,7 +27,7 @@ impl Api {
             .list_stores(caller(call, &namespace))
             .await
             .map_err(api_error)?;
-        let usage = if path::flag(call.request.query_string(), "usage")? {
+        let usage = if call.get(&USAGE)? {
             let usage = storage.store_usage(caller(call, &namespace), &stores);
             Some(usage.await.map_err(api_error)?)
         } else {
@@ -52,12 +40,12 @@ impl Api {
         let storage = self.platform.storage();
         let namespace = call.namespace()?;
         let list = ListObjects {
-            store: store_parameter(call)?,
-            prefix: optional(call, "prefix")?,
-            delimiter: optional(call, "delimiter")?,
+            store: call.get(&STORE)?,
+            prefix: call.get(&KEY_PREFIX)?.unwrap_or_default(),
+            delimiter: call.get(&DELIMITER)?.unwrap_or_default(),
             after: String::new(),
-            cursor: optional(call, "cursor")?,
-            limit: path::number(call.request.query_string(), "limit")?,
+            cursor: call.get(&CURSOR)?.unwrap_or_default(),
+            limit: Some(call.get(&KEY_LIMIT)? as u64),
         };
         let page = storage.list_objects(caller(call, &namespace), &list).await;
         respond::ok(&page.map_err(api_error)?)
@@ -66,8 +54,8 @@ impl Api {
     pub(super) async fn get_object(&self, call: &Call) -> HttpResult {
         let storage = self.platform.storage();
         let namespace = call.namespace()?;
-        let store = store_parameter(call)?;
-        let key = required(call, "key")?;
+        let store = call.get(&STORE)?;
+        let key = call.get(&KEY)?;
         let caller = caller(call, &namespace);
         let found = storage.find_object(caller, &store, &key, true).await;
         let Some((info, inline)) = found.map_err(api_error)? else {
@@ -100,10 +88,10 @@ impl Api {
         let storage = self.platform.storage();
         let namespace = call.namespace()?;
         let put = PutObject {
-            store: store_parameter(call)?,
-            key: required(call, "key")?,
-            metadata: optional(call, "metadata")?,
-            expires: path::number(call.request.query_string(), "expires")?,
+            store: call.get(&STORE)?,
+            key: call.get(&KEY)?,
+            metadata: call.get(&METADATA)?.unwrap_or_default(),
+            expires: call.get(&EXPIRES)?,
             condition: None,
             checksum: None,
         };
@@ -129,10 +117,10 @@ impl Api {
     pub(super) async fn delete_object(&self, call: &Call) -> HttpResult {
         let storage = self.platform.storage();
         let namespace = call.namespace()?;
-        let store = store_parameter(call)?;
+        let store = call.get(&STORE)?;
         // The key is left out, because it may be tenant data.
         super::audited::name_resource(&store.to_string());
-        let keys = [required(call, "key")?];
+        let keys = [call.get(&KEY)?];
         let deleted = storage.delete_objects(caller(call, &namespace), &store, &keys);
         deleted.await.map_err(api_error)?;
         let status = "ok".into();

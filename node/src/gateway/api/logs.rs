@@ -1,53 +1,46 @@
 //! Searches and deletes invocation logs.
 
-use std::ops::RangeInclusive;
-use std::time::Duration;
-
 use orama_proto::api::{LogsDeleted, LogsResponse};
 use orama_proto::http::logged_prefix;
-use orama_proto::id::trace_named;
-use orama_proto::invocation::{InvocationStatus, first_id_at};
 use orama_proto::journal::{HttpFilter, JournalQuery, JournalRange, OriginFilter};
-use orama_proto::limits::{LOGS_DEFAULT, LOGS_MAX, LOGS_TEXT_MAX_BYTES};
-use orama_proto::quantities::{parse_duration, parse_duration_with_unit};
-use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Timestamp};
+use orama_proto::{ApiError, Namespace, RequestId};
 
 use super::functions::not_found;
 use super::older_clis::replace_unknown_triggers;
+use super::parameters::FUNCTION;
+use super::parameters::logs::{
+    AFTER, ALL, BEFORE, LIMIT, METHOD, NODE, PATH, REQUEST_ID, SINCE, SLOWER_THAN, STATUS, TEXT,
+    TRACE, USER, VERSION, WASM_ONLY,
+};
 use super::{Api, HttpResult};
-use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
 
-/// The longest request or record id in a query.
-const ID_MAX_CHARS: usize = 128;
-
 impl Api {
     pub(super) async fn search_logs(&self, call: &Call) -> HttpResult {
-        let query_string = call.request.query_string();
-        let mut query = search(query_string, call.namespace()?)?;
-        query.function = function(query_string)?;
+        let mut query = search(call.request.query_string(), call.namespace()?)?;
+        query.function = call.get(&FUNCTION)?;
         let mut page = self.platform.logs().query(query).await?;
         replace_unknown_triggers(&call.request, &mut page.invocations);
         respond::ok(&page)
     }
 
     pub(super) async fn delete_logs(&self, call: &Call) -> HttpResult {
-        let query_string = call.request.query_string();
         let range = JournalRange {
             namespace: call.namespace()?,
-            function: function(query_string)?,
-            from: id_bound(query_string, "since")?,
-            before: id_bound(query_string, "before")?,
+            function: call.get(&FUNCTION)?,
+            from: call.get(&SINCE)?,
+            before: call.get(&BEFORE)?,
         };
         let is_unfiltered =
             range.function.is_none() && range.from.is_none() && range.before.is_none();
-        if is_unfiltered && !path::flag(query_string, "all")? {
+        if is_unfiltered && !call.get(&ALL)? {
             return Err(ApiError::validation(
                 "say which logs to delete with function, since or before; all=1 deletes all of the namespace",
             ));
         }
-        super::audited::name_resource(query_string);
+        super::audited::name_resource(call.request.query_string());
         let (deleted, silent) = self.platform.logs().delete(range).await?;
         respond::ok(&LogsDeleted { deleted, silent })
     }
@@ -55,10 +48,9 @@ impl Api {
     pub(super) async fn function_logs(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
         let name = FunctionRef::without_version(call.capture(0))?;
-        let query_string = call.request.query_string();
-        let mut query = search(query_string, namespace.clone())?;
+        let mut query = search(call.request.query_string(), namespace.clone())?;
         query.function = Some(name.clone());
-        let wasm_only = path::flag(query_string, "wasm_only")?;
+        let wasm_only = call.get(&WASM_ONLY)?;
         let page = self.platform.logs().query(query).await?;
         let mut invocations = page.invocations;
         replace_unknown_triggers(&call.request, &mut invocations);
@@ -93,132 +85,43 @@ impl Api {
     }
 }
 
-fn function(query: &str) -> Result<Option<FunctionName>, ApiError> {
-    let name = path::query(query, "function")?;
-    name.map(|name| FunctionRef::without_version(&name))
-        .transpose()
-}
-
 /// Parses all search parameters except `function`.
 fn search(query: &str, namespace: Namespace) -> Result<JournalQuery, ApiError> {
-    let limit = number(query, "limit")?
-        .map_or(Ok(LOGS_DEFAULT), usize::try_from)
-        .unwrap_or(LOGS_MAX)
-        .clamp(1, LOGS_MAX);
-    let mut statuses = Vec::new();
-    let mut http = HttpFilter {
-        method: path::query(query, "method")?.map(String::from),
-        path_prefix: path::query(query, "path")?.map(|path| logged_prefix(&path).to_owned()),
-        statuses: Vec::new(),
-    };
-    let names = path::query(query, "status")?;
-    for name in names.iter().flat_map(|names| names.split(',')) {
-        match name {
-            "success" => statuses.push(InvocationStatus::Success),
-            "error" => statuses.push(InvocationStatus::Error),
-            "timeout" => statuses.push(InvocationStatus::Timeout),
-            "failed" => statuses.extend([InvocationStatus::Error, InvocationStatus::Timeout]),
-            _ => http.statuses.push(http_statuses(name)?),
-        }
-    }
-    let text = path::query(query, "text")?.map(std::borrow::Cow::into_owned);
-    if let Some(text) = &text
-        && !(1..=LOGS_TEXT_MAX_BYTES).contains(&text.len())
-    {
-        return Err(ApiError::validation(format!(
-            "text must have 1 to {LOGS_TEXT_MAX_BYTES} bytes"
-        )));
-    }
-    let trace = path::query(query, "trace")?.map(|id| {
-        trace_named(&id).ok_or_else(|| {
-            ApiError::validation(
-                "trace must be the id of a request or event, a trace id of 32 digits, or a traceparent",
-            )
-        })
-    });
+    let statuses = STATUS.read(query)?.unwrap_or_default();
     Ok(JournalQuery {
-        limit,
-        after: id(query, "after")?.max(id_bound(query, "since")?),
-        before: id_bound(query, "before")?,
-        request_id: id(query, "request_id")?.map(|id| RequestId::from(id.as_str())),
-        trace: trace.transpose()?,
-        statuses,
-        version: number(query, "version")?,
-        text,
-        http,
-        slower_than: slower_than(query)?,
+        limit: LIMIT.read(query)?,
+        after: AFTER.read(query)?.max(SINCE.read(query)?),
+        before: BEFORE.read(query)?,
+        request_id: REQUEST_ID
+            .read(query)?
+            .map(|id| RequestId::from(id.as_str())),
+        trace: TRACE.read(query)?,
+        statuses: statuses.invocation,
+        version: VERSION.read(query)?,
+        text: TEXT.read(query)?,
+        http: HttpFilter {
+            method: METHOD.read(query)?,
+            path_prefix: PATH
+                .read(query)?
+                .map(|path| logged_prefix(&path).to_owned()),
+            statuses: statuses.http,
+        },
+        slower_than: SLOWER_THAN.read(query)?,
         origin: OriginFilter {
-            node: path::query(query, "node")?.map(String::from),
-            user: path::query(query, "user")?.map(String::from),
+            node: NODE.read(query)?,
+            user: USER.read(query)?,
         },
         ..JournalQuery::new(namespace)
     })
 }
 
-/// The duration needs a unit, because a bare number might be meant as seconds or as milliseconds.
-fn slower_than(query: &str) -> Result<Option<Duration>, ApiError> {
-    let invalid =
-        || ApiError::validation("slower_than must be a duration with a unit, such as 500ms or 2s");
-    let text = path::query(query, "slower_than")?;
-    text.map(|text| parse_duration_with_unit(&text).ok_or_else(invalid))
-        .transpose()
-}
-
-/// Parses a status such as `404`, or a class such as `5xx`.
-fn http_statuses(name: &str) -> Result<RangeInclusive<u16>, ApiError> {
-    match ["00", "99"].map(|digits| name.replace("xx", digits).parse::<u16>()) {
-        [Ok(first @ 100..600), Ok(last @ 100..600)] => Ok(first..=last),
-        _ => Err(ApiError::validation(
-            "status must be success, error, timeout, failed, or an HTTP status such as 404 or 5xx",
-        )),
-    }
-}
-
-pub(super) fn number(query: &str, name: &str) -> Result<Option<u64>, ApiError> {
-    let invalid = |_| ApiError::validation(format!("{name} must be a whole number"));
-    let text = path::query(query, name)?;
-    text.map(|text| text.parse().map_err(invalid)).transpose()
-}
-
-fn id(query: &str, name: &str) -> Result<Option<String>, ApiError> {
-    match path::query(query, name)? {
-        Some(text) if text.is_empty() || text.chars().count() > ID_MAX_CHARS => Err(
-            ApiError::validation(format!("{name} must have 1 to {ID_MAX_CHARS} characters")),
-        ),
-        found => Ok(found.map(std::borrow::Cow::into_owned)),
-    }
-}
-
-/// Converts a time to the lowest record id of that time. Ids sort by time, so a pagination cursor is accepted too.
-fn id_bound(query: &str, name: &str) -> Result<Option<String>, ApiError> {
-    let Some(text) = path::query(query, name)? else {
-        return Ok(None);
-    };
-    let is_id = uuid::Uuid::parse_str(&text).is_ok_and(|id| id.get_version_num() == 7);
-    if is_id && text.len() == 36 {
-        return Ok(Some(text.to_lowercase()));
-    }
-    Ok(Some(first_id_at(time(&text, name)?.0 / 1_000)))
-}
-
-/// Parses the parameter `name` as a time, a day or an age.
-pub(super) fn time(text: &str, name: &str) -> Result<Timestamp, ApiError> {
-    // An age needs a unit, because a bare number might be meant as a Unix timestamp.
-    let time = parse_duration(text).filter(|_| text.ends_with(|c: char| c.is_alphabetic()));
-    let day = || Timestamp::parse(&format!("{text}T00:00:00Z"));
-    let at = Timestamp::parse(text)
-        .or_else(day)
-        .or_else(|| time.map(Timestamp::ago));
-    at.ok_or_else(|| {
-        ApiError::validation(format!(
-            "{name} must be a time such as 2026-01-31T18:00:00Z, a day such as 2026-01-31, or an age \
-             such as 12h"
-        ))
-    })
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
+    use orama_proto::Timestamp;
+    use orama_proto::invocation::first_id_at;
+
     use super::*;
 
     fn parse(query: &str) -> Result<JournalQuery, String> {
@@ -252,8 +155,6 @@ mod tests {
         ] {
             assert!(parse(bad).is_err(), "{bad}");
         }
-        assert!(path::flag("wasm_only=1", "wasm_only").unwrap());
-        assert!(path::flag("wasm_only=yes", "wasm_only").is_err());
     }
 
     #[test]
@@ -265,11 +166,7 @@ mod tests {
 
     #[test]
     fn times_are_converted_to_record_id_bounds() {
-        let at = |text: &str| {
-            id_bound(&format!("since={text}"), "since")
-                .unwrap()
-                .unwrap()
-        };
+        let at = |text: &str| SINCE.read(&format!("since={text}")).unwrap().unwrap();
         let day = first_id_at(1_769_817_600_000);
         assert_eq!(at("2026-01-31"), day);
         assert_eq!(at("2026-01-31T00:00:00Z"), day);

@@ -27,6 +27,7 @@ mod logs;
 mod older_clis;
 mod operators;
 mod outcome;
+mod parameters;
 mod public_files;
 mod push;
 mod quotas;

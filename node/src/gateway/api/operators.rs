@@ -7,11 +7,11 @@ use orama_proto::api::operators::{
 use orama_proto::{ApiError, Timestamp};
 
 use super::keys::may_have_created;
-use super::logs::time;
+use super::parameters::credentials::{OPERATOR_CREATOR, OPERATORS_SINCE};
 use super::{Api, HttpResult};
 use crate::gateway::credential::unauthorized;
 use crate::gateway::pipeline::Call;
-use crate::gateway::{path, respond};
+use crate::gateway::respond;
 
 impl Api {
     pub(super) async fn create_operator(&self, mut call: Call) -> HttpResult {
@@ -27,11 +27,8 @@ impl Api {
     }
 
     pub(super) async fn list_operators(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
-        let created_by = path::query(query, "created_by")?;
-        let since = path::query(query, "since")?
-            .map(|text| time(&text, "since"))
-            .transpose()?;
+        let created_by = call.get(&OPERATOR_CREATOR)?;
+        let since = call.get(&OPERATORS_SINCE)?;
         self.await_consistency(call).await?;
         let records = self.platform.meta().operators();
         let created_by = created_by.as_deref();

@@ -8,11 +8,12 @@ use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::limits::JSON_BODY_MAX_BYTES;
 use orama_proto::{Namespace, Timestamp};
 
+use super::parameters::storage::{MEDIA_TYPE, SIGNATURE, UNTIL};
 use super::storage::{caller, file_response};
 use super::{Api, HttpResult};
 use crate::gateway::body::parse_json;
 use crate::gateway::pipeline::Call;
-use crate::gateway::{download, path, respond};
+use crate::gateway::{download, respond};
 
 impl Api {
     pub(super) async fn file_url(&self, mut call: Call) -> HttpResult {
@@ -29,10 +30,9 @@ impl Api {
     pub(super) async fn public_file(&self, call: &Call) -> HttpResult {
         let namespace = Namespace::parse(call.capture(0))?;
         let cid = call.capture(1);
-        let query = call.request.query_string();
-        let content_type = path::query(query, "type")?.unwrap_or_default();
-        let signature = path::query(query, "signature")?.unwrap_or_default();
-        let until = path::number(query, "until")?;
+        let content_type = call.get(&MEDIA_TYPE)?.unwrap_or_default();
+        let signature = call.get(&SIGNATURE)?.unwrap_or_default();
+        let until = call.get(&UNTIL)?;
         let url = PublicUrl {
             namespace: &namespace,
             cid,

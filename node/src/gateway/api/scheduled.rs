@@ -10,11 +10,13 @@ use orama_proto::journal::JournalQuery;
 use orama_proto::{ApiError, FunctionName, Namespace, RequestId, Scope, Timestamp};
 use serde_json::json;
 
+use super::parameters::FUNCTION;
 use super::{Api, HttpResult};
 use crate::gateway::credential::forbidden;
-use crate::gateway::path::{self, FunctionRef};
 use crate::gateway::pipeline::{Call, host};
 use crate::gateway::respond;
+use crate::gateway::routes::value_types::{Integer, Text};
+use crate::gateway::routes::{Query, query};
 
 /// The path of `wrangler dev --test-scheduled`.
 const OLD_TEST_PATH: &str = "/__scheduled";
@@ -23,6 +25,9 @@ const TEST_PATHS: [&str; 3] = [
     "/cdn-cgi/local/scheduled",
     OLD_TEST_PATH,
 ];
+const FORMAT: Query<Text> = query("format", Text, "`json` returns the outcome as JSON.");
+const CRON: Query<Text> = query("cron", Text, "The schedule that the function sees.");
+const TIME: Query<Integer> = query("time", Integer, "The scheduled time, in Unix milliseconds.");
 
 impl Api {
     pub(super) async fn run_trigger(&self, call: &Call) -> HttpResult {
@@ -83,7 +88,7 @@ impl Api {
             return Err(forbidden("the namespace is offline after a restore"));
         }
         let query = request.query_string();
-        let is_json = path::query(query, "format")?.as_deref() == Some("json");
+        let is_json = FORMAT.read(query)?.as_deref() == Some("json");
         let tick = self.requested_tick(&namespace, query)?;
         let triggers = self.platform.events().triggers();
         let run = triggers.run(request_id, &namespace, tick).await?;
@@ -113,18 +118,17 @@ impl Api {
         if functions.is_empty() {
             functions.extend(self.platform.meta().site(namespace));
         }
-        if let Some(name) = path::query(query, "function")? {
-            let name = FunctionRef::without_version(&name)?;
+        if let Some(name) = FUNCTION.read(query)? {
             functions.retain(|function| *function == name);
         }
         let function = sole_function(functions)?;
         let own = Vec::from_iter(schedules.iter().filter(|(name, _)| *name == function));
-        let cron = match (path::query(query, "cron")?, own.as_slice()) {
-            (Some(cron), _) => cron.into_owned(),
+        let cron = match (CRON.read(query)?, own.as_slice()) {
+            (Some(cron), _) => cron,
             (None, [(_, cron)]) => cron.clone(),
             (None, _) => String::new(),
         };
-        let millis = path::number(query, "time")?;
+        let millis = TIME.read(query)?;
         let at = millis.map_or_else(Timestamp::now, |ms| Timestamp(ms.saturating_mul(1_000)));
         Ok(Tick { function, cron, at })
     }

@@ -5,16 +5,18 @@ use orama_proto::journal::UsedResource;
 use orama_proto::{ApiError, SecretName};
 use zeroize::Zeroizing;
 
+use super::parameters::USED;
+use super::parameters::functions::REVISIONS;
 use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
-use crate::gateway::{path, respond};
+use crate::gateway::respond;
 
 impl Api {
     pub(super) async fn list_secrets(&self, call: &Call) -> HttpResult {
         self.await_consistency(call).await?;
         let namespace = call.namespace()?;
         let names = self.platform.meta().secrets(&namespace);
-        let (uses, silent) = if path::flag(call.request.query_string(), "used")? {
+        let (uses, silent) = if call.get(&USED)? {
             self.platform.logs().uses(&namespace).await?
         } else {
             Default::default()
@@ -27,8 +29,7 @@ impl Api {
             let sealed = self.platform.meta().secret(&namespace, name)?;
             Some((name.to_string(), format!("{:016x}", sealed.version)))
         });
-        let has_revisions =
-            self.dev_namespace.is_some() && path::flag(call.request.query_string(), "revisions")?;
+        let has_revisions = self.dev_namespace.is_some() && call.get(&REVISIONS)?;
         respond::ok(&SecretList {
             revisions: has_revisions.then(|| revisions.collect()),
             count: names.len(),

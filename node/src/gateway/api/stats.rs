@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use orama_actors::reports::stats::StatsQuery;
+use orama_proto::Timestamp;
 use orama_proto::backup::LAST_BACKUP;
 use orama_proto::cluster_health::{LastBackup, cluster_warnings};
-use orama_proto::{FunctionName, Namespace, Timestamp};
 
+use super::parameters::FUNCTION;
+use super::parameters::reports::{MINUTES, STATS_NAMESPACE};
 use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
-use crate::gateway::{path, respond};
+use crate::gateway::respond;
 
 /// The timeout for reading the last backup's time. It is short because the read needs a leader, and warnings matter
 /// most when there is none.
@@ -17,25 +19,21 @@ const LAST_BACKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl Api {
     pub(super) async fn own_stats(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
-        let function = path::query(query, "function")?;
         let gathered = self.platform.statistics().gather(StatsQuery {
             namespace: Some(call.namespace()?),
-            function: function.map(|it| FunctionName::parse(&it)).transpose()?,
-            minutes: path::number(query, "minutes")?,
+            function: call.get(&FUNCTION)?,
+            minutes: call.get(&MINUTES)?,
         });
-        respond::ok(&gathered.await?.stats)
+        respond::ok(&gathered.await.stats)
     }
 
     pub(super) async fn cluster_stats(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
-        let namespace = path::query(query, "namespace")?;
         let gathered = self.platform.statistics().gather(StatsQuery {
-            namespace: namespace.map(|it| Namespace::parse(&it)).transpose()?,
+            namespace: call.get(&STATS_NAMESPACE)?,
             function: None,
-            minutes: path::number(query, "minutes")?,
+            minutes: call.get(&MINUTES)?,
         });
-        respond::ok(&gathered.await?)
+        respond::ok(&gathered.await)
     }
 
     pub(super) async fn warnings(&self) -> HttpResult {

@@ -17,15 +17,18 @@ use orama_proto::api::storage::{
     FileList, FileStatus, PinRequest, Pinned, Unpinned, UploadRequest, Uploaded,
 };
 use orama_proto::journal::UsedResource;
-use orama_proto::limits::{FILES_LISTED, JSON_BODY_MAX_BYTES, KIB, MIB};
+use orama_proto::limits::{JSON_BODY_MAX_BYTES, KIB, MIB};
 
+use super::parameters::USED;
+use super::parameters::backup::SNAPSHOT_AGE;
+use super::parameters::storage::{FILE_AFTER, FILE_LIMIT, FILE_PREFIX};
 use super::{Api, HttpResult};
 use crate::gateway::body::{self, parse_json};
 use crate::gateway::download::{self, Download};
 use crate::gateway::headers::CONTENT_DISPOSITION;
 use crate::gateway::multipart::{Source, is_form, with_stall_timeout};
 use crate::gateway::pipeline::Call;
-use crate::gateway::{path, respond};
+use crate::gateway::respond;
 
 /// The largest body with a file in JSON.
 const JSON_UPLOAD_MAX_BYTES: usize = 16 * MIB;
@@ -33,14 +36,6 @@ const JSON_UPLOAD_MAX_BYTES: usize = 16 * MIB;
 const FORM_OVERHEAD_BYTES: u64 = 4 * KIB as u64;
 /// The number of chunks that are read ahead. This bounds the memory that a slow client holds.
 const READ_AHEAD_CHUNKS: usize = 2;
-
-fn page_length(query: &str) -> Result<usize, ApiError> {
-    let limit = path::number(query, "limit")?
-        .map_or(Ok(FILES_LISTED), usize::try_from)
-        .ok()
-        .filter(|it| (1..=FILES_LISTED).contains(it));
-    limit.ok_or_else(|| ApiError::validation(format!("limit must be from 1 to {FILES_LISTED}")))
-}
 
 impl Api {
     pub(super) async fn upload(&self, mut call: Call) -> HttpResult {
@@ -156,20 +151,19 @@ impl Api {
 
     pub(super) async fn list_files(&self, call: &Call, is_backup: bool) -> HttpResult {
         let namespace = call.namespace()?;
-        let query = call.request.query_string();
-        let after = path::query(query, "after")?.unwrap_or_default();
+        let after = call.get(&FILE_AFTER)?.unwrap_or_default();
         let store = self.platform.storage();
         let caller = caller(call, &namespace);
-        let snapshot_age = path::number(query, "snapshot_age")?.unwrap_or(u64::MAX);
+        let snapshot_age = call.get(&SNAPSHOT_AGE)?.unwrap_or(u64::MAX);
         let mut next = None;
         let mut total_bytes = None;
-        let records = match path::query(query, "prefix")? {
+        let records = match call.get(&FILE_PREFIX)? {
             None => store
                 .list(caller, &after, is_backup.then_some(snapshot_age))
                 .await
                 .map_err(storage::api_error)?,
             Some(prefix) => {
-                let limit = page_length(query)?;
+                let limit = call.get(&FILE_LIMIT)?;
                 let (cid, name) = after.split_once('/').unwrap_or_default();
                 let page = store.list_by_name(caller, &prefix, (name, cid), limit + 1);
                 let page_and_usage = futures::try_join!(page, store.used(caller));
@@ -184,7 +178,7 @@ impl Api {
                 records
             }
         };
-        let (uses, silent) = if path::flag(query, "used")? {
+        let (uses, silent) = if call.get(&USED)? {
             self.platform.logs().uses(&namespace).await?
         } else {
             Default::default()

@@ -17,11 +17,12 @@ use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Topic};
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use super::parameters::pubsub::{MEMBER_ID, MEMBER_META, PATTERN, PRESENCE, TOPIC};
 use super::{Api, HttpResult};
 use crate::gateway::credential::forbidden;
 use crate::gateway::pipeline::Call;
+use crate::gateway::respond;
 use crate::gateway::sockets::{Frame, MessageResult, Received, SocketCredential};
-use crate::gateway::{path, respond};
 
 /// The topic that a client subscribes to, and its presence there.
 #[derive(Debug, PartialEq)]
@@ -115,7 +116,7 @@ impl Api {
     }
 
     pub(super) async fn presence(&self, call: &Call) -> HttpResult {
-        let topic = topic(call.request.query_string())?;
+        let topic = call.get(&TOPIC)?;
         let auth = self.platform.auth();
         auth.check_topic(&call.principal, &topic, TopicUse::Listen)?;
         let clients = self.platform.clients();
@@ -143,8 +144,7 @@ impl Api {
 
     pub(super) async fn close_topic(&self, call: &Call) -> HttpResult {
         let namespace = call.namespace()?;
-        let pattern = path::query(call.request.query_string(), "pattern")?
-            .ok_or_else(|| ApiError::validation("missing 'pattern'"))?;
+        let pattern = call.get(&PATTERN)?;
         super::audited::name_resource(&pattern);
         let auth = self.platform.auth();
         auth.close_topic(&call.request_id, &namespace, &pattern)
@@ -158,29 +158,21 @@ impl Api {
     }
 }
 
-fn topic(query: &str) -> Result<Topic, ApiError> {
-    let topic = path::query(query, "topic")?.unwrap_or_default();
-    if topic.is_empty() {
-        return Err(ApiError::validation("missing 'topic'"));
-    }
-    Ok(Topic::parse(&topic)?)
-}
-
 /// Parses the query.
 fn parse_query(query: &str) -> Result<SubscribeQuery, ApiError> {
-    let topic = topic(query)?;
-    if path::query(query, "presence")?.as_deref() != Some("true") {
+    let topic = TOPIC.read(query)?;
+    if PRESENCE.read(query)?.as_deref() != Some("true") {
         return Ok(SubscribeQuery {
             topic,
             member: None,
         });
     }
-    let id = path::query(query, "member_id")?.unwrap_or_default();
+    let id = MEMBER_ID.read(query)?.unwrap_or_default();
     if id.is_empty() {
         let text = "missing 'member_id' for presence";
         return Err(ApiError::validation(text));
     }
-    let meta = path::query(query, "member_meta")?.unwrap_or_default();
+    let meta = MEMBER_META.read(query)?.unwrap_or_default();
     if meta.len() > MEMBER_META_MAX_BYTES {
         let bytes = meta.len();
         return Err(ApiError::new(
@@ -189,7 +181,7 @@ fn parse_query(query: &str) -> Result<SubscribeQuery, ApiError> {
         ));
     }
     let member = Member {
-        id: id.into_owned(),
+        id,
         // Invalid JSON is ignored instead of rejected, because clients rely on that.
         meta: serde_json::from_str(&meta).ok(),
     };

@@ -1,12 +1,12 @@
 //! `/v1/usage/{month}` and `/v1/admin/usage/{month}`: usage reports of namespaces.
 
 use orama_actors::reports::usage::{UsageQuery, UsageScope};
-use orama_proto::api::usage::UsagePeriod;
-use orama_proto::{ApiError, Namespace};
+use orama_proto::ApiError;
 
+use super::parameters::reports::{USAGE_AFTER, USAGE_NAMESPACE, USAGE_PERIOD};
 use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
-use crate::gateway::{path, respond};
+use crate::gateway::respond;
 
 impl Api {
     pub(super) async fn own_usage(&self, call: &Call) -> HttpResult {
@@ -15,25 +15,18 @@ impl Api {
     }
 
     pub(super) async fn monthly_usage(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
-        let name = |parameter: &str| -> Result<_, ApiError> {
-            let text = path::query(query, parameter)?;
-            Ok(text.map(|text| Namespace::parse(&text)).transpose()?)
-        };
-        let after = name("after")?;
-        let scope = name("namespace")?.map_or(UsageScope::All { after }, UsageScope::Named);
+        let after = call.get(&USAGE_AFTER)?;
+        let scope = call
+            .get(&USAGE_NAMESPACE)?
+            .map_or(UsageScope::All { after }, UsageScope::Named);
         self.usage_report(call, scope).await
     }
 
     async fn usage_report(&self, call: &Call, scope: UsageScope) -> HttpResult {
-        let invalid =
-            |field: &str, reason: &str| ApiError::validation(format!("{field}: {reason}"));
         let month = call.capture(0).parse();
-        let by = path::query(call.request.query_string(), "by")?
-            .map_or(Ok(UsagePeriod::default()), |by| by.parse());
         let query = UsageQuery {
-            month: month.map_err(|reason| invalid("month", reason))?,
-            by: by.map_err(|reason| invalid("by", reason))?,
+            month: month.map_err(|reason| ApiError::validation(format!("month: {reason}")))?,
+            by: call.get(&USAGE_PERIOD)?.unwrap_or_default(),
             scope,
         };
         respond::ok(&self.platform.usage().report(query).await?)

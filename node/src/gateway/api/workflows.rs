@@ -6,26 +6,24 @@ use actix_web::http::StatusCode;
 use orama_actors::events::RunFilter;
 use orama_actors::invoke::Invoke;
 use orama_actors::reports::audit::AuditScope;
-use orama_proto::ApiError;
 use orama_proto::api::workflows::RetryRunRequest;
 use orama_proto::invocation::{Lineage, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::limits::WORKFLOW_VALUE_MAX_BYTES;
 
+use super::parameters::FUNCTION;
+use super::parameters::workflows::{AFTER, LIMIT, RUN_ID, STATUS};
 use super::{Api, HttpResult};
-use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::{body, respond};
-
-/// The default size of a page of runs.
-const PAGE_SIZE_DEFAULT: u64 = 100;
 
 impl Api {
     pub(super) async fn start_run(&self, mut call: Call) -> HttpResult {
         let input = call.read_uncompressed(WORKFLOW_VALUE_MAX_BYTES).await?;
         let namespace = call.namespace()?;
         let function = FunctionRef::parse(call.capture(0))?;
-        let id = path::query(call.request.query_string(), "id")?;
+        let id = call.get(&RUN_ID)?;
         self.admit(&call, &namespace, &function).await?;
         let invoke = Invoke {
             request_id: call.request_id.clone(),
@@ -53,19 +51,11 @@ impl Api {
     }
 
     pub(super) async fn runs(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
-        let function =
-            path::query(query, "function")?.map(|name| FunctionRef::without_version(&name));
-        let status = path::query(query, "status")?.map(|name| serde_json::from_value(name.into()));
         let filter = RunFilter {
-            function: function.transpose()?,
-            status: status.transpose().map_err(|_| {
-                ApiError::validation(
-                    "status must be running, sleeping, completed, failed or cancelled",
-                )
-            })?,
-            after: path::number(query, "after")?,
-            limit: path::number(query, "limit")?.unwrap_or(PAGE_SIZE_DEFAULT),
+            function: call.get(&FUNCTION)?,
+            status: call.get(&STATUS)?,
+            after: call.get(&AFTER)?,
+            limit: call.get(&LIMIT)? as u64,
         };
         let workflows = self.platform.events().workflows();
         let namespace = call.namespace()?;

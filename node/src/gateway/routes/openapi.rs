@@ -8,7 +8,7 @@ use orama_proto::error::ErrorEnvelope;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
 
-use super::{Parameter, Policy, ROUTES, Route};
+use super::{Policy, ROUTES, Route};
 
 const ABOUT: &str = "Every response has an `X-Request-ID` header, and the body of every error is an \
     `ErrorEnvelope`. In paths, `{function}` is a name, or `name@2` for a version on endpoints that \
@@ -186,7 +186,7 @@ fn parameters(route: &Route) -> Vec<Value> {
         let description = CAPTURES.iter().find(|(known, _)| *known == name).map_or("", |(_, description)| description);
         json!({"in": "path", "name": name, "description": description, "required": true, "schema": text})
     });
-    let others = route.parameters.iter().map(Parameter::openapi);
+    let others = route.parameters.iter().map(|it| it.openapi());
     path_parameters.chain(others).collect()
 }
 

@@ -1,104 +1,123 @@
-//! The parameters that a route declares, and the check of a query against them.
+//! The parameters that a route declares. A declaration parses its value, and describes it in the OpenAPI document.
+
+use std::fmt::Debug;
 
 use orama_proto::ApiError;
 use serde_json::{Value, json};
 
 use super::Route;
+use super::value_types::{Label, ValueType};
 use crate::gateway::path;
+use crate::gateway::pipeline::Call;
 
 /// Clients add these to any request. Credentials in the query count only for WebSockets.
 const COMMON: [&str; 5] = ["namespace", "level", "api_key", "token", "jwt"];
 const SHOWN_NAME_CHARS: usize = 40;
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Type {
-    Text,
-    Flag,
-    Integer,
+/// The parameters of a route, besides those in its path.
+pub(crate) type Parameters = &'static [&'static dyn Parameter];
+
+/// A [`Query`] of any type, or a [`Header`].
+pub(crate) trait Parameter: Debug + Sync {
+    /// Its name in the query, unless it is a header.
+    fn query_name(&self) -> Option<&'static str>;
+    fn check(&self, query: &str) -> Result<(), ApiError>;
+    fn openapi(&self) -> Value;
 }
 
-/// A parameter of the query, or a header.
+/// A query parameter.
 #[derive(Debug)]
-pub(crate) struct Parameter {
-    is_header: bool,
+pub(crate) struct Query<T> {
+    label: Label,
+    value_type: T,
+}
+
+pub(crate) const fn query<T>(
     name: &'static str,
+    value_type: T,
     description: &'static str,
-    value_type: Type,
-    is_required: bool,
-}
-
-/// A query parameter with a text.
-pub(crate) const fn query(name: &'static str, description: &'static str) -> Parameter {
-    Parameter {
-        is_header: false,
-        name,
-        description,
-        value_type: Type::Text,
-        is_required: false,
+) -> Query<T> {
+    Query {
+        label: Label { name, description },
+        value_type,
     }
 }
 
-/// A query parameter that [`path::flag`] reads.
-pub(crate) const fn flag(name: &'static str, description: &'static str) -> Parameter {
-    Parameter {
-        value_type: Type::Flag,
-        ..query(name, description)
+impl<T: ValueType> Query<T> {
+    /// Parses the parameter's first occurrence in a query string.
+    ///
+    /// # Errors
+    /// 400 that names the parameter.
+    pub(crate) fn read(&self, query: &str) -> Result<T::Value, ApiError> {
+        let text = path::query(query, self.label.name)?;
+        self.value_type.parse(&self.label, text.as_deref())
+    }
+
+    /// Like [`Self::read`], but tells an absent parameter from one that has its default value.
+    pub(crate) fn read_if_given(&self, query: &str) -> Result<Option<T::Value>, ApiError> {
+        let text = path::query(query, self.label.name)?;
+        text.map(|text| self.value_type.parse(&self.label, Some(&text)))
+            .transpose()
     }
 }
 
-/// A query parameter with a whole number.
-pub(crate) const fn integer(name: &'static str, description: &'static str) -> Parameter {
-    Parameter {
-        value_type: Type::Integer,
-        ..query(name, description)
-    }
-}
-
-pub(crate) const fn header(name: &'static str, description: &'static str) -> Parameter {
-    Parameter {
-        is_header: true,
-        ..query(name, description)
-    }
-}
-
-impl Parameter {
-    pub(crate) const fn required(self) -> Self {
-        Self {
-            is_required: true,
-            ..self
-        }
+impl<T: ValueType + Debug + Sync> Parameter for Query<T> {
+    fn query_name(&self) -> Option<&'static str> {
+        Some(self.label.name)
     }
 
-    pub(super) fn openapi(&self) -> Value {
-        let value_type = match self.value_type {
-            Type::Text => "string",
-            Type::Flag => "boolean",
-            Type::Integer => "integer",
-        };
+    fn check(&self, query: &str) -> Result<(), ApiError> {
+        self.read(query).map(drop)
+    }
+
+    fn openapi(&self) -> Value {
         let mut parameter = json!({
-            "in": if self.is_header { "header" } else { "query" },
-            "name": self.name,
-            "description": self.description,
-            "schema": {"type": value_type},
+            "in": "query",
+            "name": self.label.name,
+            "description": self.value_type.describe(self.label.description),
+            "schema": self.value_type.schema(),
         });
-        if self.is_required {
+        if T::IS_REQUIRED {
             parameter["required"] = true.into();
         }
         parameter
     }
+}
 
-    fn check(&self, query: &str) -> Result<(), ApiError> {
-        let Self {
-            name, description, ..
-        } = self;
-        match (path::query(query, name)?, self.value_type) {
-            (None, _) if self.is_required => Err(ApiError::validation(format!(
-                "the parameter {name} is missing. {description}"
-            ))),
-            (None, _) | (_, Type::Text) => Ok(()),
-            (_, Type::Flag) => path::flag(query, name).map(drop),
-            (_, Type::Integer) => path::number(query, name).map(drop),
-        }
+/// A request header, which is declared only for the reference.
+#[derive(Debug)]
+pub(crate) struct Header(Label);
+
+pub(crate) const fn header(name: &'static str, description: &'static str) -> Header {
+    Header(Label { name, description })
+}
+
+impl Parameter for Header {
+    fn query_name(&self) -> Option<&'static str> {
+        None
+    }
+
+    fn check(&self, _: &str) -> Result<(), ApiError> {
+        Ok(())
+    }
+
+    fn openapi(&self) -> Value {
+        json!({
+            "in": "header",
+            "name": self.0.name,
+            "description": self.0.description,
+            "schema": {"type": "string"},
+        })
+    }
+}
+
+impl Call {
+    /// The value of a query parameter.
+    ///
+    /// # Errors
+    /// 400 that names the parameter.
+    pub(crate) fn get<T: ValueType>(&self, parameter: &Query<T>) -> Result<T::Value, ApiError> {
+        parameter.read(self.request.query_string())
     }
 }
 
@@ -108,22 +127,19 @@ impl Route {
         if !self.is_strict && !self.is_destructive {
             return Ok(());
         }
-        let declared = || self.parameters.iter().filter(|it| !it.is_header);
+        let declared = || self.parameters.iter().filter_map(|it| it.query_name());
         let mut seen = Vec::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
             let name = path::decode(pair.split('=').next().unwrap_or_default(), true)?;
             let is_common = !self.is_strict && COMMON.contains(&&*name);
-            if !is_common && declared().all(|it| it.name != name) {
+            if !is_common && declared().all(|known| known != name) {
                 // Without this hint, the caller may drop the parameter, and delete every version.
                 if name == "version" && self.pattern.ends_with("/{function}") {
                     return Err(ApiError::validation(
                         "there is no parameter \"version\"; write NAME@VERSION in the path",
                     ));
                 }
-                return Err(unknown(
-                    &name,
-                    &Vec::from_iter(declared().map(|it| it.name)),
-                ));
+                return Err(unknown(&name, &Vec::from_iter(declared())));
             }
             if self.is_destructive && seen.contains(&name) {
                 return Err(ApiError::validation(format!(
@@ -132,7 +148,7 @@ impl Route {
             }
             seen.push(name);
         }
-        declared().try_for_each(|parameter| parameter.check(query))
+        self.parameters.iter().try_for_each(|it| it.check(query))
     }
 }
 
@@ -178,6 +194,23 @@ mod tests {
             let message = check(operation, query).unwrap_err();
             assert!(message.contains(problem), "{message}");
         }
+    }
+
+    #[test]
+    fn every_list_has_the_same_rule_for_its_limit() {
+        let limits = ROUTES
+            .iter()
+            .flat_map(|route| route.parameters)
+            .filter(|it| it.query_name() == Some("limit"));
+        let mut count = 0;
+        for limit in limits {
+            assert_eq!(limit.check("limit=0"), Ok(()), "{limit:?}");
+            assert_eq!(limit.check("limit=1000000"), Ok(()), "{limit:?}");
+            assert!(limit.check("limit=-1").is_err(), "{limit:?}");
+            assert_eq!(limit.openapi()["schema"]["minimum"], 1, "{limit:?}");
+            count += 1;
+        }
+        assert!(count >= 7, "{count}");
     }
 
     #[test]

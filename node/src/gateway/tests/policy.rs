@@ -99,7 +99,7 @@ async fn every_route_enforces_its_policy() {
     }
 }
 
-/// Mirrors the table in docs/guides/authentication.md. Add a new end-user route both here and there.
+/// Mirrors "End-user permissions" in docs/guides/authentication.md. Add a new end-user route here and there.
 #[test]
 fn end_user_tokens_access_only_the_listed_endpoints() {
     let end_user_routes: Vec<&str> = ROUTES

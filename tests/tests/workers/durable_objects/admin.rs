@@ -184,7 +184,7 @@ async fn classes_objects_and_keys_are_listed() {
         app.fails(command, message).await;
     }
     for path in [
-        "objects?limit=0",
+        "objects?limit=few",
         "object/keys",
         "object/keys?name=a&after=!",
     ] {

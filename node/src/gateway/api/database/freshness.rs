@@ -8,7 +8,9 @@ use orama_proto::ApiError;
 use orama_proto::sql::ReadOptions;
 
 use super::to_api_error;
-use crate::gateway::path;
+use crate::gateway::api::parameters::database::{
+    CONSISTENCY, FRESHNESS, FRESHNESS_STRICT, READ_LEVEL,
+};
 
 /// The body fields that set the consistency level.
 pub(super) const FIELDS: &[&str] = &["level", "consistency", "freshness", "freshness_strict"];
@@ -54,26 +56,19 @@ impl RequestedFreshness {
     /// # Errors
     /// 400 that names the field.
     pub(super) fn options(self, query: &str) -> Result<ReadOptions, ApiError> {
-        let parameter = |name| -> Result<Option<String>, ApiError> {
-            Ok(path::query(query, name)?.map(Cow::into_owned))
-        };
         let mut level = self.level;
-        for name in ["level", "consistency"] {
+        for (name, parameter) in [("level", READ_LEVEL), ("consistency", CONSISTENCY)] {
             if level.is_none() {
-                level = parameter(name)?.map(|level| (name, level));
+                level = parameter.read(query)?.map(|level| (name, level));
             }
         }
         let freshness = match self.freshness {
             Some(freshness) => Some(freshness),
-            None => parameter("freshness")?,
+            None => FRESHNESS.read(query)?,
         };
-        let strict = match (self.strict, parameter("freshness_strict")?.as_deref()) {
-            (Some(strict), _) => strict,
-            (None, None | Some("0" | "false")) => false,
-            (None, Some("" | "1" | "true")) => true,
-            (None, Some(_)) => {
-                return Err(ApiError::validation("freshness_strict: must be 1 or 0"));
-            }
+        let strict = match self.strict {
+            Some(strict) => strict,
+            None => FRESHNESS_STRICT.read(query)?,
         };
         let level = level.as_ref().map(|(name, level)| (*name, level.as_str()));
         read_options(level, freshness.as_deref(), strict).map_err(to_api_error)

@@ -5,8 +5,9 @@ use orama_proto::api::database::DatabaseRestored;
 use orama_proto::limits::SQL_BODY_MAX_BYTES;
 
 use super::{Api, HttpResult, bodies, database_file, responses, to_api_error};
+use crate::gateway::api::parameters::database::AT;
 use crate::gateway::pipeline::Call;
-use crate::gateway::{path, respond};
+use crate::gateway::respond;
 
 impl Api {
     pub(in crate::gateway::api) async fn db_history(&self, call: &Call) -> HttpResult {
@@ -25,8 +26,7 @@ impl Api {
     }
 
     pub(in crate::gateway::api) async fn db_export_past(&self, call: &Call) -> HttpResult {
-        let query = call.request.query_string();
-        let at = bodies::time(&path::query(query, "at")?.unwrap_or_default())?;
+        let at = bodies::time(&call.get(&AT)?)?;
         AuditScope::describe(|record| record.detail("at", at));
         let namespace = call.namespace()?;
         let export = self.platform.admin().export_at(&namespace, at).await?;

@@ -24,7 +24,8 @@ use tokio::time::{sleep, timeout};
 
 use super::invoke::target;
 use super::{Api, HttpResult, canary};
-use crate::gateway::path::{self, FunctionRef};
+use crate::gateway::api::parameters::invoke::PUBSUB_DELIVERY;
+use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::request_head::Purpose;
 use crate::gateway::sockets::{MessageResult, Received, SocketCredential, close_reason};
@@ -69,7 +70,7 @@ impl Api {
         } else {
             None
         };
-        let delivery = path::query(call.request.query_string(), "pubsub_delivery")?;
+        let delivery = call.get(&PUBSUB_DELIVERY)?;
         let is_stamped = delivery.as_deref() == Some("stamped");
         let instance = if options.ws_persistent {
             Some(

@@ -5,12 +5,15 @@ use orama_proto::api::storage::{FileList, UploadForm, Uploaded};
 use orama_proto::api::{Message, RestoredKeys, RestoredModule, RestoredNamespace};
 
 use super::*;
+use parameters::backup::{
+    AFTER, BACKUP_KEY, DEFAULT_LIMITS, LOST_MODULES, SNAPSHOT_AGE, UNLESS_VERSION,
+};
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/backup/keys", OPERATOR_BACKUP, Audit::Request("backup.keys"), LimitClass::Standard)
         .calls("BackupKeys", handler!(|api, call| api.backup_keys(&call).await))
-        .with(&[BACKUP_KEY])
+        .with(&[&BACKUP_KEY])
         .returns("Exports the keys that hash API keys and sign URLs, encrypted with the backup key.", &[(200, content)]),
     on(GET, "/v1/admin/backup/platform", OPERATOR_BACKUP, Audit::Request("backup.platform"), LimitClass::Standard)
         .calls("BackupPlatform", handler!(|api, _| api.backup_platform().await))
@@ -20,22 +23,22 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Exports the module of a function.", &[(200, content)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}", OPERATOR_BACKUP, Audit::Request("namespace.backup"), LimitClass::Standard)
         .calls("BackupNamespace", handler!(|api, call| api.backup_namespace(&call).await))
-        .with(&[BACKUP_KEY])
+        .with(&[&BACKUP_KEY])
         .returns("Exports the functions, secrets and triggers of a namespace as one record.", &[(200, content)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/database", OPERATOR_BACKUP, Audit::Request("backup.database"), LimitClass::Standard)
         .calls("BackupDatabase", handler!(|api, call| api.backup_database(&call).await))
-        .with(&[query("unless_version", "The header `Orama-Database-Version` of an earlier export. If the database still has that version, the body is empty.")])
+        .with(&[&UNLESS_VERSION])
         .returns("Exports the database of a namespace, including its queued events.", &[(200, database)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFiles", handler!(|api, call| api.list_files(&api.as_owner(call).await?, true).await))
-        .with(&[AFTER, integer("snapshot_age", "Seconds since the database was exported. Leaves out content of KV and R2 that was freed well before that.")])
+        .with(&[&AFTER, &SNAPSHOT_AGE])
         .returns("Lists the files of a namespace.", &[(200, json::<FileList>)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files/{cid}", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFile", handler!(|api, call| api.download(&api.as_owner(call).await?, true).await))
         .returns("Exports a file of a namespace.", &[(200, content)]),
     on(POST, "/v1/admin/restore/keys", Admin, Audit::Change("restore.keys"), LimitClass::Standard)
         .calls("RestoreKeys", handler!(|api, call| api.restore_keys(call).await))
-        .with(&[BACKUP_KEY])
+        .with(&[&BACKUP_KEY])
         .takes(content)
         .returns("Makes an empty cluster accept the API keys and signed URLs of the cluster that was backed up.", &[(200, json::<RestoredKeys>)]),
     on(POST, "/v1/admin/restore/new-keys", Admin, Audit::Change("restore.keys"), LimitClass::Standard)
@@ -52,7 +55,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Uploads the module of a function, which must be restored within an hour.", &[(200, json::<RestoredModule>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}", Admin, Audit::FirstChange("namespace.restore"), LimitClass::Standard)
         .calls("RestoreNamespace", handler!(|api, call| api.restore_namespace(call).await))
-        .with(&[BACKUP_KEY, flag("default_limits", "`1` gives an empty cluster the backup's default limits, even if it has new keys."), integer("lost_modules", "How many of the namespace's modules the backup lacks.")])
+        .with(&[&BACKUP_KEY, &DEFAULT_LIMITS, &LOST_MODULES])
         .takes(content)
         .returns("Creates a paused namespace from an exported namespace record.", &[(201, json::<RestoredNamespace>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}/database", Admin, RESTORE_PART, LimitClass::Standard)

@@ -11,6 +11,7 @@ use orama_proto::api::{
 };
 
 use super::*;
+use parameters::cluster::{UNDO, WITHOUT};
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
@@ -44,11 +45,11 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the cluster's problems, with advice and commands that fix them.", &[(200, json::<WarningList>)]),
     on(GET, "/v1/admin/cluster", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("ClusterStatus", handler!(|api, call| api.cluster_status(&call).await))
-        .with(&[query("without", "A member's name or id. Its `only_copy_of` then lists the data that no other member has.")])
+        .with(&[&WITHOUT])
         .returns("Returns the cluster's members and Raft groups.", &[(200, json::<ClusterStatus>)]),
     on(POST, "/v1/admin/cluster/nodes/{node}/drain", Admin, Audit::Change("node.drain"), LimitClass::Standard)
         .calls("DrainNode", handler!(|api, call| api.drain_node(call).await))
-        .with(&[flag("undo", "`1` cancels the drain and makes the node active again.")])
+        .with(&[&UNDO])
         .takes(json::<DrainRequest>)
         .returns("Drains a node: moves work and Raft leadership to other nodes.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/cluster/nodes/{node}/leave", Admin, Audit::Change("node.leave"), LimitClass::Standard)

@@ -9,12 +9,13 @@ use orama_proto::api::database::{
 use serde_json::Value;
 
 use super::*;
+use parameters::database::{AT, READ_OPTIONS};
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/rqlite/query", DEPLOY_OR_READ, Audit::Read, LimitClass::Sql)
         .calls("DbQuery", handler!(|api, call| api.db_query(call).await))
-        .with(CONSISTENCY_PARAMS)
+        .with(READ_OPTIONS)
         .takes(json::<SqlQueryRequest>)
         .returns("Runs one read-only SQL statement.", &[(200, json::<Items>)]),
     on(POST, "/v1/rqlite/exec", Owner, Audit::Schema, LimitClass::Sql)
@@ -23,17 +24,17 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Runs one SQL statement that writes.", &[(200, json::<Executed>)]),
     on(POST, "/v1/rqlite/find", READ, Audit::Read, LimitClass::Sql)
         .calls("DbFind", handler!(|api, call| api.db_find(call, false).await))
-        .with(CONSISTENCY_PARAMS)
+        .with(READ_OPTIONS)
         .takes(json::<FindRequest>)
         .returns("Returns the rows of a table that match the given column values.", &[(200, json::<Items>)]),
     on(POST, "/v1/rqlite/find-one", READ, Audit::Read, LimitClass::Sql)
         .calls("DbFindOne", handler!(|api, call| api.db_find(call, true).await))
-        .with(CONSISTENCY_PARAMS)
+        .with(READ_OPTIONS)
         .takes(json::<FindRequest>)
         .returns("Returns the first row that matches the given column values, as an object.", &[(200, json::<Value>)]),
     on(POST, "/v1/rqlite/select", READ, Audit::Read, LimitClass::Sql)
         .calls("DbSelect", handler!(|api, call| api.db_select(call).await))
-        .with(CONSISTENCY_PARAMS)
+        .with(READ_OPTIONS)
         .takes(json::<SelectRequest>)
         .returns("Runs a structured `SELECT`. With `one`, returns a single row as an object.", &[(200, json::<Value>)]),
     on(POST, "/v1/rqlite/transaction", DEPLOY, Audit::Schema, LimitClass::Sql)
@@ -45,7 +46,7 @@ pub(super) const ROUTES: &[Route] = &[
         ),
     on(GET, "/v1/rqlite/schema", READ, Audit::Read, LimitClass::Sql)
         .calls("DbSchema", handler!(|api, call| api.db_schema(&call).await))
-        .with(CONSISTENCY_PARAMS)
+        .with(READ_OPTIONS)
         .returns("Lists the tables and views of the database.", &[(200, json::<Tables>)]),
     on(GET, "/v1/rqlite/statements", READ, Audit::Read, LimitClass::Standard)
         .calls("DbStatements", handler!(|api, call| api.db_statements(&call).await))
@@ -72,7 +73,7 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/rqlite/history/export", Owner, Audit::Request("database.export"), LimitClass::Sql)
         .calls("DbExportPast", handler!(|api, call| api.db_export_past(&call).await))
         .strict()
-        .with(&[query("at", "The time, with a time zone, such as `2026-01-31T18:00:00Z`.").required()])
+        .with(&[&AT])
         .returns("Downloads the database as of an earlier time, as an SQLite file.", &[(200, database)]),
     on(POST, "/v1/rqlite/history/preview", Owner, Audit::Read, LimitClass::Sql)
         .calls("DbRestorePreview", handler!(|api, call| api.db_restore_preview(call).await))

@@ -47,7 +47,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the functions that have queued events or dead letters.", &[(200, json::<QueueList>)]),
     on(GET, "/v1/functions/{function}/dead-letters", READ, Audit::Read, LimitClass::Sql)
         .calls("DeadLetters", handler!(|api, call| api.dead_letters(&call).await))
-        .with(DEAD_LETTER_PARAMS)
+        .with(parameters::events::DEAD_LETTERS)
         .returns("Lists a function's dead letters (events that it failed to handle), newest first.", &[(200, json::<DeadLetterList>)]),
     on(DELETE, "/v1/functions/{function}/dead-letters", Owner, Audit::Request("dead_letters.discard"), LimitClass::Standard)
         .calls("DiscardDeadLetters", handler!(|api, call| api.move_dead_letters(&call, false).await))

@@ -10,22 +10,26 @@ use orama_proto::api::{
 use orama_proto::function::FunctionInfo;
 
 use super::*;
+use parameters::USED;
+use parameters::functions::{
+    ALL_VERSIONS, CALLS, DISCARD, IF_VERSION, PURGE, REVISIONS, SETTINGS, SIZES, URLS,
+};
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/functions", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("ListFunctions", handler!(|api, call| api.list_functions(&call).await))
-        .with(&[CALLS, URLS, flag("all", "`1` lists every retained version, and not only the newest of each function.")])
+        .with(&[&CALLS, &URLS, &ALL_VERSIONS])
         .returns("Lists the functions of the namespace.", &[(200, json::<FunctionList>)]),
     on(POST, "/v1/functions", DEPLOY, Audit::Change("function.deploy"), LimitClass::Management)
         .calls("Deploy", handler!(|api, call| api.deploy(call).await))
-        .with(&[IF_VERSION, URLS])
+        .with(&[&IF_VERSION, &URLS])
         .takes(form::<DeployForm>)
         .returns("Deploys a module as a new version of a function.", &[(201, json::<DeployResponse>)]),
     // These must precede `/v1/functions/{function}`, which also matches their paths.
     on(GET, "/v1/functions/secrets", Owner, Audit::Read, LimitClass::Management)
         .calls("ListSecrets", handler!(|api, call| api.list_secrets(&call).await))
-        .with(&[USED, flag("revisions", "`1` includes the revision of each secret, under `orama dev`.")])
+        .with(&[&USED, &REVISIONS])
         .returns("Lists the names of the namespace's secrets.", &[(200, json::<SecretList>)]),
     on(PUT, "/v1/functions/secrets", Owner, Audit::Change("secret.set"), LimitClass::Management)
         .calls("SetSecret", handler!(|api, call| api.set_secret(call).await))
@@ -37,12 +41,12 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Deletes a secret.", &[(200, json::<SecretResponse>)]),
     on(GET, "/v1/functions/{function}", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("GetFunction", handler!(|api, call| api.get_function(&call).await))
-        .with(&[SETTINGS, URLS])
+        .with(&[&SETTINGS, &URLS])
         .returns("Returns a function, or with `NAME@N` one version of it.", &[(200, json::<FunctionInfo>)]),
     on(DELETE, "/v1/functions/{function}", Owner, Audit::Change("function.delete"), LimitClass::Management)
         .calls("DeleteFunction", handler!(|api, call| api.delete_function(&call).await))
         .destructive()
-        .with(&[flag("purge", "Accepted for clients of the Orama Network. Every deletion is a purge.")])
+        .with(&[&PURGE])
         .returns("Deletes a function, or with `NAME@N` one version of it.", &[(200, json::<Message>)]),
     on(GET, "/v1/functions/{function}/module", READ, Audit::Read, LimitClass::Standard)
         .calls("GetModule", handler!(|api, call| api.get_module(&call).await))
@@ -55,7 +59,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Lists the hashes of a function's static assets, with which the CLI uploads only changed files.", &[(200, json::<PagesPieces>)]),
     on(GET, "/v1/functions/{function}/versions", DEPLOY_OR_READ, Audit::Read, LimitClass::Management)
         .calls("Versions", handler!(|api, call| api.versions(&call).await))
-        .with(&[SETTINGS, flag("sizes", "`1` includes the disk space of each version's static assets.")])
+        .with(&[&SETTINGS, &SIZES])
         .returns("Lists all versions of a function.", &[(200, json::<VersionList>)]),
     on(POST, "/v1/modules", DEPLOY, UNPUBLISHED, LimitClass::Management)
         .calls("StoreModule", handler!(|api, call| api.store_module(call).await))
@@ -67,7 +71,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Uploads a static asset archive for `/v1/deployments`. It is deleted after an hour if no function uses it.", &[(201, json::<PagesStored>)]),
     on(POST, "/v1/deployments", DEPLOY, Audit::Change("function.deploy"), LimitClass::Management)
         .calls("PublishTogether", handler!(|api, call| api.deploy_atomically(call).await))
-        .with(&[URLS])
+        .with(&[&URLS])
         .takes(json::<PublishTogetherRequest>)
         .returns("Publishes new versions of several functions atomically.", &[(200, json::<PublishTogetherResponse>)]),
     on(POST, "/v1/host-calls", Owner, APPLICATION, LimitClass::Sql)
@@ -80,7 +84,7 @@ pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/functions/{function}/disable", DEPLOY, Audit::Change("function.disable"), LimitClass::Management)
         .calls("Disable", handler!(|api, call| api.set_enabled(&call, false).await))
         .destructive()
-        .with(&[flag("discard", "`1` discards the function's events while it is disabled, instead of queueing them.")])
+        .with(&[&DISCARD])
         .returns("Disables a function. Its events are queued until it is enabled.", &[(200, json::<EnabledResponse>)]),
     on(POST, "/v1/functions/{function}/rollback", DEPLOY, Audit::Change("function.rollback"), LimitClass::Management)
         .calls("Rollback", handler!(|api, call| api.rollback(call).await))

@@ -7,6 +7,7 @@ use orama_proto::function::{CanaryState, FunctionInfo};
 
 use super::*;
 use crate::gateway::routes::RouteBuilder;
+use parameters::invoke::{INVOCATION_IN_NAMESPACE, SOCKET};
 
 /// The part that all `InvokeIn` routes share.
 const fn invoke_in(method: &'static Method, pattern: &'static str) -> RouteBuilder {
@@ -27,7 +28,7 @@ pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/functions/{function}/invoke", Optional, INVOCATION, LimitClass::Standard)
         .calls("Invoke", handler!(|api, call| api.invoke(call).await))
         .kind(RouteKind::Invoke)
-        .with(INVOKE_PARAMS)
+        .with(parameters::invoke::INVOCATION)
         .takes(input)
         .returns(
             "Invokes a function with the request body as input. A public function needs no credential.",
@@ -36,10 +37,10 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/functions/{function}/ws", Optional, INVOCATION, LimitClass::Standard)
         .calls("FunctionSocket", handler!(|api, call| api.function_socket(call).await))
         .kind(RouteKind::FunctionSocket)
-        .with(FUNCTION_SOCKET_PARAMS)
+        .with(SOCKET)
         .returns("Opens a WebSocket to a function.", &[(101, socket)]),
     invoke_in(POST, "/v1/invoke/{namespace}/{function}")
-        .with(INVOKE_IN_PARAMS)
+        .with(INVOCATION_IN_NAMESPACE)
         .takes(input)
         .returns(
             "Invokes a function of a namespace with the request body as input. The function can read the HTTP method.",

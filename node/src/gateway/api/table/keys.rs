@@ -5,22 +5,9 @@ use orama_proto::api::{
 };
 
 use super::*;
-use crate::gateway::routes::Parameter;
+use parameters::credentials::KEY_FILTERS;
 
 const KEYS: Policy = Key(&[Scope::Keys]);
-
-const FILTERS: &[Parameter] = &[
-    query("namespace", "Only keys of this namespace."),
-    LEVEL,
-    query(
-        "created_by",
-        "Only keys of this creator: an operator's name, `operator` for the admin token, or a key's id. Their descendants, and keys whose creator is unknown, are included.",
-    ),
-    query(
-        "since",
-        "Only keys created since this time: an age such as `12h`, a date, or an RFC 3339 time.",
-    ),
-];
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
@@ -44,7 +31,7 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/keys", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("ListAllKeys", handler!(|api, call| api.list_all_keys(&call).await))
         .strict()
-        .with(FILTERS)
+        .with(KEY_FILTERS)
         .returns("Lists the API keys of all namespaces, without their secret values.", &[(200, json::<KeyList>)]),
     on(POST, "/v1/admin/keys/revoke", Admin, Audit::Change("key.revoke"), LimitClass::Standard)
         .calls("FindAndRevokeKey", handler!(|api, call| api.revoke_key(call).await))

@@ -28,7 +28,6 @@ mod keys;
 mod namespaces;
 mod node;
 mod operators;
-mod parameters;
 mod pubsub;
 mod push;
 mod reports;
@@ -40,6 +39,7 @@ use std::sync::LazyLock;
 use orama_proto::Scope;
 use orama_proto::credentials::OperatorScope;
 
+use super::parameters;
 use crate::gateway::audit::Audit;
 use crate::gateway::policy::Policy::{
     self, Admin, AnyCredential, Key, Optional, Owner, OwnerOrAdmin, Public, Topic, User,
@@ -47,10 +47,7 @@ use crate::gateway::policy::Policy::{
 use crate::gateway::routes::contents::{
     archive, content, database, form, input, json, module, output, socket,
 };
-use crate::gateway::routes::{
-    DELETE, GET, LimitClass, PATCH, POST, PUT, Route, RouteKind, flag, integer, on, query,
-};
-use parameters::*;
+use crate::gateway::routes::{DELETE, GET, LimitClass, PATCH, POST, PUT, Route, RouteKind, on};
 
 const ANY_KEY: Policy = Key(&Scope::ALL);
 const DEPLOY: Policy = Key(&[Scope::Deploy]);

@@ -10,11 +10,7 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/admin/operators", OPERATOR_READ, Audit::Read, LimitClass::Standard)
         .calls("ListOperators", handler!(|api, call| api.list_operators(&call).await))
         .strict()
-        .with(&[
-            query("created_by", "Only operators that this actor created: `operator:NAME`, or `operator` for the admin token."),
-            query("since", "Only operators created since this time, day or age, such as `2026-01-31` or `12h`."),
-            LEVEL,
-        ])
+        .with(parameters::credentials::OPERATOR_FILTERS)
         .returns("Lists the named operators, without their tokens.", &[(200, json::<OperatorList>)]),
     on(POST, "/v1/admin/operators", Admin, Audit::Change("operator.create"), LimitClass::Standard)
         .calls("CreateOperator", handler!(|api, call| api.create_operator(call).await))

@@ -5,6 +5,7 @@ use orama_proto::api::events::{PublishBatchRequest, PublishRequest, Published, P
 use orama_proto::api::{PresenceList, TopicList};
 
 use super::*;
+use parameters::pubsub::{PATTERN, SUBSCRIPTION, TOPIC};
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
@@ -20,14 +21,14 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/pubsub/ws", Topic(Scope::Read), APPLICATION, LimitClass::Standard)
         .calls("Subscribe", handler!(|api, call| api.subscribe(call).await))
         .kind(RouteKind::Subscribe)
-        .with(SUBSCRIBE_PARAMS)
+        .with(SUBSCRIPTION)
         .returns("Opens a WebSocket that subscribes and publishes to a topic.", &[(101, socket)]),
     on(GET, "/v1/pubsub/topics", READ, Audit::Read, LimitClass::Standard)
         .calls("Topics", handler!(|api, call| api.topics(&call).await))
         .returns("Lists the topics that currently have subscribers.", &[(200, json::<TopicList>)]),
     on(GET, "/v1/pubsub/presence", Topic(Scope::Read), Audit::Read, LimitClass::Standard)
         .calls("Presence", handler!(|api, call| api.presence(&call).await))
-        .with(&[query("topic", "The topic.").required()])
+        .with(&[&TOPIC])
         .returns("Lists the members that are present on a topic.", &[(200, json::<PresenceList>)]),
     on(GET, "/v1/pubsub/allowed", READ, Audit::Read, LimitClass::Standard)
         .calls("OpenTopics", handler!(|api, call| api.open_topics(&call).await))
@@ -39,6 +40,6 @@ pub(super) const ROUTES: &[Route] = &[
     on(DELETE, "/v1/pubsub/allowed", Owner, Audit::Change("topic.deny"), LimitClass::Standard)
         .calls("CloseTopic", handler!(|api, call| api.close_topic(&call).await))
         .destructive()
-        .with(&[query("pattern", "The pattern, exactly as it was allowed.").required()])
+        .with(&[&PATTERN])
         .returns("Revokes end users' access to a topic pattern and closes their WebSockets on those topics.", &[(200, json::<OpenTopicList>)]),
 ];

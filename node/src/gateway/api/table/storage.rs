@@ -7,10 +7,10 @@ use orama_proto::api::storage::{
 };
 
 use super::*;
-use crate::gateway::routes::Parameter;
-
-const STORE: Parameter = query("store", "`kv:ID` or `r2:BUCKET`.").required();
-const KEY: Parameter = query("key", "The key, up to 1,024 bytes.").required();
+use parameters::storage::{
+    CURSOR, DELIMITER, EXPIRES, FILE_LIST, KEY, KEY_LIMIT, KEY_PREFIX, METADATA, PUBLIC_FILE,
+    STORE, USAGE,
+};
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
@@ -26,7 +26,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Returns a file's metadata and the nodes that store it.", &[(200, json::<FileStatus>)]),
     on(GET, "/v1/storage/files", READ, Audit::Read, LimitClass::Sql)
         .calls("ListFiles", handler!(|api, call| api.list_files(&call, false).await))
-        .with(FILE_LIST_PARAMS)
+        .with(FILE_LIST)
         .returns("Lists the files of the namespace.", &[(200, json::<FileList>)]),
     on(POST, "/v1/storage/pin", Owner, APPLICATION, LimitClass::Standard)
         .calls("Pin", handler!(|api, call| api.pin(call).await))
@@ -43,39 +43,28 @@ pub(super) const ROUTES: &[Route] = &[
     on(GET, "/v1/files/{namespace}/{cid}", AnyCredential, Audit::Read, LimitClass::Standard)
         .calls("PublicFile", handler!(|api, call| api.public_file(&call).await))
         .kind(RouteKind::PublicFile)
-        .with(PUBLIC_FILE_PARAMS)
+        .with(PUBLIC_FILE)
         .returns("Downloads a file by its signed URL. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
     on(GET, "/v1/objects/stores", READ, Audit::Read, LimitClass::Sql)
         .calls("ListStores", handler!(|api, call| api.list_stores(&call).await))
-        .with(&[flag("usage", "If 1, also counts the keys and bytes of each store.")])
+        .with(&[&USAGE])
         .returns("Lists the KV namespaces and R2 buckets that have keys.", &[(200, json::<StoreList>)]),
     on(GET, "/v1/objects/keys", READ, Audit::Read, LimitClass::Sql)
         .calls("ListObjects", handler!(|api, call| api.list_objects(&call).await))
-        .with(&[
-            STORE,
-            query("prefix", "Only keys that start with this text."),
-            query("delimiter", "Groups the keys that contain this text after the prefix."),
-            query("cursor", "Pagination cursor from the previous response."),
-            integer("limit", "The maximum number of keys and prefixes, 1 to 1,000. Default: 1,000."),
-        ])
+        .with(&[&STORE, &KEY_PREFIX, &DELIMITER, &CURSOR, &KEY_LIMIT])
         .returns("Lists the keys of a KV namespace or an R2 bucket.", &[(200, json::<ObjectPage>)]),
     on(GET, "/v1/objects/value", READ, Audit::Read, LimitClass::Standard)
         .calls("GetObject", handler!(|api, call| api.get_object(&call).await))
-        .with(&[STORE, KEY])
+        .with(&[&STORE, &KEY])
         .returns("Downloads a KV value or an R2 object. Supports `Range` and `ETag`.", &[(200, content), (206, content)]),
     on(PUT, "/v1/objects/value", Owner, APPLICATION, LimitClass::Standard)
         .calls("PutObject", handler!(|api, call| api.put_object(call).await))
-        .with(&[
-            STORE,
-            KEY,
-            query("metadata", "JSON of up to 16 KiB. For R2, an object with `httpMetadata` and `customMetadata`."),
-            integer("expires", "When the key expires, in Unix milliseconds."),
-        ])
+        .with(&[&STORE, &KEY, &METADATA, &EXPIRES])
         .takes(content)
         .returns("Writes a KV value or an R2 object of up to 1 GiB.", &[(200, json::<ObjectInfo>)]),
     on(DELETE, "/v1/objects/value", Owner, Audit::Sampled("object.delete"), LimitClass::Standard)
         .calls("DeleteObject", handler!(|api, call| api.delete_object(&call).await))
         .destructive()
-        .with(&[STORE, KEY])
+        .with(&[&STORE, &KEY])
         .returns("Deletes a KV value or an R2 object, if it exists.", &[(200, json::<ObjectDeleted>)]),
 ];

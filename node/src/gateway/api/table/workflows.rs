@@ -6,12 +6,13 @@ use orama_proto::api::workflows::{
 use serde_json::Value;
 
 use super::*;
+use parameters::workflows::{RUN_ID, RUNS};
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
     on(POST, "/v1/functions/{function}/runs", INVOKE, INVOCATION, LimitClass::Standard)
         .calls("StartRun", handler!(|api, call| api.start_run(call).await))
-        .with(&[query("id", "The run's id, unique in the namespace. Default: a generated id.")])
+        .with(&[&RUN_ID])
         .takes(json::<Value>)
         .returns(
             "Starts a workflow run with the request body as input. Returns 200 if a run with this id already exists.",
@@ -19,7 +20,7 @@ pub(super) const ROUTES: &[Route] = &[
         ),
     on(GET, "/v1/runs", READ, Audit::Read, LimitClass::Sql)
         .calls("ListRuns", handler!(|api, call| api.runs(&call).await))
-        .with(RUN_PARAMS)
+        .with(RUNS)
         .returns("Lists workflow runs, newest first.", &[(200, json::<RunList>)]),
     on(GET, "/v1/runs/{run}", READ, Audit::Read, LimitClass::Sql)
         .calls("GetRun", handler!(|api, call| api.run_details(&call).await))
