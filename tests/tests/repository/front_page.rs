@@ -20,29 +20,95 @@ fn table(text: &str) -> Vec<Vec<&str>> {
         .collect()
 }
 
+/// The cell in a column of the row that starts with `key`, in the first table under a heading of the results.
+fn figure(heading: &str, key: &[&str], column: usize) -> u64 {
+    let results = read("benches/RESULTS.md");
+    let (_, section) = results
+        .split_once(&format!("\n## {heading}\n"))
+        .expect(heading);
+    let rows = table(section);
+    let row = rows.iter().find(|row| row.starts_with(key)).expect(heading);
+    row[column].split(' ').next().unwrap().parse().unwrap()
+}
+
+/// The lowest and highest ratio of the summary's rows that start with `work`, in both runs.
+fn ratios(work: &str) -> [f64; 2] {
+    let results = read("benches/RESULTS.md");
+    let rows = table(&results);
+    let ratios = rows
+        .iter()
+        .filter(|row| row[0].starts_with(work))
+        .flat_map(|row| &row[3..5])
+        .map(|ratio| ratio.parse::<f64>().unwrap());
+    [
+        ratios.clone().fold(f64::INFINITY, f64::min),
+        ratios.fold(0.0, f64::max),
+    ]
+}
+
+fn with_commas(number: u64) -> String {
+    match number {
+        ..1_000 => number.to_string(),
+        _ => format!("{},{:03}", with_commas(number / 1_000), number % 1_000),
+    }
+}
+
+fn row(work: &str, own: u64, baseline: &str, other: u64) -> String {
+    format!(
+        "| {work} | {} | {baseline} | {} |",
+        with_commas(own),
+        with_commas(other)
+    )
+}
+
 #[test]
 fn readme_figures_equal_the_benchmark_results() {
-    let readme = read("README.md");
-    let results = read("benches/RESULTS.md");
-    let summary = table(&results);
-    let (_, section) = readme.split_once("\n## Performance\n").unwrap();
-    let section = section.split("\n## ").next().unwrap();
-    let rows = table(section);
-    assert!(!rows.is_empty(), "{section}");
-    for row in rows {
-        let work = row[0].split(" (").next().unwrap();
-        let results = summary
-            .iter()
-            .filter(|result| result[0].starts_with(work) && result[1..3] == row[1..3]);
-        let ratios = results
-            .flat_map(|result| &result[3..5])
-            .map(|ratio| ratio.parse::<f64>().unwrap());
-        let lowest = ratios.clone().fold(f64::INFINITY, f64::min);
-        let highest = ratios.fold(0.0, f64::max);
-        assert_eq!(row[3], format!("{lowest:.2} to {highest:.2}"), "{work}");
+    let shop = |route, column| figure("A shop with SQLite", &[route], column);
+    let mut phrases = Vec::new();
+    for (language, column) in [("JavaScript", 1), ("Go", 3)] {
+        for route in ["One row by primary key", "One INSERT"] {
+            let work = format!("Shop in {language}: {route}");
+            phrases.push(row(&work, shop(route, column), "workerd", shop(route, 4)));
+        }
     }
-    for line in section.lines().filter(|line| !line.starts_with('|')) {
-        let has_figure = line.contains(|c: char| c.is_ascii_digit());
-        assert!(!has_figure, "figures belong in the table: {line}");
+    for (clients, count) in [("256 clients", "256"), ("one client", "1")] {
+        let inserts = |column| figure("SQL inserts", &[count, "1"], column);
+        let work = format!("Replicated inserts from {clients}");
+        phrases.push(row(&work, inserts(2), "etcd", inserts(6)));
+    }
+    let table_rows = phrases.len();
+
+    let requests = shop("One row by primary key", 3) / 100 * 100;
+    phrases.push(format!("{} Go requests a second", with_commas(requests)));
+    let memory = figure("Users of the messenger", &["10000"], 2);
+    phrases.push(format!("10,000 connected users in {memory} MiB"));
+    let [low, high] = ratios("JavaScript: Primes").map(f64::recip);
+    phrases.push(format!("primes {high:.0} to {low:.0} times as fast"));
+    let [low, high] = ratios("Page of");
+    phrases.push(format!("pages take {low:.0} to {high:.0} times"));
+    let [low, high] = ratios("Go without the SDK");
+    phrases.push(format!("takes {low:.1} to {high:.1} times"));
+    let [low, high] = ratios("Durable Objects").map(|ratio| ratio * 100.0);
+    phrases.push(format!("serve {low:.0} to {high:.0} %"));
+    let [low, high] = ratios("Replicated Durable Objects").map(|ratio| ratio * 100.0);
+    phrases.push(format!("{low:.0} to {high:.0} % when three nodes"));
+
+    let readme = read("README.md");
+    let (_, performance) = readme.split_once("\n## Performance\n").unwrap();
+    assert_eq!(table(performance).len(), table_rows);
+    let text = Vec::from_iter(readme.split_whitespace()).join(" ");
+    phrases.retain(|phrase| !text.contains(phrase));
+    assert!(phrases.is_empty(), "the README must say: {phrases:#?}");
+}
+
+#[test]
+fn the_two_commands_are_on_the_first_screen() {
+    let readme = read("README.md");
+    for command in ["./quickstart ", "./check "] {
+        let mut first_lines = readme.lines().take(15);
+        assert!(
+            first_lines.any(|line| line.starts_with(command)),
+            "{command}"
+        );
     }
 }
