@@ -1,4 +1,4 @@
-# Runs ./check --all on pushes and pull requests, and ./check --full every night and on demand.
+# Runs ./check --all on pushes and pull requests, and the jobs of ./check --full every night and on demand.
 # This workflow has been checked with actionlint, but has not yet run on GitHub.
 name: Check
 
@@ -24,6 +24,13 @@ concurrency:
 
 jobs:
   check:
+    name: ./check ${{ matrix.argument }}
+    strategy:
+      fail-fast: false
+      matrix:
+        argument: >-
+          ${{ fromJSON((github.event_name == 'schedule' || inputs.full == true)
+          && '["--job=units", "--job=suites-1", "--job=suites-2", "--job=faults"]' || '["--all"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 180
     # The check installs Debian packages. Without root and privileges it would skip the tests that need network
@@ -32,14 +39,14 @@ jobs:
       image: rust:1.95-bookworm
       options: --privileged --init --shm-size 1g
     env:
-      FULL: ${{ github.event_name == 'schedule' || inputs.full == true }}
+      ARGUMENT: ${{ matrix.argument }}
       # Incremental build data would only enlarge the cache.
       CARGO_INCREMENTAL: "0"
     steps:
       - uses: actions/checkout@v6
         with:
-          # The full check builds an older release from the git history. Depth 0 fetches all of it.
-          fetch-depth: ${{ env.FULL == 'true' && '0' || '1' }}
+          # The full check builds older releases from the git history. Depth 0 fetches all of it.
+          fetch-depth: ${{ matrix.argument == '--all' && '1' || '0' }}
           persist-credentials: false
       - name: Let root use the checkout, which the runner's user owns
         run: git config --system --add safe.directory '*'
@@ -48,11 +55,8 @@ jobs:
           path: |
             target
             /usr/local/cargo/registry
-          key: rust-1.95-full-${{ env.FULL }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
-          restore-keys: rust-1.95-full-${{ env.FULL }}-
+          key: rust-1.95${{ matrix.argument }}-${{ hashFiles('Cargo.lock', 'Cargo.toml') }}
+          restore-keys: rust-1.95${{ matrix.argument }}-
       - name: Install micromamba, for cargo-deny, SeaweedFS and Jaeger
         uses: mamba-org/setup-micromamba@v3
-      - if: env.FULL != 'true'
-        run: ./check --all
-      - if: env.FULL == 'true'
-        run: ./check --full
+      - run: ./check "$ARGUMENT"
