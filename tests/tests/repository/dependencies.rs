@@ -103,16 +103,17 @@ const SOURCES: [&str; 10] = [
 /// Each module of `orama-actors`, and the modules that it may use. A module may use only earlier entries, which rules
 /// out cycles.
 const ACTORS: &str = "
+    block_on:
     budget:
     keyed_semaphore:
     last_uses:
     media_type:
     tenant_limit: keyed_semaphore
-    runtime: budget keyed_semaphore tenant_limit
+    runtime: block_on budget keyed_semaphore tenant_limit
     errors: runtime
     hostfn: runtime
     metadata: errors
-    instrumentation: errors keyed_semaphore last_uses metadata
+    instrumentation: block_on errors keyed_semaphore last_uses metadata
     admission: instrumentation runtime
     assets: budget errors hostfn keyed_semaphore media_type runtime
     database: errors hostfn instrumentation runtime
@@ -126,7 +127,7 @@ const ACTORS: &str = "
     sockets: budget admission cache database errors hostfn instrumentation runtime
     auth: admission database errors hostfn instrumentation invoke keyed_semaphore metadata outbound runtime secrets storage
     events: admission database errors hostfn instrumentation invoke metadata runtime secrets tenant_limit
-    durable_objects: admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime socket_pairs tenant_limit
+    durable_objects: block_on admission budget database errors events hostfn instrumentation invoke keyed_semaphore metadata runtime socket_pairs tenant_limit
     services: assets errors hostfn invoke runtime socket_pairs
     reports: database instrumentation invoke metadata storage
     admin: admission auth database durable_objects errors instrumentation invoke metadata reports runtime secrets storage
