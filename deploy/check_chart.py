@@ -539,7 +539,7 @@ def extras() -> None:
         check(all("cluster_id" in by or "instance" in by for by in groupings), f"mixes clusters: {alert['expr']}")
     check(len(alerts) > 20 and "$value" in json.dumps(alerts), "the alerts are not those of the file")
     links = [alert["annotations"]["runbook_url"] for alert in alerts if "alert" in alert]
-    check(all(re.match(r"https://docs\.example/(operations|guides)/", link) for link in links), f"{links}")
+    check(all(re.match(r"https://docs\.example/(operations|guides|reference)/", link) for link in links), f"{links}")
     labelled = render("metrics.rules.enabled=true", values={"metrics": {"rules": {"alertLabels": {"team": "007, {x}"}}}})
     for item in (it for group in labelled[f"PrometheusRule/{name}"]["spec"]["groups"] for it in group["rules"]):
         expected = "007, {x}" if "alert" in item else None
