@@ -61,7 +61,7 @@ pub enum GuestError {
     /// The guest ran out of time.
     #[error("function execution timeout")]
     Timeout { after: Duration },
-    /// An event ran out of time after one of its calls had reached its deadline. Unlike a timeout, it is retried.
+    /// An event ran out of time after one of its calls had got no response. Unlike a timeout, it is retried.
     #[error("a call got no response, and the function ran out of time afterwards")]
     HungCall,
     /// A request that may pass its timeout reached another limit.

@@ -25,9 +25,26 @@ pub struct TimeIsShort;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct CallDeadline(Option<(Instant, HasHung)>);
 
-/// Whether a call of the invocation has reached its deadline.
+/// Whether a call of the invocation has reached its deadline, or a client's own timeout has cancelled it.
 #[derive(Debug, Clone, Default)]
 struct HasHung(Arc<AtomicBool>);
+
+/// Marks a call as hung if it is dropped before it completes.
+struct PendingCall<'a>(Option<&'a HasHung>);
+
+impl PendingCall<'_> {
+    fn complete(mut self) {
+        self.0 = None;
+    }
+}
+
+impl Drop for PendingCall<'_> {
+    fn drop(&mut self) {
+        if let Some(has_hung) = self.0 {
+            has_hung.0.store(true, Ordering::Relaxed);
+        }
+    }
+}
 
 impl CallDeadline {
     /// For a call that starts now.
@@ -45,10 +62,10 @@ impl CallDeadline {
         let Some((deadline, has_hung)) = &self.0 else {
             return Ok(call.await);
         };
-        timeout_at(*deadline, call).await.map_err(|_| {
-            has_hung.0.store(true, Ordering::Relaxed);
-            TimeIsShort
-        })
+        let pending = PendingCall(Some(has_hung));
+        let output = timeout_at(*deadline, call).await.map_err(|_| TimeIsShort)?;
+        pending.complete();
+        Ok(output)
     }
 }
 

@@ -15,7 +15,9 @@ export default {
   async fetch(request) {
     const { url, via } = await request.json();
     // A client library waits before its own retry.
-    if (url.endsWith("/backoff")) await fetch(url).catch(() => new Promise((resolve) => setTimeout(resolve, 60_000)));
+    const backoff = () => new Promise((resolve) => setTimeout(resolve, 60_000));
+    if (url.endsWith("/backoff")) await fetch(url).catch(backoff);
+    if (url.endsWith("/own-timeout")) await fetch(url, { signal: AbortSignal.timeout(4_000) }).catch(backoff);
     if (via) return Response.json(await invoke(via, { url }));
     return Response.json({ text: await (await fetch(url)).text() });
   },
@@ -95,6 +97,7 @@ async fn an_event_is_retried_after_its_service_has_hung() {
         ("head", None),
         ("body", None),
         ("backoff", None),
+        ("own-timeout", None),
         ("nested", Some("helper")),
     ] {
         let input = serde_json::json!({"url": format!("{service}/{path}"), "via": via});
