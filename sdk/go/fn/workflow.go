@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"runtime"
+	"strconv"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -32,6 +33,8 @@ func Workflow[In, Out any](handler func(In, Step) (Out, error)) {
 }
 
 func runWorkflow[In, Out any](handler func(In, Step) (Out, error)) ([]byte, error) {
+	// For a panic, which has no report.
+	defer logStdout()
 	run, err := stepRequest{Op: "load"}.send(nil)
 	if err != nil {
 		return nil, err
@@ -91,9 +94,7 @@ func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T,
 		} else {
 			message := problem.Error()
 			request.Op, request.Error, request.Timeout = "fail", &message, ""
-			if code := Code(problem); code != "" {
-				output = append(appendQuoted([]byte(`{"code":`), code), '}')
-			}
+			output = errorDetails(problem)
 		}
 		for _, cause := range causes(problem) {
 			if _, ok := cause.(*nonRetryable); ok {
@@ -106,6 +107,17 @@ func Do[T any](step Step, name string, code func(Attempt) (T, error)) (result T,
 		err = stored(name, response.Output, &result)
 	}
 	return result, err
+}
+
+// errorDetails returns what a failed step stores about the host call that caused err, or nil if none did.
+func errorDetails(err error) []byte {
+	for _, cause := range causes(err) {
+		if failed, ok := cause.(*Error); ok {
+			details := append(appendQuoted([]byte(`{"code":`), failed.Code), `,"outcome_unknown":`...)
+			return append(strconv.AppendBool(details, failed.OutcomeUnknown), '}')
+		}
+	}
+	return nil
 }
 
 // runAttempt turns a panic into an error. Otherwise the workflow's deferred calls, such as a refund, would run
@@ -222,7 +234,10 @@ type stepResponse struct {
 	State, ID, Key, Error string
 	Attempt               int
 	Input, Output, Until  json.RawMessage
-	Details               struct{ Code any }
+	Details               struct {
+		Code           any
+		OutcomeUnknown any `json:"outcome_unknown"`
+	}
 }
 
 // send passes a step request to the host. If the run is suspended or aborted, it exits the process, because workflow
@@ -250,7 +265,8 @@ func (r stepRequest) send(payload []byte) (response stepResponse, err error) {
 		code, _ := response.Details.Code.(string)
 		// Error appends the code again.
 		message := strings.TrimSuffix(response.Error, " ("+code+")")
-		return response, &Error{Call: "step " + r.Name, Code: code, Message: message}
+		isUnknown := response.Details.OutcomeUnknown == true
+		return response, &Error{Call: "step " + r.Name, Code: code, Message: message, OutcomeUnknown: isUnknown}
 	case "suspended":
 		os.Stdout.Write(report("suspend", response.Until))
 		os.Exit(0)
@@ -261,8 +277,9 @@ func (r stepRequest) send(payload []byte) (response stepResponse, err error) {
 	return response, nil
 }
 
-// report is the output that tells the platform how the invocation ended.
+// report is the output that tells the platform how the invocation ended. What was printed before it goes to the log.
 func report(kind string, value []byte) []byte {
+	logStdout()
 	return append(append([]byte("\x1e{\""+kind+"\":"), value...), '}')
 }
 

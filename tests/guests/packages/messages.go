@@ -43,6 +43,13 @@ func flow(in input, step fn.Step) (any, error) {
 		if fn.Code(err) != "INVALID_ARGUMENT" {
 			return nil, err
 		}
+		_, err = fn.Do(step.Retry(0, time.Millisecond), "unknown", func(fn.Attempt) (int, error) {
+			fmt.Println("printed in a step")
+			return 0, fmt.Errorf("charging: %w", &fn.Error{Call: "fetch", Code: "UNAVAILABLE", OutcomeUnknown: true})
+		})
+		if !err.(*fn.Error).OutcomeUnknown {
+			return nil, err
+		}
 		return fn.Do(step, "outer", func(fn.Attempt) (int, error) { return 0, step.Sleep("inner", time.Millisecond) })
 	}
 	attempt, err := fn.Do(step.Retry(1, time.Millisecond), "flaky", func(a fn.Attempt) (int, error) {

@@ -37,6 +37,7 @@ fn flow(input: Json, step: &Step) -> Outcome {
             .retry(0, moment)
             .run("code", |_| Ok(db::query("nonsense", args![])?.len()));
         assert_eq!(coded.unwrap_err().code, "INVALID_ARGUMENT");
+        println!("printed in a step");
         let large = step.run("large", |_| Ok(u64::MAX));
         assert!(large.unwrap_err().message.contains("i64::MAX"));
         return Ok(step.run("outer", |_| Ok(step.sleep("inner", moment).is_ok()))?);

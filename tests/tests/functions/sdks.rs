@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::ErrorCode;
 use orama_tests::sql::Database;
-use orama_tests::{Node, Orama, PATIENCE, Reply, Socket, Tenant, await_record, guests};
+use orama_tests::{Node, Orama, PATIENCE, Reply, Socket, Tenant, await_record, eventually, guests};
 use serde_json::{Value, json};
 
 use crate::streaming_server::{StreamingServer, TOKENS};
@@ -305,6 +305,17 @@ async fn durable_work(tenant: &Tenant, orama: &Orama) {
         "{run}"
     );
     assert_eq!(run["steps"][0]["attempts"], 3, "{run}");
+    eventually(async || {
+        let logs = tenant
+            .get("/v1/logs?function=flow&text=printed+in+a+step")
+            .await;
+        let logs = logs.expect(200).json();
+        match logs["invocations"].get(0) {
+            Some(_) => Ok(()),
+            None => Err(logs.to_string()),
+        }
+    })
+    .await;
     let reply = tenant
         .invoke("uses", r#"{"do":"durable"}"#)
         .await

@@ -30,6 +30,7 @@ pub fn workflow<E: Display>(handler: impl FnOnce(Json, &Step) -> std::result::Re
             let message = "this function is a workflow; `orama workflow start` starts it";
             return Err(fail(400, message));
         }
+        crate::log_stdout_on_panic();
         let run = send(object! { "op": "load" }, "").map_err(String::from);
         let output = run
             .and_then(|run| {
@@ -240,8 +241,9 @@ fn exit_with(report: &[u8]) -> ! {
     std::process::exit(written.is_err().into())
 }
 
-/// The output that tells the platform how the invocation ended.
+/// The output that tells the platform how the invocation ended. What was printed before it goes to the log.
 fn report(outcome: Json) -> Vec<u8> {
+    crate::log_stdout();
     format!("\x1e{outcome}").into_bytes()
 }
 
