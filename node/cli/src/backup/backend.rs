@@ -29,14 +29,14 @@ pub enum Backend {
     /// check file, which needs no write access, and a command that deletes holds that one alone.
     Directory { dir: PathBuf, _locks: Vec<File> },
     /// A bucket. It cannot be locked, so the user must not run commands concurrently.
-    Bucket(Bucket),
+    Bucket(Box<Bucket>),
 }
 
 impl Backend {
     /// Opens a directory or bucket.
     pub fn open(location: &Path, access: Access) -> Result<Self> {
         if let Some(bucket) = location.to_str().and_then(|text| text.strip_prefix(S3)) {
-            return Bucket::open(bucket).map(Self::Bucket);
+            return Bucket::open(bucket).map(|bucket| Self::Bucket(Box::new(bucket)));
         }
         if access == Access::Add {
             fs::create_dir_all(location).map_err(CliError::file("cannot create", location))?;

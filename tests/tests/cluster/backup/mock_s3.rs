@@ -228,6 +228,10 @@ fn wait_for_latency(state: &Mutex<State>) {
         state.peak = state.peak.max(state.in_flight);
         state.latency
     };
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "each connection has its own thread"
+    )]
     std::thread::sleep(latency);
     state.lock().in_flight -= 1;
 }
