@@ -123,6 +123,8 @@ gates! {
     WASI_ENV = (0, 3, 21);
     /// Reads from a worker's load report how many of its calls wait for this member's data.
     WAITING_CALLS = (0, 3, 22);
+    /// Tells other nodes which members have reported their divergence.
+    DIVERGENCE_REPORTS = (0, 3, 23);
 }
 
 impl Release {

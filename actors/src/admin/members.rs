@@ -51,6 +51,11 @@ impl Admin {
         with_loads(status, &self.router.loads().into_iter().collect())
     }
 
+    /// The field `diverged` of the status, without the rest.
+    pub async fn diverged_members(&self) -> Vec<String> {
+        self.cluster.diverged_members(STATUS_TIMEOUT).await
+    }
+
     /// Like [`Self::cluster_status`], with the data of which only one member has a usable copy.
     pub async fn cluster_status_without(&self, node: &str) -> Result<ClusterStatus, ApiError> {
         let only_copies = self.cluster.only_copies_on(node).await;

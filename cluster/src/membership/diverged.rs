@@ -1,7 +1,7 @@
 //! Stops a node whose committed entries a group has lost, and remembers the other members that have stopped for that
 //! reason. Such a member only looks unreachable, and the usual remedy would destroy the only copy of its changes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use orama_proto::{NodeId, limits};
 use tokio::task::spawn_blocking;
 
 use super::core::Core;
-use super::wire::Request;
+use super::wire::{Request, Response};
 use crate::data_dir::{divergence_marker, write_atomically};
 
 /// It has a line for each diverged node: its id, whether it was a member, and its name.
@@ -112,6 +112,27 @@ pub(super) fn record(core: &Core, id: NodeId) {
     if known.len() < limits::MEMBERS_MAX {
         known.insert(id, DivergedNode { name, was_member });
     }
+}
+
+/// The names of the nodes that have reported their divergence to this one.
+pub(super) fn known(core: &Core) -> Vec<String> {
+    let known = core.diverged_members.lock();
+    known.values().map(|node| node.name.clone()).collect()
+}
+
+/// The names that any reachable member knows. Workers, and members that were down or joined later, were not told.
+pub(super) async fn gather(core: &Core, within: Duration) -> Vec<String> {
+    let members = core.linked_with(&core.meta.topology(), Release::DIVERGENCE_REPORTS);
+    let mut names = BTreeSet::from_iter(known(core));
+    for response in core
+        .call_all(&members, &Request::DivergedMembers, within)
+        .await
+    {
+        if let Ok(Response::DivergedMembers(reported)) = response {
+            names.extend(reported);
+        }
+    }
+    names.into_iter().collect()
 }
 
 fn read(dir: &Path) -> BTreeMap<NodeId, DivergedNode> {

@@ -87,6 +87,7 @@ fn golden_membership_messages() {
         ("progress", Request::Progress),
         ("damage", Request::Damage),
         ("diverged", Request::Diverged),
+        ("diverged-members", Request::DivergedMembers),
         ("histories", Request::Histories),
         (
             "snapshot",
@@ -207,6 +208,10 @@ fn golden_membership_messages() {
                 is_impaired: true,
                 applied: 300,
             }),
+        ),
+        (
+            "diverged-names",
+            Response::DivergedMembers(vec!["n3".into()]),
         ),
         ("done", Response::Done),
         ("joined", joined),

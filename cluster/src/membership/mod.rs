@@ -406,6 +406,11 @@ impl Cluster {
     pub async fn status(&self, deadline: Instant) -> ClusterStatus {
         status::status(&self.core, deadline).await
     }
+    /// The names of the members that have stopped, because this cluster lacks changes that they have acknowledged.
+    #[boxed_future]
+    pub async fn diverged_members(&self, within: Duration) -> Vec<String> {
+        diverged::gather(&self.core, within).await
+    }
     /// Whether data that the metadata does not list must be kept, as after a recovery.
     pub fn orphan_cleanup_paused(&self) -> bool {
         recovery_marker::orphan_cleanup_paused(&self.core.disk)

@@ -145,6 +145,9 @@ impl MembershipServer {
                 diverged::record(&core, from);
                 Ok(Response::Done)
             }
+            (Request::DivergedMembers, Some(core)) => {
+                Ok(Response::DivergedMembers(diverged::known(&core)))
+            }
             (Request::Histories, Some(core)) => {
                 Ok(Response::Histories(histories::own(&core).await))
             }

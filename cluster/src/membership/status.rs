@@ -10,7 +10,9 @@ use orama_proto::{GroupId, NodeId};
 use super::core::Core;
 use super::survey::Survey;
 use super::wire::{Request, Response};
-use super::{damage, erasure, handover, health, locations, network_health, progress, reports};
+use super::{
+    damage, diverged, erasure, handover, health, locations, network_health, progress, reports,
+};
 use orama_raft::GroupView;
 
 /// How long members may take to report their groups.
@@ -184,6 +186,7 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
         mut faults,
         mut damage,
         network,
+        diverged,
     ) = tokio::join!(
         survey_groups(core, within),
         handover::gather(core, &initial_topology, within),
@@ -192,7 +195,8 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
         erasure::gather(core, &initial_topology, within),
         progress::gather(core, &initial_topology, within),
         damage::gather(core, &initial_topology, within),
-        network_health::problems(core, &initial_topology, within)
+        network_health::problems(core, &initial_topology, within),
+        diverged::gather(core, within)
     );
     let (best, surveys, silent) = groups;
     let topology = core.meta.topology();
@@ -273,9 +277,8 @@ pub(super) async fn status(core: &Core, deadline: Instant) -> ClusterStatus {
     let name = |n: &NodeId| topology.nodes.get(n).map(|m| m.name.clone());
     let mut silent: Vec<String> = silent.iter().filter_map(name).collect();
     silent.sort();
-    let diverged = core.diverged_members.lock().clone();
     ClusterStatus {
-        diverged: diverged.into_values().map(|node| node.name).collect(),
+        diverged,
         cluster_id: match (&core.mesh, topology.cluster) {
             (Some(_), Some(cluster)) => cluster.to_string(),
             _ => String::new(),

@@ -117,6 +117,8 @@ pub(super) enum Request {
     Damage,
     /// Announces that the caller stops, because a group has lost entries that it has committed. Since release 0.3.18.
     Diverged,
+    /// Requests the names of the nodes that have announced that to this member. Since release 0.3.23.
+    DivergedMembers,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -158,6 +160,7 @@ pub(super) enum Response {
     Progress(ProgressReport),
     Histories(BTreeMap<GroupId, HistoryStarts>),
     Damage(DamageReport),
+    DivergedMembers(Vec<String>),
 }
 
 #[cfg(test)]

@@ -157,6 +157,9 @@ pub struct NamespaceList {
     /// The cluster's id. Releases before 0.3.4 omit it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
+    /// With `?diverged=1`: the members that have acknowledged changes which this cluster lacks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub diverged: Vec<String>,
 }
 
 /// The body of `POST /v1/auth/tokens`, which issues a JWT for an end user. It is meant for backends that authenticate

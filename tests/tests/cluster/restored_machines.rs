@@ -132,6 +132,33 @@ async fn the_only_copy_of_acknowledged_rows_survives_and_can_be_chosen() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_new_worker_reports_the_divergence_and_its_backups_prune_nothing() {
+    let (mut cluster, _) = lose_rows().await;
+    let backups = tempfile::tempdir().unwrap();
+    let backup = ["backup", backups.path().to_str().unwrap(), "--keep", "1"];
+    let key = "BwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwcHBwc=";
+    cluster
+        .operator(0)
+        .env("ORAMA_BACKUP_KEY", key)
+        .ok(&backup)
+        .await;
+    start_and_fail(&mut cluster, NEWEST).await;
+    assert_divergence_is_reported(&cluster, 0).await;
+
+    let worker = cluster.add_worker().await;
+    until("the worker's status names the divergence", async || {
+        let status = cluster.operator(worker).run(&["cluster", "status"]).await;
+        status.all().contains("PROBLEM: n3 has stopped")
+    })
+    .await;
+    let operator = cluster.operator(worker).env("ORAMA_BACKUP_KEY", key);
+    let output = operator.run(&backup).await.expect_code(9).all();
+    assert!(output.contains("lacks the changes of n3"), "{output}");
+    let kept = std::fs::read_dir(backups.path().join("backups")).unwrap();
+    assert_eq!(kept.count(), 2);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn the_restored_side_can_be_kept_after_an_export_of_the_other() {
     let (mut cluster, shop) = lose_rows().await;
     // The logs show the divergence before any node has noticed it.

@@ -179,4 +179,14 @@ async fn warnings(node: &Node) {
     let register_write = node.admin(Method::PUT, path, Some(json!({"value": now.0.to_string()})));
     register_write.await.expect(200);
     assert_eq!(list().await.last_backup_at, Some(now));
+    // A clock that is ahead must not hide the age of this backup.
+    let next_month = now.0 + 30 * 86_400 * 1_000_000;
+    let register_write = node.admin(
+        Method::PUT,
+        path,
+        Some(json!({"value": next_month.to_string()})),
+    );
+    register_write.await.expect(200);
+    let recorded = list().await.last_backup_at.unwrap();
+    assert!((now..=Timestamp::now()).contains(&recorded), "{recorded}");
 }

@@ -34,7 +34,11 @@ pub async fn run(
 ) -> Result<()> {
     let (target, client) = admin_client(app)?;
     let only = target.named_namespace();
-    let list: NamespaceList = client.get(&["admin", "namespaces"], &[]).await?.parse()?;
+    let query = [("diverged", "1")];
+    let list: NamespaceList = client
+        .get(&["admin", "namespaces"], &query)
+        .await?
+        .parse()?;
     let mut copier = Copier {
         cluster_id: list.cluster_id,
         client: &client,
@@ -62,6 +66,14 @@ pub async fn run(
         gaps.push(format!(
             "the cluster could not read {} file(s) or module(s)",
             lost.len()
+        ));
+    }
+    // Earlier backups may have the changes that the cluster has lost.
+    let retention = retention.filter(|_| list.diverged.is_empty());
+    if !list.diverged.is_empty() {
+        gaps.push(format!(
+            "it lacks the changes of {}, which has diverged from the cluster, so no backup was pruned",
+            list.diverged.join(", ")
         ));
     }
     if gaps.is_empty()

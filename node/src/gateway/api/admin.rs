@@ -7,6 +7,7 @@ use orama_proto::api::{
 };
 use orama_proto::{ApiError, Namespace};
 
+use super::parameters::backup::DIVERGED;
 use super::{Api, HttpResult};
 use crate::gateway::pipeline::Call;
 use crate::gateway::respond;
@@ -16,7 +17,13 @@ impl Api {
         self.await_consistency(call).await?;
         let namespaces = self.platform.meta().namespaces();
         let topology = self.platform.meta().topology();
+        let diverged = if call.get(&DIVERGED)? {
+            self.platform.admin().diverged_members().await
+        } else {
+            Vec::new()
+        };
         respond::ok(&NamespaceList {
+            diverged,
             cluster_id: topology.cluster.as_ref().map(ToString::to_string),
             count: namespaces.len(),
             namespaces,

@@ -8,7 +8,7 @@ use orama_proto::api::{
 };
 use orama_proto::backup::LAST_BACKUP;
 use orama_proto::limits::{DATA_GROUPS_MAX, JSON_BODY_MAX_BYTES};
-use orama_proto::{ApiError, GroupId, NodeId};
+use orama_proto::{ApiError, GroupId, NodeId, Timestamp};
 
 use super::admin::message;
 use super::parameters::cluster::{UNDO, WITHOUT};
@@ -117,7 +117,16 @@ impl Api {
 
     pub(super) async fn set_last_backup(&self, mut call: Call) -> HttpResult {
         let (group, key) = LAST_BACKUP;
-        let request = validate_register(call.json("register").await?)?;
+        let mut request = validate_register(call.json("register").await?)?;
+        // A client's clock that is ahead would silence the alert about old backups.
+        let now = Timestamp::now().0;
+        let micros = request
+            .value
+            .as_deref()
+            .and_then(|it| it.parse::<u64>().ok());
+        if micros.is_some_and(|micros| micros > now) {
+            request.value = Some(now.to_string());
+        }
         let admin = self.platform.admin();
         admin.set_register(group, key, request).await?;
         message("Register set")

@@ -154,12 +154,16 @@ impl Api {
         let after = call.get(&FILE_AFTER)?.unwrap_or_default();
         let store = self.platform.storage();
         let caller = caller(call, &namespace);
-        let snapshot_age = call.get(&SNAPSHOT_AGE)?.unwrap_or(u64::MAX);
+        let snapshot_age = if is_backup {
+            Some(call.get(&SNAPSHOT_AGE)?.unwrap_or(u64::MAX))
+        } else {
+            None
+        };
         let mut next = None;
         let mut total_bytes = None;
         let records = match call.get(&FILE_PREFIX)? {
             None => store
-                .list(caller, &after, is_backup.then_some(snapshot_age))
+                .list(caller, &after, snapshot_age)
                 .await
                 .map_err(storage::api_error)?,
             Some(prefix) => {

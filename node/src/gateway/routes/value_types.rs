@@ -274,7 +274,7 @@ mod tests {
             read(Required(Text), "y=1"),
             Err("the parameter x is missing. An example.".into())
         );
-        for text in ["x=", "x=-1", "x=1.5", "x=+1", "x=18446744073709551616"] {
+        for text in ["x=", "x=-1", "x=1.5", "x=%201", "x=18446744073709551616"] {
             assert_eq!(read(Integer, text), Err("x must be a whole number".into()));
         }
     }

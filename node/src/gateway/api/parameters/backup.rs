@@ -12,11 +12,6 @@ pub(crate) const UNLESS_VERSION: Query<Text> = query(
     Text,
     "The header `Orama-Database-Version` of an earlier export. If the database still has that version, the body is empty.",
 );
-pub(crate) const AFTER: Query<Text> = query(
-    "after",
-    Text,
-    "Pagination cursor: the last content id of the previous response.",
-);
 pub(crate) const SNAPSHOT_AGE: Query<Integer> = query(
     "snapshot_age",
     Integer,
@@ -31,4 +26,9 @@ pub(crate) const LOST_MODULES: Query<Integer> = query(
     "lost_modules",
     Integer,
     "How many of the namespace's modules the backup lacks.",
+);
+pub(crate) const DIVERGED: Query<Flag> = query(
+    "diverged",
+    Flag,
+    "`1` also names the members that have diverged, whose changes a backup would lack.",
 );

@@ -7,7 +7,7 @@ use crate::gateway::routes::{Parameters, Query, query};
 pub(crate) const READ_LEVEL: Query<Text> = query(
     "level",
     Text,
-    "Read consistency: `linearizable`, `weak` or `none`.",
+    "Read consistency: `linearizable` (or `strong`), `weak` or `none`.",
 );
 pub(crate) const CONSISTENCY: Query<Text> = query("consistency", Text, "An alias of `level`.");
 pub(crate) const FRESHNESS: Query<Text> = query(

@@ -5,9 +5,9 @@ use orama_proto::api::storage::{FileList, UploadForm, Uploaded};
 use orama_proto::api::{Message, RestoredKeys, RestoredModule, RestoredNamespace};
 
 use super::*;
-use parameters::backup::{
-    AFTER, BACKUP_KEY, DEFAULT_LIMITS, LOST_MODULES, SNAPSHOT_AGE, UNLESS_VERSION,
-};
+use parameters::USED;
+use parameters::backup::{BACKUP_KEY, DEFAULT_LIMITS, LOST_MODULES, SNAPSHOT_AGE, UNLESS_VERSION};
+use parameters::storage::{FILE_AFTER, FILE_LIMIT, FILE_PREFIX};
 
 #[rustfmt::skip]
 pub(super) const ROUTES: &[Route] = &[
@@ -31,7 +31,7 @@ pub(super) const ROUTES: &[Route] = &[
         .returns("Exports the database of a namespace, including its queued events.", &[(200, database)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFiles", handler!(|api, call| api.list_files(&api.as_owner(call).await?, true).await))
-        .with(&[&AFTER, &SNAPSHOT_AGE])
+        .with(&[&FILE_PREFIX, &FILE_LIMIT, &FILE_AFTER, &USED, &SNAPSHOT_AGE])
         .returns("Lists the files of a namespace.", &[(200, json::<FileList>)]),
     on(GET, "/v1/admin/backup/namespaces/{namespace}/files/{cid}", OPERATOR_BACKUP, Audit::Sampled("backup.file"), LimitClass::Standard)
         .calls("BackupFile", handler!(|api, call| api.download(&api.as_owner(call).await?, true).await))

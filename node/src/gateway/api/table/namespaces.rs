@@ -20,6 +20,7 @@ pub(super) const ROUTES: &[Route] = &[
 
     on(GET, "/v1/admin/namespaces", OPERATOR_READ_OR_BACKUP, Audit::Read, LimitClass::Standard)
         .calls("ListNamespaces", handler!(|api, call| api.list_namespaces(&call).await))
+        .with(&[&parameters::backup::DIVERGED])
         .returns("Lists all namespaces.", &[(200, json::<NamespaceList>)]),
     on(POST, "/v1/admin/namespaces", Admin, Audit::Change("namespace.create"), LimitClass::Standard)
         .calls("CreateNamespace", handler!(|api, call| api.create_namespace(call).await))
