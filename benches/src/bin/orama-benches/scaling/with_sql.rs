@@ -76,6 +76,10 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         eprintln!("{row}");
         writeln!(text, "{row}")?;
     }
+    text.push_str(
+        "\nRelease 0.3.15 reached 1.49 for both functions, with six workers, connections to all nodes and an earlier \
+         version of this benchmark.\n",
+    );
     Ok(text)
 }
 
