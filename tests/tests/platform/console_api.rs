@@ -174,7 +174,7 @@ async fn warnings(node: &Node) {
     let warning = list().await.warnings.pop().unwrap();
     assert_eq!(warning.message, "There is no complete backup yet.");
     // `orama backup` writes this register when it finishes.
-    let path = "/v1/admin/cluster/groups/1/registers/last-backup";
+    let path = "/v1/admin/cluster/groups/data-1/registers/last-backup";
     let now = Timestamp::now();
     let register_write = node.admin(Method::PUT, path, Some(json!({"value": now.0.to_string()})));
     register_write.await.expect(200);

@@ -123,8 +123,9 @@ async fn cpu_time_is_billed_to_the_function_that_computes() {
         .await
         .expect(200);
     let text = node.metrics_text().await;
-    // Ignore the storage gauge, which is updated only by periodic sampling.
-    let mut metered = text.lines().filter(|line| !line.contains("storage_bytes"));
+    // Ignore the storage gauges, which are updated only by periodic sampling.
+    let is_sampled = |line: &str| line.starts_with("orama_namespace_storage_");
+    let mut metered = text.lines().filter(|line| !is_sampled(line));
     assert_eq!(metered.find(|line| line.contains("\"shop")), None);
 }
 
