@@ -218,8 +218,17 @@ async fn the_restore_of_one_member_can_be_undone() {
     // This directory only ends earlier, and has no entry of another term.
     let report = recover(&cluster, &[], &[1, NEWEST]).await;
     assert!(report.contains("data-1: the databases of shop"), "{report}");
-    std::fs::remove_file(cluster.node(NEWEST).data_dir().join("diverged")).unwrap();
-    cluster.start_all().await;
+    let marker = cluster.node(NEWEST).data_dir().join("diverged");
+    std::fs::remove_file(&marker).unwrap();
+    cluster.spawn(0);
+    cluster.start_node(1).await;
+    cluster.await_ready(0).await;
+    // Before it stopped, it may have received the restored side's entries in a group that had not diverged.
+    if cluster.try_start_node(NEWEST).await.is_err() {
+        let reason = std::fs::read_to_string(marker).unwrap();
+        assert!(reason.contains("is committed on this node"), "{reason}");
+        assert!(!reason.contains("in data-1,"), "{reason}");
+    }
     assert_eq!(sides(cluster.node(1), &shop).await, "lost:20");
 }
 
