@@ -143,6 +143,8 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>, metering: Metering) {
         let Some(admin) = weak.upgrade() else {
             return;
         };
+        // Read first, so that the entries include every namespace that is active and still exists.
+        let active = metering.active_namespaces();
         let entries = admin.meta.namespace_entries();
         let current = HashSet::from_iter(entries.iter().map(|entry| DatabaseId {
             namespace: entry.name.clone(),
@@ -160,6 +162,13 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>, metering: Metering) {
             } else if let Some(range) = own_records {
                 // If this node was cut off, they may be newer than the namespace that has the name now.
                 admin.remove_records(range).await;
+            }
+        }
+        // A namespace may have been created, used and deleted between two searches.
+        for (name, created_at) in active {
+            let id = DatabaseId::new(name, created_at);
+            if !current.contains(&id) && !previous.contains(&id) {
+                metering.remove_history(&id.namespace.unbound(), created_at);
             }
         }
         previous = current;

@@ -167,6 +167,11 @@ impl Metering {
         self.0.drain_all().history.take()
     }
 
+    /// The namespaces whose functions have just run on this node, with their creation times.
+    pub(crate) fn active_namespaces(&self) -> Vec<(Namespace, Timestamp)> {
+        self.0.namespaces.owners()
+    }
+
     /// Removes a deleted namespace's traffic, except from the cluster's totals.
     pub(crate) fn remove_history(&self, namespace: &Namespace, created_at: Timestamp) {
         let mut readers = self.0.drain_all();

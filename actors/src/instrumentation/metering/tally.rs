@@ -172,6 +172,15 @@ impl<K: Hash + Eq + Clone> Table<K> {
         Arc::clone(tally)
     }
 
+    /// Each key with the creation time of its namespace, if that is known.
+    pub(super) fn owners(&self) -> Vec<(K, Timestamp)> {
+        let table = self.0.read();
+        table
+            .iter()
+            .filter_map(|(key, tally)| Some((key.clone(), *tally.owner.get()?)))
+            .collect()
+    }
+
     /// Stops reading the tallies of a deleted namespace, whose functions may still run.
     pub(super) fn detach(&self, has_name: impl Fn(&K) -> bool, owner: Timestamp) {
         let mut table = self.0.write();

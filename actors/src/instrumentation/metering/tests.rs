@@ -153,6 +153,17 @@ fn a_running_function_does_not_count_for_the_next_namespace_of_its_name() {
 }
 
 #[test]
+fn a_namespace_is_active_until_its_history_is_removed() {
+    let metering = Metering::default();
+    let shop = ns("shop").bound_to(Timestamp(1));
+    let account = metering.function(&shop, &FunctionName::parse("cart").unwrap());
+    succeed(&account, Duration::ZERO);
+    assert_eq!(metering.active_namespaces(), [(ns("shop"), Timestamp(1))]);
+    metering.remove_history(&ns("shop"), Timestamp(1));
+    assert_eq!(metering.active_namespaces(), []);
+}
+
+#[test]
 fn durations_are_a_cumulative_histogram() {
     let fixture = Fixture::new();
     let account = fixture.function("shop", "f");
