@@ -70,7 +70,7 @@ async fn a_kill_during_staging_leaves_no_residue() {
     const MEGABYTES: u32 = 30;
     let clock = Clock::default();
     let builder = Node::builder().env("ORAMA_ERASURE_DEADLINE", "2s");
-    let mut node = clock.install(builder).start().await;
+    let mut node = clock.install_trusted(builder).start().await;
     let app = App::create(&node, "shop").await;
     app.call("a", "putLarge", json!([1, "kept"])).await;
 
