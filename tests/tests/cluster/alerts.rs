@@ -10,6 +10,7 @@ use orama_tests::{Deploy, Node, guests};
 use tokio::task::JoinSet;
 
 use crate::network::until;
+use crate::restored_machines::diverged_cluster;
 
 const THREE_NODES: Convergence = Convergence {
     members: 3,
@@ -149,6 +150,9 @@ fn each_paging_alert_fires() {
         load.abort_all();
         cluster.kill_all();
         await_alert("OramaDown").await;
+        let diverged = diverged_cluster().await;
+        prometheus.scrape(&[diverged.node(0), diverged.node(1)]);
+        await_alert("OramaMemberDiverged").await;
         let rules = include_str!("../../../charts/orama/files/rules.yaml");
         assert_eq!(fired.len(), rules.matches("severity: page").count());
     });

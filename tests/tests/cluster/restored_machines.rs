@@ -79,6 +79,13 @@ async fn start_and_fail(cluster: &mut Cluster, i: usize) -> String {
     cluster.node(i).log()
 }
 
+/// A cluster whose third member has stopped, because the others lack its rows.
+pub(crate) async fn diverged_cluster() -> Cluster {
+    let (mut cluster, _) = lose_rows().await;
+    start_and_fail(&mut cluster, NEWEST).await;
+    cluster
+}
+
 async fn recover(cluster: &Cluster, flags: &[&str], nodes: &[usize]) -> String {
     let mut args = [&["node", "recover"], flags, &["--data-dir"]].concat();
     args.extend(
