@@ -67,6 +67,27 @@ async fn after_gap_notices(subscriber: &mut Subscriber) -> SubscriberEvent {
     }
 }
 
+/// A worker that knows of a missing change before the cut counts as behind on its return, and closes its sockets.
+/// Members write metadata in the background and links are cut one by one, so only a check after the cut is certain.
+async fn isolate_worker_with_all_metadata(cluster: &mut Cluster) {
+    let has_all_metadata = async |cluster: &Cluster| {
+        let applied = "orama_raft_applied_index{group=\"meta\"}";
+        let appended = "orama_raft_last_log_index{group=\"meta\"}";
+        cluster.node(3).metric(applied).await >= cluster.node(0).metric(appended).await
+    };
+    loop {
+        until("the worker has all metadata", async || {
+            has_all_metadata(cluster).await
+        })
+        .await;
+        cluster.isolate(3);
+        if has_all_metadata(cluster).await {
+            return;
+        }
+        cluster.heal();
+    }
+}
+
 #[test]
 fn calls_and_revocations_are_relayed_around_a_cut_link() {
     with_worker(&[], async |mut cluster, shop| {
@@ -229,18 +250,7 @@ fn removed_worker_rejoins_without_losing_or_repeating_messages() {
         for subscriber in &mut subscribers {
             expect_message(subscriber, "before").await;
         }
-        // A worker that already knows of a missing change would count as behind on its return, and close its sockets.
-        let applied = async |node: usize| {
-            cluster
-                .node(node)
-                .metric("orama_raft_applied_index{group=\"meta\"}")
-                .await
-        };
-        until("the worker has all metadata", async || {
-            applied(3).await >= applied(0).await
-        })
-        .await;
-        cluster.isolate(3);
+        isolate_worker_with_all_metadata(&mut cluster).await;
         let texts = ["from the member", "from the worker"];
         let is_removed = |status: &ClusterStatus| {
             mismatch_unless(status.workers.is_empty(), "the worker is removed")
