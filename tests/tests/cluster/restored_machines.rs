@@ -96,6 +96,15 @@ async fn recover(cluster: &Cluster, flags: &[&str], nodes: &[usize]) -> String {
     Orama::new().ok(&args).await
 }
 
+/// How many sides `node recover` lists for the shop's group. Other groups may have diverged too.
+fn side_count(report: &str) -> usize {
+    let heading = ": the databases of shop\n";
+    let (_, rest) = report.split_once(heading).expect(report);
+    rest.lines()
+        .take_while(|line| line.starts_with("    up to entry"))
+        .count()
+}
+
 async fn assert_divergence_is_reported(cluster: &Cluster, via: usize) {
     let metric = "orama_cluster_members_diverged";
     cluster.node(via).await_metric(metric, 1.0).await;
@@ -122,11 +131,7 @@ async fn the_only_copy_of_acknowledged_rows_survives_and_can_be_chosen() {
     let failure = cluster.try_start_node(NEWEST).await.unwrap_err().stderr;
     assert!(failure.contains("has diverged (in "), "{failure}");
     let report = recover(&cluster, &[], &[0, 1, NEWEST]).await;
-    let side_lines = report
-        .lines()
-        .filter(|line| line.starts_with("    up to entry"));
-    // The metadata may have diverged too.
-    assert!(matches!(side_lines.count(), 2 | 4), "{report}");
+    assert_eq!(side_count(&report), 2, "{report}");
     assert!(
         !report.contains("Start from") && !report.contains("furthest"),
         "{report}"
@@ -224,19 +229,17 @@ async fn the_restore_of_one_member_can_be_undone() {
     }
     // This directory only ends earlier, and has no entry of another term.
     let report = recover(&cluster, &[], &[1, NEWEST]).await;
-    assert!(report.contains("data-1: the databases of shop"), "{report}");
-    let marker = cluster.node(NEWEST).data_dir().join("diverged");
-    std::fs::remove_file(&marker).unwrap();
+    assert_eq!(side_count(&report), 2, "{report}");
     cluster.spawn(0);
     cluster.start_node(1).await;
     cluster.await_ready(0).await;
-    // Before it stopped, it may have received the restored side's entries in a group that had not diverged.
-    if cluster.try_start_node(NEWEST).await.is_err() {
-        let reason = std::fs::read_to_string(marker).unwrap();
-        assert!(reason.contains("is committed on this node"), "{reason}");
-        assert!(!reason.contains("in data-1,"), "{reason}");
+    cluster.wipe(NEWEST);
+    cluster.start_node(NEWEST).await;
+    let status = ["cluster", "status", "--wait"];
+    cluster.operator(0).ok(&status).await;
+    for i in 0..3 {
+        assert_eq!(sides(cluster.node(i), &shop).await, "lost:20");
     }
-    assert_eq!(sides(cluster.node(1), &shop).await, "lost:20");
 }
 
 #[tokio::test(flavor = "multi_thread")]
