@@ -273,7 +273,7 @@ async fn a_forwarded_long_request_lasts_until_it_ends_or_its_origin_is_lost() {
 
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs release 0.2.18; `./check --full` runs it"]
-async fn a_deploy_to_an_older_cluster_names_the_keys_to_turn_off() {
+async fn a_deploy_to_an_older_or_mixed_cluster_names_the_remedy() {
     let options = Options {
         program: Some(older_release("0.2.18")),
         ..Options::default()
@@ -287,22 +287,17 @@ async fn a_deploy_to_an_older_cluster_names_the_keys_to_turn_off() {
     std::fs::write(dir.join("wrangler.toml"), config).unwrap();
     let source = "export default { fetch: () => new Response('hello') };";
     std::fs::write(dir.join("index.js"), source).unwrap();
-    let advice = "`stream_request: false` and `long_requests: false`";
     for command in [&["function", "deploy"][..], &["deploy"][..]] {
         let output = orama.run_in(&dir, command).await;
         assert!(output.code != 0, "{output:?}");
-        assert!(output.stderr.contains(advice), "{output:?}");
-        assert!(
-            output.stderr.contains("`private_versions: false`"),
-            "{output:?}"
-        );
+        let remedy = "upgrade it, or deploy with the CLI and SDK of its release";
+        assert!(output.stderr.contains(remedy), "{output:?}");
     }
-    let overrides =
-        "wrangler: true\nstream_request: false\nlong_requests: false\nprivate_versions: false";
-    std::fs::write(dir.join("function.yaml"), overrides).unwrap();
-    orama.ok_in(&dir, &["function", "deploy"]).await;
-    assert_eq!(shop.invoke("app", "").await.text(), "hello");
+    let script = guests::older_script("0.2.18", "export default () => 2");
+    shop.deploy(Deploy::new("app", &script)).await;
+    assert_eq!(shop.invoke("app", "").await.text(), "2");
 
+    let advice = "`stream_request: false` and `long_requests: false`";
     let sleeper = || long(Deploy::new("waits", &guests::sleeper(1_200)));
     for node in 0..3 {
         cluster.stop(node).await;

@@ -11,7 +11,6 @@ use orama_proto::api::{
 };
 use orama_proto::function::FunctionInfo;
 use orama_proto::manifest::FILE_NAME;
-use orama_proto::topology::Release;
 use reqwest::Method;
 use reqwest::header::CONTENT_TYPE;
 use serde::de::DeserializeOwned;
@@ -228,11 +227,7 @@ async fn send_confirmed(
 async fn send(client: &Client, request: &PublishTogetherRequest, canary: bool) -> Result<Response> {
     let post = client.build_request(Method::POST, &["deployments"], &[urls::QUERY])?;
     let sending = client.send(post.timeout(DEPLOY_TIMEOUT).json(request));
-    let releases = request.functions.iter();
-    let needed = releases
-        .map(|function| function.metadata.options().since())
-        .fold(Release::OLDEST, Release::max);
-    let mut result = advice::on_invalid_deploy(client, needed, sending.await).await;
+    let mut result = advice::on_invalid_deploy(client, sending.await).await;
     if let Err(CliError::Api(failure)) = &mut result {
         // CI must be able to tell a rejected canary from an aborted one, which exits with 1.
         failure.of_deploy = canary;
@@ -335,7 +330,7 @@ async fn store<T: DeserializeOwned>(
             .timeout(DEPLOY_TIMEOUT)
             .body(content.clone());
         let stored = client.send(request).await;
-        match advice::on_invalid_deploy(client, Release::OLDEST, stored).await {
+        match advice::on_invalid_deploy(client, stored).await {
             Err(CliError::Api(failure)) => {
                 let pause = retry_delay(app, failure, attempts)?;
                 tokio::time::sleep(pause).await;

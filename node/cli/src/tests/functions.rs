@@ -171,7 +171,8 @@ async fn invalid_deploy_suggests_an_upgrade_only_of_an_older_gateway() {
     std::fs::write(dir.path().join("function.wasm"), b"\0asm\x01\0\0\0").unwrap();
     let own = env!("CARGO_PKG_VERSION");
     let upgrade = format!(
-        "the cluster (0.2.14) is older than this CLI ({own}); if the function uses a newer feature, upgrade it"
+        "the cluster (0.2.14) is older than this CLI ({own}); if it lacks a host function or a setting, upgrade it, \
+         or deploy with the CLI and SDK of its release"
     );
     for (release, expected) in [("0.2.14", Some(upgrade)), (own, None)] {
         let version = format!(
