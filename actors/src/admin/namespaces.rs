@@ -155,7 +155,7 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>, metering: Metering) {
             admin.journal.flush(FLUSH_TIMEOUT).await;
             let name = deleted.namespace.unbound();
             admin.journal.remove_calls(&name);
-            metering.remove_history(&name, deleted.created_at);
+            metering.close_accounts(&name, deleted.created_at);
             let own_records = admin.journal.take_range_of(deleted);
             if admin.meta.namespace(&name).is_none() {
                 admin.remove_local_data(&deleted.namespace).await;
@@ -168,7 +168,7 @@ pub(crate) async fn clean_up_deleted(weak: Weak<Admin>, metering: Metering) {
         for (name, created_at) in active {
             let id = DatabaseId::new(name, created_at);
             if !current.contains(&id) && !previous.contains(&id) {
-                metering.remove_history(&id.namespace.unbound(), created_at);
+                metering.close_accounts(&id.namespace.unbound(), created_at);
             }
         }
         previous = current;

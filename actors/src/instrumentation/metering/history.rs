@@ -173,15 +173,18 @@ fn trim<K: Ord>(entries: &mut BTreeMap<K, Counts>) {
 
 #[derive(Default)]
 pub(super) struct Minute {
-    /// Includes the namespaces that were trimmed.
+    /// Includes the namespaces that were trimmed or deleted.
     total: Counts,
     namespaces: BTreeMap<Namespace, Counts>,
     functions: BTreeMap<FunctionKey, Counts>,
 }
 
 impl Minute {
-    pub(super) fn add_namespace(&mut self, namespace: &Namespace, sample: &Sample) {
+    pub(super) fn add_to_total(&mut self, sample: &Sample) {
         self.total += sample.into();
+    }
+
+    pub(super) fn add_namespace(&mut self, namespace: &Namespace, sample: &Sample) {
         *self.namespaces.entry(namespace.clone()).or_default() += sample.into();
     }
 
@@ -200,25 +203,47 @@ pub(crate) struct MinuteRecord {
 }
 
 #[derive(Default)]
-pub(super) struct History(BTreeMap<u64, Minute>);
+pub(super) struct History {
+    minutes: BTreeMap<u64, Minute>,
+    /// For each name in the minutes, the creation time of the namespace whose traffic that is.
+    owners: BTreeMap<Namespace, Timestamp>,
+}
 
 impl History {
     /// The current minute. Starting a new minute trims earlier minutes, and drops any that a wrong clock put in the
     /// future.
     pub(super) fn at(&mut self, now: Timestamp) -> &mut Minute {
         let now = minute_of(now);
-        if !self.0.contains_key(&now) {
-            self.0.retain(|at, minute| {
+        if !self.minutes.contains_key(&now) {
+            self.minutes.retain(|at, minute| {
                 trim(&mut minute.namespaces);
                 trim(&mut minute.functions);
                 *at < now && now - at < HISTORY_MINUTES
             });
         }
-        self.0.entry(now).or_default()
+        self.minutes.entry(now).or_default()
     }
 
-    pub(super) fn remove(&mut self, namespace: &Namespace) {
-        for minute in self.0.values_mut() {
+    /// Call this before adding traffic of a namespace. It removes that of an earlier namespace with the same name.
+    pub(super) fn claim(&mut self, namespace: &Namespace, created_at: Timestamp) {
+        if self.owners.get(namespace) != Some(&created_at)
+            && self.owners.insert(namespace.clone(), created_at).is_some()
+        {
+            self.remove(namespace);
+        }
+    }
+
+    pub(super) fn remove_deleted(&mut self, created_at: impl Fn(&Namespace) -> Option<Timestamp>) {
+        let deleted = self
+            .owners
+            .extract_if(.., |namespace, owner| created_at(namespace) != Some(*owner));
+        for (namespace, _) in Vec::from_iter(deleted) {
+            self.remove(&namespace);
+        }
+    }
+
+    fn remove(&mut self, namespace: &Namespace) {
+        for minute in self.minutes.values_mut() {
             minute.namespaces.remove(namespace);
             minute.functions.retain(|(owner, _), _| owner != namespace);
         }
@@ -231,17 +256,34 @@ impl History {
             namespaces: busiest(counts.namespaces, ENTRIES_PER_MINUTE_MAX),
             functions: busiest(counts.functions, ENTRIES_PER_MINUTE_MAX),
         };
-        std::mem::take(&mut self.0)
+        std::mem::take(&mut self.minutes)
             .into_iter()
             .map(to_record)
             .collect()
     }
 
-    pub(super) fn add(&mut self, record: MinuteRecord, now: Timestamp) {
+    pub(super) fn add(
+        &mut self,
+        mut record: MinuteRecord,
+        now: Timestamp,
+        created_at: impl Fn(&Namespace) -> Option<Timestamp>,
+    ) {
+        let mut claim = |namespace: &Namespace| {
+            created_at(namespace)
+                .inspect(|owner| self.claim(namespace, *owner))
+                .is_some()
+        };
+        record.namespaces.retain(|(namespace, _)| claim(namespace));
+        record
+            .functions
+            .retain(|((namespace, _), _)| claim(namespace));
         // This drops the minutes that are too old.
         self.at(now);
         // The sender's clock may be ahead.
-        let minute = self.0.entry(record.minute.min(minute_of(now))).or_default();
+        let minute = self
+            .minutes
+            .entry(record.minute.min(minute_of(now)))
+            .or_default();
         minute.total += record.total;
         for (namespace, counts) in record.namespaces {
             *minute.namespaces.entry(namespace).or_default() += counts;
@@ -254,7 +296,7 @@ impl History {
     pub(super) fn select(&self, selection: &Selection) -> Excerpt {
         let namespace = selection.namespace.as_ref();
         let function = selection.function.as_ref();
-        let minutes = || self.0.range(selection.first_minute..);
+        let minutes = || self.minutes.range(selection.first_minute..);
         let counts = |minute: &Minute| match (namespace, function) {
             (None, _) => Some(minute.total),
             (Some(namespace), None) => minute.namespaces.get(namespace).copied(),
@@ -284,7 +326,7 @@ impl History {
     /// The number of entries in all minutes.
     pub(super) fn len(&self) -> usize {
         let entries = |minute: &Minute| minute.namespaces.len() + minute.functions.len();
-        self.0.values().map(entries).sum()
+        self.minutes.values().map(entries).sum()
     }
 }
 
@@ -304,6 +346,7 @@ mod tests {
         sample.totals[Quantity::CpuMicros] = cpu_micros;
         let namespace = Namespace::parse(name).unwrap();
         let minute = history.at(start_of(minute));
+        minute.add_to_total(&sample);
         minute.add_namespace(&namespace, &sample);
         minute.add_function(&(namespace, FunctionName::parse("f").unwrap()), &sample);
     }

@@ -35,8 +35,8 @@ use tally::Table;
 const PRUNE_INTERVAL: Duration = Duration::from_secs(10);
 
 type FunctionKey = (Namespace, FunctionName);
-/// Whether a namespace exists, or a function of it.
-type Exists = Box<dyn Fn(&Namespace, Option<&FunctionName>) -> bool + Send + Sync>;
+/// The creation time of a namespace, if it exists and has the function.
+type Lookup = Box<dyn Fn(&Namespace, Option<&FunctionName>) -> Option<Timestamp> + Send + Sync>;
 /// The usage that a cursor has not read yet.
 type Unread = Mutex<HashMap<Namespace, Totals>>;
 
@@ -45,7 +45,7 @@ type Unread = Mutex<HashMap<Namespace, Totals>>;
 pub struct Metering(Arc<Inner>);
 
 struct Inner {
-    exists: Exists,
+    lookup: Lookup,
     namespaces: Table<Namespace>,
     functions: Table<FunctionKey>,
     canaries: Canaries,
@@ -71,9 +71,10 @@ impl Metering {
     /// Registers the metrics, and starts to count the time of the node's databases.
     pub(crate) fn new(cluster: &Cluster, registry: &Registry) -> Result<Self, prometheus::Error> {
         let meta = cluster.meta().clone();
-        let metering = Self::with_lookup(Box::new(move |namespace, function| match function {
-            Some(function) => meta.function(namespace, function, None).is_some(),
-            None => meta.namespace(namespace).is_some(),
+        let metering = Self::with_lookup(Box::new(move |namespace, function| {
+            let created_at = meta.namespace(namespace)?.created_at;
+            let has_function = |name| meta.function(namespace, name, None).is_some();
+            function.is_none_or(has_function).then_some(created_at)
         }));
         metrics::register(&metering, registry)?;
         let listener = metering.clone();
@@ -87,9 +88,9 @@ impl Metering {
         Ok(metering)
     }
 
-    fn with_lookup(exists: Exists) -> Self {
+    fn with_lookup(lookup: Lookup) -> Self {
         Self(Arc::new(Inner {
-            exists,
+            lookup,
             namespaces: Table::new(),
             functions: Table::new(),
             canaries: Canaries::default(),
@@ -134,8 +135,9 @@ impl Metering {
             .filter(|account| account.belongs_to(name))
             .or_else(|| {
                 let namespace = Namespace::parse(name).ok()?;
-                (self.0.exists)(&namespace, None).then(|| Account {
-                    tally: self.0.namespaces.entry(namespace.clone(), None),
+                let owner = self.0.created_at(&namespace)?;
+                Some(Account {
+                    tally: self.0.namespaces.entry(namespace.clone(), owner),
                     namespace,
                 })
             })
@@ -143,11 +145,10 @@ impl Metering {
 
     /// The account of a function that the caller has found in the metadata.
     pub(crate) fn function(&self, namespace: &Namespace, name: &FunctionName) -> FunctionAccount {
-        if !(self.0.exists)(namespace, None) {
-            return FunctionAccount::default();
-        }
         // The tables go by name, so a later namespace may inherit a key.
-        let owner = namespace.binding();
+        let Some(owner) = self.0.created_at(namespace) else {
+            return FunctionAccount::default();
+        };
         FunctionAccount {
             namespace: self.0.namespaces.entry(namespace.unbound(), owner),
             function: self
@@ -167,23 +168,24 @@ impl Metering {
         self.0.drain_all().history.take()
     }
 
-    /// The namespaces whose functions have just run on this node, with their creation times.
+    /// The namespaces that have just been used on this node, with their creation times.
     pub(crate) fn active_namespaces(&self) -> Vec<(Namespace, Timestamp)> {
         self.0.namespaces.owners()
     }
 
-    /// Removes a deleted namespace's traffic, except from the cluster's totals.
-    pub(crate) fn remove_history(&self, namespace: &Namespace, created_at: Timestamp) {
-        let mut readers = self.0.drain_all();
+    /// Stops counting for a deleted namespace, whose functions may still run.
+    pub(crate) fn close_accounts(&self, namespace: &Namespace, created_at: Timestamp) {
+        let _readers = self.0.drain_all();
         self.0.namespaces.detach(|key| key == namespace, created_at);
         self.0
             .functions
             .detach(|(key, _)| key == namespace, created_at);
-        readers.history.remove(namespace);
     }
 
     pub(crate) fn add_history(&self, record: MinuteRecord) {
-        self.0.readers.lock().history.add(record, Timestamp::now());
+        let mut readers = self.0.readers.lock();
+        let created_at = |namespace: &Namespace| self.0.created_at(namespace);
+        readers.history.add(record, Timestamp::now(), created_at);
     }
 
     pub(crate) fn canaries(&self) -> &Canaries {
@@ -205,7 +207,9 @@ impl Metering {
 #[cfg(test)]
 impl Default for Metering {
     fn default() -> Self {
-        Self::with_lookup(Box::new(|_, _| true))
+        Self::with_lookup(Box::new(|namespace, _| {
+            Some(namespace.binding().unwrap_or(Timestamp(1)))
+        }))
     }
 }
 
@@ -218,14 +222,22 @@ impl Cursor {
 }
 
 impl Inner {
+    fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {
+        (self.lookup)(namespace, None)
+    }
+
     /// Passes the usage of the namespaces to all readers.
     fn drain(&self) -> MutexGuard<'_, Readers> {
         let mut readers = self.readers.lock();
         readers.cursors.retain(|cursor| cursor.strong_count() > 0);
         let cursors: Vec<_> = readers.cursors.iter().filter_map(Weak::upgrade).collect();
         let now = Timestamp::now();
-        self.namespaces.drain(|namespace, sample| {
-            readers.history.at(now).add_namespace(namespace, sample);
+        self.namespaces.drain(|namespace, owner, sample| {
+            readers.history.at(now).add_to_total(sample);
+            if self.created_at(namespace) == Some(owner) {
+                readers.history.claim(namespace, owner);
+                readers.history.at(now).add_namespace(namespace, sample);
+            }
             readers.namespaces.add(namespace, sample);
             if sample.totals != Totals::default() {
                 for unread in &cursors {
@@ -236,22 +248,30 @@ impl Inner {
         readers
     }
 
-    /// Like [`Self::drain`], but includes the usage of the functions.
+    /// Like [`Self::drain`], but includes the usage of the functions, and removes the history of deleted namespaces.
     fn drain_all(&self) -> MutexGuard<'_, Readers> {
         let mut readers = self.drain();
         let now = Timestamp::now();
-        self.functions.drain(|function, sample| {
-            readers.history.at(now).add_function(function, sample);
+        self.functions.drain(|function, owner, sample| {
+            let (namespace, _) = function;
+            if self.created_at(namespace) == Some(owner) {
+                readers.history.claim(namespace, owner);
+                readers.history.at(now).add_function(function, sample);
+            }
             readers.functions.add(function, sample);
         });
+        readers
+            .history
+            .remove_deleted(|namespace| self.created_at(namespace));
         readers
     }
 
     /// Drains both tables, and then removes idle and deleted entries.
     fn prune(&self) -> MutexGuard<'_, Readers> {
         let mut readers = self.drain_all();
-        let has_namespace = |namespace: &Namespace| (self.exists)(namespace, None);
-        let has_function = |(namespace, name): &FunctionKey| (self.exists)(namespace, Some(name));
+        let has_namespace = |namespace: &Namespace| self.created_at(namespace).is_some();
+        let has_function =
+            |(namespace, name): &FunctionKey| (self.lookup)(namespace, Some(name)).is_some();
         self.namespaces.prune(has_namespace);
         self.functions.prune(has_function);
         readers.namespaces.retain(has_namespace);

@@ -4,8 +4,8 @@ use std::borrow::Borrow;
 use std::collections::HashMap;
 use std::hash::Hash;
 use std::ops::AddAssign;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, OnceLock};
 
 use hashlink::DefaultHashBuilder;
 use orama_proto::Timestamp;
@@ -75,8 +75,8 @@ pub(super) struct Tally {
     responses: [AtomicU64; STATUS_CLASSES.len()],
     returned_5xx: AtomicU64,
     pub(super) is_deleted: AtomicBool,
-    /// The creation time of the namespace whose functions count here.
-    owner: OnceLock<Timestamp>,
+    /// The creation time of the namespace whose usage counts here.
+    owner: Timestamp,
 }
 
 impl Tally {
@@ -156,46 +156,45 @@ impl<K: Hash + Eq + Clone> Table<K> {
     }
 
     /// The tally of a key that is known to exist. It replaces that of an earlier namespace with the same name.
-    pub(super) fn entry(&self, key: K, owner: Option<Timestamp>) -> Arc<Tally> {
-        let mut table = self.0.write();
-        let tally = table.entry(key).or_default();
-        if let Some(owner) = owner
-            && *tally.owner.get_or_init(|| owner) != owner
-        {
-            tally.is_deleted.store(true, Relaxed);
-            *tally = Arc::new(Tally {
-                owner: owner.into(),
+    pub(super) fn entry(&self, key: K, owner: Timestamp) -> Arc<Tally> {
+        let new_tally = || {
+            Arc::new(Tally {
+                owner,
                 ..Tally::default()
-            });
+            })
+        };
+        let mut table = self.0.write();
+        let tally = table.entry(key).or_insert_with(new_tally);
+        if tally.owner != owner {
+            tally.is_deleted.store(true, Relaxed);
+            *tally = new_tally();
         }
         tally.is_deleted.store(false, Relaxed);
         Arc::clone(tally)
     }
 
-    /// Each key with the creation time of its namespace, if that is known.
+    /// Each key with the creation time of its namespace.
     pub(super) fn owners(&self) -> Vec<(K, Timestamp)> {
         let table = self.0.read();
         table
             .iter()
-            .filter_map(|(key, tally)| Some((key.clone(), *tally.owner.get()?)))
+            .map(|(key, tally)| (key.clone(), tally.owner))
             .collect()
     }
 
     /// Stops reading the tallies of a deleted namespace, whose functions may still run.
     pub(super) fn detach(&self, has_name: impl Fn(&K) -> bool, owner: Timestamp) {
         let mut table = self.0.write();
-        for (_, tally) in
-            table.extract_if(|key, it| has_name(key) && it.owner.get() == Some(&owner))
-        {
+        for (_, tally) in table.extract_if(|key, it| has_name(key) && it.owner == owner) {
             tally.is_deleted.store(true, Relaxed);
         }
     }
 
     /// Takes the counts since the last call. Calls must not overlap.
-    pub(super) fn drain(&self, mut on_sample: impl FnMut(&K, &Sample)) {
+    pub(super) fn drain(&self, mut on_sample: impl FnMut(&K, Timestamp, &Sample)) {
         for (key, tally) in self.0.read().iter() {
             if let Some(sample) = tally.take() {
-                on_sample(key, &sample);
+                on_sample(key, tally.owner, &sample);
             }
         }
     }

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, HashSet};
 
+use orama_proto::api::stats::Traffic;
 use orama_proto::limits::MIB;
 use prometheus::TextEncoder;
 use proptest::prelude::*;
@@ -27,8 +28,9 @@ impl Fixture {
         let removed = Arc::clone(&deleted);
         let metering = Metering::with_lookup(Box::new(move |namespace, function| {
             let removed = removed.lock();
-            !removed.contains(namespace.as_str())
-                && function.is_none_or(|f| !removed.contains(f.as_str()))
+            let exists = !removed.contains(namespace.as_str())
+                && function.is_none_or(|f| !removed.contains(f.as_str()));
+            exists.then_some(Timestamp(1))
         }));
         let registry = Registry::new();
         metrics::register(&metering, &registry).unwrap();
@@ -144,7 +146,7 @@ fn a_running_function_does_not_count_for_the_next_namespace_of_its_name() {
             |created_at| metering.function(&ns("shop").bound_to(Timestamp(created_at)), &cart);
         let old = account(1);
         let early = starts_before_cleanup.then(|| account(2));
-        metering.remove_history(&ns("shop"), Timestamp(1));
+        metering.close_accounts(&ns("shop"), Timestamp(1));
         succeed(&old, Duration::ZERO);
         assert!(cursor.take().is_empty());
         succeed(&early.unwrap_or_else(|| account(2)), Duration::ZERO);
@@ -153,14 +155,54 @@ fn a_running_function_does_not_count_for_the_next_namespace_of_its_name() {
 }
 
 #[test]
-fn a_namespace_is_active_until_its_history_is_removed() {
+fn a_namespace_is_active_until_its_accounts_are_closed() {
     let metering = Metering::default();
     let shop = ns("shop").bound_to(Timestamp(1));
     let account = metering.function(&shop, &FunctionName::parse("cart").unwrap());
     succeed(&account, Duration::ZERO);
     assert_eq!(metering.active_namespaces(), [(ns("shop"), Timestamp(1))]);
-    metering.remove_history(&ns("shop"), Timestamp(1));
+    metering.close_accounts(&ns("shop"), Timestamp(1));
     assert_eq!(metering.active_namespaces(), []);
+}
+
+proptest! {
+    /// The cleanup of a deleted namespace runs in the background, so it can come at any time, or never.
+    #[test]
+    fn the_history_of_a_name_is_that_of_its_current_namespace(steps in prop::collection::vec(0..6, 0..30)) {
+        let current = Arc::new(Mutex::new(1));
+        let looked_up = Arc::clone(&current);
+        let metering = Metering::with_lookup(Box::new(move |_, _| Some(Timestamp(*looked_up.lock()))));
+        let shop = ns("shop");
+        let cart = FunctionName::parse("cart").unwrap();
+        let selection = Selection { namespace: Some(shop.clone()), function: None, first_minute: 0 };
+        let mut cursor = metering.cursor();
+        let mut still_running = FunctionAccount::default();
+        let mut expected = 0;
+        for step in steps {
+            let created_at = *current.lock();
+            match step {
+                0 => {
+                    succeed(&metering.function(&shop, &cart), Duration::ZERO);
+                    expected += 1;
+                }
+                1 => {
+                    still_running = metering.function(&shop, &cart);
+                    *current.lock() += 1;
+                    expected = 0;
+                }
+                2 => succeed(&still_running, Duration::ZERO),
+                3 => metering.close_accounts(&shop, Timestamp(created_at - 1)),
+                4 => drop(cursor.take()),
+                _ => {
+                    let excerpt = metering.history(&selection);
+                    let invocations = |counts| Traffic::from(counts).invocations;
+                    let of_namespace: u64 = excerpt.minutes.into_values().map(invocations).sum();
+                    let of_functions: u64 = excerpt.functions.iter().map(|(_, counts)| invocations(*counts)).sum();
+                    prop_assert_eq!((of_namespace, of_functions), (expected, expected));
+                }
+            }
+        }
+    }
 }
 
 #[test]
