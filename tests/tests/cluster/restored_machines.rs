@@ -165,7 +165,12 @@ async fn a_new_worker_reports_the_divergence_and_its_backups_prune_nothing() {
     .await;
     let operator = cluster.operator(worker).env("ORAMA_BACKUP_KEY", key);
     let output = operator.run(&backup).await.expect_code(9).all();
-    assert!(output.contains("lacks the changes of n3"), "{output}");
+    let gap = "the changes of n3, which had diverged";
+    assert!(output.contains(gap), "{output}");
+    assert!(output.contains("no backup was pruned"), "{output}");
+    let list = ["backup", "list", backups.path().to_str().unwrap()];
+    let listed = operator.run(&list).await.all();
+    assert_eq!(listed.matches(gap).count(), 1, "{listed}");
     let kept = std::fs::read_dir(backups.path().join("backups")).unwrap();
     assert_eq!(kept.count(), 2);
 }

@@ -87,6 +87,11 @@ impl Backup {
         if self.details.lacked_chunks {
             parts.push("pieces were missing when it ended".to_owned());
         }
+        for member in &self.details.diverged {
+            parts.push(format!(
+                "the changes of {member}, which had diverged from the cluster, are missing"
+            ));
+        }
         parts
     }
 

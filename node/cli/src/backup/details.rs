@@ -17,6 +17,9 @@ pub struct Details {
     /// Whether a chunk was already gone when the backup ended.
     #[serde(default)]
     pub lacked_chunks: bool,
+    /// The members that had acknowledged changes which the cluster lacked.
+    #[serde(default)]
+    pub diverged: Vec<String>,
 }
 
 /// The details of one namespace's copy.

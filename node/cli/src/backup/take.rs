@@ -30,7 +30,7 @@ pub async fn run(
     app: &mut App,
     store: &Store,
     dir: &Path,
-    retention: Option<Retention>,
+    mut retention: Option<Retention>,
 ) -> Result<()> {
     let (target, client) = admin_client(app)?;
     let only = target.named_namespace();
@@ -51,6 +51,7 @@ pub async fn run(
     let (mut backup, failed) = copy_all(app, &mut copier, only).await?;
     backup.manifest.namespaces.sort_unstable();
     backup.manifest.ended_at = Timestamp::now();
+    backup.details.diverged.clone_from(&list.diverged);
     let missing = missing_chunks(store, &backup)?;
     if let Some(missing) = &missing {
         backup.details.lacked_chunks = true;
@@ -68,13 +69,8 @@ pub async fn run(
             lost.len()
         ));
     }
-    // Earlier backups may have the changes that the cluster has lost.
-    let retention = retention.filter(|_| list.diverged.is_empty());
-    if !list.diverged.is_empty() {
-        gaps.push(format!(
-            "it lacks the changes of {}, which has diverged from the cluster, so no backup was pruned",
-            list.diverged.join(", ")
-        ));
+    if !list.diverged.is_empty() && retention.take().is_some() {
+        app.out.warn("no backup was pruned, because earlier ones may have the changes that the cluster has lost");
     }
     if gaps.is_empty()
         && backup.is_full()
