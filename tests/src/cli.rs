@@ -12,6 +12,7 @@ use crate::{guests, size};
 
 /// Runs `orama` with an isolated `ORAMA_HOME`.
 pub struct Orama {
+    binary: PathBuf,
     home: TempDir,
     env: Vec<(String, String)>,
 }
@@ -53,7 +54,11 @@ impl Orama {
                 .into_iter()
                 .map(|(name, value)| (name.to_owned(), value)),
         );
-        Self { home, env }
+        Self {
+            binary: orama_binary(),
+            home,
+            env,
+        }
     }
     /// Talks to this tenant's node with its credential.
     pub fn for_tenant(tenant: &Tenant) -> Self {
@@ -76,6 +81,10 @@ impl Orama {
             orama.env(name, dir.to_string_lossy())
         })
     }
+    /// Runs another binary, such as that of an older release.
+    pub fn binary(self, binary: PathBuf) -> Self {
+        Self { binary, ..self }
+    }
     /// Sets an environment variable.
     pub fn env(mut self, name: &str, value: impl Into<String>) -> Self {
         self.env.push((name.into(), value.into()));
@@ -87,7 +96,7 @@ impl Orama {
     }
     /// Builds a command without starting it.
     pub fn command(&self, dir: &Path, args: &[&str]) -> tokio::process::Command {
-        let mut command = tokio::process::Command::new(orama_binary());
+        let mut command = tokio::process::Command::new(&self.binary);
         // The S3 client must use neither the machine's AWS settings nor its instance metadata.
         for (name, _) in std::env::vars_os() {
             if name.as_encoded_bytes().starts_with(b"AWS_") {

@@ -14,11 +14,11 @@ mod storage_size;
 mod turns;
 
 use std::fs;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use orama_tests::sql::Database;
-use orama_tests::{Node, Orama, Tenant, eventually};
+use orama_tests::{Node, Orama, Tenant, eventually, orama_binary};
 use reqwest::Method;
 use serde_json::{Value, json};
 
@@ -73,19 +73,27 @@ impl App {
 
     /// Creates a namespace with the guest.
     async fn create(node: &Node, namespace: &str) -> Self {
+        Self::create_with(orama_binary(), node, namespace).await
+    }
+
+    /// Like [`Self::create`], with this CLI.
+    async fn create_with(binary: PathBuf, node: &Node, namespace: &str) -> Self {
         let app = Self::new(node.tenant(namespace).await);
         app.exec("CREATE TABLE marks(text)").await;
-        app.deploy(240, |_| {}).await;
+        Self::deploy_with(app.cli().binary(binary), 240, |_| {}).await;
         app
     }
 
     /// Deploys the guest with this timeout in seconds, after a change to its Wrangler configuration.
     async fn deploy(&self, timeout: u32, change: impl FnOnce(&mut Value)) {
+        Self::deploy_with(self.cli(), timeout, change).await;
+    }
+
+    async fn deploy_with(orama: Orama, timeout: u32, change: impl FnOnce(&mut Value)) {
         let read = |file: &str| fs::read_to_string(Path::new(GUEST).join(file)).unwrap();
         let mut config: Value = serde_json::from_str(&read("wrangler.json")).unwrap();
         change(&mut config);
         let overrides = format!("wrangler: true\nsite: false\ntimeout: {timeout}");
-        let orama = self.cli();
         let files = [
             ("wrangler.json", config.to_string()),
             ("function.yaml", overrides),
