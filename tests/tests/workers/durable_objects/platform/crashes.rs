@@ -70,7 +70,7 @@ async fn a_kill_during_staging_leaves_no_residue() {
     const MEGABYTES: u32 = 30;
     let clock = Clock::default();
     let builder = Node::builder().env("ORAMA_ERASURE_DEADLINE", "2s");
-    let mut node = clock.install_trusted(builder).start().await;
+    let mut node = clock.install(builder).start().await;
     let app = App::create(&node, "shop").await;
     app.call("a", "putLarge", json!([1, "kept"])).await;
 
@@ -81,8 +81,10 @@ async fn a_kill_during_staging_leaves_no_residue() {
         node.kill();
         let was_acknowledged = call.await.unwrap();
         assert_ne!(files_with(&node, MARKER), "");
-        // Staged rows expire after five minutes.
+        // Staged rows expire after five minutes. The sweeper looks right after the start, so the node must trust the
+        // new time at once, which it does without this file.
         clock.set_ahead(attempt * 600);
+        std::fs::remove_file(node.data_dir().join("clock")).unwrap();
         node.start_again().await;
         let count = app.call("a", "countLarge", json!([MARKER])).await;
         if count == 0 && !was_acknowledged {
