@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures::{FutureExt, StreamExt, stream};
 use orama_proto::invocation_kind::InvocationKind::{self, *};
-use orama_tests::{PATIENCE, setting};
+use orama_tests::{PATIENCE, eventually, setting};
 
 use fixture::Fixture;
 
@@ -45,6 +45,24 @@ rules! {
     Usage: cpu_time_is_charged,
     Record: run_has_a_record,
     Drain: drain_lets_work_finish,
+}
+
+/// In the whole row, the connections of the other cells keep the node running.
+#[tokio::test(flavor = "multi_thread")]
+async fn drain_waits_for_a_close_handler_after_the_last_connection() {
+    let fixture = Fixture::start(Rule::Drain, 1).await;
+    let job = fixture.begin(SocketClose, "wait").await;
+    fixture.node.terminate();
+    // It reports every 50 ms at most, and the HTTP threads count their connections once a second.
+    let outlasted = fixture.reports(&job.id, "waiting") + 50;
+    eventually(async || {
+        let reports = fixture.reports(&job.id, "waiting");
+        (reports >= outlasted)
+            .then_some(())
+            .ok_or(format!("the handler ended after {reports} reports"))
+    })
+    .await;
+    fixture.release(&job.id).await;
 }
 
 /// Why a rule does not apply. All other cells are tested, so a new way or rule is tested until it is listed here.

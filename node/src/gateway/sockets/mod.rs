@@ -31,6 +31,7 @@ use prometheus::Registry;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
+use super::background::Running;
 use super::connection::{ActiveRequest, backlog};
 use messages::Messages;
 use metrics::{InstancePermit, Metrics};
@@ -78,6 +79,8 @@ pub(crate) struct Socket {
     _permit: Arc<Permit>,
     /// Marks the connection as being in use.
     _active_request: ActiveRequest,
+    /// The cleanup comes after the connection has closed.
+    _running: Running,
 }
 
 /// The reason to send in the close frame.
@@ -116,11 +119,12 @@ pub(crate) struct EndedSocket {
     stopping: bool,
     _permit: Arc<Permit>,
     active_request: ActiveRequest,
+    _running: Running,
 }
 
 impl EndedSocket {
-    /// Closes the connection, and runs `cleanup`, which does not need the client. A stopping node waits only for its
-    /// connections, so during shutdown `cleanup` runs first, with a timeout.
+    /// Closes the connection, and runs `cleanup`, which does not need the client. During shutdown `cleanup` runs first,
+    /// with a timeout, because the client then reconnects to another node at once.
     pub(crate) async fn close(self, cleanup: impl Future<Output = ()>) {
         self.active_request.closing(self.client_closed);
         // Errors are ignored: they mean that the connection is already closed.
@@ -219,6 +223,7 @@ impl Sockets {
             flush_timeout: Duration::ZERO,
             _permit: Arc::new(self.slots.try_acquire(namespace).map_err(at_limit)?),
             _active_request: ActiveRequest::begin(request),
+            _running: Running::begin(),
         };
         Ok((response, socket))
     }
@@ -260,6 +265,7 @@ impl Socket {
             flush_timeout,
             _permit,
             _active_request,
+            _running,
         } = self;
         let client_closed = Cell::new(false);
         let mut writing = pin!(write(session.clone(), frames));
@@ -300,6 +306,7 @@ impl Socket {
             stopping,
             _permit,
             active_request: _active_request,
+            _running,
         }
     }
 }

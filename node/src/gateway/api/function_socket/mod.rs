@@ -25,6 +25,7 @@ use tokio::time::{sleep, timeout};
 use super::invoke::target;
 use super::{Api, HttpResult, canary};
 use crate::gateway::api::parameters::invoke::PUBSUB_DELIVERY;
+use crate::gateway::background::Running;
 use crate::gateway::path::FunctionRef;
 use crate::gateway::pipeline::Call;
 use crate::gateway::request_head::Purpose;
@@ -119,7 +120,10 @@ impl Api {
             let platform = session.platform.clone();
             let namespace = session.namespace.clone();
             let requested = session.requested.clone();
+            // During shutdown, the socket's own cleanup gives up before a slow handler ends.
+            let handling = Running::begin();
             let frame_task = actix_web::rt::spawn(async move {
+                let _handling = handling;
                 let _instance = instance;
                 // This bounds the close handlers that wait.
                 let _slot = session.function.spec.options.ws_events.then_some(slot);
