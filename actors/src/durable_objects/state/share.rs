@@ -81,6 +81,14 @@ impl ObjectState {
         true
     }
 
+    /// Whether a deletion may add pages beyond the share. A turn that was allowed to is not asked again.
+    pub(super) async fn may_grow_to_delete(&self) -> bool {
+        let is_allowed = self.inner.lock().turns.overlay.open().may_exceed_share;
+        let database = self.lease.database();
+        let usage = self.lease.usage();
+        is_allowed || self.store.has_room_to_delete(database, usage).await
+    }
+
     fn may_refresh_usage(&self) -> bool {
         let mut inner = self.inner.lock();
         let is_due = inner

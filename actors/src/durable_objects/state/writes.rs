@@ -75,11 +75,7 @@ impl ObjectState {
                     return Ok(None);
                 } else if !fits_turn {
                     return Ok(Some(Rejection::TurnTooLarge));
-                } else if is_deleting
-                    && self
-                        .store
-                        .has_room_to_delete(self.lease.database(), self.lease.usage())
-                {
+                } else if is_deleting && self.may_grow_to_delete().await {
                     // A search index first records what is deleted, and frees the room later.
                     self.write(Overlay::exceed_share)?;
                 } else if stored.is_none() && !self.fits_share(size).await {

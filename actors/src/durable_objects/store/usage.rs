@@ -18,6 +18,15 @@ macro_rules! total_size {
     () => { "SELECT total(48 + 2 * length(v.key) + length(v.value) + min(length(v.value) / 3, 1024))" };
 }
 
+/// Like [`OBJECT_BYTES`], with the rows that wait for a sweep or a merge. It reads each of them.
+const OBJECT_AND_WAITING_BYTES: &str = concat!(
+    "SELECT bytes + CAST((",
+    total_size!(),
+    " FROM _orama_actor_values AS v WHERE v.storage IN (SELECT storage FROM _orama_actor_orphans \
+     UNION ALL SELECT unmerged FROM _orama_actors WHERE unmerged IS NOT NULL)) AS INTEGER) AS number \
+     FROM _orama_actor_usage WHERE id = 1"
+);
+
 /// More than the pages that a turn can write. The limit keeps a huge deletion or import within an entry's budget.
 macro_rules! staged_keys {
     () => {
@@ -76,6 +85,11 @@ impl Usage {
         let unused = (limit - limit / MARGIN_DIVISOR).saturating_sub(self.other_bytes);
         share.min(unused).saturating_sub(self.bytes)
     }
+
+    fn has_room_to_delete(self, limit: u64) -> bool {
+        let bytes = self.bytes.saturating_sub(limit / MARGIN_DIVISOR);
+        Self { bytes, ..self }.room(limit) > 0
+    }
 }
 
 /// What a key or page adds to [`Usage::bytes`], as the tables' triggers count it.
@@ -109,10 +123,20 @@ impl Store {
     }
 
     /// Whether a deletion may add pages. The limit is for a trigger that inserts more than was deleted.
-    pub(crate) fn has_room_to_delete(&self, database: &DatabaseId, usage: Usage) -> bool {
+    pub(crate) async fn has_room_to_delete(&self, database: &DatabaseId, usage: Usage) -> bool {
         let limit = self.0.sql.max_bytes_of(&database.namespace);
-        let bytes = usage.bytes.saturating_sub(limit / MARGIN_DIVISOR);
-        Usage { bytes, ..usage }.room(limit) > 0
+        if usage.has_room_to_delete(limit) {
+            return true;
+        }
+        // The database may be full only of rows that are about to go. If it cannot be read, the last size stands.
+        let measured = Box::pin(self.measure(database, OBJECT_AND_WAITING_BYTES)).await;
+        measured.is_ok_and(|other_bytes| {
+            let lasting = Usage {
+                other_bytes,
+                ..usage
+            };
+            lasting.has_room_to_delete(limit)
+        })
     }
 
     /// The size that all objects together exceed only if several nodes have granted the same room.
@@ -125,7 +149,7 @@ impl Store {
     pub(super) async fn usage(&self, database: &DatabaseId, bytes: u64) -> Usage {
         let (mut other_bytes, must_measure) = self.last_measurement(database);
         // A failure must not fail the caller's commit, which is already durable.
-        if must_measure && let Ok(measured) = self.measure(database).await {
+        if must_measure && let Ok(measured) = self.measure(database, OBJECT_BYTES).await {
             other_bytes = measured;
             let at = Instant::now();
             let mut sizes = self.0.sizes.lock();
@@ -148,8 +172,13 @@ impl Store {
         (last.other_bytes, is_outdated)
     }
 
-    async fn measure(&self, database: &DatabaseId) -> Result<u64, SqlError> {
-        let queries = ["PRAGMA page_count", "PRAGMA freelist_count", OBJECT_BYTES]
+    /// The size of the database, less the result of the query `excluded`.
+    async fn measure(
+        &self,
+        database: &DatabaseId,
+        excluded: &'static str,
+    ) -> Result<u64, SqlError> {
+        let queries = ["PRAGMA page_count", "PRAGMA freelist_count", excluded]
             .map(|sql| platform_query(sql, Vec::new()));
         let [total, free, objects] = self.snapshot(database, queries, local(0)).await?;
         let bytes = |pages: Vec<Pages>| pages.first().map_or(0, |it| it.count * PAGE_BYTES);

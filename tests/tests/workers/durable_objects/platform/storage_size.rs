@@ -2,7 +2,7 @@
 
 use futures::future::join_all;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Node, eventually, size};
+use orama_tests::{Node, size};
 use serde_json::json;
 
 use super::{App, limit_database};
@@ -40,20 +40,18 @@ async fn concurrent_writers_on_three_nodes_stay_within_the_share_and_can_delete(
     app.try_call("search", "fill", json!(["keys"]))
         .await
         .error(&["SQLITE_FULL"]);
-    for sql in [
-        "DELETE FROM notes WHERE rowid % 2 = 0",
-        "INSERT INTO notes(notes) VALUES ('optimize')",
-    ] {
-        // The rows of discarded turns fill the database until they are swept, and its size is measured again.
-        eventually(async || {
-            let outcome = app.try_call("search", "sql", json!([sql])).await;
-            if outcome.is_ok() {
-                return Ok(());
-            }
-            Err(outcome.error(&["SQLITE_FULL"]).to_string())
-        })
-        .await;
-    }
+    app.call(
+        "search",
+        "sql",
+        json!(["DELETE FROM notes WHERE rowid % 2 = 0"]),
+    )
+    .await;
+    app.call(
+        "search",
+        "sql",
+        json!(["INSERT INTO notes(notes) VALUES ('optimize')"]),
+    )
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
