@@ -171,6 +171,9 @@ pub(super) fn listen<B: Backend + Send + Sync>(
             }
             let tls = tls.clone();
             async move {
+                // actix starts the head's timeout from a cached time, which is old after a pause of the process. This
+                // lets the timer that refreshes it run first. Otherwise waiting requests would get 408.
+                tokio::task::yield_now().await;
                 let socket: Box<dyn Socket> = match tls {
                     // The handshake is boxed, so that plain connections do not pay for its size.
                     Some(tls) => Box::new(Box::pin(tls.accept(socket)).await?),
