@@ -150,10 +150,12 @@ async fn become_member(
     core.spawn(network_health::run(Arc::clone(core), mesh.clone()));
     core.spawn(staleness::run(Arc::clone(core)));
     core.meta.resync().watch_for_pauses().map_err(storage)?;
+    let progress = Arc::clone(&core.progress);
+    let is_behind = move || progress.is_metadata_behind();
     core.spawn(
         core.meta
             .clone()
-            .resync_on_request(core.metrics.resyncs.clone()),
+            .resync_on_request(core.metrics.resyncs.clone(), is_behind),
     );
     if core.options.worker {
         core.spawn(workers::rejoin_when_removed(Arc::clone(core), mesh.clone()));

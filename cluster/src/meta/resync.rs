@@ -129,8 +129,9 @@ impl Resync {
 }
 
 impl MetaStore {
-    /// Serves the requests of [`Resync`], and counts them.
-    pub(crate) async fn resync_on_request(self, count: IntCounter) {
+    /// Serves the requests of [`Resync`], and counts them. `is_behind` is the node's periodic verdict on its metadata:
+    /// until that has cleared too, the held requests would get 503.
+    pub(crate) async fn resync_on_request(self, count: IntCounter, is_behind: impl Fn() -> bool) {
         let resync = self.resync();
         loop {
             resync.has_request.notified().await;
@@ -138,7 +139,8 @@ impl MetaStore {
             let began = Instant::now();
             // A newer request starts over.
             while resync.requested.load(Ordering::SeqCst) == request {
-                let caught_up = self.confirm(Instant::now() + CONFIRM_TIMEOUT).await.is_ok();
+                let confirmed = self.confirm(Instant::now() + CONFIRM_TIMEOUT).await;
+                let caught_up = confirmed.is_ok() && !is_behind();
                 let patience = if self.is_cut_off() {
                     RECONNECT_TIME
                 } else {
