@@ -45,8 +45,8 @@ pub(super) struct Layer {
     /// Their size in the database.
     stored_bytes: u64,
     deleted_pages: usize,
-    /// Set if an SQL deletion has needed new pages in a full namespace.
-    pub(super) may_exceed_share: bool,
+    /// The size that all objects may reach, if an SQL deletion has needed new pages in a full namespace.
+    pub(super) deletion_ceiling: Option<u64>,
     attached: AttachedSize,
     /// The number of attachments at the last [`Self::clear`].
     attached_at_clear: usize,
@@ -172,7 +172,7 @@ impl Layer {
         for (number, page) in later.changes.pages {
             self.set_page(number, page);
         }
-        self.may_exceed_share |= later.may_exceed_share;
+        self.deletion_ceiling = self.deletion_ceiling.max(later.deletion_ceiling);
         self.attach(later.changes.attachments);
     }
 }

@@ -221,8 +221,8 @@ impl Overlay {
         }
     }
 
-    pub(super) fn exceed_share(&mut self) {
-        self.open.may_exceed_share = true;
+    pub(super) fn exceed_share(&mut self, ceiling: u64) {
+        self.open.deletion_ceiling = Some(ceiling);
     }
 
     /// Whether a sealed turn is not committed yet.

@@ -81,12 +81,16 @@ impl ObjectState {
         true
     }
 
-    /// Whether a deletion may add pages beyond the share. A turn that was allowed to is not asked again.
-    pub(super) async fn may_grow_to_delete(&self) -> bool {
-        let is_allowed = self.inner.lock().turns.overlay.open().may_exceed_share;
-        let database = self.lease.database();
+    /// How far a deletion may add pages beyond the share. Only its commit can check that, because it frees pages later.
+    pub(super) async fn deletion_ceiling(&self) -> Option<u64> {
+        let granted = self.inner.lock().turns.overlay.open().deletion_ceiling;
+        if granted.is_some() {
+            return granted;
+        }
         let usage = self.lease.usage();
-        is_allowed || self.store.has_room_to_delete(database, usage).await
+        self.store
+            .deletion_ceiling(self.lease.database(), usage)
+            .await
     }
 
     fn may_refresh_usage(&self) -> bool {
@@ -102,8 +106,10 @@ impl ObjectState {
 
     /// The size that a commit must check, if it could take the objects beyond their share.
     pub(super) fn ceiling_for(&self, writes: &Layer) -> Option<u64> {
+        if writes.deletion_ceiling.is_some() {
+            return writes.deletion_ceiling;
+        }
         let is_near = writes.stored_bytes() > 0
-            && !writes.may_exceed_share
             && !self.fits_beside(|it| UNCHECKED_MULTIPLE * (it.open + it.sealed), 0);
         (is_near || writes.changes().staged.is_some())
             .then(|| self.store.ceiling(self.lease.database()))

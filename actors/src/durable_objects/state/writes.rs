@@ -75,9 +75,9 @@ impl ObjectState {
                     return Ok(None);
                 } else if !fits_turn {
                     return Ok(Some(Rejection::TurnTooLarge));
-                } else if is_deleting && self.may_grow_to_delete().await {
+                } else if is_deleting && let Some(ceiling) = self.deletion_ceiling().await {
                     // A search index first records what is deleted, and frees the room later.
-                    self.write(Overlay::exceed_share)?;
+                    self.write(|overlay| overlay.exceed_share(ceiling))?;
                 } else if stored.is_none() && !self.fits_share(size).await {
                     return Ok(Some(Rejection::NamespaceFull));
                 }

@@ -85,11 +85,6 @@ impl Usage {
         let unused = (limit - limit / MARGIN_DIVISOR).saturating_sub(self.other_bytes);
         share.min(unused).saturating_sub(self.bytes)
     }
-
-    fn has_room_to_delete(self, limit: u64) -> bool {
-        let bytes = self.bytes.saturating_sub(limit / MARGIN_DIVISOR);
-        Self { bytes, ..self }.room(limit) > 0
-    }
 }
 
 /// What a key or page adds to [`Usage::bytes`], as the tables' triggers count it.
@@ -122,21 +117,23 @@ impl Store {
         room > 0 && added <= room + slack(limit)
     }
 
-    /// Whether a deletion may add pages. The limit is for a trigger that inserts more than was deleted.
-    pub(crate) async fn has_room_to_delete(&self, database: &DatabaseId, usage: Usage) -> bool {
-        let limit = self.0.sql.max_bytes_of(&database.namespace);
-        if usage.has_room_to_delete(limit) {
-            return true;
-        }
+    /// The size that all objects may reach by a deletion that adds pages, or `None` if they have reached it. The limit
+    /// is for a trigger that inserts more than was deleted.
+    pub(crate) async fn deletion_ceiling(
+        &self,
+        database: &DatabaseId,
+        usage: Usage,
+    ) -> Option<u64> {
         // The database may be full only of rows that are about to go. If it cannot be read, the last size stands.
         let measured = Box::pin(self.measure(database, OBJECT_AND_WAITING_BYTES)).await;
-        measured.is_ok_and(|other_bytes| {
-            let lasting = Usage {
-                other_bytes,
-                ..usage
-            };
-            lasting.has_room_to_delete(limit)
-        })
+        let without_objects = Usage {
+            bytes: 0,
+            other_bytes: measured.unwrap_or(usage.other_bytes),
+        };
+        let limit = self.0.sql.max_bytes_of(&database.namespace);
+        let room = without_objects.room(limit);
+        let allowed = room + limit / MARGIN_DIVISOR;
+        (room > 0 && usage.bytes < allowed).then(|| allowed + 2 * slack(limit))
     }
 
     /// The size that all objects together exceed only if several nodes have granted the same room.

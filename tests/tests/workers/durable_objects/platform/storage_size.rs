@@ -55,6 +55,24 @@ async fn concurrent_writers_on_three_nodes_stay_within_the_share_and_can_delete(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_delete_whose_trigger_inserts_stays_within_the_size_limit() {
+    let node = Node::start().await;
+    let app = App::create(&node, "shop").await;
+    limit_database(&node, "16MiB").await;
+    let schema = "CREATE TABLE old (n); CREATE TABLE archive (data); WITH RECURSIVE n(i) AS \
+        (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 150) INSERT INTO old SELECT i FROM n; \
+        CREATE TRIGGER keep AFTER DELETE ON old BEGIN INSERT INTO archive VALUES (randomblob(100000)); END";
+    app.call("a", "sql", json!([schema])).await;
+
+    let outcome = app.try_call("a", "sql", json!(["DELETE FROM old"])).await;
+    assert!(!outcome.is_ok(), "{outcome:?}");
+    let bytes = app.listed("objects", "a").await["bytes"].as_u64().unwrap();
+    assert!(bytes < 100_000, "{bytes}");
+    app.call("a", "sql", json!(["DELETE FROM old WHERE n <= 10"]))
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_large_table_can_be_rewritten_in_batches_and_dropped() {
     let node = Node::start().await;
     let app = App::create(&node, "shop").await;
