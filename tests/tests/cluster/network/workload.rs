@@ -25,8 +25,6 @@ pub(super) enum Kind {
     Upload,
     Download,
     Deploy,
-    /// Recorded only when a node closes a subscriber's socket, as a failure that lasts until it is open again.
-    Subscribe,
 }
 
 /// Each kind of call, with a client's pause between two calls in milliseconds.
@@ -45,7 +43,6 @@ const KINDS: [(Kind, u64); 8] = [
 pub(super) struct Call {
     pub(super) kind: Kind,
     pub(super) node: usize,
-    id: String,
     began: Instant,
     pub(super) took: Duration,
     /// The status and body of a failure.
@@ -62,21 +59,6 @@ struct Records {
     counter: u64,
     /// Per node: the messages that its subscriber received, and the number reported as dropped.
     received: BTreeMap<usize, (Vec<String>, u64)>,
-}
-
-impl Records {
-    /// The acknowledged messages that were published while the node's current subscriber was open.
-    fn messages_owed_to(&self, node: usize) -> Vec<String> {
-        let is_closing = |call: &&Call| call.kind == Kind::Subscribe && call.node == node;
-        let last_closing = self.calls.iter().rfind(is_closing);
-        let reopened = last_closing.map(|call| call.began + call.took);
-        let is_owed = |call: &&Call| {
-            call.kind == Kind::Publish
-                && call.error.is_none()
-                && reopened.is_none_or(|at| call.began > at)
-        };
-        Vec::from_iter(self.calls.iter().filter(is_owed).map(|it| it.id.clone()))
-    }
 }
 
 #[derive(Clone)]
@@ -179,7 +161,6 @@ impl Client {
                     return Err(format!("{reply:?}"));
                 }
             }
-            Kind::Subscribe => unreachable!("it is not in KINDS"),
         }
         Ok(())
     }
@@ -192,18 +173,13 @@ impl Client {
             {
                 let mut records = self.records.lock();
                 if error.is_none() {
-                    records
-                        .acknowledged
-                        .entry(kind)
-                        .or_default()
-                        .push(id.clone());
+                    records.acknowledged.entry(kind).or_default().push(id);
                 }
                 let node = self.node;
                 let took = began.elapsed();
                 records.calls.push(Call {
                     kind,
                     node,
-                    id,
                     began,
                     took,
                     error,
@@ -213,35 +189,9 @@ impl Client {
         }
     }
 
-    async fn subscribe_again(&self) -> Subscriber {
-        let began = Instant::now();
-        let query = format!("topic=orders&api_key={}", self.tenant.credential);
-        let subscriber = loop {
-            match Subscriber::try_open(&self.tenant.url(), &query).await {
-                Ok(subscriber) => break subscriber,
-                Err(status) => assert_eq!(status, 503),
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        };
-        self.records.lock().calls.push(Call {
-            kind: Kind::Subscribe,
-            node: self.node,
-            id: String::new(),
-            began,
-            took: began.elapsed(),
-            error: Some("closed with 1013".to_owned()),
-        });
-        subscriber
-    }
-
     async fn listen(self, mut subscriber: Subscriber) {
         loop {
             let next = subscriber.next().await;
-            // A node does this if its metadata leader has a bad network, and stays the leader for three seconds.
-            if next == SubscriberEvent::Closed(Some(1013)) {
-                subscriber = self.subscribe_again().await;
-                continue;
-            }
             let mut records = self.records.lock();
             let (messages, dropped) = records.received.entry(self.node).or_default();
             match next {
@@ -345,8 +295,9 @@ impl Workload {
                 let (messages, dropped) = self.records.lock().received[node].clone();
                 let distinct = BTreeSet::from_iter(&messages);
                 assert_eq!(distinct.len(), messages.len(), "a message was repeated");
-                let owed = self.records.lock().messages_owed_to(*node);
-                let missing = owed.iter().filter(|id| !distinct.contains(id));
+                let missing = acknowledged[&Kind::Publish]
+                    .iter()
+                    .filter(|id| !distinct.contains(id));
                 missing.count() as u64 <= dropped
             };
             until("every message, or a notice of its loss", received_all).await;
