@@ -293,6 +293,34 @@ impl Mesh {
         result
     }
 
+    /// Like [`Self::call`], for a request that may be handled twice. If calls switch to a relay while it waits, a copy
+    /// goes through that relay, and the first response counts.
+    pub async fn call_idempotent(
+        &self,
+        to: NodeId,
+        lane: Lane,
+        service: Service,
+        body: Bytes,
+        deadline: Instant,
+    ) -> Result<Bytes, CallError> {
+        let current_relay = || self.shared.health.route(to).and_then(Route::relay);
+        let mut changes = self.changes();
+        let first_relay = current_relay();
+        let first = self.call(to, lane, service, body.clone(), deadline);
+        let copy = async {
+            while current_relay().is_none_or(|relay| Some(relay) == first_relay) {
+                // This cannot fail, because `self` holds the sender.
+                let _ = changes.changed().await;
+            }
+            Box::pin(self.call(to, lane, service, body, deadline)).await
+        };
+        tokio::select! {
+            biased;
+            result = first => result,
+            Ok(response) = copy => Ok(response),
+        }
+    }
+
     async fn try_call(
         &self,
         to: NodeId,

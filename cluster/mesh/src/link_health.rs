@@ -87,6 +87,15 @@ pub(super) enum Route {
     Blocked,
 }
 
+impl Route {
+    pub(super) fn relay(self) -> Option<NodeId> {
+        match self {
+            Self::Relayed { relay, .. } => Some(relay),
+            _ => None,
+        }
+    }
+}
+
 /// What is known about the link to one peer. It outlives connections.
 struct PeerHealth {
     penalty: f32,

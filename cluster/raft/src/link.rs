@@ -36,6 +36,13 @@ impl Link for Mesh {
         deadline: Instant,
     ) -> BoxFuture<'static, Result<Bytes, CallError>> {
         let mesh = self.clone();
+        // A replica gets its entries only from the leader, so it must not wait for the timeout of a stalled link.
+        if service == Service::Raft && lane == Lane::Consensus {
+            return Box::pin(async move {
+                mesh.call_idempotent(to, lane, service, body, deadline)
+                    .await
+            });
+        }
         Box::pin(async move { Self::call(&mesh, to, lane, service, body, deadline).await })
     }
 

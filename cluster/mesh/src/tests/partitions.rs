@@ -128,17 +128,53 @@ async fn one_way_partition_closes_the_link_on_both_sides() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn calls_go_through_a_third_node_while_a_link_is_cut() {
-    let (a, b, proxy) = proxied_pair().await;
+/// A third node that can relay between a [`proxied_pair`].
+async fn start_relay(a: &Node, b: &Node) -> Node {
     let relay = start().await;
     // Bypass the proxy, whose address `b` advertises.
     b.keep(&relay);
-    relay.linked(&b).await;
-    for (node, other) in [(&relay, &a), (&a, &relay)] {
+    relay.linked(b).await;
+    for (node, other) in [(&relay, a), (a, &relay)] {
         node.keep(other);
     }
     relay.mesh.keep_connected(b.id, &[]);
+    relay
+}
+
+/// Cuts a link under an idempotent and an ordinary call, and returns the result of the first.
+async fn idempotent_call_on_a_cut_link() -> Result<Bytes, CallError> {
+    let (a, b, proxy) = proxied_pair().await;
+    let relay = start_relay(&a, &b).await;
+    a.linked(&relay).await;
+    b.mesh.serve(Service::Invoke, echo());
+    let is_direct = |mesh: &Mesh| mesh.shared.health.route(b.id).is_none();
+    a.until("a direct route", is_direct).await;
+    proxy.drop_traffic(true, true);
+    let deadline = test_deadline();
+    let idempotent =
+        a.mesh
+            .call_idempotent(b.id, Lane::Calls, Service::Invoke, "x".into(), deadline);
+    let (idempotent, ordinary) = tokio::join!(idempotent, a.call(&b, Lane::Calls, "y"));
+    assert_eq!(ordinary, Err(CallError::Lost(b.id)));
+    idempotent
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_idempotent_call_is_repeated_through_a_relay() {
+    // On a busy machine, the silent link may close before a relay is found. Without a copy, that always happens.
+    for _ in 0..10 {
+        match idempotent_call_on_a_cut_link().await {
+            Ok(response) => return assert_eq!(response, "x"),
+            Err(error) => assert!(matches!(error, CallError::Lost(_)), "{error}"),
+        }
+    }
+    panic!("no call was repeated");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn calls_go_through_a_third_node_while_a_link_is_cut() {
+    let (a, b, proxy) = proxied_pair().await;
+    let _relay = start_relay(&a, &b).await;
     proxy.drop_traffic(true, true);
     let is_relayed =
         |mesh: &Mesh| mesh.peers().iter().all(|peer| peer.id != b.id) && mesh.is_healthy(b.id);
