@@ -190,6 +190,8 @@ impl<S: LeaderEnv> Leader<'_, S> {
                     let next = work.recv_many(&mut self.waiting, CHANGES_MAX);
                     // `recv_many` is cancel safe, so the timeout loses no request.
                     let _ = tokio::time::timeout(CHECK_INTERVAL, next).await;
+                    // The leadership may have moved away and back meanwhile, so that requests arrive for a later term.
+                    self.still_leads()?;
                 }
                 while self.waiting.len() < CHANGES_MAX
                     && let Ok(next) = work.try_recv()

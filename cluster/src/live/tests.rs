@@ -2,6 +2,8 @@
 //! counts twice, and loses no acknowledged change. Many small clusters run concurrently, because they mostly wait. A
 //! cluster's seed determines its faults, but not their exact timing.
 
+mod idle_leader;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
