@@ -39,16 +39,16 @@ impl Functions {
         write("in-rust/Cargo.toml", RUST_MANIFEST);
         // This pins the versions that the workspace has downloaded.
         write("in-rust/Cargo.lock", include_str!("../../../../Cargo.lock"));
+        // With `stream`, a busy node does not forward an invocation to the node that is paused.
         for language in ["go", "rust"] {
-            let yaml = format!("name: {language}\nenv: {{LANGUAGE: {language}}}\n");
+            let yaml = format!("name: {language}\nstream: true\nenv: {{LANGUAGE: {language}}}\n");
             write(&format!("in-{language}/function.yaml"), &yaml);
             let dir = orama.home().join(format!("in-{language}"));
             orama.ok_in(dir, &["function", "deploy"]).await;
         }
         let script = guests::script(include_str!("../../../guests/sdk_calls/function.js"));
-        tenant
-            .deploy(Deploy::new("js", &script).env("LANGUAGE", "js"))
-            .await;
+        let deploy = Deploy::new("js", &script).env("LANGUAGE", "js");
+        tenant.deploy(deploy.metadata("stream", json!(true))).await;
         for language in LANGUAGES {
             let path = format!("/v1/functions/{language}/triggers");
             let trigger = json!({"topic": TOPIC});
