@@ -197,11 +197,16 @@ impl Group {
         }
     }
 
-    /// Leader only: asks `to`, a voter that has caught up, to take over, and waits until it does.
+    /// Leader only: waits until the voter `to` gets entries promptly enough to take over. A leader accepts no writes
+    /// during a transfer, which fails if the target lags.
     #[boxed_future]
-    pub async fn transfer(&self, to: NodeId, deadline: Instant) -> Result<(), ProposeFault> {
+    pub async fn wait_for_successor(
+        &self,
+        to: NodeId,
+        deadline: Instant,
+    ) -> Result<(), ProposeFault> {
         let mut views = self.inner.raft.metrics();
-        // A leader accepts no writes during a transfer, so wait until the target has the whole log.
+        let mut awaited = None;
         loop {
             let view = self.check_is_leader()?;
             if to == self.inner.shared.node {
@@ -211,12 +216,31 @@ impl Group {
                 return Err(ProposeFault::NoLeader);
             }
             if view.caught_up(to, 0) {
-                break;
+                return Ok(());
+            }
+            // Under steady writes, a distant voter never has the whole log.
+            let (index, since) = *awaited.get_or_insert((view.last, Instant::now()));
+            if view.caught_up(to, view.last.saturating_sub(index)) {
+                if since.elapsed() <= self.inner.timing.successor_lag() {
+                    return Ok(());
+                }
+                awaited = Some((view.last, Instant::now()));
             }
             let changed = tokio::time::timeout_at(deadline.into(), views.changed()).await;
             if !matches!(changed, Ok(Ok(()))) {
-                return Err(ProposeFault::NoLeader);
+                return Err(ProposeFault::Unknown(format!(
+                    "{to} did not catch up in time"
+                )));
             }
+        }
+    }
+
+    /// Leader only: asks the voter `to` to take over once it has caught up, and waits until it does.
+    #[boxed_future]
+    pub async fn transfer(&self, to: NodeId, deadline: Instant) -> Result<(), ProposeFault> {
+        self.wait_for_successor(to, deadline).await?;
+        if to == self.inner.shared.node {
+            return Ok(());
         }
         let transfer_term = &self.inner.transfer_term;
         transfer_term.store(self.term(), Ordering::Release);

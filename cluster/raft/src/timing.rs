@@ -39,6 +39,12 @@ impl Timing {
         self.scaled(1_600)
     }
 
+    /// How far the target of a leadership transfer may lag. It waits for its last entries for the shortest election
+    /// timeout.
+    pub(super) fn successor_lag(self) -> Duration {
+        self.scaled(300)
+    }
+
     /// The time within which an election completes if a quorum is reachable.
     pub(super) fn failover(self) -> Duration {
         self.scaled(2_000)

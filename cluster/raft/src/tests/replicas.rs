@@ -38,6 +38,36 @@ async fn concurrent_reads_share_read_index_requests() {
     assert!(nodes[1].counter_value("orama_raft_reads_total", "ok") >= 200.0);
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+async fn a_distant_voter_can_take_over_under_steady_writes() {
+    const DISTANT: NodeId = NodeId(3);
+    let net = Arc::<FakeNetwork>::default();
+    let nodes = cluster(&net, 3, 100_000).await;
+    net.rule(|packet| {
+        if packet.to == DISTANT && packet.lane == Lane::Consensus {
+            tokio::task::block_in_place(|| std::thread::sleep(Duration::from_millis(50)));
+        }
+        CallOutcome::Arrives
+    });
+    let leader = &nodes[0];
+    let write = async {
+        loop {
+            leader.set("a", "1").await.unwrap();
+        }
+    };
+    let wait = async {
+        while leader.group.view().caught_up(DISTANT, 0) {
+            tokio::task::yield_now().await;
+        }
+        let deadline = deadline_in(30);
+        leader.group.wait_for_successor(DISTANT, deadline).await
+    };
+    tokio::select! {
+        () = write => unreachable!(),
+        ready = wait => ready.unwrap(),
+    }
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn writes_reach_the_new_leader_after_a_leadership_transfer() {
     let net = Arc::<FakeNetwork>::default();
