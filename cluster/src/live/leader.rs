@@ -109,8 +109,15 @@ pub(super) struct Work {
     /// `None` only requests a confirmation that this node still leads.
     pub(super) request: Option<LeaderRequest>,
     pub(super) done: oneshot::Sender<ChangeOutcome>,
-    /// Pauses the leader until the sender is dropped.
-    pub(super) resume: Option<oneshot::Receiver<()>>,
+    pub(super) pause: Option<Pause>,
+}
+
+/// Pauses the leader for a leadership transfer.
+pub(super) struct Pause {
+    /// Ends the pause when its sender is dropped.
+    pub(super) resume: oneshot::Receiver<()>,
+    /// Whether this node still publishes notices. If not, the next leader must publish the last ones.
+    pub(super) publishes: bool,
 }
 
 /// The progress of a state transfer to a new holder.
@@ -198,9 +205,14 @@ impl<S: LeaderEnv> Leader<'_, S> {
                 {
                     self.waiting.push(next);
                 }
-                if let Some(at) = self.waiting.iter().position(|work| work.resume.is_some()) {
-                    let request = self.waiting.remove(at);
-                    self.pause(request).await?;
+                if let Some(at) = self.waiting.iter().position(|work| work.pause.is_some())
+                    && let Work {
+                        done,
+                        pause: Some(pause),
+                        ..
+                    } = self.waiting.remove(at)
+                {
+                    self.pause(pause, done).await?;
                     continue;
                 }
             } else {
@@ -223,12 +235,17 @@ impl<S: LeaderEnv> Leader<'_, S> {
 
     /// Pauses for a leadership transfer. The next leader republishes the last frame's notices, so an empty frame is
     /// sent first to avoid duplicates.
-    async fn pause(&mut self, request: Work) -> Result<(), LeadershipLost> {
-        self.send(Vec::new()).await?;
-        let _ = request.done.send(Ok(ChangeResult::Put));
-        if let Some(resume) = request.resume {
-            let _ = tokio::time::timeout(PAUSE_MAX, resume).await;
+    async fn pause(
+        &mut self,
+        pause: Pause,
+        done: oneshot::Sender<ChangeOutcome>,
+    ) -> Result<(), LeadershipLost> {
+        let last_notices = self.local.replica.read().last().map(notice::from_frame);
+        if pause.publishes && last_notices.is_some_and(|notices| !notices.is_empty()) {
+            self.send(Vec::new()).await?;
         }
+        let _ = done.send(Ok(ChangeResult::Put));
+        let _ = tokio::time::timeout(PAUSE_MAX, pause.resume).await;
         Ok(())
     }
 

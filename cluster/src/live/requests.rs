@@ -12,11 +12,11 @@ use xxhash_rust::xxh3::xxh3_64;
 use super::change::{Change, ChangeResult, DisconnectedClients, LeaderRequest};
 use super::contents::{Contents, ListedEntry};
 use super::key::{LiveKey, LiveMap};
-use super::leader::{Failure, PAUSE_MAX, Work};
+use super::leader::{Failure, PAUSE_MAX, Pause, Work};
 use super::local::Local;
 use super::value::LiveValue;
 use super::wire::{self, Request, RequestKind, Response};
-use super::{Inner, LiveError, LiveState, notice};
+use super::{Inner, LiveError, LiveState};
 use crate::data::{LIVE_RECORD_KEY, Recipient};
 use orama_mesh::{Callers, Declined, Incoming};
 
@@ -109,30 +109,12 @@ impl LiveState {
         Ok(())
     }
 
-    /// Prepares a leadership transfer, so that the next leader repeats no notice. Changes of the group wait until the
-    /// result is dropped. `None` if the group has no client state, or cannot be paused.
-    pub(crate) async fn pause(&self, group: GroupId) -> Option<oneshot::Sender<()>> {
+    /// Prepares a leadership transfer, so that it interrupts no change and the next leader repeats no notice. Changes of
+    /// the group wait until the result is dropped. `None` if this node does not serve the group's live state.
+    pub async fn pause(&self, group: GroupId) -> Option<oneshot::Sender<()>> {
         let local = self.0.locals.read().get(&group).cloned()?;
-        let has_clients = {
-            let replica = local.replica.read();
-            let notices = replica.last().map(notice::from_frame).unwrap_or_default();
-            replica.contents.owned_len() > 0 || !notices.is_empty()
-        };
-        // Do not pause if this node has stopped publishing notices, because the next leader must then republish them.
-        let publishes = !self.0.notices.read().as_ref()?.is_closed();
-        if !has_clients || !publishes || local.opened().is_none() {
-            return None;
-        }
-        let (done, paused) = oneshot::channel();
-        let (guard, resume) = oneshot::channel();
-        let request = Work {
-            request: None,
-            done,
-            resume: Some(resume),
-        };
-        local.work.try_send(request).ok()?;
-        let _ = tokio::time::timeout(PAUSE_MAX, paused).await;
-        Some(guard)
+        let publishes = matches!(&*self.0.notices.read(), Some(sender) if !sender.is_closed());
+        pause(&local, publishes).await
     }
 
     /// Lists up to `max` entries of a map by name, as far as they fit in a response. Not for caches, which span all
@@ -400,7 +382,7 @@ pub(super) async fn decide(
     let sent = local.work.send(Work {
         request,
         done,
-        resume: None,
+        pause: None,
     });
     let Ok(Ok(())) = tokio::time::timeout_at(deadline.into(), sent).await else {
         return Response::Busy;
@@ -411,6 +393,21 @@ pub(super) async fn decide(
         Ok(Ok(Err(Failure::NotLeader))) => Response::NotLeader(None),
         _ => Response::Unknown,
     }
+}
+
+/// See [`LiveState::pause`].
+pub(super) async fn pause(local: &Local, publishes: bool) -> Option<oneshot::Sender<()>> {
+    local.opened()?;
+    let (done, paused) = oneshot::channel();
+    let (guard, resume) = oneshot::channel();
+    let request = Work {
+        request: None,
+        done,
+        pause: Some(Pause { resume, publishes }),
+    };
+    local.work.try_send(request).ok()?;
+    let _ = tokio::time::timeout(PAUSE_MAX, paused).await;
+    Some(guard)
 }
 
 /// Reads this node's copy. The result is valid only if this node still leads afterwards, because

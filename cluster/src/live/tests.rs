@@ -2,7 +2,7 @@
 //! counts twice, and loses no acknowledged change. Many small clusters run concurrently, because they mostly wait. A
 //! cluster's seed determines its faults, but not their exact timing.
 
-mod idle_leader;
+mod transfers;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -312,10 +312,7 @@ pub(super) async fn take_step(core: &Core, id: GroupId, group: &Group, step: Ste
             Step::SetVoters(voters) => group.set_voters(voters).await,
             Step::RemoveLearner(node) => group.remove_learner(node).await,
             Step::HandOver(to) => {
-                let _paused = core.live.pause(id).await;
-                group
-                    .transfer(to, Instant::now() + MOVED_LEADER_DELAY / 2)
-                    .await
+                replicas::transfer(core, id, group, to, MOVED_LEADER_DELAY / 2).await
             }
         }
     };

@@ -15,7 +15,7 @@ use super::quorum::{MembershipPlanner, Step};
 use super::wire::{Request, Response};
 use super::{controller, handover, network_health, reports, status};
 use crate::meta::ProposeError;
-use orama_raft::{Group, OpenFault, StartMode};
+use orama_raft::{Group, OpenFault, ProposeFault, StartMode};
 
 /// How often the replicas are checked when no change is announced.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -314,8 +314,25 @@ pub(super) async fn hand_over(core: &Core, group: GroupId, to: NodeId) -> Result
             defect.describe()
         ));
     }
-    let _paused = core.live.pause(group).await;
-    let deadline = Instant::now() + HAND_OVER_TIMEOUT;
-    let moved = running.transfer(to, deadline).await;
-    moved.map_err(|e| e.to_string())
+    let moved = transfer(core, group, &running, to, HAND_OVER_TIMEOUT).await;
+    moved.map_err(|fault| match fault {
+        ProposeFault::Unknown(why) => why,
+        fault => fault.to_string(),
+    })
+}
+
+/// Transfers a leadership while the group's cache makes no change, whose outcome would be unknown.
+pub(super) async fn transfer(
+    core: &Core,
+    id: GroupId,
+    group: &Group,
+    to: NodeId,
+    within: Duration,
+) -> Result<(), ProposeFault> {
+    let deadline = Instant::now() + within;
+    // The pause is short, so it begins only when the successor is ready.
+    group.wait_for_successor(to, deadline).await?;
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    let _paused = core.live.pause(id).await;
+    group.transfer(to, Instant::now() + remaining).await
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use orama_proto::GroupId;
 use orama_proto::topology::NodeState;
@@ -72,9 +72,8 @@ pub(super) async fn hand_over_all(core: &Core) {
             )
         })?;
         (view.leader == Some(core.node)).then_some(async move {
-            let _paused = core.live.pause(id).await;
-            let deadline = Instant::now() + HAND_OVER_TIMEOUT;
-            if let Err(error) = group.transfer(successor, deadline).await {
+            let transfer = replicas::transfer(core, id, &group, successor, HAND_OVER_TIMEOUT);
+            if let Err(error) = transfer.await {
                 tracing::info!(group = %id, %error, "the leadership transfer failed");
             }
         })

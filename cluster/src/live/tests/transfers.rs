@@ -1,5 +1,6 @@
-//! A leader that is replaced while it waits for requests.
+//! A planned change of the leader leaves no change with an unknown outcome.
 
+use super::super::requests::pause;
 use super::*;
 
 fn announce(world: &World, term: u64, node: usize) {
@@ -11,9 +12,8 @@ fn announce(world: &World, term: u64, node: usize) {
     }
 }
 
-/// Otherwise the replicas would fence the change, and its outcome would be unknown.
-#[tokio::test]
-async fn a_change_is_not_made_under_a_leadership_that_has_ended() {
+/// A cluster with a counter, and its leader.
+async fn idle_leader() -> (Arc<World>, Arc<Local>) {
     let world = World::new(1);
     for node in 0..NODES {
         world.start(node);
@@ -26,10 +26,36 @@ async fn a_change_is_not_made_under_a_leadership_that_has_ended() {
         sleep(Duration::from_millis(20)).await;
     }
     assert_eq!(final_value(&world, 0).await, Some(0));
+    (world, local)
+}
 
-    announce(&world, 2, 1);
+async fn add(local: &Local) -> Response {
     let key = LiveKey::from_text("n\0c\0late");
     let add = Change::Add { key, by: 1 };
-    let response = decide(&local, Some(add.into()), until.into_std()).await;
+    let deadline = Instant::now() + HEAL_TIMEOUT;
+    decide(local, Some(add.into()), deadline.into_std()).await
+}
+
+#[tokio::test]
+async fn a_change_is_not_made_under_a_leadership_that_has_ended() {
+    let (world, local) = idle_leader().await;
+    announce(&world, 2, 1);
+    let response = add(&local).await;
     assert!(matches!(response, Response::NotLeader(_)), "{response:?}");
+}
+
+#[tokio::test]
+async fn changes_wait_during_a_transfer_also_without_client_state() {
+    for publishes in [true, false] {
+        let (world, local) = idle_leader().await;
+        let paused = pause(&local, publishes).await.expect("a pause");
+        let transfer = async {
+            // A leader that is not paused starts the change now.
+            tokio::task::yield_now().await;
+            announce(&world, 2, 1);
+            drop(paused);
+        };
+        let (response, ()) = tokio::join!(add(&local), transfer);
+        assert!(matches!(response, Response::NotLeader(_)), "{response:?}");
+    }
 }
