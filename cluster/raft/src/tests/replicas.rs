@@ -39,6 +39,10 @@ async fn concurrent_reads_share_read_index_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "a rule is synchronous, and gives up its worker first"
+)]
 async fn a_distant_voter_can_take_over_under_steady_writes() {
     const DISTANT: NodeId = NodeId(3);
     let net = Arc::<FakeNetwork>::default();
