@@ -27,6 +27,30 @@ async fn trigger(tenant: &Tenant, function: &str, source: Value) -> Value {
 }
 
 #[tokio::test]
+async fn an_event_is_delivered_after_a_brief_pause() {
+    let node = orama_tests::Node::start().await;
+    let shop = node.tenant("shop").await;
+    shop.deploy(Deploy::new("echo", &guests::echo())).await;
+    trigger(&shop, "echo", json!({"topic": "orders"})).await;
+    for round in 1..=5 {
+        let pause = node.admin(Method::POST, "/v1/admin/namespaces/shop/pause", None);
+        pause.await.expect(200);
+        shop.json(Method::POST, "/v1/pubsub/publish", &message("orders", b"1"))
+            .await
+            .expect(200);
+        let resume = node.admin(Method::POST, "/v1/admin/namespaces/shop/resume", None);
+        resume.await.expect(200);
+        orama_tests::eventually(async || {
+            let count = shop.logs("echo").await.count;
+            (count == round)
+                .then_some(())
+                .ok_or(format!("{count} of {round} events"))
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
 async fn acknowledged_messages_reach_their_function_while_nodes_are_killed() {
     let messages = setting("ORAMA_EVENTS", size(800, 2_000));
     let mut rng = Rng::new(seed());

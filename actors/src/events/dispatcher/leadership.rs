@@ -41,9 +41,15 @@ pub(super) async fn run(dispatcher: Weak<Dispatcher>) {
             dispatcher.cluster.data().led_groups().into_iter().collect();
         let leadership_changed = *dispatcher.led.read() != led_now;
         *dispatcher.led.write() = led_now;
+        // A namespace may have been paused and resumed between two rounds.
+        let interrupted = std::mem::take(&mut *dispatcher.interrupted.lock());
+        let mut was_interrupted = false;
+        for database in &interrupted {
+            was_interrupted |= scanned.remove(database);
+        }
         // Update `led` before scanning, so that `on_write` catches any write that the scan misses.
         let index = dispatcher.meta.applied_index();
-        if leadership_changed || last_index != Some(index) {
+        if leadership_changed || was_interrupted || last_index != Some(index) {
             last_index = Some(index);
             let active = dispatcher.active_databases();
             let unscanned: Vec<DatabaseId> = active.difference(&scanned).cloned().collect();

@@ -12,7 +12,7 @@ mod sweep;
 mod throttle;
 mod wrong_clock;
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
@@ -63,6 +63,8 @@ pub(super) struct Dispatcher {
     led: RwLock<BTreeSet<GroupId>>,
     /// The databases with events that are being served.
     servers: Mutex<HashMap<DatabaseId, Arc<DatabaseServer>>>,
+    /// The databases whose servers were not allowed to scan since the last round, perhaps only for a moment.
+    interrupted: Mutex<HashSet<DatabaseId>>,
     runtime: tokio::runtime::Handle,
     /// Handled events whose results are not recorded in their databases yet.
     pending_results: AtomicUsize,
@@ -93,6 +95,7 @@ impl Dispatcher {
             owner: uuid::Uuid::new_v4().as_u64_pair().0 >> 12,
             led: RwLock::default(),
             servers: Mutex::default(),
+            interrupted: Mutex::default(),
             runtime: tokio::runtime::Handle::current(),
             pending_results: AtomicUsize::new(0),
             stopped: AtomicBool::new(false),

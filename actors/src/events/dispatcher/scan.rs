@@ -71,6 +71,7 @@ impl Dispatcher {
     ) -> Result<ScanResult, SqlError> {
         let now = Timestamp::now();
         let namespace = &database.namespace;
+        let index = self.meta.applied_index();
         let held = throttles.held(now, |function: &FunctionName| {
             self.changed_at(namespace, function)
         });
@@ -131,6 +132,8 @@ impl Dispatcher {
         result.wake_at(throttles.next(now));
         let counts = (due.waiting, held_events, due.dispatch.timers);
         self.update_gauges(server, counts, oldest.map(Timestamp));
+        // A function may have been enabled before its events counted as held, and then no round wakes this server.
+        result.more |= held_events > 0 && self.meta.applied_index() != index;
         Ok(result)
     }
 

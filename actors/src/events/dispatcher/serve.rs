@@ -77,6 +77,9 @@ pub(super) async fn run(
         let had_backlog = !running.limited().is_empty();
         should_scan |= running.release(|function| dispatcher.limit(&database.namespace, function));
         let is_served = dispatcher.serves(&database);
+        if !is_served {
+            dispatcher.interrupted.lock().insert(database.clone());
+        }
         let room = (dispatcher.max_running + batched.len()).saturating_sub(in_flight.len());
         let has_room = room > 0 && in_flight.values().sum::<usize>() < IN_FLIGHT_MAX_BYTES;
         let namespace = database.namespace.as_str();
