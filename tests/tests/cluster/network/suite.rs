@@ -464,6 +464,7 @@ fn leaders_are_stable_when_nodes_are_150_ms_apart() {
         until("a cron run", async || row_count(&via, "tick").await > ticks).await;
         let end = Instant::now();
         assert_eq!(trial.terms().await, terms);
+        latency.set(Duration::ZERO);
         trial.finish().await;
         trial.assert_available(&ALL, began..end, secs(3));
     });
