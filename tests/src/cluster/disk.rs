@@ -54,9 +54,7 @@ impl SmallDisk {
     }
     /// Fills the disk until only `leave_mib` MiB are free.
     pub fn fill(&self, leave_mib: u64) {
-        let stats = rustix::fs::statvfs(&self.path).expect("the file system's size");
-        let free = stats.f_bavail * stats.f_frsize;
-        let mut remaining = free.saturating_sub(leave_mib << 20);
+        let mut remaining = self.free_bytes().saturating_sub(leave_mib << 20);
         let ballast = self.path.join("ballast");
         let mut file = File::options()
             .create(true)
@@ -71,6 +69,21 @@ impl SmallDisk {
             }
             remaining -= length as u64;
         }
+    }
+    /// Like [`Self::fill`], but also gives space back. A checkpoint that began before the disk was filled may have taken
+    /// what was left.
+    pub fn leave_exactly(&self, mib: u64) {
+        self.fill(mib);
+        let lacking = (mib << 20).saturating_sub(self.free_bytes());
+        let ballast = File::options().write(true).open(self.path.join("ballast"));
+        let ballast = ballast.expect("the ballast");
+        let length = ballast.metadata().expect("its size").len();
+        let shrunk = ballast.set_len(length.saturating_sub(lacking));
+        shrunk.expect("the ballast shrinks");
+    }
+    fn free_bytes(&self) -> u64 {
+        let stats = rustix::fs::statvfs(&self.path).expect("the file system's size");
+        stats.f_bavail * stats.f_frsize
     }
     /// Frees the space that [`Self::fill`] used.
     pub fn free(&self) {

@@ -82,7 +82,7 @@ async fn a_full_cluster_reads_and_frees_itself_by_deleting_a_namespace() {
         .await_metric("orama_audit_outbox_records", 0.0)
         .await;
     eventually(async || {
-        (0..3).for_each(|i| cluster.disk(i).fill(20));
+        (0..3).for_each(|i| cluster.disk(i).leave_exactly(20));
         let status = cluster.status(0).await;
         let is_shared = status
             .nodes
@@ -178,7 +178,7 @@ async fn a_member_that_filled_up_first_frees_itself_too() {
     insert_megabytes(&hoard, 40).await;
     cluster.replicas_equal(0, "hoarder", 3, false).await;
     eventually(async || {
-        cluster.disk(2).fill(20);
+        cluster.disk(2).leave_exactly(20);
         let has_yielded = !cluster.node(2).is_ready().await
             && cluster.leader(0, 1).await.is_some_and(|it| it != 2);
         has_yielded.then_some(()).ok_or("it is still in use".into())
