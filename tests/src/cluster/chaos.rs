@@ -3,13 +3,15 @@
 use std::time::Duration;
 
 use super::{Cluster, Net, Options, SmallDisk};
-use crate::{Rng, setting};
+use crate::{Rng, setting, size};
 
 /// The size of the file system that gets filled. The Raft log reserves 32 MiB of it, and a longer run stores more.
 /// A run finishes its last round of faults, so it can take twice as long as it was asked to.
 fn disk_mib() -> u64 {
     let seconds: u64 = setting("ORAMA_CHAOS_SECS", 0);
-    (256 + 8 * seconds).min(2048)
+    // At its full size, even a run of zero seconds has one round.
+    let round = size(0, 80);
+    (256 + 8 * seconds.max(round)).min(2048)
 }
 
 /// Messages that nodes are expected to log at level ERROR.
