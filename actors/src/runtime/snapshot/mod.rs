@@ -29,14 +29,17 @@ pub(crate) use origin::{StartUp, is_standard_go};
 use random::RandomState;
 pub(crate) use resume::Frame;
 
-/// The minimum start-up time that justifies a snapshot, which has more memory to reset. It is higher in debug builds,
-/// where even an empty guest takes about this long.
-const WORTHWHILE_START_UP: Duration = if cfg!(debug_assertions) {
-    Duration::from_micros(100)
-} else {
-    Duration::from_micros(20)
-};
 const SURELY_WORTHWHILE_START_UP: Duration = Duration::from_millis(20);
+
+/// The minimum start-up time that justifies a snapshot, which has more memory to reset.
+fn worthwhile_start_up(origin: Origin) -> Duration {
+    // In a debug build, even an empty guest takes about 100 µs. Go's runtime needs no more on a fast CPU.
+    if cfg!(debug_assertions) && !matches!(origin, Origin::StandardGo) {
+        Duration::from_micros(100)
+    } else {
+        Duration::from_micros(20)
+    }
+}
 
 /// The initial clock and random state of a dry run.
 fn script(seed: u64) -> Script {
@@ -96,7 +99,7 @@ pub(crate) fn take(
             // Measure again, because page faults and load may have slowed the first two runs.
             took = start_time(original, linker, program, *start_up)?;
         }
-        if took < WORTHWHILE_START_UP {
+        if took < worthwhile_start_up(origin) {
             if reason.is_empty() {
                 reason = format!("its start-up takes {} µs only", took.as_micros());
             }
