@@ -111,7 +111,7 @@ impl LiveState {
 
     /// Prepares a leadership transfer, so that it interrupts no change and the next leader repeats no notice. Changes of
     /// the group wait until the result is dropped. `None` if this node does not serve the group's live state.
-    pub async fn pause(&self, group: GroupId) -> Option<oneshot::Sender<()>> {
+    pub(crate) async fn pause(&self, group: GroupId) -> Option<oneshot::Sender<()>> {
         let local = self.0.locals.read().get(&group).cloned()?;
         let publishes = matches!(&*self.0.notices.read(), Some(sender) if !sender.is_closed());
         pause(&local, publishes).await
