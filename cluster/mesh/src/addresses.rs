@@ -1,10 +1,12 @@
 //! Validates configured multiaddresses and resolves host names.
 
+use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
+use socket2::{Domain, Socket, Type};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -58,6 +60,22 @@ pub(super) fn parse_listen(text: &str) -> Result<Multiaddr, String> {
         return Err("cannot listen on a host name; use an IP address".into());
     }
     Ok(address)
+}
+
+/// Fails if another socket listens on the address. libp2p listens with `SO_REUSEPORT`, so two nodes would otherwise
+/// share the port, and each would get some of the other's connections.
+pub(super) fn check_unused(address: &Multiaddr) -> io::Result<()> {
+    let (Some(ip), Some(Protocol::Tcp(port))) = (ip_of(address), address.iter().last()) else {
+        return Err(io::Error::other("it has no IP address and port"));
+    };
+    let address = SocketAddr::new(ip, port);
+    // The options of libp2p's listener, except `SO_REUSEPORT`.
+    let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
+    if address.is_ipv6() {
+        socket.set_only_v6(true)?;
+    }
+    socket.set_reuse_address(true)?;
+    socket.bind(&address.into())
 }
 
 /// Resolves a host name. An IP address is returned unchanged.

@@ -73,6 +73,27 @@ async fn node_does_not_connect_to_its_own_identity() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn node_does_not_share_the_port_of_another() {
+    let a = start().await;
+    let port = a.socket().port();
+    for ip in ["127.0.0.1", "0.0.0.0"] {
+        let listen = format!("/ip4/{ip}/tcp/{port}");
+        let options = MeshOptions {
+            key: NodeKey::generate().unwrap(),
+            name: "test".into(),
+            version: "1".into(),
+            listen: vec![listen.clone()],
+            advertise: Vec::new(),
+            secrets: ClusterSecrets::parse(SECRET).unwrap(),
+        };
+        let started = Mesh::start(options, &prometheus::Registry::new()).await;
+        let error = started.err().expect("the port is taken").to_string();
+        assert!(error.contains(&listen), "{error}");
+        assert!(error.contains("in use"), "{error}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn dial_reports_closed_ports_and_timeouts() {
     let a = start().await;
     let b = start().await;

@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use super::behaviour::{MeshBehaviour, MeshBehaviourEvent};
 use super::cause;
-use crate::addresses::ip_of;
+use crate::addresses::{check_unused, ip_of};
 use crate::gossip::{self, GossipChannels, GossipFrame};
 use crate::key::node_of;
 use crate::link::{CloseReason, Link};
@@ -91,6 +91,10 @@ impl Driver {
 
     /// Binds every address.
     pub async fn listen(&mut self, listen: &[Multiaddr]) -> Result<(), MeshError> {
+        // All are checked first, because the node's own addresses may overlap.
+        for address in listen {
+            check_unused(address).map_err(|e| address_error(address, &e.to_string()))?;
+        }
         let mut unbound: HashMap<ListenerId, &Multiaddr> = HashMap::new();
         for address in listen {
             let id = self
