@@ -112,9 +112,10 @@ async fn redirects_are_not_followed() {
 
 #[tokio::test]
 async fn unreachable_gateway_exits_as_unavailable() {
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    drop(listener);
+    // A socket that does not listen refuses connections, and keeps other tests off its port.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("http://{}", socket.local_addr().unwrap());
     let error = client(&url).get(&["functions"], &[]).await.err().unwrap();
     assert_eq!(error.exit(), Some(Exit::Unavailable));
     assert!(

@@ -5,8 +5,9 @@ mod older_members;
 mod restarts;
 mod workers;
 
-use std::collections::BTreeSet;
 use std::net::TcpListener;
+use std::os::linux::net::SocketAddrExt as _;
+use std::os::unix::net::{SocketAddr as UnixAddr, UnixDatagram};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -41,16 +42,20 @@ impl NodeStore for EmptyStore {
     }
 }
 
-/// A free port that no other test in this process has used.
+/// A port below the ephemeral range, reserved until the process exits by the same abstract socket as in the black-box
+/// tests. Each test is a process, and another must not take the port while its node is starting or stopped.
 fn free_port() -> u16 {
-    static USED_PORTS: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    loop {
-        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-        let port = listener.local_addr().unwrap().port();
-        if USED_PORTS.lock().insert(port) {
+    static RESERVATIONS: Mutex<Vec<UnixDatagram>> = Mutex::new(Vec::new());
+    for port in 10_000..32_000 {
+        let name = UnixAddr::from_abstract_name(format!("orama-test-port-{port}")).unwrap();
+        if let Ok(reservation) = UnixDatagram::bind_addr(&name)
+            && TcpListener::bind(("127.0.0.1", port)).is_ok()
+        {
+            RESERVATIONS.lock().push(reservation);
             return port;
         }
     }
+    panic!("no free port");
 }
 
 pub(crate) fn rid() -> RequestId {

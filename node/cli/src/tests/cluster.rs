@@ -106,10 +106,10 @@ async fn wait_returns_once_the_cluster_is_healthy() {
 
 #[tokio::test]
 async fn wait_times_out() {
-    // Nothing listens on this port once the listener is dropped.
-    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    drop(listener);
+    // A socket that does not listen refuses connections, and keeps other tests off its port.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let url = format!("http://{}", socket.local_addr().unwrap());
     let outcome = run(&url, &["cluster", "status", "--wait=700ms"]).await;
     let error = outcome.result.unwrap_err();
     assert_eq!(error.exit(), Some(Exit::Unavailable));
