@@ -317,6 +317,7 @@ pub(super) async fn hand_over(core: &Core, group: GroupId, to: NodeId) -> Result
     let moved = transfer(core, group, &running, to, HAND_OVER_TIMEOUT).await;
     moved.map_err(|fault| match fault {
         ProposeFault::Unknown(why) => why,
+        ProposeFault::NoLeader => format!("the leader or the voters of {group} changed meanwhile"),
         fault => fault.to_string(),
     })
 }

@@ -1,6 +1,7 @@
 //! Forming, growing, draining, leaving.
 
 use super::*;
+use crate::membership::replicas::hand_over;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_standalone_node_forms_a_single_node_cluster() {
@@ -123,5 +124,29 @@ async fn three_nodes_form_a_cluster_and_others_join_and_leave() {
         "{:?}",
         rejoin.err()
     );
+    stop(nodes).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_that_loses_to_another_names_the_cause() {
+    let (_sites, nodes) = start_three_nodes().await;
+    settled(&nodes[0], 3).await;
+    let deadline = soon(240);
+    // An election on a busy machine can spoil an attempt.
+    for first in (0..3).cycle() {
+        assert!(Instant::now() < deadline, "no transfer names the cause");
+        let [from, winner, loser] = [0, 1, 2].map(|n| &nodes[(first + n) % 3].core);
+        let mut losing = Box::pin(hand_over(from, GroupId::META, loser.node));
+        if futures::poll!(&mut losing).is_pending()
+            && hand_over(from, GroupId::META, winner.node).await.is_ok()
+            && let Err(why) = losing.await
+        {
+            assert_ne!(why, "there is no leader");
+            if why.contains("changed meanwhile") {
+                break;
+            }
+        }
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
     stop(nodes).await;
 }
