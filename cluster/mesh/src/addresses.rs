@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use libp2p::Multiaddr;
 use libp2p::multiaddr::Protocol;
-use socket2::{Domain, Socket, Type};
+use socket2::{Domain, SockAddr, Socket, Type};
 use tokio::net::lookup_host;
 use tokio::time::timeout;
 
@@ -63,19 +63,35 @@ pub(super) fn parse_listen(text: &str) -> Result<Multiaddr, String> {
 }
 
 /// Fails if another socket listens on the address. libp2p listens with `SO_REUSEPORT`, so two nodes would otherwise
-/// share the port, and each would get some of the other's connections.
-pub(super) fn check_unused(address: &Multiaddr) -> io::Result<()> {
+/// share the port, and each would get some of the other's connections. Keep the result until the listener is bound.
+pub(super) fn claim(address: &Multiaddr) -> io::Result<Option<Socket>> {
     let (Some(ip), Some(Protocol::Tcp(port))) = (ip_of(address), address.iter().last()) else {
         return Err(io::Error::other("it has no IP address and port"));
     };
+    if port == 0 {
+        return Ok(None);
+    }
     let address = SocketAddr::new(ip, port);
+    let lock = match lock(address) {
+        Err(e) if e.kind() == io::ErrorKind::AddrInUse => return Err(e),
+        // A sandbox may forbid Unix sockets. The node must still start there.
+        result => result.ok(),
+    };
     // The options of libp2p's listener, except `SO_REUSEPORT`.
     let socket = Socket::new(Domain::for_address(address), Type::STREAM, None)?;
     if address.is_ipv6() {
         socket.set_only_v6(true)?;
     }
     socket.set_reuse_address(true)?;
-    socket.bind(&address.into())
+    socket.bind(&address.into())?;
+    Ok(lock)
+}
+
+/// Excludes a node that starts at the same moment. Like a port, an abstract socket belongs to the network namespace.
+fn lock(address: SocketAddr) -> io::Result<Socket> {
+    let socket = Socket::new(Domain::UNIX, Type::DGRAM, None)?;
+    socket.bind(&SockAddr::unix(format!("\0orama-mesh-{address}"))?)?;
+    Ok(socket)
 }
 
 /// Resolves a host name. An IP address is returned unchanged.

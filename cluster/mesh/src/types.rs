@@ -292,6 +292,14 @@ pub enum MeshError {
     /// A multiaddress that cannot be used.
     #[error("{address:?} cannot be used: {problem}")]
     Address { address: String, problem: String },
+    /// A listen address that is in use, or not this machine's.
+    #[error(
+        "cannot listen for peers on {address}: {source}; choose another address with --mesh-listen"
+    )]
+    Listen {
+        address: String,
+        source: std::io::Error,
+    },
     /// A metric's name is taken.
     #[error(transparent)]
     Metrics(#[from] prometheus::Error),

@@ -72,25 +72,43 @@ async fn node_does_not_connect_to_its_own_identity() {
     assert!(a.mesh.peers().is_empty());
 }
 
+async fn assert_port_is_in_use(listen: String) {
+    let options = MeshOptions {
+        key: NodeKey::generate().unwrap(),
+        name: "test".into(),
+        version: "1".into(),
+        listen: vec![listen.clone()],
+        advertise: Vec::new(),
+        secrets: ClusterSecrets::parse(SECRET).unwrap(),
+    };
+    let started = Mesh::start(options, &prometheus::Registry::new()).await;
+    let error = started.err().expect("the port is taken").to_string();
+    for part in [listen.as_str(), "in use", "--mesh-listen"] {
+        assert!(error.contains(part), "{error}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn node_does_not_share_the_port_of_another() {
     let a = start().await;
     let port = a.socket().port();
     for ip in ["127.0.0.1", "0.0.0.0"] {
-        let listen = format!("/ip4/{ip}/tcp/{port}");
-        let options = MeshOptions {
-            key: NodeKey::generate().unwrap(),
-            name: "test".into(),
-            version: "1".into(),
-            listen: vec![listen.clone()],
-            advertise: Vec::new(),
-            secrets: ClusterSecrets::parse(SECRET).unwrap(),
-        };
-        let started = Mesh::start(options, &prometheus::Registry::new()).await;
-        let error = started.err().expect("the port is taken").to_string();
-        assert!(error.contains(&listen), "{error}");
-        assert!(error.contains("in use"), "{error}");
+        assert_port_is_in_use(format!("/ip4/{ip}/tcp/{port}")).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn node_does_not_share_the_port_of_another_that_is_starting() {
+    // A socket that does not listen keeps other tests off its port, but not a node.
+    let socket = tokio::net::TcpSocket::new_v4().unwrap();
+    socket.set_reuseaddr(true).unwrap();
+    socket.bind(([127, 0, 0, 1], 0).into()).unwrap();
+    let port = socket.local_addr().unwrap().port();
+    let listen = format!("/ip4/127.0.0.1/tcp/{port}");
+    let claim = crate::addresses::claim(&listen.parse().unwrap()).unwrap();
+    assert_port_is_in_use(listen.clone()).await;
+    drop(claim);
+    start_as(NodeKey::generate().unwrap(), SECRET, &listen).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]

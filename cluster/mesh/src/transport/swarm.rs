@@ -1,7 +1,7 @@
 //! The task that polls the libp2p swarm. It spawns a task per connection and delivers results to waiters, and does
 //! no slow work itself.
 
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -20,7 +20,7 @@ use tokio::time::timeout;
 
 use super::behaviour::{MeshBehaviour, MeshBehaviourEvent};
 use super::cause;
-use crate::addresses::{check_unused, ip_of};
+use crate::addresses::{claim, ip_of};
 use crate::gossip::{self, GossipChannels, GossipFrame};
 use crate::key::node_of;
 use crate::link::{CloseReason, Link};
@@ -91,9 +91,13 @@ impl Driver {
 
     /// Binds every address.
     pub async fn listen(&mut self, listen: &[Multiaddr]) -> Result<(), MeshError> {
-        // All are checked first, because the node's own addresses may overlap.
-        for address in listen {
-            check_unused(address).map_err(|e| address_error(address, &e.to_string()))?;
+        // All are claimed first, because the node's own addresses may overlap or repeat.
+        let mut claims = Vec::new();
+        for address in BTreeSet::from_iter(listen) {
+            claims.push(claim(address).map_err(|source| MeshError::Listen {
+                address: address.to_string(),
+                source,
+            })?);
         }
         let mut unbound: HashMap<ListenerId, &Multiaddr> = HashMap::new();
         for address in listen {
