@@ -16,6 +16,7 @@ pub mod asset_pieces;
 pub mod asset_routing;
 pub mod asset_rules;
 pub mod audit;
+pub mod backoff;
 pub mod backup;
 pub mod backup_file;
 pub mod blob;
