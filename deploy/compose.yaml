@@ -14,7 +14,7 @@
 name: orama
 
 x-node: &node
-  image: orama:0.3.23
+  image: orama:0.4.0
   environment: &environment
     ORAMA_MASTER_KEY: "${ORAMA_MASTER_KEY:?is not set, see the top of deploy/compose.yaml}"
     ORAMA_ADMIN_TOKEN: "${ORAMA_ADMIN_TOKEN:?is not set, see the top of deploy/compose.yaml}"

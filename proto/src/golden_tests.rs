@@ -3,7 +3,6 @@
 mod backup;
 mod commands;
 mod credentials;
-mod gates;
 mod invocations;
 mod messages;
 

@@ -165,19 +165,13 @@ impl SqlRules {
     /// The newest rules that this binary knows.
     pub const NEWEST: Self = Self::DeclaredTypes;
 
-    /// The newest rules that a member of this version knows. Every member runs at least [`Release::OLDEST`], so earlier
-    /// rules occur only in stored entries.
-    pub fn known_by(version: &str) -> Self {
-        match Release::from_version(version) {
-            release if release >= Release::WASI_ENV => Self::DeclaredTypes,
-            release if release >= Release::KEPT_COUNTERS => Self::KeptCounters,
-            release if release >= Release::MIGRATIONS => Self::Migrations,
-            release if release >= Release::ADOPTION => Self::Adoption,
-            release if release >= Release::DURABLE_OBJECTS => Self::DurableObjects,
-            release if release >= Release::BINDINGS => Self::Objects,
-            release if release >= Release::SQL_SESSIONS => Self::Sessions,
-            release if release >= Release::CHECKED_RESTORES => Self::CheckedRestores,
-            _ => Self::Search,
+    /// The newest rules that a member of this release knows. Every member runs at least [`Release::OLDEST`], so earlier
+    /// rules occur only in stored entries and in the platform's own transactions.
+    pub fn known_by(release: Release) -> Self {
+        if release >= Release::V0_4 {
+            Self::NEWEST
+        } else {
+            Self::DeclaredTypes
         }
     }
 }
@@ -486,28 +480,12 @@ pub fn is_optimize_pragma(statement: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
-    use super::SqlRules;
+    use super::*;
 
     #[test]
     fn each_release_maps_to_its_sql_rules() {
-        for (version, rules) in [
-            ("0.2.9", SqlRules::Search),
-            ("0.2.15", SqlRules::Search),
-            ("0.2.16", SqlRules::CheckedRestores),
-            ("0.2.17", SqlRules::Sessions),
-            ("0.3.2", SqlRules::Objects),
-            ("0.3.3", SqlRules::DurableObjects),
-            ("0.3.16", SqlRules::Adoption),
-            ("0.3.19", SqlRules::Migrations),
-            ("0.3.20", SqlRules::KeptCounters),
-            ("1.0.0", SqlRules::DeclaredTypes),
-            ("dev", SqlRules::Search),
-            ("", SqlRules::Search),
-        ] {
-            assert_eq!(SqlRules::known_by(version), rules, "{version}");
-        }
-        // New rules need a new release number, from which other nodes tell which rules this node knows.
-        let current = SqlRules::known_by(env!("CARGO_PKG_VERSION"));
-        assert_eq!(current, SqlRules::NEWEST);
+        assert_eq!(SqlRules::known_by(Release::OLDEST), SqlRules::DeclaredTypes);
+        let current = Release::from_version(env!("CARGO_PKG_VERSION"));
+        assert_eq!(SqlRules::known_by(current), SqlRules::NEWEST);
     }
 }

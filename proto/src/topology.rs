@@ -129,7 +129,9 @@ gates! {
 
 impl Release {
     /// The oldest release that forms a cluster with this one. The data of all earlier releases still opens.
-    pub const OLDEST: Self = Self(0, 2, 14);
+    pub const OLDEST: Self = Self(0, 3, 23);
+    /// The gate for everything in this release that [`Self::OLDEST`] would fail on or ignore.
+    pub const V0_4: Self = Self(0, 4, 0);
 
     /// The release of a version, unless it is a custom build's version without three numbers.
     pub fn parse(version: &str) -> Option<Self> {
@@ -171,6 +173,12 @@ impl Member {
     /// member that has not started yet may name a release before [`Release::OLDEST`]. It cannot return with that one.
     pub fn release(&self) -> Release {
         Release::from_version(&self.version).max(Release::OLDEST)
+    }
+
+    /// Whether the recorded version is unknown, or lower than `release`. Unlike [`Self::release`], this does not change
+    /// with [`Release::OLDEST`], so a state machine replays its log alike in every release.
+    pub fn is_recorded_before(&self, release: Release) -> bool {
+        Release::parse(&self.version).is_none_or(|recorded| recorded < release)
     }
 
     /// Whether an operator removed this member while it was unreachable, so that nothing waits for its data. The
@@ -274,8 +282,8 @@ impl Topology {
 
     /// The newest SQL rules that all members support.
     pub fn sql_rules(&self) -> SqlRules {
-        let known = self.nodes.values().map(|m| SqlRules::known_by(&m.version));
-        known.min().unwrap_or_default()
+        let oldest = self.nodes.values().map(Member::release).min();
+        SqlRules::known_by(oldest.unwrap_or(Release::OLDEST))
     }
 }
 
@@ -284,36 +292,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_new_gate_has_a_release_of_its_own() {
-        // Before this release, several gates shared a number.
-        let first_strict = Release(0, 3, 0);
-        let this_release = Release::parse(env!("CARGO_PKG_VERSION")).unwrap();
-        let mut taken = BTreeMap::from([(first_strict, "the minor release")]);
-        for &(name, gate) in Release::GATES {
-            assert!(
-                gate > Release::OLDEST,
-                "every node passes {name}: delete it"
-            );
-            assert!(
-                gate <= this_release,
-                "{name}: raise the workspace's version to {gate}"
-            );
-            if gate >= first_strict {
-                assert_eq!(
-                    taken.insert(gate, name),
-                    None,
-                    "{name} needs a new patch number"
-                );
-            }
-        }
-    }
-
-    #[test]
     fn only_versions_before_the_oldest_release_are_too_old() {
-        for version in ["0.1.0", "0.2.9", "0.2.13-rc1"] {
+        for version in ["0.1.0", "0.2.14", "0.3.22-rc1"] {
             assert!(Release::is_too_old(version), "{version}");
         }
-        for version in ["0.2.14", "0.2.18+build", "0.3.0", "dev", ""] {
+        for version in ["0.3.23", "0.3.23+build", "0.4.0", "dev", ""] {
             assert!(!Release::is_too_old(version), "{version}");
         }
     }
@@ -331,7 +314,7 @@ mod tests {
         let mut topology = Topology::default();
         topology.nodes.insert(stopped.id, stopped);
         assert!(topology.members_support(Release::OLDEST));
-        assert!(!topology.members_support(Release::CHECKED_RESTORES));
-        assert_eq!(topology.sql_rules(), SqlRules::Search);
+        assert!(!topology.members_support(Release::V0_4));
+        assert_eq!(topology.sql_rules(), SqlRules::DeclaredTypes);
     }
 }

@@ -52,7 +52,8 @@ pub use cli::Orama;
 pub use client::{Deploy, Reply, Tenant, http_client};
 pub use node::{
     COMPILER_VARIABLE, Gateway, HeldCompiler, LAST_RELEASE, Node, NodeBuilder, StartFailure,
-    master_key, older_release, orama_binary, quickstart_binary, shared_compiler, target_dir,
+    TOO_OLD_RELEASE, master_key, older_release, orama_binary, quickstart_binary, shared_compiler,
+    target_dir,
 };
 pub use rng::Rng;
 pub use socket::Socket;

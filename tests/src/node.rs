@@ -17,7 +17,9 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tempfile::TempDir;
 
-pub use binary::{LAST_RELEASE, older_release, orama_binary, quickstart_binary, target_dir};
+pub use binary::{
+    LAST_RELEASE, TOO_OLD_RELEASE, older_release, orama_binary, quickstart_binary, target_dir,
+};
 pub use builder::{NodeBuilder, StartFailure, master_key};
 pub use held_compiler::HeldCompiler;
 pub use requests::Gateway;

@@ -198,7 +198,7 @@ mod tests {
     fn database(path: &Path) -> Connection {
         raw::register().unwrap();
         let conn = Connection::open(path).unwrap();
-        for set in own_tables::sets(SqlRules::known_by(env!("CARGO_PKG_VERSION"))) {
+        for set in own_tables::sets(SqlRules::NEWEST) {
             set.create_statements()
                 .for_each(|text| conn.execute_batch(text).unwrap());
         }

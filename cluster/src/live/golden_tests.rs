@@ -1,11 +1,7 @@
 //! Golden tests of the live state messages between nodes.
 
-#[path = "../../../proto/src/golden_gates.rs"]
-mod golden_gates;
-
 use std::time::Duration;
 
-use orama_proto::topology::Release;
 use orama_proto::{ClientId, GroupId, NodeId, Timestamp};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -190,19 +186,10 @@ fn golden_requests_and_responses() {
         ),
     ];
     has_every_variant(requests.iter().map(|(_, it)| it));
-    let changes = requests.iter().filter_map(|(sample, it)| match it {
-        RequestKind::Decide(LeaderRequest::Change(change)) => Some((*sample, change)),
+    has_every_variant(requests.iter().filter_map(|(_, it)| match it {
+        RequestKind::Decide(LeaderRequest::Change(change)) => Some(change),
         _ => None,
-    });
-    has_every_variant(changes.clone().map(|(_, change)| change));
-    let put_response = Change::Put {
-        key: LiveKey::from_text("shop@1\0rm\0k"),
-        value: LiveValue::bytes("page"),
-        ttl: None,
-    };
-    let changes = changes.chain([("put-response", &put_response)]);
-    let gates = changes.map(|(sample, change)| (sample.to_owned(), change.min_release()));
-    golden_gates::check("cache-operations", gates);
+    }));
     for (sample, kind) in requests {
         let group = GroupId(1);
         let request = Request { group, kind };

@@ -97,7 +97,7 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
     }
     // Reject a binary with older SQL rules, because it may be unable to apply the data groups' logs. This does not
     // matter before the groups are placed, because there are no logs yet.
-    if SqlRules::known_by(&member.version) < topology.sql_rules() && !topology.groups.is_empty() {
+    if SqlRules::known_by(member.release()) < topology.sql_rules() && !topology.groups.is_empty() {
         return Response::Rejected(format!(
             "all members use newer SQL rules than version {} supports: install version {}",
             member.version, core.options.version

@@ -16,8 +16,6 @@ use super::core::{Core, call};
 use super::seed_search::SeedSearch;
 use super::wire::{Request, Response};
 
-/// The first release that makes these checks.
-const FIRST_CHECKING: Release = Release(0, 3, 0);
 /// How long a node may take to respond before it counts as stopped.
 const MEET_TIMEOUT: Duration = Duration::from_secs(5);
 /// How often the peers are checked.
@@ -162,8 +160,9 @@ fn check_peers(mesh: &Mesh) -> Result<(), ClusterError> {
 }
 
 /// Whether a node of this version makes these checks. It names its cluster and records its version only after them.
+/// [`Release::OLDEST`] does not: it links with releases that are too old for this one.
 fn checks(version: &str) -> bool {
-    Release::from_version(version) >= FIRST_CHECKING
+    Release::from_version(version) > Release::OLDEST
 }
 
 /// The nodes whose release is known from their hello.

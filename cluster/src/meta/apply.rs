@@ -269,10 +269,11 @@ impl Applier<'_> {
                 let contents = self.catalog.namespace_mut(&version.namespace)?;
                 restore::version(contents, *version, next_version, self.changes)
             }
-            // The gate must not close again: an older node would ignore revocations, or fail on these records.
+            // Stored logs have entries that this rule rejected: nodes before 0.3.1 ignored revocations.
             MetaCommand::PutMember { member: node, .. }
             | MetaCommand::PutWorker { worker: node }
-                if node.release() < Release::KEY_ROTATION && self.catalog.needs_key_rotation() =>
+                if node.is_recorded_before(Release(0, 3, 1))
+                    && self.catalog.needs_key_rotation() =>
             {
                 Err(conflict("the release of a node"))
             }

@@ -57,9 +57,10 @@ pub(super) fn apply(
     if !changed {
         return Ok(MetaResponse::Unchanged);
     }
-    // Added groups and older nodes cannot coexist: an older node would still locate every namespace by hash.
+    // Stored logs have entries that this rule rejected: nodes before 0.2.17 located every namespace by hash.
     let topology = &draft.topology;
-    if topology.added_groups.is_some() && !topology.all_nodes_support(Release::ADDED_GROUPS) {
+    let lacks_added_groups = |node: &Member| node.is_recorded_before(Release(0, 2, 17));
+    if topology.added_groups.is_some() && topology.all_nodes().any(lacks_added_groups) {
         return Err(conflict("the release of a node"));
     }
     if !is_about_workers {

@@ -127,9 +127,6 @@ macro_rules! settings {
         impl KnownOptions {
             /// The keys in `function.yaml`.
             pub(crate) const KEYS: &[&str] = &[$(stringify!($key)),+];
-            /// The release that each of these keys needs.
-            #[cfg(test)]
-            pub(crate) const GATES: &[Release] = &[$([$(Release::$release,)? Release::OLDEST][0]),+];
 
             pub(crate) fn from_manifest(map: &Mapping) -> Result<Self, ManifestError> {
                 Ok(Self {

@@ -61,8 +61,10 @@ pub fn orama_binary() -> PathBuf {
         })
 }
 
-/// The release before this one. A test of a mixed cluster uses it, unless it needs a node that lacks an older gate.
-pub const LAST_RELEASE: &str = "0.3.15";
+/// The release before this one, and the only other that forms a cluster with it.
+pub const LAST_RELEASE: &str = "0.3.23";
+/// A release that forms a cluster with [`LAST_RELEASE`], but not with this one.
+pub const TOO_OLD_RELEASE: &str = "0.3.15";
 
 /// The binary of an older release, which `scripts/build-older-release` has built.
 pub fn older_release(version: &str) -> PathBuf {

@@ -6,7 +6,6 @@ mod environment;
 mod long_requests;
 mod modules;
 mod reactor;
-mod release_gates;
 mod reuse;
 mod slices;
 mod snapshot;
