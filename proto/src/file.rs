@@ -11,6 +11,7 @@ use cid::Cid;
 use multihash_codetable::Code;
 use ring::digest::SHA256;
 use serde::{Deserialize, Serialize};
+use unsigned_varint::encode;
 
 /// The size of every chunk but the last.
 pub const CHUNK_BYTES: usize = 1 << 20;
@@ -140,12 +141,8 @@ fn field(number: u8, bytes: &[u8]) -> Vec<u8> {
     field
 }
 
-fn varint(mut number: u64, to: &mut Vec<u8>) {
-    while number >= 0x80 {
-        to.push(number as u8 | 0x80);
-        number >>= 7;
-    }
-    to.push(number as u8);
+fn varint(number: u64, to: &mut Vec<u8>) {
+    to.extend_from_slice(encode::u64(number, &mut encode::u64_buffer()));
 }
 
 impl fmt::Display for FileId {

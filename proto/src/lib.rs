@@ -1,8 +1,8 @@
 //! Types shared between crates, nodes and clients: identifiers, `function.yaml`, API bodies, error codes and replicated
 //! commands.
 //!
-//! This crate has no async runtime and does no I/O. Its types are plain values that are validated on construction, so
-//! other crates can pass them on without checking them again.
+//! This crate has no async runtime, and only [`atomic_file`] does I/O. Its types are plain values that are validated on
+//! construction, so other crates can pass them on without checking them again.
 //!
 //! Invariants:
 //! - A [`Namespace`], [`FunctionName`] or [`SecretName`] that exists is valid.
@@ -15,6 +15,7 @@ pub mod asset_archive;
 pub mod asset_pieces;
 pub mod asset_routing;
 pub mod asset_rules;
+pub mod atomic_file;
 pub mod audit;
 pub mod backoff;
 pub mod backup;

@@ -19,6 +19,7 @@ use std::io::{self, Read, Seek, Write};
 use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
+use orama_proto::atomic_file;
 use orama_proto::gather::Program;
 use orama_proto::{ContentId, record};
 use serde::{Deserialize, Serialize};
@@ -241,24 +242,13 @@ impl Cache {
 
     fn store_check(&self, name: &CodeName, check: &Check) -> io::Result<()> {
         let check = record::encode(CHECK_VERSION, check).map_err(io::Error::other)?;
-        self.replace(&self.path(name, CHECK), &check)?;
-        File::open(&self.dir)?.sync_all()
+        self.replace(&self.path(name, CHECK), &check)
     }
 
     /// Replaces a file as a whole, so that readers see the old bytes or the new ones. The old file is unlinked
     /// and not written to, because it may be mapped and running.
     fn replace(&self, path: &Path, bytes: &[u8]) -> io::Result<()> {
-        let temporary = path.with_added_extension(TEMPORARY);
-        let written = File::create(&temporary).and_then(|mut file| {
-            file.write_all(bytes)?;
-            file.sync_all()?;
-            fs::rename(&temporary, path)
-        });
-        if written.is_err() {
-            // An error is ignored, since the next start deletes the file.
-            let _ = fs::remove_file(&temporary);
-        }
-        written
+        atomic_file::replace(path, &path.with_added_extension(TEMPORARY), bytes)
     }
 
     /// Marks a module as the state of a script, which is cheap to create again.

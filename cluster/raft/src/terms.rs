@@ -2,9 +2,10 @@
 //! still tell whether a returning replica has the same history.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 
+use orama_proto::atomic_file;
 use orama_proto::{GroupId, record};
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -137,11 +138,7 @@ pub(super) fn record_purged(
         return Ok(());
     }
     let path = path(snapshot_dir, group);
-    let unfinished = path.with_extension("tmp");
-    let mut file = fs::File::create(&unfinished)?;
-    file.write_all(&terms.encode()?)?;
-    file.sync_all()?;
-    fs::rename(unfinished, path)
+    atomic_file::replace(&path, &path.with_extension("tmp"), &terms.encode()?)
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ use std::path::{Path, PathBuf};
 
 use orama_mesh::NodeKey;
 use orama_proto::NodeId;
+use orama_proto::atomic_file;
 use orama_raft::Paths;
 use orama_sql::disk::{make_dir, remove_dir, sync_dir};
 use xxhash_rust::xxh3::xxh3_64;
@@ -472,14 +473,5 @@ pub(crate) fn read_small(path: &Path) -> io::Result<String> {
 /// Writes a small file atomically and durably.
 pub(crate) fn write_atomically(dir: &Path, name: &str, text: &str) -> io::Result<()> {
     let new = dir.join(format!("{name}.new"));
-    let mut file = OpenOptions::new()
-        .write(true)
-        .create(true)
-        .truncate(true)
-        .mode(0o600)
-        .open(&new)?;
-    file.write_all(text.as_bytes())?;
-    file.sync_all()?;
-    fs::rename(&new, dir.join(name))?;
-    sync_dir(dir)
+    atomic_file::replace(&dir.join(name), &new, text.as_bytes())
 }

@@ -10,7 +10,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::error::{CliError, Result};
-use super::new_file::replace_private;
 
 /// A sanity limit: the CLI never writes files this large.
 const FILE_MAX_BYTES: u64 = 4 * 1024 * 1024;
@@ -105,7 +104,8 @@ impl Home {
         text.push(b'\n');
         // The lock guarantees that no other process uses this name.
         let part = self.0.join(format!(".{name}.part"));
-        replace_private(&path, part, &text).map_err(CliError::file("cannot write", path))
+        orama_proto::atomic_file::replace(&path, &part, &text)
+            .map_err(CliError::file("cannot write", path))
     }
 }
 

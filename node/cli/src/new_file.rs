@@ -97,17 +97,6 @@ fn parent_dir(file: &Path) -> &Path {
     }
 }
 
-/// Atomically and durably replaces `path` with a file that only its owner can read. The caller must hold a lock that
-/// covers `temporary`, because a file that a crash left there is removed.
-pub fn replace_private(path: &Path, temporary: PathBuf, bytes: &[u8]) -> io::Result<()> {
-    let _ = fs::remove_file(&temporary);
-    let (partial, mut file) = PartialFile::create_at(temporary, PRIVATE_MODE)?;
-    file.write_all(bytes)?;
-    file.sync_all()?;
-    fs::rename(&partial.0, path)?;
-    File::open(parent_dir(path))?.sync_all()
-}
-
 /// An unfinished file, which is deleted unless it is published.
 pub struct PartialFile(pub PathBuf);
 
@@ -219,18 +208,6 @@ pub fn sync_file(mut file: File, name: &Path) -> Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn replace_removes_the_leftover_of_a_crash() {
-        let dir = tempfile::tempdir().unwrap();
-        let path = dir.path().join("a");
-        let temporary = dir.path().join("a.part");
-        fs::write(&path, "old").unwrap();
-        fs::write(&temporary, "leftover").unwrap();
-        replace_private(&path, temporary.clone(), b"new").unwrap();
-        assert_eq!(fs::read(&path).unwrap(), b"new");
-        assert!(!temporary.exists());
-    }
 
     #[test]
     fn concurrently_created_file_is_not_replaced() {

@@ -1,11 +1,9 @@
 //! Small secrets that `orama dev` generates once and reads again later. Only their owner can read the files.
 
-use std::fs::OpenOptions;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use anyhow::Context;
+use orama_proto::atomic_file;
 use zeroize::Zeroizing;
 
 use crate::config::{Secret, read_secret_file};
@@ -35,27 +33,9 @@ pub(super) fn find(file: &Path) -> anyhow::Result<Option<Secret>> {
 
 /// Writes the secret so that after a crash the file is complete or missing.
 pub(super) fn store(file: &Path, secret: &Secret) -> anyhow::Result<()> {
-    let write_atomically = || -> std::io::Result<()> {
-        let temporary = file.with_extension("new");
-        match std::fs::remove_file(&temporary) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-            _ => {}
-        }
-        let mut writer = OpenOptions::new()
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&temporary)?;
-        writer.write_all(secret.expose().as_bytes())?;
-        writer.write_all(b"\n")?;
-        writer.sync_all()?;
-        std::fs::rename(&temporary, file)?;
-        match file.parent() {
-            Some(parent) => std::fs::File::open(parent)?.sync_all(),
-            None => Ok(()),
-        }
-    };
-    write_atomically().with_context(|| format!("cannot write {}", file.display()))
+    let line = Zeroizing::new([secret.expose().as_bytes(), b"\n"].concat());
+    atomic_file::replace(file, &file.with_extension("new"), &line)
+        .with_context(|| format!("cannot write {}", file.display()))
 }
 
 #[cfg(test)]

@@ -7,7 +7,6 @@ use std::path::{Path, PathBuf};
 use super::KEY_CHECK_FILE;
 use super::bucket::Bucket;
 use crate::error::{CliError, Result};
-use crate::new_file::replace_private;
 
 /// The prefix of a bucket URL.
 const S3: &str = "s3://";
@@ -210,7 +209,7 @@ fn write(path: &Path, bytes: &[u8]) -> io::Result<()> {
             File::open(ancestor)?.sync_all()?;
         }
     }
-    replace_private(path, path.with_extension(PART), bytes)
+    orama_proto::atomic_file::replace(path, &path.with_extension(PART), bytes)
 }
 
 fn list(root: &Path, dir: &Path, found: &mut Vec<(String, u64)>) -> io::Result<()> {
