@@ -175,7 +175,7 @@ pub enum ClusterError {
     /// A running node of the cluster is too old for this release, and the cluster has not been upgraded without it.
     #[error(
         "{name} runs release {version}, but this release forms a cluster only with {oldest} and later. Nothing was \
-         upgraded, so this node can return to its previous release. Then upgrade every node to 0.2.18 first, or stop \
+         upgraded, so this node can return to its previous release. Then upgrade every node to {oldest} first, or stop \
          all nodes before you start any with this release",
         oldest = Release::OLDEST
     )]
@@ -183,7 +183,7 @@ pub enum ClusterError {
     /// A stopped member is too old for this release, and the running members would still accept it.
     #[error(
         "{name} is down and last ran release {version}, but this release forms a cluster only with {oldest} and \
-         later. Nothing was upgraded, so this node can return to its previous release. Then upgrade {name} to 0.2.18, \
+         later. Nothing was upgraded, so this node can return to its previous release. Then upgrade {name} to {oldest}, \
          or remove it",
         oldest = Release::OLDEST
     )]

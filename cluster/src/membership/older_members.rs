@@ -1,6 +1,6 @@
-//! Stops a node from starting beside running members that are too old for it.
+//! Stops a node from starting beside running nodes that are too old for it.
 //!
-//! The mesh links no such member. A node that carried on regardless could split the cluster, and would write data that
+//! The mesh links no such node. A node that carried on regardless could split the cluster, and would write data that
 //! its previous release cannot read. These checks run before it starts a data group or records its version. Once a
 //! cluster runs a release that makes them, it is the old node that stays out.
 
@@ -23,16 +23,18 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 /// How often the node logs why it is waiting.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
 
-/// For a node with state. If its topology lists a member that is too old, it waits until the cluster can continue without
-/// that release.
+/// For a node with state. If its topology lists a member or worker that is too old, it waits until the cluster can
+/// continue without that release.
 pub(super) async fn check_before_resuming(core: &Core, mesh: &Mesh) -> Result<(), ClusterError> {
     let started = Instant::now();
     let mut logged_at = started;
     loop {
         // The metadata may advance meanwhile, if the leader's release is recent enough.
         let topology = core.meta.topology();
-        let members = topology.nodes.values();
-        let others: Vec<&Member> = members.filter(|it| it.id != core.node).collect();
+        let others: Vec<&Member> = topology
+            .all_nodes()
+            .filter(|it| it.id != core.node)
+            .collect();
         let lists_outdated = others.iter().any(|it| Release::is_too_old(&it.version));
         let was_checked = topology.nodes.values().any(|it| checks(&it.version));
         let peers = mesh.peers();
@@ -47,7 +49,7 @@ pub(super) async fn check_before_resuming(core: &Core, mesh: &Mesh) -> Result<()
         let met = met_nodes(&peers, mesh);
         if others.iter().all(|it| met.contains(&it.id)) || started.elapsed() >= MEET_TIMEOUT {
             let mut outdated = mesh.outdated_peers().into_iter();
-            if let Some(member) = outdated.find(|it| topology.nodes.contains_key(&it.id)) {
+            if let Some(member) = outdated.find(|it| topology.knows(it.id)) {
                 return Err(older_member(member));
             }
             // Running members still follow the rules of a stopped one's release, and would let it return.

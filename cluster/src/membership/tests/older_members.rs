@@ -4,11 +4,12 @@ use orama_mesh::{Mesh, MeshOptions};
 use orama_proto::ClusterId;
 use orama_proto::command::MetaCommand;
 use orama_proto::sql::SqlRules;
+use orama_proto::topology::Member;
 
 use super::*;
 
-const TOO_OLD: &str = "0.2.9";
-const SUPPORTED: &str = "0.2.14";
+const TOO_OLD: &str = "0.3.22";
+const SUPPORTED: &str = "0.3.23";
 
 /// Stands in for a running member that is too old. Other nodes never get beyond its hello.
 async fn run_old_member(site: &TestNode, cluster: ClusterId) -> Mesh {
@@ -96,6 +97,29 @@ async fn a_running_old_member_stops_an_upgraded_member_a_fresh_node_and_a_worker
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_running_old_worker_stops_an_upgraded_member() {
+    let [site, worker] = ["a", "w"].map(TestNode::new);
+    let mut options = site.options(&[], 1);
+    options.version = SUPPORTED.into();
+    let member = site.start(options).await.unwrap();
+    let topology = member.topology();
+    let old = run_old_member(&worker, topology.cluster.unwrap()).await;
+    let record = Member {
+        id: worker.id(),
+        name: worker.name.clone(),
+        addresses: vec![format!("/ip4/127.0.0.1/tcp/{}", worker.port)],
+        version: TOO_OLD.into(),
+        ..topology.nodes[&site.id()].clone()
+    };
+    let command = MetaCommand::PutWorker { worker: record };
+    member.core.propose(command).await.unwrap();
+    member.shutdown().await;
+    drop(member);
+    assert_stopped_by(site.start(site.options(&[], 0)).await, &worker);
+    old.shutdown().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_stopped_old_member_stops_a_rolling_upgrade() {
     let (sites, mut nodes, _) = cluster_with_an_old_record().await;
     nodes.pop().unwrap().shutdown().await;
@@ -121,13 +145,13 @@ async fn a_stopped_cluster_upgrades_without_its_dead_member_and_then_keeps_it_ou
         sites[..2].iter().all(is_upgraded)
     })
     .await;
-    assert_eq!(b.topology().sql_rules(), SqlRules::Search);
+    assert_eq!(b.topology().sql_rules(), SqlRules::DeclaredTypes);
 
     let old = run_old_member(&sites[2], cluster).await;
     let address = ([127, 0, 0, 1], sites[0].port).into();
     let why = old.dial(address, soon(30)).await.unwrap_err().to_string();
     assert!(
-        why.contains("only with 0.2.14 and later: upgrade c"),
+        why.contains("only with 0.3.23 and later: upgrade c"),
         "{why}"
     );
 
