@@ -146,7 +146,7 @@ pub enum MetaCommand {
     },
     /// Deploys a function with options and triggers, which `DeployFunction` has no fields for.
     DeployFunctionWith {
-        /// A `DeployFunction`, or since release 0.2.7 a `RollbackFunction`.
+        /// A `DeployFunction`, or a `RollbackFunction`.
         deploy: Box<MetaCommand>,
         /// See [`crate::function::FunctionOptions::text`].
         options: String,
@@ -301,7 +301,7 @@ impl MetaCommand {
         }
     }
 
-    /// The release that every member must run before the command is proposed.
+    /// The release that every member and worker must run before the command is proposed.
     pub fn since(&self) -> Release {
         match self {
             Self::PublishTogether { versions, .. } => {
@@ -311,39 +311,8 @@ impl MetaCommand {
             Self::DeployFunctionWith { options, .. } | Self::RestoreVersion { options, .. } => {
                 FunctionOptions::read(options.clone()).since()
             }
-            Self::GrowDataGroups { .. } => Release::ADDED_GROUPS,
-            Self::UpdateCanary(_) => Release::CANARIES,
-            Self::Credentials(_) => Release::KEY_ROTATION,
-            Self::BeginRestore { .. } => Release::ADOPTION,
-            Self::Audited { command, .. } => command.since(),
-            Self::InNamespace { command, .. } => command.since().max(Release::SHARED_CODE),
-            Self::RemoveSilentWorker { .. } => Release::SHARED_CODE,
+            Self::Audited { command, .. } | Self::InNamespace { command, .. } => command.since(),
             _ => Release::OLDEST,
-        }
-    }
-
-    /// Whether workers must run the release of [`Self::since`] too, because an older one would ignore an access rule
-    /// or fail to decode the command.
-    pub fn needs_upgraded_workers(&self) -> bool {
-        match self {
-            Self::UpdateCanary(_)
-            | Self::Credentials(_)
-            | Self::BeginRestore { .. }
-            | Self::Audited { .. }
-            | Self::InNamespace { .. }
-            | Self::RemoveSilentWorker { .. }
-            | Self::GrowDataGroups { .. } => true,
-            Self::PublishTogether { versions, .. } => {
-                versions.iter().any(Self::needs_upgraded_workers)
-            }
-            Self::DeployFunctionWith { options, .. } | Self::RestoreVersion { options, .. } => {
-                let options = FunctionOptions::read(options.clone());
-                options.private_versions
-                    || options.ws_events
-                    || options.ws_ping.is_some()
-                    || options.canary().is_some()
-            }
-            _ => false,
         }
     }
 }

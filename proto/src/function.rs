@@ -14,7 +14,6 @@ use serde::{Deserialize, Serialize};
 use crate::asset_archive::AssetArchive;
 use crate::error::ApiError;
 use crate::limits::{self, MIB};
-use crate::topology::Release;
 use crate::trigger::TriggerSource;
 use crate::{ContentId, FunctionName, Namespace, Timestamp};
 pub use info::{FunctionInfo, StartInfo, VersionSettings};
@@ -146,11 +145,6 @@ impl FunctionOptions {
         let mut known = KnownOptions::clone(&self.known);
         known.pages = Some(pages);
         known.into()
-    }
-    /// The release that can store a version with these options.
-    pub fn since(&self) -> Release {
-        let canary = self.canary().map_or(Release::OLDEST, |_| Release::CANARIES);
-        self.known.since().max(canary)
     }
     /// The text that is stored. It is empty when all options have their defaults.
     pub fn text(&self) -> &str {

@@ -22,8 +22,6 @@ pub const SECRETS_PER_NAMESPACE: usize = 1_000;
 pub const WASM_MAX_BYTES: usize = 32 * MIB;
 /// Largest archive of a version's static assets.
 pub const ASSETS_MAX_BYTES: usize = 64 * MIB;
-/// Largest archive that releases before 0.2.18 can read.
-pub const OLDER_ASSETS_MAX_BYTES: u64 = 32 * MIB as u64;
 /// Most files in such an archive.
 pub const ASSET_FILES_MAX: usize = 20_000;
 /// Longest path of a file in it.
@@ -151,8 +149,7 @@ pub const ADDRESS_MAX_BYTES: usize = 256;
 
 /// Most statements in a transaction or a batch of queries.
 pub const SQL_TRANSACTION_OPS_MAX: usize = 2_000;
-/// Statements per transaction when a long list is split up. Releases before 0.2.6 accept no more, and short
-/// transactions delay other writes less.
+/// Statements per transaction when a long list is split up. Short transactions delay other writes less.
 pub const SQL_OPS_MAX: usize = 100;
 /// Longest statement.
 pub const SQL_STATEMENT_MAX_BYTES: usize = 256 * KIB;

@@ -223,30 +223,6 @@ fn read_consistency_is_validated_and_needs_upgraded_members() {
 }
 
 #[test]
-fn kv_local_reads_need_upgraded_members() {
-    let manifest = Manifest::parse("name: f\nkv_local_reads: true").unwrap();
-    let since = manifest.spec.options.since();
-    assert_eq!(since, crate::topology::Release::DURABLE_OBJECTS);
-}
-
-#[test]
-fn private_versions_need_upgraded_members_and_workers() {
-    let manifest = Manifest::parse("name: f\nprivate_versions: true").unwrap();
-    let command = crate::command::MetaCommand::DeployFunctionWith {
-        deploy: Box::new(crate::command::MetaCommand::RollbackFunction {
-            namespace: crate::Namespace::parse("shop").unwrap(),
-            name: manifest.name,
-            to: 1,
-            created_by: String::new(),
-        }),
-        options: manifest.spec.options.text().to_owned(),
-        triggers: None,
-    };
-    assert_eq!(command.since(), crate::topology::Release::PRIVATE_VERSIONS);
-    assert!(command.needs_upgraded_workers());
-}
-
-#[test]
 fn every_option_survives_the_deploy_form_and_keeps_its_stored_text() {
     let stored = concat!(
         r#"{"dlq_topic":"failed","concurrency":3,"raw_http_response":true,"snapshot":false,"ws_persistent":true,"#,

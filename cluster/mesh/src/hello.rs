@@ -18,17 +18,15 @@ const MESSAGE_MAX: usize = 8 << 10;
 pub(super) enum ControlMessage {
     /// Describes the sender. The response is that of a ping.
     Hello(Hello),
-    /// The response is a random id of the peer's process, or empty before release 0.3.18. Releases before 0.2.17 have no
-    /// probes, and check liveness with it.
+    /// The response is a random id of the peer's process.
     Ping,
     /// Tells the peer to start no more calls on this link, because there is a newer link. The response is one byte: 1
     /// if the peer has no call in flight on the link.
     Retire,
     /// Tells a node of another cluster that the sender expected a member of its own at this address. The response is
-    /// empty. Releases before 0.3.5 cannot decode it and close the link, which is being closed anyway.
+    /// empty.
     ExpectedMember,
-    /// Tells the peer that another process with its key is running. The response is empty. Releases before 0.3.18 cannot
-    /// decode it and close the link, which is being closed anyway.
+    /// Tells the peer that another process with its key is running. The response is empty.
     AlreadyRunning,
 }
 

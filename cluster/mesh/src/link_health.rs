@@ -46,7 +46,7 @@ pub struct LinkState {
     pub is_up: bool,
     /// It flaps or loses packets, or did so recently.
     pub is_degraded: bool,
-    /// The peer's release accepts relayed calls.
+    /// The peer has sent a report, so it accepts relayed calls.
     pub accepts_relays: bool,
 }
 
@@ -337,7 +337,7 @@ pub(super) async fn monitor(shared: Arc<Shared>) {
     }
 }
 
-/// Sends one probe. An older release without probes responds with `Busy`, which also shows that the link works.
+/// Sends one probe. An error in response, such as `Busy`, also shows that the link works.
 pub(super) async fn probe(link: Arc<Link>, shared: Arc<Shared>) {
     let health = &shared.health;
     let sent = Reading::now();

@@ -8,6 +8,7 @@ use futures::StreamExt;
 use futures::stream::FuturesUnordered;
 use libp2p::Multiaddr;
 use orama_proto::NodeId;
+use orama_proto::backoff::Backoff;
 use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
@@ -53,7 +54,8 @@ impl Redialler {
                 node,
                 addresses,
                 learned: advertised,
-                failures: 0,
+                delay: Duration::ZERO,
+                backoff: Backoff::new(REDIAL_DELAY_MIN, REDIAL_DELAY_MAX),
                 logged_at: None,
             };
             tokio::select! {
@@ -97,7 +99,9 @@ struct Task<'a> {
     node: NodeId,
     addresses: watch::Receiver<Vec<Multiaddr>>,
     learned: AdvertisedAddresses,
-    failures: u32,
+    /// The wait before the next dial. It is zero until a dial has failed.
+    delay: Duration,
+    backoff: Backoff,
     logged_at: Option<Instant>,
 }
 
@@ -113,7 +117,7 @@ impl Task<'_> {
                 let connected_at = Instant::now();
                 self.until_unlinked().await;
                 if connected_at.elapsed() >= STABLE_LINK_AGE {
-                    self.failures = 0;
+                    self.reset_delay();
                 }
             }
             if !self.pause().await {
@@ -127,10 +131,15 @@ impl Task<'_> {
                 () = until_linked(shared, node) => Ok(()),
             };
             if let Err(why) = result {
-                self.failures = self.failures.saturating_add(1);
+                self.delay = self.backoff.next_delay();
                 self.log_failure(&why);
             }
         }
+    }
+
+    fn reset_delay(&mut self) {
+        self.delay = Duration::ZERO;
+        self.backoff = Backoff::new(REDIAL_DELAY_MIN, REDIAL_DELAY_MAX);
     }
 
     async fn until_unlinked(&self) {
@@ -144,10 +153,7 @@ impl Task<'_> {
 
     /// Waits for the backoff. Returns false if the node connects meanwhile.
     async fn pause(&mut self) -> bool {
-        let mut wait = match self.failures {
-            0 => Duration::ZERO,
-            n => (REDIAL_DELAY_MIN * 2u32.saturating_pow(n - 1).min(1 << 10)).min(REDIAL_DELAY_MAX),
-        };
+        let mut wait = self.delay;
         if self.shared.id > self.node {
             wait += TIE_BREAK_DELAY;
         }
@@ -157,7 +163,7 @@ impl Task<'_> {
             () = sleep(wait) => true,
             () = until_linked(shared, self.node) => false,
             changed = self.addresses.changed() => {
-                self.failures = 0;
+                self.reset_delay();
                 // An error means that the redialler was dropped and this task is being aborted.
                 changed.is_ok()
             }
@@ -187,7 +193,7 @@ impl Task<'_> {
             self.logged_at = Some(Instant::now());
             tracing::info!(%node, why, "a node cannot be reached; retrying");
         } else {
-            tracing::debug!(%node, why, failures = self.failures, "a node cannot be reached");
+            tracing::debug!(%node, why, delay = ?self.delay, "a node cannot be reached");
         }
     }
 }

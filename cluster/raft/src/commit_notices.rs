@@ -4,8 +4,6 @@
 //! notices and their responses are half of all messages, and the next append waits for them. So the leader delays a
 //! notice, and drops it if an append follows. A follower that waits for a commit learns it from the leader's response.
 
-use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures::{Stream, StreamExt, stream};
@@ -21,40 +19,32 @@ use super::wire::Append;
 /// Longer than a client on the same network takes to send its next write.
 const DELAY: Duration = Duration::from_millis(3);
 
-/// Whether all members put the commit position into their responses, and ask for it.
-#[derive(Clone, Default)]
-pub(super) struct CommitInResponses(Arc<AtomicBool>);
-
-impl CommitInResponses {
-    pub(super) fn set(&self, is_supported: bool) {
-        self.0.store(is_supported, Ordering::Relaxed);
-    }
-
-    /// Metadata is written rarely and read without asking the leader, so its notices are never delayed.
-    pub(super) fn applies_to(&self, group: GroupId) -> bool {
-        group != GroupId::META && self.0.load(Ordering::Relaxed)
-    }
+/// Metadata is written rarely and read without asking the leader, so its notices are never delayed.
+pub(super) fn are_delayed(group: GroupId) -> bool {
+    group != GroupId::META
 }
 
-/// Replaces a notice with the request that follows it within [`DELAY`], while `may_delay` returns true. openraft lets a
+/// Replaces a notice with the request that follows it within [`DELAY`], if `may_delay` is set. openraft lets a
 /// transport merge requests. The first request is never delayed, because it may be a heartbeat or a probe.
 pub(super) fn merge(
     requests: impl Stream<Item = AppendEntriesRequest<Types>> + Unpin,
-    may_delay: impl Fn() -> bool,
+    may_delay: bool,
 ) -> impl Stream<Item = AppendEntriesRequest<Types>> {
-    let state = (requests.enumerate().fuse(), may_delay);
-    stream::unfold(state, |(mut requests, may_delay)| async move {
-        let (number, mut request) = requests.next().await?;
-        if number > 0 && may_delay() {
-            let deadline = Instant::now() + DELAY;
-            while request.entries.is_empty()
-                && let Ok(Some((_, next))) = timeout_at(deadline, requests.next()).await
-            {
-                request = next;
+    stream::unfold(
+        requests.enumerate().fuse(),
+        move |mut requests| async move {
+            let (number, mut request) = requests.next().await?;
+            if number > 0 && may_delay {
+                let deadline = Instant::now() + DELAY;
+                while request.entries.is_empty()
+                    && let Ok(Some((_, next))) = timeout_at(deadline, requests.next()).await
+                {
+                    request = next;
+                }
             }
-        }
-        Some((request, (requests, may_delay)))
-    })
+            Some((request, requests))
+        },
+    )
 }
 
 impl Group {
@@ -103,9 +93,7 @@ mod tests {
                 leader_commit: Some(log_id),
             }
         });
-        let merged = merge(stream::iter(requests).chain(stream::pending()), || {
-            may_delay
-        });
+        let merged = merge(stream::iter(requests).chain(stream::pending()), may_delay);
         merged
             .map(|it| it.leader_commit.unwrap().index)
             .take(3)
@@ -114,7 +102,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_later_request_replaces_a_notice_unless_a_member_is_older() {
+    async fn a_later_request_replaces_a_notice_if_it_may_be_delayed() {
         let have_entries = [false, false, true, false, false];
         assert_eq!(sent(&have_entries, true).await, [0, 2, 4]);
         assert_eq!(sent(&have_entries, false).await, [0, 1, 2]);

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
-use orama_mesh::{CallError, Declined, Lane, Service};
+use orama_mesh::{Declined, Lane, Service};
 use orama_proto::{GroupId, NodeId};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -211,8 +211,6 @@ impl Group {
         let response = links.call(node, Lane::Heartbeat, Service::Group, body, deadline);
         match response.await.map(|body| wire::read_response(&body)) {
             Ok(Ok(GroupResponse::Lookup(lookup))) => lookup,
-            // Only a release that cannot decode the request declines it.
-            Err(CallError::Declined { .. }) => Lookup::Unknown,
             _ => Lookup::Later,
         }
     }

@@ -8,6 +8,7 @@ use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use orama_proto::backoff::Backoff;
 use orama_proto::{GroupId, boxed_future};
 use orama_sql::disk;
 
@@ -123,7 +124,7 @@ impl Group {
         no_op: &[u8],
         deadline: Instant,
     ) -> io::Result<()> {
-        let mut pause = POLL_FIRST;
+        let mut backoff = Backoff::new(POLL_FIRST, POLL_MAX);
         loop {
             let kept: Vec<u64> = self.inner.snapshots.kept().iter().map(index_of).collect();
             if is_done(&kept) {
@@ -140,8 +141,7 @@ impl Group {
             if recent < KEPT && self.applied_index() >= index {
                 self.snapshot_after(kept.first().copied(), no_op).await?;
             }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(POLL_MAX);
+            tokio::time::sleep(backoff.next_delay()).await;
         }
     }
 

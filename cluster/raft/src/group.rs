@@ -16,7 +16,6 @@ use tokio::sync::{Semaphore, watch};
 
 use super::acknowledgements::AckTracker;
 use super::apply_pool::ApplyPool;
-use super::commit_notices::CommitInResponses;
 use super::disk_machine::Backend;
 use super::disk_machine_driver::DiskMachineDriver;
 use super::divergence::History;
@@ -100,7 +99,6 @@ pub(super) struct Shared {
     pub(super) is_suspended: Arc<AtomicBool>,
     /// See [`super::Groups::set_full_peers`].
     pub(super) full_peers: Arc<parking_lot::RwLock<BTreeSet<NodeId>>>,
-    pub(super) commit_in_responses: CommitInResponses,
 }
 
 pub(super) struct Inner {

@@ -11,7 +11,6 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 
 use super::apply_pool::ApplyPool;
-use super::commit_notices::CommitInResponses;
 use super::disk_machine::Backend;
 use super::divergence::LogDivergence;
 use super::fault::{OpenFault, StorageFault};
@@ -111,7 +110,6 @@ impl Groups {
             votes: Arc::new(watch::Sender::new(true)),
             is_suspended: Arc::default(),
             full_peers: Arc::default(),
-            commit_in_responses: CommitInResponses::default(),
         };
         Ok(Self {
             inner: Arc::new(Inner {
@@ -180,11 +178,6 @@ impl Groups {
     pub fn set_votes(&self, allowed: bool) {
         let votes = &self.inner.shared.votes;
         votes.send_if_modified(|votes| std::mem::replace(votes, allowed) != allowed);
-    }
-
-    /// Sets whether all members learn commits from the leader's responses, so that commit notices may be delayed.
-    pub fn set_commit_in_responses(&self, is_supported: bool) {
-        self.inner.shared.commit_in_responses.set(is_supported);
     }
 
     /// While suspended, this node sends no Raft messages and declines those of others, as if it were partitioned. Its

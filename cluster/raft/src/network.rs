@@ -20,10 +20,10 @@ use openraft::raft::{
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
-use orama_proto::{GroupId, NodeId};
+use orama_proto::{GroupId, NodeId, backoff};
 
 use super::acknowledgements::AckTracker;
-use super::commit_notices::{self, CommitInResponses};
+use super::commit_notices;
 use super::disk_machine_driver::DiskMachineDriver;
 use super::link::Links;
 use super::machine::Published;
@@ -50,7 +50,6 @@ pub(super) struct Network {
     pub(super) node: NodeId,
     pub(super) links: Links,
     pub(super) is_suspended: Arc<AtomicBool>,
-    pub(super) commit_in_responses: CommitInResponses,
     pub(super) metrics: Metrics,
     /// Packs a disk machine's snapshots for sending.
     pub(super) driver: Option<Arc<DiskMachineDriver>>,
@@ -275,10 +274,8 @@ impl RaftNetworkV2<Types> for Peer {
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let group = self.network.group;
-        let commit_in_responses = self.network.commit_in_responses.clone();
-        let requests =
-            commit_notices::merge(requests, move || commit_in_responses.applies_to(group));
+        let may_delay = commit_notices::are_delayed(self.network.group);
+        let requests = commit_notices::merge(requests, may_delay);
         stream_append_sequential(self, Box::pin(requests), option)
     }
 
@@ -333,10 +330,8 @@ impl RaftNetworkV2<Types> for Peer {
     }
 
     fn backoff(&self) -> Option<Backoff> {
-        let pauses = iter::successors(Some(RETRY_DELAY_FIRST), |last| {
-            Some((*last * 2).min(RETRY_DELAY_MAX))
-        });
-        Some(Backoff::new(pauses))
+        let mut delays = backoff::Backoff::new(RETRY_DELAY_FIRST, RETRY_DELAY_MAX);
+        Some(Backoff::new(iter::repeat_with(move || delays.next_delay())))
     }
 }
 

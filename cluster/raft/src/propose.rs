@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 
 use openraft::errors::{ClientWriteError, RaftError};
 use orama_proto::NodeId;
+use orama_proto::backoff::Backoff;
 use serde_bytes::ByteBuf;
 
 use super::admission::{InFlight, NotAdmitted};
+use super::commit_notices;
 use super::fault::ProposeFault;
 use super::group::{Committed, ENTRY_MAX_BYTES, Group};
 use super::types::Command;
@@ -93,7 +95,7 @@ impl Group {
             return Err(ProposeFault::TooLarge(command.len()));
         }
         let deadline = Instant::now() + LEADER_TIMEOUT;
-        let mut pause = RETRY_DELAY_FIRST;
+        let mut backoff = Backoff::new(RETRY_DELAY_FIRST, RETRY_DELAY_MAX);
         let disk_full_deadline = Instant::now() + FULL_TIMEOUT;
         loop {
             if self.rejects_calls().await {
@@ -106,6 +108,7 @@ impl Group {
                 }
                 attempt => attempt,
             };
+            let pause = backoff.next_delay();
             match attempt {
                 // Nothing was appended, and leadership may be moving to a member with room, so retry.
                 Attempt::Done(Err(ProposeFault::Full))
@@ -117,7 +120,6 @@ impl Group {
                 return Err(ProposeFault::NoLeader);
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(RETRY_DELAY_MAX);
         }
     }
 
@@ -282,7 +284,7 @@ impl Group {
             return Err(CallError::NotSent(leader));
         };
         let group = self.inner.id;
-        let wants_commit = self.inner.shared.commit_in_responses.applies_to(group);
+        let wants_commit = commit_notices::are_delayed(group);
         let body = if wants_commit {
             wire::request_with_commit(group, message)
         } else {

@@ -20,6 +20,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{LinearizerOption, RaftMetrics, ReadPolicy, ServerState};
 use orama_proto::NodeId;
+use orama_proto::backoff::Backoff;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -29,7 +30,6 @@ use super::group::Group;
 use super::timing::LEASE;
 use super::types::{RaftMembers, Types, VoteRecord};
 use super::wire::{GroupRequest, GroupResponse};
-use orama_mesh::CallError;
 
 const RETRY_DELAY_FIRST: Duration = Duration::from_millis(5);
 const RETRY_DELAY_MAX: Duration = Duration::from_millis(50);
@@ -175,7 +175,7 @@ impl Group {
             let reached = self.wait_for(queue, index, deadline).await;
             return reached.then_some(index).ok_or(ReadFault::NoLeader);
         }
-        let mut pause = RETRY_DELAY_FIRST;
+        let mut backoff = Backoff::new(RETRY_DELAY_FIRST, RETRY_DELAY_MAX);
         loop {
             if self.is_stopped() {
                 let why = self.stopped("it was shut down").to_string();
@@ -207,11 +207,11 @@ impl Group {
                 let reached = self.wait_for(queue, index, deadline).await;
                 return reached.then_some(index).ok_or(ReadFault::NoLeader);
             }
+            let pause = backoff.next_delay();
             if Instant::now() + pause >= deadline {
                 return Err(ReadFault::NoLeader);
             }
             tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(RETRY_DELAY_MAX);
         }
     }
 
@@ -252,23 +252,15 @@ impl Group {
                 Err(leader) => leader.filter(|to| *to != self.inner.shared.node)?,
             },
         };
-        let (vote, fallback_request) = match confirmation {
-            ReadConfirmation::Quorum => (self.vouch(leader).await, GroupRequest::ReadIndex),
-            ReadConfirmation::Lease => (None, GroupRequest::WeakIndex),
-        };
-        let call = async {
-            if let Some(vote) = vote {
-                let request = GroupRequest::VouchedIndex(vote);
-                match self.call_leader(leader, &request, deadline).await {
-                    // The leader runs an older release without this request.
-                    Err(CallError::Declined { .. }) => {}
-                    result => return result,
-                }
-            }
-            self.call_leader(leader, &fallback_request, deadline).await
+        let request = match confirmation {
+            ReadConfirmation::Quorum => match self.vouch(leader).await {
+                Some(vote) => GroupRequest::VouchedIndex(vote),
+                None => GroupRequest::ReadIndex,
+            },
+            ReadConfirmation::Lease => GroupRequest::WeakIndex,
         };
         let result = tokio::select! {
-            result = call => result,
+            result = self.call_leader(leader, &request, deadline) => result,
             () = self.superseded(leader) => return None,
         };
         match result {

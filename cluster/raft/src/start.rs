@@ -149,7 +149,6 @@ impl Group {
             node,
             links: shared.links.clone(),
             is_suspended: Arc::clone(&shared.is_suspended),
-            commit_in_responses: shared.commit_in_responses.clone(),
             metrics: shared.metrics.clone(),
             driver: driver.clone(),
             acks: Arc::clone(&acks),

@@ -131,12 +131,12 @@ pub(super) enum RaftResponse {
 pub(super) enum GroupRequest {
     Propose(ByteBuf),
     ReadIndex,
-    /// Requests a read index confirmed by the leader's lease. Older releases decline it.
+    /// Requests a read index confirmed by the leader's lease.
     WeakIndex,
     /// Requests a read index, with the voter's vote as of the start of the read (see `read.rs`).
     VouchedIndex(VoteRecord),
     /// Requests the receiver's entry at an index that is committed on the caller, which has this vote. Any replica
-    /// serves it. Releases before 0.3.18 decline it, and later ones never do.
+    /// serves it.
     Lookup {
         index: u64,
         vote: VoteRecord,
@@ -181,8 +181,7 @@ pub(super) enum GroupResponse {
     Unknown(String),
     /// The leader rejected the command. Nothing was appended.
     Rejected(String),
-    /// The command was throttled and not appended. Contains the retry delay in milliseconds. Older releases treat this
-    /// response as an unknown outcome.
+    /// The command was throttled and not appended. Contains the retry delay in milliseconds.
     Busy(u64),
     Lookup(Lookup),
 }
@@ -206,7 +205,7 @@ pub(super) fn request(group: GroupId, message: &impl Serialize) -> Result<Bytes,
     bytes(VERSION, &Envelope { group, message })
 }
 
-/// Encodes a request whose response is a [`WithCommit`]. Older releases decline it.
+/// Encodes a request whose response is a [`WithCommit`].
 pub(super) fn request_with_commit(
     group: GroupId,
     message: &GroupRequest,

@@ -116,7 +116,7 @@ pub(crate) fn finish(path: &Path) -> io::Result<()> {
     dir.sync_all()?;
     points::reached("replacement pending");
     let swapping = stripe(path).names.write();
-    // The file goes first, so that nothing can open it without its log after an error, not even an older release.
+    // The file goes first, so that nothing can open it without its log after an error.
     for suffix in ["", "-wal", "-shm"] {
         remove_file(&sidecar(path, suffix))?;
     }

@@ -7,7 +7,6 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -32,8 +31,6 @@ const PIECES_FROM_BYTES: usize = 32 * KIB;
 
 /// Directories and locks of the store.
 pub(super) struct Files {
-    /// Whether archives are stored in pieces. Until all members can read those, this node may return to its old release.
-    pub(super) may_store_pieces: OnceLock<Box<dyn Fn() -> bool + Send + Sync>>,
     dir: PathBuf,
     /// A blob's lock is held while its file is written, set aside or removed, which serializes these operations.
     stripes: Vec<Mutex<()>>,
@@ -60,7 +57,6 @@ impl std::fmt::Debug for Files {
 impl Files {
     pub(super) fn open(dir: &Path, reserve: u64, metrics: Metrics) -> io::Result<Self> {
         let files = Self {
-            may_store_pieces: OnceLock::new(),
             dir: dir.to_owned(),
             reserve,
             allocation: Mutex::new(()),
@@ -125,7 +121,6 @@ impl Files {
                 [(split.shared_id, &*split.shared)].into(),
             )
         } else if bytes.len() >= PIECES_FROM_BYTES
-            && self.may_store_pieces.get().is_some_and(|check| check())
             && let Some(pieces) = asset_pieces::cut(bytes)
         {
             let parts = pieces.iter().map(|it| (it.id, &bytes[it.range.clone()]));

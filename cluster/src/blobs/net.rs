@@ -15,7 +15,6 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use bytes::Bytes;
-use orama_proto::topology::Release;
 use orama_proto::{ContentId, boxed_future};
 
 use self::fetch::Fetches;
@@ -62,14 +61,6 @@ impl BlobNet {
     ) -> Result<Self, prometheus::Error> {
         let mesh = cluster.mesh().cloned();
         let cluster = Arc::new(cluster);
-        let members = Arc::downgrade(&cluster);
-        store.files.may_store_pieces.get_or_init(|| {
-            Box::new(move || {
-                members
-                    .upgrade()
-                    .is_some_and(|it| it.topology().all_nodes_support(Release::SHARED_ASSETS))
-            })
-        });
         let net = Self::with_peers(store, Arc::<Cluster>::clone(&cluster), registry)?;
         let handover = BlobHandover::new(&net.inner, &cluster);
         cluster.register_store(NodeData::Blobs, Arc::new(handover));

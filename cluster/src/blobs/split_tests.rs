@@ -126,10 +126,11 @@ fn site(version: u8, sizes: &[usize]) -> (ContentId, Vec<u8>) {
 fn a_file_is_stored_once_and_removed_with_its_last_archive() {
     let (dir, files) = open();
     let [whole, first, second] = [0, 1, 2].map(|version| site(version, &[5_000; 250]));
-    files.put(whole.0, &whole.1).unwrap();
-    assert!(shared_parts(&dir).is_empty());
+    // Releases before 0.3.9 stored archives whole.
+    let path = files.path(whole.0);
+    fs::create_dir_all(path.parent().unwrap()).unwrap();
+    fs::write(path, &whole.1).unwrap();
 
-    files.may_store_pieces.get_or_init(|| Box::new(|| true));
     files.put(first.0, &first.1).unwrap();
     let count = shared_parts(&dir).len();
     files.put(second.0, &second.1).unwrap();
@@ -180,7 +181,6 @@ proptest! {
         damaged in any::<prop::sample::Index>(),
     ) {
         let (dir, files) = open();
-        files.may_store_pieces.get_or_init(|| Box::new(|| true));
         sizes.push(33_000);
         let (cid, bytes) = site(1, &sizes);
         files.put(cid, &bytes).unwrap();

@@ -20,40 +20,27 @@ use super::Expect;
 
 /// Version of an entry that is proposed, and of transactions under the first rules.
 pub(super) const VERSION: u8 = 2;
-/// Version of transactions under [`SqlRules::DefinedRowids`]. The rest of the entry is the same.
-const VERSION_DEFINED_ROWIDS: u8 = 3;
-/// Version of transactions under [`SqlRules::OwnTables`], which may have statements of the platform's own.
-const VERSION_OWN_TABLES: u8 = 4;
-/// Version of transactions under [`SqlRules::Files`].
-const VERSION_FILES: u8 = 5;
-/// Version of transactions under [`SqlRules::PushTokens`].
-const VERSION_PUSH_TOKENS: u8 = 6;
-/// Version of transactions under [`SqlRules::EventCounts`].
-const VERSION_EVENT_COUNTS: u8 = 7;
-/// Version of transactions under [`SqlRules::LargeSorts`].
-const VERSION_LARGE_SORTS: u8 = 8;
-/// Version of transactions under [`SqlRules::CallUsage`].
-const VERSION_CALL_USAGE: u8 = 9;
-/// Version of transactions under [`SqlRules::ArrayRows`].
-const VERSION_ARRAY_ROWS: u8 = 10;
-/// Version of transactions under [`SqlRules::Search`].
-const VERSION_SEARCH: u8 = 11;
-/// Version of transactions under [`SqlRules::CheckedRestores`].
-const VERSION_CHECKED_RESTORES: u8 = 12;
-/// Version of transactions under [`SqlRules::Sessions`].
-const VERSION_SESSIONS: u8 = 13;
-/// Version of transactions under [`SqlRules::Objects`].
-const VERSION_OBJECTS: u8 = 14;
-/// Version of transactions under [`SqlRules::DurableObjects`].
-const VERSION_DURABLE_OBJECTS: u8 = 15;
-/// Version of transactions under [`SqlRules::Adoption`].
-const VERSION_ADOPTION: u8 = 16;
-/// Version of transactions under [`SqlRules::Migrations`].
-const VERSION_MIGRATIONS: u8 = 17;
-/// Version of transactions under [`SqlRules::KeptCounters`].
-const VERSION_KEPT_COUNTERS: u8 = 18;
-/// Version of transactions under [`SqlRules::DeclaredTypes`].
-const VERSION_DECLARED_TYPES: u8 = 19;
+/// The rules of a transaction by its version, counted from [`VERSION`]. The rest of the entry is the same.
+const RULES: [SqlRules; SqlRules::NEWEST as usize + 1] = [
+    SqlRules::First,
+    SqlRules::DefinedRowids,
+    SqlRules::OwnTables,
+    SqlRules::Files,
+    SqlRules::PushTokens,
+    SqlRules::EventCounts,
+    SqlRules::LargeSorts,
+    SqlRules::CallUsage,
+    SqlRules::ArrayRows,
+    SqlRules::Search,
+    SqlRules::CheckedRestores,
+    SqlRules::Sessions,
+    SqlRules::Objects,
+    SqlRules::DurableObjects,
+    SqlRules::Adoption,
+    SqlRules::Migrations,
+    SqlRules::KeptCounters,
+    SqlRules::DeclaredTypes,
+];
 /// Version of a reply.
 const REPLY_VERSION: u8 = 2;
 const KIND_REGISTER: u8 = 1;
@@ -88,7 +75,10 @@ pub(super) enum Command {
 pub(super) enum CommandError {
     #[error("it is shorter than a command")]
     Short,
-    #[error("it has version {0}, this binary reads {VERSION} to {VERSION_DURABLE_OBJECTS}")]
+    #[error(
+        "it has version {0}, this binary reads {VERSION} to {}",
+        version(SqlRules::NEWEST)
+    )]
     Version(u8),
     #[error("it is of the unknown kind {0}")]
     Kind(u8),
@@ -142,27 +132,13 @@ impl Command {
 }
 
 fn rules(version: u8) -> Result<SqlRules, CommandError> {
-    Ok(match version {
-        VERSION => SqlRules::First,
-        VERSION_DEFINED_ROWIDS => SqlRules::DefinedRowids,
-        VERSION_OWN_TABLES => SqlRules::OwnTables,
-        VERSION_FILES => SqlRules::Files,
-        VERSION_PUSH_TOKENS => SqlRules::PushTokens,
-        VERSION_EVENT_COUNTS => SqlRules::EventCounts,
-        VERSION_LARGE_SORTS => SqlRules::LargeSorts,
-        VERSION_CALL_USAGE => SqlRules::CallUsage,
-        VERSION_ARRAY_ROWS => SqlRules::ArrayRows,
-        VERSION_SEARCH => SqlRules::Search,
-        VERSION_CHECKED_RESTORES => SqlRules::CheckedRestores,
-        VERSION_SESSIONS => SqlRules::Sessions,
-        VERSION_OBJECTS => SqlRules::Objects,
-        VERSION_DURABLE_OBJECTS => SqlRules::DurableObjects,
-        VERSION_ADOPTION => SqlRules::Adoption,
-        VERSION_MIGRATIONS => SqlRules::Migrations,
-        VERSION_KEPT_COUNTERS => SqlRules::KeptCounters,
-        VERSION_DECLARED_TYPES => SqlRules::DeclaredTypes,
-        other => return Err(CommandError::Version(other)),
-    })
+    let index = version.checked_sub(VERSION).map(usize::from);
+    let rules = index.and_then(|index| RULES.get(index));
+    rules.copied().ok_or(CommandError::Version(version))
+}
+
+fn version(rules: SqlRules) -> u8 {
+    VERSION + rules as u8
 }
 
 /// The part of a group's state that a command changes.
@@ -260,26 +236,7 @@ impl Stamper {
         clock_field.copy_from_slice(&clock.0.to_be_bytes());
         seed_field.copy_from_slice(&seed);
         if command[1] == KIND_TRANSACTION {
-            command[0] = match rules {
-                SqlRules::First => VERSION,
-                SqlRules::DefinedRowids => VERSION_DEFINED_ROWIDS,
-                SqlRules::OwnTables => VERSION_OWN_TABLES,
-                SqlRules::Files => VERSION_FILES,
-                SqlRules::PushTokens => VERSION_PUSH_TOKENS,
-                SqlRules::EventCounts => VERSION_EVENT_COUNTS,
-                SqlRules::LargeSorts => VERSION_LARGE_SORTS,
-                SqlRules::CallUsage => VERSION_CALL_USAGE,
-                SqlRules::ArrayRows => VERSION_ARRAY_ROWS,
-                SqlRules::Search => VERSION_SEARCH,
-                SqlRules::CheckedRestores => VERSION_CHECKED_RESTORES,
-                SqlRules::Sessions => VERSION_SESSIONS,
-                SqlRules::Objects => VERSION_OBJECTS,
-                SqlRules::DurableObjects => VERSION_DURABLE_OBJECTS,
-                SqlRules::Adoption => VERSION_ADOPTION,
-                SqlRules::Migrations => VERSION_MIGRATIONS,
-                SqlRules::KeptCounters => VERSION_KEPT_COUNTERS,
-                SqlRules::DeclaredTypes => VERSION_DECLARED_TYPES,
-            };
+            command[0] = version(rules);
         }
     }
 }

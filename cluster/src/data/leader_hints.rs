@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use orama_proto::topology::Release;
 use orama_proto::{GroupId, NodeId};
 use parking_lot::Mutex;
 
@@ -70,8 +69,7 @@ impl DataGroups {
 
     async fn ask_for_leader(self, group: GroupId, replica: NodeId) {
         let deadline = Instant::now() + REFRESH_INTERVAL;
-        if self.0.meta.topology().members_support(Release::SHARED_CODE)
-            && let Ok(body) = wire::encode(&Request::Leader { group })
+        if let Ok(body) = wire::encode(&Request::Leader { group })
             && let Ok(Response::Leader(leader)) = self.call_node(replica, body, deadline).await
         {
             self.note_leader(group, leader);

@@ -186,10 +186,7 @@ impl DataGroups {
                 let hashes = self.hashes_here(group, of).await;
                 hashes.map(Response::Hashes).ok_or(no_replica(group))
             }
-            Request::Healthy { group } => {
-                let replica = self.require_replica(group)?;
-                Ok(Response::Healthy(replica.machine.fenced_count() == 0))
-            }
+            Request::Retired => Ok(Response::Retired),
             Request::Copy {
                 group,
                 database,

@@ -8,8 +8,8 @@ use std::io::{self, Write};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
+use orama_proto::backoff::Backoff;
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::{Member, Release};
 use orama_proto::{GroupId, NodeId};
 use orama_sql::disk;
 use xxhash_rust::xxh3::Xxh3;
@@ -57,7 +57,7 @@ enum Repaired {
 /// When a database is tried again.
 struct Retry {
     at: Instant,
-    delay: Duration,
+    backoff: Backoff,
     /// The free disk space at the last attempt, if that failed.
     free_at_failure: Option<u64>,
 }
@@ -86,14 +86,17 @@ fn schedule_retry(
     now: Instant,
     free_at_failure: Option<u64>,
 ) -> Duration {
-    let previous = retries.get(&key);
-    let delay = previous.map_or(RETRY_DELAY_FIRST, |a| (a.delay * 2).min(RETRY_DELAY_MAX));
+    let mut backoff = match retries.remove(&key) {
+        Some(previous) => previous.backoff,
+        None => Backoff::new(RETRY_DELAY_FIRST, RETRY_DELAY_MAX),
+    };
+    let delay = backoff.next_delay();
     let at = now + delay;
     retries.insert(
         key,
         Retry {
             at,
-            delay,
+            backoff,
             free_at_failure,
         },
     );
@@ -280,7 +283,7 @@ impl DataGroups {
                 let fetched = self.fetch_copy(node, &copied).await;
                 self.release(node, copied.token).await;
                 if fetched.is_err() {
-                    self.fence_in_favour_of(node, machine, id).await;
+                    Self::fence_if_damaged(machine, id).await;
                 }
                 (Some(fetched?), copied.at)
             }
@@ -298,7 +301,7 @@ impl DataGroups {
         });
         match rebuilt.await.map_err(|e| e.to_string())? {
             Ok(()) => Ok(()),
-            // An older release sends its copy unchecked.
+            // The copy was damaged after the sender had checked it.
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 Err(CopyError::Fenced(error.to_string()))
             }
@@ -311,18 +314,9 @@ impl DataGroups {
         }
     }
 
-    /// Takes a damaged database out of service, because `node` has offered a copy that cannot be installed yet.
-    async fn fence_in_favour_of(
-        &self,
-        node: NodeId,
-        machine: &Arc<DataStateMachine>,
-        id: &DatabaseId,
-    ) {
-        let release = self.0.meta.topology().nodes.get(&node).map(Member::release);
-        if release < Some(Release::CHECKED_COPIES)
-            || !machine.is_damaged(id)
-            || machine.is_fenced(id)
-        {
+    /// Takes a damaged database out of service, because a peer has offered a copy that cannot be installed yet.
+    async fn fence_if_damaged(machine: &Arc<DataStateMachine>, id: &DatabaseId) {
+        if !machine.is_damaged(id) || machine.is_fenced(id) {
             return;
         }
         let machine = Arc::clone(machine);
@@ -455,7 +449,7 @@ mod tests {
         let now = Instant::now();
         let retry = Retry {
             at: now + RETRY_DELAY_MAX,
-            delay: RETRY_DELAY_MAX,
+            backoff: Backoff::new(RETRY_DELAY_FIRST, RETRY_DELAY_MAX),
             free_at_failure: Some(100),
         };
         assert!(!retry.is_due(now, Some(101)));

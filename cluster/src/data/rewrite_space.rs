@@ -4,7 +4,6 @@
 use std::time::{Duration, Instant};
 
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::Release;
 use orama_proto::{GroupId, NodeId};
 use orama_sql::disk;
 
@@ -21,7 +20,7 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 
 impl DataGroups {
     /// Fails with `Full` if a replica reports that it lacks the space to rewrite a database. Replicas that cannot be
-    /// reached, or that run a release before 0.2.19, do not object.
+    /// reached do not object.
     pub(super) async fn check_rewrite_space(
         &self,
         group: GroupId,
@@ -40,11 +39,6 @@ impl DataGroups {
     }
 
     async fn peer_lacks_space(&self, node: NodeId, group: GroupId, id: &DatabaseId) -> bool {
-        let topology = self.0.meta.topology();
-        let member = topology.nodes.get(&node);
-        if member.is_none_or(|member| Release::from_version(&member.version) < Release::HANDOVER) {
-            return false;
-        }
         let database = id.clone();
         let Ok(body) = wire::encode(&Request::RewriteSpace { group, database }) else {
             return false;

@@ -32,9 +32,9 @@ pub(super) enum CopyFor {
     Client,
     /// For another replica, which has applied up to this entry.
     Replica(u64),
-    /// For a backup: the same as for a client, with the platform's own tables. Since release 0.2.5.
+    /// For a backup: the same as for a client, with the platform's own tables.
     Backup,
-    /// For a client: only the archive of one Durable Object. Since release 0.3.8.
+    /// For a client: only the archive of one Durable Object.
     Object { key: ObjectKey, max_bytes: u64 },
 }
 
@@ -79,8 +79,8 @@ pub(super) enum Request {
         group: GroupId,
         of: Vec<(DatabaseId, u64)>,
     },
-    /// Checks that no database of the receiver's replica is fenced. Only releases before 0.2.19 send it.
-    Healthy { group: GroupId },
+    /// No longer sent. It keeps the numbers of the later variants.
+    Retired,
     /// Makes a copy of a database, which is fetched afterwards.
     Copy {
         group: GroupId,
@@ -91,19 +91,19 @@ pub(super) enum Request {
     Chunk { token: u128, offset: u64 },
     /// Deletes a transfer, which was fetched or is not wanted any more.
     Release { token: u128 },
-    /// Like `Query`, with access to the platform's tables. Since release 0.2.1.
+    /// Like `Query`, with access to the platform's tables.
     QueryOwn {
         group: GroupId,
         database: DatabaseId,
         queries: Vec<SqlQuery>,
         read: ReadOptions,
     },
-    /// The statistics of a database's statements on the receiver. Since release 0.2.7.
+    /// The statistics of a database's statements on the receiver.
     Statements {
         group: GroupId,
         database: DatabaseId,
     },
-    /// The history of a database on the receiver. Since release 0.2.14, like the next two.
+    /// The history of a database on the receiver.
     History {
         group: GroupId,
         database: DatabaseId,
@@ -123,12 +123,12 @@ pub(super) enum Request {
         token: u128,
         bytes: u64,
     },
-    /// Checks that the receiver has the disk space to compact or scrub a database. Since release 0.2.19.
+    /// Checks that the receiver has the disk space to compact or scrub a database.
     RewriteSpace {
         group: GroupId,
         database: DatabaseId,
     },
-    /// The leader that the receiver follows. Since release 0.3.14.
+    /// The leader that the receiver follows.
     Leader { group: GroupId },
 }
 
@@ -171,7 +171,8 @@ pub(super) enum Response {
     Databases(Vec<DatabaseStatus>),
     /// In request order, with `None` for an unknown hash.
     Hashes(Vec<Option<u128>>),
-    Healthy(bool),
+    /// No longer sent. It keeps the numbers of the later variants.
+    Retired,
     Copied(Copied),
     /// There is no such database up to this entry.
     NoDatabase {
@@ -193,10 +194,10 @@ pub(super) enum Response {
     Rejected(SqlError),
     /// A restore was applied at this time.
     Restored(Timestamp),
-    /// The results of a session's read, and its bookmark. Since release 0.2.18.
+    /// The results of a session's read, and its bookmark.
     SessionRows(Vec<Result<Rows, SqlError>>, u64),
     Leader(Option<NodeId>),
-    /// The receiver cannot tell what its database held at that time. This and the next exist since release 0.3.18.
+    /// The receiver cannot tell what its database held at that time.
     AmbiguousTime,
     FutureTime,
 }

@@ -8,7 +8,6 @@ use std::path::{Path, PathBuf};
 use bytes::{Bytes, BytesMut};
 use orama_proto::file::{CHUNK_BYTES, FileId, sha256};
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::Release;
 use tokio::task::JoinHandle;
 
 use super::stored::{Checksum, Index, checksums};
@@ -162,15 +161,6 @@ impl Writer {
         let id = self.index.id();
         let path = self.files.path(database, id);
         let files = self.files.clone();
-        // This node may still be rolled back while another member runs an older release.
-        if !files
-            .0
-            .cluster
-            .topology()
-            .members_support(Release::BLOCK_CHECKSUMS)
-        {
-            self.checksums.clear();
-        }
         let work = move || {
             self.index.write(&self.checksums, &file)?;
             file.sync_all()?;

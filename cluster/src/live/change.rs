@@ -3,7 +3,6 @@
 
 use std::time::Duration;
 
-use orama_proto::topology::Release;
 use orama_proto::{ClientId, NodeId, Timestamp};
 use serde::{Deserialize, Serialize};
 
@@ -142,15 +141,6 @@ impl Change {
             | Self::Disown { key, .. }
             | Self::AddWithTtl { key, .. }
             | Self::PutIfAbsent { key, .. } => key,
-        }
-    }
-
-    /// The release that every node must run before this change may be sent.
-    pub(super) fn min_release(&self) -> Release {
-        match self {
-            // An older leader would evict other entries to make room for it.
-            Self::Put { key, .. } if key.is_response() => Release::BINDINGS,
-            _ => Release::OLDEST,
         }
     }
 

@@ -65,9 +65,6 @@ pub enum LiveError {
     /// Nothing was done, because the queue is full.
     #[error("too many changes are queued")]
     Busy,
-    /// Nothing was done.
-    #[error("a node of the cluster runs an older release that does not support this operation")]
-    OlderRelease,
 }
 
 struct Inner {

@@ -73,9 +73,6 @@ impl LiveState {
         change: Change,
         deadline: Instant,
     ) -> Result<ChangeResult, LiveError> {
-        if !self.0.meta.topology().members_support(change.min_release()) {
-            return Err(LiveError::OlderRelease);
-        }
         let group = self.0.group_of(change.key());
         let kind = RequestKind::Decide(change.into());
         match self.0.call_leader(group, kind, deadline).await? {

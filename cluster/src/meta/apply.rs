@@ -105,7 +105,7 @@ impl Catalog {
         contents.ok_or_else(|| missing("namespace", namespace))
     }
 
-    /// Whether anything is stored that only nodes with [`Release::KEY_ROTATION`] can read.
+    /// Whether anything is stored that releases before 0.3.1 could not read.
     fn needs_key_rotation(&self) -> bool {
         let is_newer = |contents: &NamespaceContents| {
             !contents.origins.is_empty()

@@ -72,8 +72,8 @@ pub enum ProposeError {
     /// The leader did not respond, so the change may or may not have been applied.
     #[error("the outcome of the change is unknown: {0}")]
     Unknown(String),
-    /// Members with an older release could not decode the command.
-    #[error("the cluster has members of an older release than {0}")]
+    /// Nodes with an older release could not decode the command, or would ignore it.
+    #[error("the cluster has nodes of an older release than {0}")]
     UpgradeRequired(Release),
     /// Too many audit records wait for the platform's database; nothing was proposed.
     #[error("the audit outbox is full")]

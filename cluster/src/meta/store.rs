@@ -6,10 +6,8 @@ pub(super) mod standalone;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use orama_proto::command::{
-    COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaRejection, MetaResponse,
-};
-use orama_proto::topology::{Release, Topology};
+use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaResponse};
+use orama_proto::topology::Topology;
 use orama_proto::{NodeId, RequestId, Timestamp, record};
 
 use super::catalog::Catalog;
@@ -50,18 +48,13 @@ impl MetaStore {
     ) -> Result<MetaResponse, ProposeError> {
         let name = command_name(&command);
         let min_release = command.since();
-        let is_supported = if command.needs_upgraded_workers() {
-            self.topology().all_nodes_support(min_release)
-        } else {
-            self.topology().members_support(min_release)
-        };
-        if !is_supported {
+        if !self.topology().all_nodes_support(min_release) {
             return Err(ProposeError::UpgradeRequired(min_release));
         }
         let envelope = MetaEnvelope {
             request_id: request_id.clone(),
             at,
-            command: self.bind_command(command).await?,
+            command: bind_to_namespace(command),
         };
         let bytes = record::encode(COMMAND_VERSION, &envelope)
             .map_err(|e| ProposeError::Stopped(e.to_string()))?;
@@ -88,32 +81,6 @@ impl MetaStore {
             MetaResponse::Rejected(rejection) => Err(rejection.into()),
             reply => Ok(reply),
         }
-    }
-
-    /// Keeps a command for a bound name from changing a later namespace. Only the log can decide that, because this
-    /// node may not know of the deletion yet.
-    async fn bind_command(&self, command: MetaCommand) -> Result<MetaCommand, MetaRejection> {
-        let bound = command
-            .namespace()
-            .and_then(|name| Some((name.clone(), name.binding()?)));
-        let Some((namespace, created_at)) = bound else {
-            return Ok(command);
-        };
-        if self.topology().all_nodes_support(Release::SHARED_CODE) {
-            return Ok(MetaCommand::InNamespace {
-                namespace,
-                created_at,
-                command: Box::new(command),
-            });
-        }
-        self.try_to_confirm().await;
-        if self.is_deleted(&namespace) {
-            return Err(MetaRejection::Missing {
-                what: "namespace".into(),
-                name: namespace.into(),
-            });
-        }
-        Ok(command)
     }
 
     /// Like [`Self::confirm`], for work that continues without a quorum.
@@ -186,5 +153,21 @@ impl std::fmt::Debug for MetaStore {
         f.debug_struct("MetaStore")
             .field("applied_index", &self.applied_index())
             .finish_non_exhaustive()
+    }
+}
+
+/// Keeps a command for a bound name from changing a later namespace. Only the log can decide that, because this node
+/// may not know of the deletion yet.
+fn bind_to_namespace(command: MetaCommand) -> MetaCommand {
+    let bound = command
+        .namespace()
+        .and_then(|name| Some((name.clone(), name.binding()?)));
+    match bound {
+        Some((namespace, created_at)) => MetaCommand::InNamespace {
+            namespace,
+            created_at,
+            command: Box::new(command),
+        },
+        None => command,
     }
 }

@@ -407,12 +407,11 @@ impl Follower {
         for (node, publisher) in &mut self.publishers {
             if members.contains(node) {
                 publisher.may_have_restarted |= publisher.liveness.linked();
-            } else if publisher
-                .liveness
-                .unlinked(publisher.epoch, Instant::now(), || {
-                    self.network.announces_stop(*node)
-                })
-            {
+            } else if publisher.liveness.unlinked(
+                publisher.epoch,
+                Instant::now(),
+                topology.knows(*node),
+            ) {
                 self.network
                     .subscribers
                     .may_have_lost(publisher.buckets.keys());

@@ -5,10 +5,8 @@
 //! message: time 8 | lengths 1, 2, 4 | namespace | topic | data
 //! ```
 //!
-//! Events and broadcasts have a suffix after the namespace, which no valid namespace contains. Older releases that do
-//! not know the suffix therefore find no subscribers for them.
-//!
-//! Since release 0.3.14, `@` and the namespace's creation time, in 16 hexadecimal digits, may precede that suffix.
+//! Events and broadcasts have a suffix after the namespace, which no valid namespace contains.
+//! `@` and the namespace's creation time, in 16 hexadecimal digits, may precede that suffix.
 //!
 //! Numbers are little-endian. The header identifies a frame uniquely. Messages are read without copying, so topics
 //! without local subscribers cost no copy.

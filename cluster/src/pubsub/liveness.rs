@@ -50,13 +50,9 @@ impl Liveness {
     }
 
     /// Returns whether to notify subscribers now.
-    pub(super) fn unlinked(
-        &mut self,
-        epoch: u64,
-        now: Instant,
-        announces_stop: impl FnOnce() -> bool,
-    ) -> bool {
-        if self.unlinked_since.is_none() && !announces_stop() {
+    pub(super) fn unlinked(&mut self, epoch: u64, now: Instant, is_in_cluster: bool) -> bool {
+        // A node that has left the cluster cannot announce its stop.
+        if self.unlinked_since.is_none() && !is_in_cluster {
             self.stopped(epoch);
         }
         let since = *self.unlinked_since.get_or_insert(now);
@@ -78,9 +74,9 @@ mod tests {
         let now = Instant::now();
         let later = now + UNREACHABLE_TIMEOUT;
         let mut node = Liveness::default();
-        assert!(!node.unlinked(1, now, || true));
-        assert!(node.unlinked(1, later, || true));
-        assert!(!node.unlinked(1, later, || true));
+        assert!(!node.unlinked(1, now, true));
+        assert!(node.unlinked(1, later, true));
+        assert!(!node.unlinked(1, later, true));
         assert!(node.linked());
         assert!(!node.ended(1));
         node.responded();
@@ -88,12 +84,12 @@ mod tests {
         assert!(node.ended(2));
         node.responded();
         node.stopped(3);
-        assert!(!node.unlinked(3, now, || true));
-        assert!(!node.unlinked(3, later, || true));
+        assert!(!node.unlinked(3, now, true));
+        assert!(!node.unlinked(3, later, true));
         assert!(!node.ended(3));
 
-        let mut older = Liveness::default();
-        assert!(!older.unlinked(1, now, || false));
-        assert!(!older.unlinked(1, later, || false));
+        let mut removed = Liveness::default();
+        assert!(!removed.unlinked(1, now, false));
+        assert!(!removed.unlinked(1, later, false));
     }
 }

@@ -2,11 +2,9 @@
 
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
-use orama_proto::topology::Release;
 use orama_proto::{Namespace, NodeId, Timestamp, Topic};
 use parking_lot::Mutex;
 use serde_bytes::ByteBuf;
@@ -42,8 +40,6 @@ pub(super) struct Network {
     pub(super) subscribers: Arc<Subscribers>,
     pub(super) metrics: Metrics,
     pub(super) origin: Origin,
-    /// Whether all nodes read the creation time of a message's namespace.
-    sends_bindings: AtomicBool,
     follower: mpsc::Sender<Command>,
     commands: Mutex<Option<mpsc::Receiver<Command>>>,
 }
@@ -66,7 +62,6 @@ impl Network {
             subscribers,
             origin: Origin::new(node, epoch, metrics.clone()),
             metrics,
-            sends_bindings: AtomicBool::new(false),
             follower,
             commands: Mutex::new(Some(commands)),
         })
@@ -83,29 +78,11 @@ impl Network {
             network.handle(call.from, call.body).map_err(Declined)
         });
         let follower = Follower::new(Arc::clone(self), gossip, commands);
-        tokio::join!(
-            self.gossip(),
-            self.report_positions(),
-            self.watch_releases(),
-            follower.run()
-        );
-    }
-
-    async fn watch_releases(&self) {
-        let mut changes = self.meta.changes();
-        loop {
-            let is_upgraded = self.meta.topology().all_nodes_support(Release::SHARED_CODE);
-            self.sends_bindings.store(is_upgraded, Ordering::Relaxed);
-            if changes.changed().await.is_err() {
-                return;
-            }
-        }
+        tokio::join!(self.gossip(), self.report_positions(), follower.run());
     }
 
     pub(super) fn publish(&self, namespace: &Namespace, messages: &[Message], at: Timestamp) {
-        let unbound = (!self.sends_bindings.load(Ordering::Relaxed)).then(|| namespace.unbound());
-        self.origin
-            .publish(unbound.as_ref().unwrap_or(namespace), messages, at);
+        self.origin.publish(namespace, messages, at);
     }
 
     /// Follows a bucket. Returns once the position of every reachable node in it is known.
@@ -202,27 +179,15 @@ impl Network {
     }
 
     pub(super) async fn announce_stop(&self) {
-        let calls = self
-            .members()
-            .into_iter()
-            .filter(|node| self.announces_stop(*node))
-            .map(|node| {
-                let request = Request::Stopping {
-                    epoch: self.origin.epoch(),
-                    ends: self.origin.ends(),
-                };
-                self.call(node, request, REQUEST_TIMEOUT)
-            });
+        let calls = self.members().into_iter().map(|node| {
+            let request = Request::Stopping {
+                epoch: self.origin.epoch(),
+                ends: self.origin.ends(),
+            };
+            self.call(node, request, REQUEST_TIMEOUT)
+        });
         // A node that misses this only sends a needless gap notice.
         join_all(calls).await;
-    }
-
-    /// False for a node that is too old for it, or has left the cluster.
-    pub(super) fn announces_stop(&self, node: NodeId) -> bool {
-        self.meta
-            .topology()
-            .all_nodes()
-            .any(|it| it.id == node && it.release() >= Release::SOCKET_EVENTS)
     }
 
     fn handle(&self, from: NodeId, request: Request) -> Result<Response, String> {

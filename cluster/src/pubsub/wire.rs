@@ -20,7 +20,7 @@ pub(super) enum Request {
     Ends { epoch: u64, ends: Vec<(u32, u64)> },
     /// Requests the topics of a namespace that have subscribers on the node.
     Topics(Namespace),
-    /// Like `Ends`, and the caller publishes nothing more. Since release 0.3.15.
+    /// Like `Ends`, and the caller publishes nothing more.
     Stopping { epoch: u64, ends: Vec<(u32, u64)> },
 }
 

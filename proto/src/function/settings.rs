@@ -37,7 +37,7 @@ pub(crate) const NOT_OFFERED: [(&str, &str); 2] = [
 ///
 /// - The type implements [`manifest::FromYaml`], and its default means that the setting is absent.
 /// - `range` bounds a number.
-/// - `since` names the [`Release`] that every member must run before the setting can be deployed.
+/// - `since` names the [`Release`] that every node must run before the setting can be deployed.
 /// - The doc comment becomes the OpenAPI description. `#[in_options(..)]` and `#[in_metadata(..)]` add attributes
 ///   to the field in one of the two structs.
 macro_rules! settings {
@@ -140,13 +140,10 @@ macro_rules! settings {
                 vec![$((stringify!($key), json!(self.$key), is_default(&self.$key))),+]
             }
 
-            /// The release that every member must run before a version with these settings is deployed.
+            /// The release that every node must run before a version with these settings is deployed.
             pub fn since(&self) -> Release {
-                let used = [
-                    (self.pages.is_some_and(|pages| pages.bytes > limits::OLDER_ASSETS_MAX_BYTES), Release::BINDINGS),
-                    $($((!is_default(&self.$key), Release::$release),)?)+
-                ];
-                let releases = used.into_iter().filter_map(|(used, release)| used.then_some(release));
+                let used: &[(bool, Release)] = &[$($((!is_default(&self.$key), Release::$release),)?)+];
+                let releases = used.iter().filter_map(|(used, release)| used.then_some(*release));
                 releases.fold(Release::OLDEST, Release::max)
             }
 
@@ -214,9 +211,9 @@ settings! {
     site: bool;
     /// Whether the function is a Wrangler project. Its deploy does not replace another function's site, and it is a
     /// public site only if it has a `fetch` handler or static assets.
-    wrangler: bool, since BINDINGS;
+    wrangler: bool;
     /// The name of the D1 database that the namespace's database stands in for.
-    d1_database: Option<String>, since BINDINGS;
+    d1_database: Option<String>;
     /// Whether the function may send a streaming response.
     stream: bool;
     /// Whether the function handles CORS itself: it responds to `OPTIONS` and sets its own CORS headers.
@@ -238,41 +235,41 @@ settings! {
     /// Whether an instance serves one invocation after another, and keeps its global variables between them.
     reuse: bool;
     /// The queues whose messages invoke the function. The CLI takes them from the configuration of a Wrangler project.
-    queue_consumers: Vec<QueueConsumer>, since BINDINGS;
+    queue_consumers: Vec<QueueConsumer>;
     /// If present, static assets follow Cloudflare's rules instead of `spa` and `asset_rules`.
-    asset_routing: Option<AssetRouting>, since BINDINGS;
+    asset_routing: Option<AssetRouting>;
     /// Whether the platform sets the request header `CF-Connecting-IP` to the client's address.
-    client_ip_header: bool, since BINDINGS;
+    client_ip_header: bool;
     /// Whether a public site also gets `/health`, `/.well-known/jwks.json` and uncommon HTTP methods on its host.
-    own_paths: bool, since BINDINGS;
+    own_paths: bool;
     /// If `false`, the function's logs omit the paths of HTTP requests.
-    log_paths: Option<bool>, since RESPONSE_STATUS;
+    log_paths: Option<bool>;
     /// How many seconds the replaced version still provides its static assets with a content hash. If absent: an hour
     /// for Wrangler projects and after a canary, otherwise 0.
-    keep_hashed_assets_sec: Option<u32>, range Range(0, limits::ASSET_KEEP_MAX_SECS, " seconds"), since CANARIES;
+    keep_hashed_assets_sec: Option<u32>, range Range(0, limits::ASSET_KEEP_MAX_SECS, " seconds");
     /// The consistency of the function's SQL reads that name no level.
-    read_consistency: ReadConsistency, since READ_SESSIONS;
+    read_consistency: ReadConsistency;
     /// While the stable version has this setting, a version other than it or its canary needs an API key.
-    private_versions: bool, since PRIVATE_VERSIONS;
+    private_versions: bool;
     /// Whether the function starts while a large request body is still arriving, and reads it as a stream.
-    stream_request: bool, since STREAMING_REQUESTS;
+    stream_request: bool;
     /// Whether an HTTP request lasts while its client is connected. The timeout then limits its CPU time.
-    long_requests: bool, since STREAMING_REQUESTS;
+    long_requests: bool;
     /// The Durable Object classes that the version serves. For a Wrangler project, the CLI takes them from its
     /// configuration.
-    durable_objects: Vec<String>, since DURABLE_OBJECTS;
+    durable_objects: Vec<String>;
     /// Whether a KV read with `cacheTtl` skips the quorum, and may miss the writes of that many seconds.
-    kv_local_reads: bool, since DURABLE_OBJECTS;
+    kv_local_reads: bool;
     /// How many seconds the function's completed and cancelled workflow runs are kept, whichever version ran them. If
     /// absent: seven days, as for failed runs.
-    run_retention: Option<u32>, range Range(0, limits::RUN_RETENTION_MAX_SECS, " seconds"), since RUN_RETENTION;
+    run_retention: Option<u32>, range Range(0, limits::RUN_RETENTION_MAX_SECS, " seconds");
     /// Whether the opening, each frame and the closing of a WebSocket invoke a handler, without an instance for the
     /// connection. The client gets only the frames that the function sends.
-    ws_events: bool, since SOCKET_EVENTS;
+    ws_events: bool;
     /// A WebSocket frame to which the node replies with `ws_pong`, without invoking the function.
-    ws_ping: Option<String>, since SOCKET_EVENTS;
+    ws_ping: Option<String>;
     /// The reply to `ws_ping`.
-    ws_pong: Option<String>, since SOCKET_EVENTS;
+    ws_pong: Option<String>;
 }
 
 /// The default consistency of a function's SQL reads.

@@ -163,7 +163,6 @@ impl Node {
         let groups = Groups::with_links(&paths, id, links, metrics)
             .await
             .unwrap();
-        groups.set_commit_in_responses(true);
         serve(net, id, &groups);
         let registers = Arc::<Registers>::default();
         let group = groups

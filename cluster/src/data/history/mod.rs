@@ -9,7 +9,6 @@ use std::time::{Duration, Instant};
 use orama_proto::limits::CLOCK_SKEW_MAX_MS;
 use orama_proto::sql::{DatabaseId, ReadOptions, SqlError, SqlLimits};
 use orama_proto::sql_history::DatabaseHistory;
-use orama_proto::topology::Release;
 use orama_proto::{GroupId, NodeId, Timestamp};
 use orama_sql::Databases;
 
@@ -167,14 +166,10 @@ impl Histories<'_> {
         let local = self.groups.replica(group).map(|_| local_node);
         let mut last_error = None;
         let mut earliest_times = Vec::new();
-        let mut peers = self.groups.peers_with_replica(group);
-        peers.sort_by_key(|node| !self.knows_wrong_clocks(*node));
+        let peers = self.groups.peers_with_replica(group);
         for node in local.into_iter().chain(peers) {
             if Instant::now() >= deadline {
                 break;
-            }
-            if refusal.is_some() && !self.knows_wrong_clocks(node) {
-                continue;
             }
             let response = if node == local_node {
                 self.past_here(group, database, at, &purpose, local_node, deadline)
@@ -215,12 +210,6 @@ impl Histories<'_> {
             (None, None) if earliest_times.is_empty() => DataError::Unavailable(group).into(),
             (None, None) => HistoryError::Before(earliest_times.into_iter().flatten().min()),
         })
-    }
-
-    /// Whether a node checks a time against the dates in its history. An older one selects some state for any time.
-    fn knows_wrong_clocks(self, node: NodeId) -> bool {
-        let topology = self.groups.0.meta.topology();
-        node == self.groups.0.node || topology.node_supports(node, Release::RESTORED_MACHINES)
     }
 
     /// Waits until the local replica has applied all acknowledged writes to the database. Fails if it is fenced.

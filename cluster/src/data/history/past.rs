@@ -5,12 +5,12 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
-use orama_proto::sql::{DatabaseId, SqlError};
+use orama_proto::sql::DatabaseId;
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use orama_sql::{Databases, PastError, disk, make_plain, make_readable, read_copy};
 use parking_lot::Mutex;
 
-use super::{Histories, HistoryError};
+use super::Histories;
 use crate::data::copies::TempCopy;
 use crate::data::limiter::Permit;
 use crate::data::reads::{CancelOnDrop, engine_queries};
@@ -65,7 +65,7 @@ impl Histories<'_> {
                 Some(copy) => copy,
                 None => match self.build_past(&replica, id, at, &slot).await? {
                     Ok(copy) => copy,
-                    Err(refusal) => return Ok(self.readable_by(to, refusal)),
+                    Err(refusal) => return Ok(refusal),
                 },
             };
             match purpose {
@@ -98,17 +98,6 @@ impl Histories<'_> {
             PointInTimeOperation::Restore { .. } => Err(DataError::Unknown(group)),
             _ => Err(unavailable()),
         })
-    }
-
-    /// Turns a response that an older node cannot decode into one that it passes on to its client.
-    fn readable_by(self, node: NodeId, response: Response) -> Response {
-        let error = match response {
-            _ if self.knows_wrong_clocks(node) => return response,
-            Response::AmbiguousTime => HistoryError::Ambiguous,
-            Response::FutureTime => HistoryError::Future,
-            other => return other,
-        };
-        Response::Rejected(SqlError::invalid(error.to_string()))
     }
 
     /// Runs blocking work for a database on a thread with SQLite's stack size, and bills its time.

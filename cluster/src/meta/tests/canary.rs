@@ -214,11 +214,3 @@ fn aborted_canaries_are_pruned_before_released_versions() {
     let kept = &catalog.namespaces[&ns("acme")].functions[&func("f")].versions;
     assert!(kept.keys().copied().eq([1, 2].into_iter().chain(8..=last)));
 }
-
-#[test]
-fn canaries_need_upgraded_members_and_workers() {
-    for command in [Step::Start, Step::Update(1, Promoted)].map(command) {
-        assert_eq!(command.since(), Release::CANARIES);
-        assert!(command.needs_upgraded_workers());
-    }
-}
