@@ -9,15 +9,11 @@ tests:
   - name: two full tenants and a lost member reach the release's namespace
     interval: 1m
     input_series:
+      - {series: 'orama_node_info{instance="1",cluster_id="a"}', values: 1x30}
       - {series: 'orama_cluster_members{instance="1",cluster_id="a",state="active"}', values: 2x30}
-      - {series: 'orama_namespace_storage_bytes{instance="1",namespace="shop",kind="database"}', values: 1000x30}
-      - {series: 'orama_namespace_storage_bytes{instance="1",namespace="blog",kind="database"}', values: 990x30}
-      - {series: 'orama_namespace_storage_bytes{instance="1",namespace="wiki",kind="database"}', values: 1000x30}
-      - {series: 'orama_namespace_limit{instance="1",namespace="wiki",limit="database_bytes"}', values: 1000x30}
       - {series: 'orama_namespace_storage_ratio{instance="1",namespace="shop",kind="database"}', values: 1x30}
       - {series: 'orama_namespace_storage_ratio{instance="1",namespace="blog",kind="database"}', values: 0.99x30}
       - {series: 'orama_namespace_storage_ratio{instance="1",namespace="wiki",kind="database"}', values: 0.5x30}
-      - {series: 'orama_namespace_limit{instance="1",namespace="blog",limit="database_bytes"}', values: 5000x30}
       - {series: 'orama_namespace_limit{instance="1",namespace="shop",limit="requests"}', values: 10x30}
       - {series: 'orama_namespace_limit{instance="1",namespace="blog",limit="requests"}', values: 10x30}
       - {series: 'orama_namespace_limit_used{instance="1",namespace="shop",limit="requests"}', values: 10x30}

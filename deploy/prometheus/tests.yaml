@@ -25,12 +25,18 @@ tests:
   # deleted after 2 minutes and the other two after 10. Deleted pods leave no `up` series.
   - interval: 15s
     input_series:
+      - series: orama_node_info{job="pods",instance="10.0.0.1:9090",cluster_id="a",name="10.0.0.1:9090"}
+        values: 1x40 stale
       - series: orama_cluster_members{job="pods",instance="10.0.0.1:9090",cluster_id="a",state="active"}
         values: 3x40 stale
+      - series: orama_node_info{job="pods",instance="10.0.0.2:9090",cluster_id="a",name="10.0.0.2:9090"}
+        values: 1x40 stale
       - series: orama_cluster_members{job="pods",instance="10.0.0.2:9090",cluster_id="a",state="active"}
         values: 2x40 stale
       - series: orama_cluster_members{job="pods",instance="10.0.0.2:9090",cluster_id="a",state="draining"}
         values: 1x40 stale
+      - series: orama_node_info{job="pods",instance="10.0.0.3:9090",cluster_id="a",name="10.0.0.3:9090"}
+        values: 1x8 stale
       - series: orama_cluster_members{job="pods",instance="10.0.0.3:9090",cluster_id="a",state="active"}
         values: 3x8 stale
       - series: orama_cluster_workers{job="pods",instance="10.0.0.1:9090"}
@@ -41,6 +47,8 @@ tests:
         values: 0x40 stale
       - series: orama_mesh_links{job="pods",instance="10.0.0.2:9090"}
         values: 2x40 stale
+      - series: orama_node_info{job="pods",instance="10.0.1.1:9090",cluster_id="b",name="10.0.1.1:9090"}
+        values: 1x200
       - series: orama_cluster_members{job="pods",instance="10.0.1.1:9090",cluster_id="b",state="active"}
         values: 1x200
       - series: orama_cluster_workers{job="pods",instance="10.0.1.1:9090"}
@@ -96,8 +104,12 @@ tests:
         values: 2x60
       - series: orama_cluster_voters{instance="b"}
         values: 3x60
+      - series: orama_node_info{instance="a",cluster_id="even",name="a"}
+        values: 1x60
       - series: orama_cluster_members{instance="a",cluster_id="even",state="active"}
         values: 2x60
+      - series: orama_node_info{instance="b",cluster_id="odd",name="b"}
+        values: 1x60
       - series: orama_cluster_members{instance="b",cluster_id="odd",state="active"}
         values: 3x60
     alert_rule_test:
@@ -114,14 +126,18 @@ tests:
                 An even number tolerates no more failures than the next smaller odd number. Add or remove a
                 node.
 
-  # Rates below the threshold do not add up across clusters. A worker, which has no cluster_id, still counts.
+  # Rates below the threshold do not add up across clusters. Workers count too.
   - interval: 1m
     input_series:
+      - series: orama_node_info{instance="1",cluster_id="a",name="1"}
+        values: 1x60
       - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
+        values: 1x60
+      - series: orama_node_info{instance="2",cluster_id="b",name="2"}
         values: 1x60
       - series: orama_cluster_members{instance="2",cluster_id="b",state="active"}
         values: 1x60
-      - series: orama_cluster_workers{instance="worker"}
+      - series: orama_node_info{instance="worker",cluster_id="a",name="worker"}
         values: 1x60
       - series: orama_forwarded_out_total{instance="1",outcome="lost"}
         values: 0+4x60
@@ -135,7 +151,7 @@ tests:
       - alertname: OramaForwardedLost
         eval_time: 55m
         exp_alerts:
-          - exp_labels: {severity: ticket}
+          - exp_labels: {severity: ticket, cluster_id: a}
             exp_annotations:
               runbook_url: docs/operations/scaling.md#node-crashes-and-retries
               summary: "Forwarded invocations are being lost"
@@ -171,8 +187,12 @@ tests:
   # that rarely runs.
   - interval: 1m
     input_series:
+      - series: orama_node_info{instance="1",cluster_id="a",name="1"}
+        values: 1x60
       - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
         values: 2x60
+      - series: orama_node_info{instance="2",cluster_id="a",name="2"}
+        values: 1x60
       - series: orama_cluster_members{instance="2",cluster_id="a",state="active"}
         values: 2x60
       - series: orama_function_seconds_count{instance="1",function="shop/cart",status="failed"}
@@ -201,6 +221,8 @@ tests:
   # Neither 4xx responses nor a low share or number of 5xx responses alert.
   - interval: 1m
     input_series:
+      - series: orama_node_info{instance="1",cluster_id="a",name="1"}
+        values: 1x60
       - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
         values: 1x60
       - series: orama_function_responses_total{instance="1",function="shop/cart",class="5xx"}
@@ -246,14 +268,18 @@ tests:
                 Renew the files of --tls-cert and --tls-key. If they are new, the node's log says why it rejects them.
 
   # Every node reports the usage of the whole cluster, so it is not summed, and a worker raises no second alert. Storage
-  # comes from one node, and is compared only with the limit of its kind.
+  # comes from one node.
   - interval: 1m
     input_series:
+      - series: orama_node_info{instance="1",cluster_id="a",name="1"}
+        values: 1x60
       - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
         values: 2x60
+      - series: orama_node_info{instance="2",cluster_id="a",name="2"}
+        values: 1x60
       - series: orama_cluster_members{instance="2",cluster_id="a",state="active"}
         values: 2x60
-      - series: orama_cluster_workers{instance="worker"}
+      - series: orama_node_info{instance="worker",cluster_id="a",name="worker"}
         values: 1x60
       - series: orama_namespace_limit{instance="1",namespace="shop",limit="requests"}
         values: 100x60
@@ -267,16 +293,10 @@ tests:
         values: 100x60
       - series: orama_namespace_limit_used{instance="worker",namespace="shop",limit="requests"}
         values: 50x19 85x40
-      - series: orama_namespace_limit{instance="1",namespace="shop",limit="database_bytes"}
-        values: 10000x60
-      - series: orama_namespace_limit{instance="1",namespace="shop",limit="file_bytes"}
-        values: 1000x60
-      - series: orama_namespace_storage_bytes{instance="2",namespace="shop",kind="database"}
-        values: 5000x60
-      - series: orama_namespace_storage_bytes{instance="2",namespace="shop",kind="files"}
-        values: 950x60
-      - series: orama_namespace_storage_bytes{instance="2",namespace="shop",kind="modules"}
-        values: 50000x60
+      - series: orama_namespace_storage_ratio{instance="2",namespace="shop",kind="database"}
+        values: 0.5x60
+      - series: orama_namespace_storage_ratio{instance="2",namespace="shop",kind="files"}
+        values: 0.95x60
     alert_rule_test:
       - alertname: OramaTenantNearLimit
         eval_time: 30m
@@ -304,11 +324,15 @@ tests:
   # A burst that drains raises nothing. The replicated outbox raises one alert, and so does each node's buffer.
   - interval: 1m
     input_series:
+      - series: orama_node_info{instance="1",cluster_id="a",name="1"}
+        values: 1x60
       - series: orama_cluster_members{instance="1",cluster_id="a",state="active"}
         values: 2x60
+      - series: orama_node_info{instance="2",cluster_id="a",name="2"}
+        values: 1x60
       - series: orama_cluster_members{instance="2",cluster_id="a",state="active"}
         values: 2x60
-      - series: orama_cluster_workers{instance="worker"}
+      - series: orama_node_info{instance="worker",cluster_id="a",name="worker"}
         values: 1x60
       - series: orama_audit_outbox_records{instance="1"}
         values: 500x9 3x9 0+20x40
@@ -342,7 +366,7 @@ tests:
               description: >-
                 The platform's database cannot be written, or an upgrade is unfinished. Check `orama cluster status`
                 and the nodes' logs. A tenant with 1,000 waiting changes gets 503 for further ones.
-  # Each defect raises one alert for its node, also where an older metric reports it too.
+  # Each defect raises one alert for its node.
   - interval: 1m
     input_series:
       - series: orama_cluster_replicas_unusable{instance="stopped",defect="stopped"}
@@ -352,10 +376,6 @@ tests:
       - series: orama_cluster_replicas_unusable{instance="fenced",defect="stopped"}
         values: 0x15
       - series: orama_cluster_replicas_unusable{instance="fenced",defect="fenced"}
-        values: 1x15
-      - series: orama_sql_fenced{instance="fenced"}
-        values: 3x15
-      - series: orama_sql_fenced{instance="older"}
         values: 1x15
       - series: orama_cluster_replicas_unusable{instance="full",defect="disk_full"}
         values: 5x15
@@ -387,14 +407,6 @@ tests:
                 The other replicas serve the database. The node's log gives the reason, most likely a full disk or
                 no reachable replica. Meanwhile the node postpones the group's snapshots
                 (orama_sql_snapshots_put_off_seconds), and its Raft log grows.
-          - exp_labels: {severity: ticket, instance: older}
-            exp_annotations:
-              runbook_url: docs/operations/disk.md#fenced-databases
-              summary: "older cannot rebuild a fenced database"
-              description: >-
-                The other replicas serve the database. The node's log gives the reason, most likely a full disk or
-                no reachable replica. Meanwhile the node postpones the group's snapshots
-                (orama_sql_snapshots_put_off_seconds), and its Raft log grows.
       - alertname: OramaDiskFilling
         eval_time: 12m
         exp_alerts:
@@ -415,10 +427,16 @@ tests:
   # The member of the second cluster has left after 50 minutes.
   - interval: 1m
     input_series:
+      - series: orama_node_info{instance="1",cluster_id="a",name="1"}
+        values: 1x70
       - series: orama_cluster_members{instance="1",cluster_id="a",state="leaving"}
+        values: 1x70
+      - series: orama_node_info{instance="2",cluster_id="a",name="2"}
         values: 1x70
       - series: orama_cluster_members{instance="2",cluster_id="a",state="leaving"}
         values: 1x70
+      - series: orama_node_info{instance="3",cluster_id="b",name="3"}
+        values: 1x50 0x19
       - series: orama_cluster_members{instance="3",cluster_id="b",state="leaving"}
         values: 1x50 0x19
     alert_rule_test:
@@ -592,12 +610,16 @@ tests:
     input_series:
       - series: orama_cpu_utilization_ratio{instance="n1"}
         values: 0.95x30
+      - series: orama_node_info{instance="n1",cluster_id="a",name="n1"}
+        values: 1x30
       - series: orama_cluster_members{instance="n1",cluster_id="a",state="active"}
         values: 4x30
       - series: orama_raft_applied_index{instance="n1",group="data-1"}
         values: 7x30
       - series: orama_cpu_utilization_ratio{instance="n2"}
         values: 0.9x30
+      - series: orama_node_info{instance="n2",cluster_id="a",name="n2"}
+        values: 1x30
       - series: orama_cluster_members{instance="n2",cluster_id="a",state="active"}
         values: 4x30
       - series: orama_raft_applied_index{instance="n2",group="data-1"}
@@ -606,6 +628,8 @@ tests:
         values: 7x30
       - series: orama_cpu_utilization_ratio{instance="n3"}
         values: 0.3x30
+      - series: orama_node_info{instance="n3",cluster_id="a",name="n3"}
+        values: 1x30
       - series: orama_cluster_members{instance="n3",cluster_id="a",state="active"}
         values: 4x30
       - series: orama_raft_applied_index{instance="n3",group="data-1"}
@@ -614,6 +638,8 @@ tests:
         values: 7x30
       - series: orama_cpu_utilization_ratio{instance="n4"}
         values: 0.3x30
+      - series: orama_node_info{instance="n4",cluster_id="a",name="n4"}
+        values: 1x30
       - series: orama_cluster_members{instance="n4",cluster_id="a",state="active"}
         values: 4x30
       - series: orama_raft_applied_index{instance="n4",group="data-2"}
@@ -625,7 +651,7 @@ tests:
         eval_time: 20m
         exp_samples:
           - {labels: '{cluster_id="a",group="data-1"}', value: 1}
-  # Only the platform's own failures page, also in clusters before 0.3.14. Functions run on another node.
+  # Only the platform's own failures page. Functions run on another node.
   - interval: 1m
     input_series:
       - series: orama_node_info{instance="failing",cluster_id="failing",name="failing"}
@@ -654,38 +680,11 @@ tests:
         values: 0+1080x20
       - series: orama_http_platform_failures_total{instance="tenant"}
         values: 0+0x20
-      - series: orama_cluster_members{instance="old-failing",cluster_id="old-failing"}
-        values: 1x20
-      - series: orama_cluster_members{instance="old-failing-peer",cluster_id="old-failing"}
-        values: 1x20
-      - series: orama_http_requests_total{instance="old-failing",route="/",status="200"}
-        values: 0+60x20
-      - series: orama_http_requests_total{instance="old-failing",route="/",status="503"}
-        values: 0+540x20
-      - series: orama_http_requests_total{instance="old-failing",route="/",status="500"}
-        values: 0+60x20
-      - series: orama_function_responses_total{instance="old-failing-peer",class="5xx"}
-        values: 0+60x20
-      - series: orama_cluster_members{instance="old-tenant",cluster_id="old-tenant"}
-        values: 1x20
-      - series: orama_cluster_members{instance="old-tenant-peer",cluster_id="old-tenant"}
-        values: 1x20
-      - series: orama_http_requests_total{instance="old-tenant",route="/",status="503"}
-        values: 0+540x20
-      - series: orama_http_requests_total{instance="old-tenant",route="/",status="500"}
-        values: 0+540x20
-      - series: orama_http_requests_total{instance="old-tenant",route="/",status="429"}
-        values: 0+540x20
-      - series: orama_function_responses_total{instance="old-tenant-peer",class="5xx"}
-        values: 0+1080x20
-      - series: orama_http_requests_total{instance="old-tenant",route="/v1/health",status="503"}
-        values: 0+540x20
     promql_expr_test:
       - expr: count by (cluster_id) (ALERTS{alertname="OramaRequestsFailing",alertstate="firing"})
         eval_time: 12m
         exp_samples:
           - {labels: '{cluster_id="failing"}', value: 1}
-          - {labels: '{cluster_id="old-failing"}', value: 1}
 
   # Two jobs scrape the two members that are left of three, and name one of them differently.
   - name: a node that is scraped twice counts once

@@ -9,17 +9,10 @@
 groups:
   - name: orama-cluster
     rules:
-      # 1 for each node. Alerts join it to aggregate per cluster. Before 0.3.14, only members report a cluster_id, so
-      # such workers get it only if Prometheus sees a single cluster.
+      # 1 for each node. Alerts join it to aggregate per cluster.
       - record: orama:node
-        expr: >-
-          group by (cluster_id, instance) (orama_node_info or orama_cluster_members)
-          or on (instance) group by (instance) (orama_cluster_workers) * on () group_left (cluster_id)
-          (group by (cluster_id) (orama_cluster_members)
-          and on () count without (cluster_id) (group by (cluster_id) (orama_cluster_members)) == 1)
-          or on (instance) group by (instance) (orama_cluster_workers)
+        expr: group by (cluster_id, instance) (orama_node_info)
       # The targets that scrape a node which another target has already. Sums and counts leave them out.
-      # Nodes before 0.3.22 report no node_id.
       - record: orama:duplicate
         expr: >-
           group by (instance, job) (orama_node_info)
@@ -302,11 +295,8 @@ groups:
             The replica was fenced, serves no more requests and is rebuilt automatically. Replication is
             deterministic, so the cause is silent disk corruption, an outside write to the file, or a bug.
             Keep the node's log.
-      # Nodes before 0.2.19 report only the second metric.
       - alert: OramaDatabaseFenced
-        expr: >-
-          max without (defect) (orama_cluster_replicas_unusable{defect="fenced"}) > 0
-          or orama_sql_fenced > 0
+        expr: max without (defect) (orama_cluster_replicas_unusable{defect="fenced"}) > 0
         for: 10m
         labels: {severity: ticket}
         annotations:
@@ -391,18 +381,9 @@ groups:
         expr: >-
           sum by (cluster_id, status) (rate(orama_http_requests_total{route!~".*/health"}[5m])
           * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate)
-      # An estimate for nodes before 0.3.14: the 5xx responses that no function accounts for, and at most the 503s.
-      - record: orama:http_unexplained_503:rate5m
-        expr: >-
-          sum by (cluster_id) (orama:http_requests:rate5m{status=~"5.."}
-          or (rate(orama_modules_unavailable_total[5m]) or -rate(orama_function_responses_total{class="5xx"}[5m]))
-          * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate)
-          < sum by (cluster_id) (orama:http_requests:rate5m{status="503"})
-          or sum by (cluster_id) (orama:http_requests:rate5m{status="503"})
       - record: orama:http_platform_failures:rate5m
         expr: >-
-          orama:http_unexplained_503:rate5m and on (cluster_id) (orama:node unless on (instance) orama_node_info)
-          or sum by (cluster_id) (rate(orama_http_platform_failures_total[5m])
+          sum by (cluster_id) (rate(orama_http_platform_failures_total[5m])
           * on (instance) group_left (cluster_id) orama:node unless on (instance, job) orama:duplicate)
       - alert: OramaRequestsFailing
         expr: >-
@@ -485,17 +466,10 @@ groups:
           description: >-
             Above the limit, requests get 429 and events wait. Check the tenants dashboard, and raise the limit
             with `orama namespace limits` if the load is legitimate.
-      # The second part is for nodes before 0.3.22, which report only the limits that an operator has set.
       - alert: OramaTenantStorageNearLimit
         expr: >-
-          (max by (cluster_id, namespace, kind) (orama_namespace_storage_ratio
-          * on (instance) group_left (cluster_id) orama:member)
-          or max by (cluster_id, namespace, kind) (orama_namespace_storage_bytes
-          * on (instance) group_left (cluster_id) orama:member)
-          / max by (cluster_id, namespace, kind) ((
-          label_replace(orama_namespace_limit{limit="database_bytes"}, "kind", "database", "", "")
-          or label_replace(orama_namespace_limit{limit="file_bytes"}, "kind", "files", "", ""))
-          * on (instance) group_left (cluster_id) orama:member)) > 0.9
+          max by (cluster_id, namespace, kind) (orama_namespace_storage_ratio
+          * on (instance) group_left (cluster_id) orama:member) > 0.9
         for: 15m
         labels: {severity: ticket, tenant: "{{ $labels.namespace }}"}
         annotations:
