@@ -177,12 +177,12 @@ pub fn script(source: &str) -> Vec<u8> {
         .expect("the JavaScript engine, whose build needs clang and wasi-libc")
 }
 
-/// A JavaScript function that an older release's CLI built, so that its engine imports no newer host function.
-pub fn older_script(release: &str, source: &str) -> Vec<u8> {
+/// A JavaScript function that the last release's CLI built, so that its engine imports no newer host function.
+pub fn last_release_script(source: &str) -> Vec<u8> {
     let dir = tempfile::tempdir().expect("a temporary directory");
     fs::write(dir.path().join("function.js"), source).expect("writing the script");
     fs::write(dir.path().join("function.yaml"), "name: older").expect("writing the manifest");
-    run(Command::new(older_release(release))
+    run(Command::new(older_release(crate::LAST_RELEASE))
         .args(["function", "build"])
         .env("ORAMA_HOME", dir.path())
         .current_dir(&dir));

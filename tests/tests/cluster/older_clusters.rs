@@ -1,14 +1,18 @@
 //! A cluster that is too old for a rolling upgrade to this release, and its two ways to get here.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use orama_tests::cluster::{Cluster, Convergence, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Deploy, StartFailure, Tenant, eventually, guests, older_release, orama_binary};
+use orama_tests::{
+    Deploy, LAST_RELEASE, Orama, StartFailure, TOO_OLD_RELEASE, Tenant, eventually, guests,
+    older_release, orama_binary,
+};
 use reqwest::Method;
 use serde_json::json;
 
-const OLD: &str = "0.2.9";
 const THREE_NODES: Convergence = Convergence {
     members: 3,
     voters: 3,
@@ -25,7 +29,6 @@ impl Stored {
     /// Verifies the data through a node, and inserts another row.
     async fn verify(&mut self, cluster: &Cluster, via: usize) {
         let shop = cluster.node(via).client_for(&self.shop);
-        assert_eq!(shop.invoke("script", "").await.output(), b"7");
         let secret = shop.invoke("reader", "TOKEN").await.expect(200);
         assert!(secret.text().contains("hidden"), "{secret:?}");
         assert_eq!(shop.get(&self.file).await.expect(200).text(), "old");
@@ -40,13 +43,11 @@ impl Stored {
 
 async fn old_cluster() -> (Cluster, Stored) {
     let options = Options {
-        program: Some(older_release(OLD)),
+        program: Some(older_release(TOO_OLD_RELEASE)),
         ..Options::default()
     };
     let cluster = Cluster::start(3, options.several_data_groups()).await;
     let shop = cluster.node(0).tenant("shop").await;
-    let script = guests::older_script(OLD, "export default () => 7");
-    shop.deploy(Deploy::new("script", &script)).await;
     let reader = guests::secret_reader(&["malloc"]);
     shop.deploy(Deploy::new("reader", &reader)).await;
     shop.set_secret("TOKEN", "hidden").await;
@@ -91,22 +92,46 @@ fn assert_refused(failure: &StartFailure) {
     let code = failure.status.and_then(|status| status.code());
     assert!(code.is_some_and(|code| code != 0), "{code:?}: {log}");
     for words in [
-        "runs release 0.2.9, but this release forms a cluster only with 0.2.14 and later",
-        "upgrade every node to 0.2.18 first, or stop all nodes",
+        format!(
+            "runs release {TOO_OLD_RELEASE}, but this release forms a cluster only with {LAST_RELEASE} and later"
+        ),
+        format!("upgrade every node to {LAST_RELEASE} first, or stop all nodes"),
     ] {
-        assert!(log.contains(words), "{log}");
+        assert!(log.contains(&words), "{log}");
     }
 }
 
+/// The contents of all files below a directory.
+fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {
+    let mut files = BTreeMap::new();
+    for entry in fs::read_dir(dir).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            files.extend(contents(&path));
+        } else {
+            files.insert(path.clone(), fs::read(path).unwrap());
+        }
+    }
+    files
+}
+
+/// Checks that a stopped member does not start with this release, and starts it with its previous one.
+async fn assert_refused_and_return(cluster: &mut Cluster, node: usize, release: &str) {
+    let databases = cluster.node(node).data_dir().join("databases");
+    let before = contents(&databases);
+    install(cluster, node, &orama_binary());
+    assert_refused(&cluster.try_start_node(node).await.unwrap_err());
+    assert!(contents(&databases) == before, "the databases have changed");
+    install(cluster, node, &older_release(release));
+    cluster.start_node(node).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+#[ignore = "needs older releases; `./check --full` runs it"]
 async fn a_new_node_exits_beside_old_members_and_returns_to_its_release() {
     let (mut cluster, mut stored) = old_cluster().await;
     cluster.stop(0).await;
-    install(&mut cluster, 0, &orama_binary());
-    assert_refused(&cluster.try_start_node(0).await.unwrap_err());
-    install(&mut cluster, 0, &older_release(OLD));
-    cluster.start_node(0).await;
+    assert_refused_and_return(&mut cluster, 0, TOO_OLD_RELEASE).await;
 
     let worker = cluster.add_worker().await;
     cluster.stop(worker).await;
@@ -115,7 +140,7 @@ async fn a_new_node_exits_beside_old_members_and_returns_to_its_release() {
         install(&mut cluster, node, &orama_binary());
         assert_refused(&cluster.try_start_node(node).await.unwrap_err());
     }
-    await_versions(&cluster, 1, [OLD; 3]).await;
+    await_versions(&cluster, 1, [TOO_OLD_RELEASE; 3]).await;
 
     // Every write now needs the node that returned.
     cluster.stop(1).await;
@@ -123,7 +148,7 @@ async fn a_new_node_exits_beside_old_members_and_returns_to_its_release() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.9; `./check --full` runs it"]
+#[ignore = "needs older releases; `./check --full` runs it"]
 async fn a_stopped_old_cluster_upgrades_at_once_and_keeps_an_old_member_out() {
     let new = env!("CARGO_PKG_VERSION");
     let (mut cluster, mut stored) = old_cluster().await;
@@ -137,21 +162,20 @@ async fn a_stopped_old_cluster_upgrades_at_once_and_keeps_an_old_member_out() {
     for node in 0..2 {
         cluster.await_ready(node).await;
     }
-    await_versions(&cluster, 1, [new, new, OLD]).await;
+    await_versions(&cluster, 1, [new, new, TOO_OLD_RELEASE]).await;
     stored.verify(&cluster, 0).await;
-    // The stopped member's record does not hold back what 0.2.14 has.
-    let shop = cluster.node(0).client_for(&stored.shop);
-    let search = "CREATE VIRTUAL TABLE words USING fts5(a)";
-    Database::for_tenant(&shop)
-        .exec(search, vec![])
-        .await
-        .done();
+    // The stopped member's record does not hold back the SQL rules that migrations need.
+    let orama = Orama::for_tenant(&cluster.node(0).client_for(&stored.shop));
+    let migrations = orama.home().join("migrations");
+    fs::create_dir(&migrations).unwrap();
+    fs::write(migrations.join("0001_words.sql"), "CREATE TABLE words(a);").unwrap();
+    orama.ok(&["db", "migrate"]).await;
 
     cluster.spawn(2);
     for node in [0, 2] {
         eventually(async || {
             let log = cluster.node(node).log();
-            let is_told = log.contains("only with 0.2.14 and later: upgrade n3");
+            let is_told = log.contains(&format!("only with {LAST_RELEASE} and later: upgrade n3"));
             is_told.then_some(()).ok_or(log)
         })
         .await;
@@ -167,38 +191,24 @@ async fn a_stopped_old_cluster_upgrades_at_once_and_keeps_an_old_member_out() {
     cluster.converged(THREE_NODES).await;
     stored.verify(&cluster, 2).await;
     cluster.replicas_equal(2, "shop", 3, false).await;
-
-    let home = tempfile::tempdir().unwrap();
-    let mut old_cli = tokio::process::Command::new(older_release(OLD));
-    old_cli
-        .args(["function", "list"])
-        .env("HOME", home.path())
-        .env("ORAMA_API_URL", cluster.node(2).url())
-        .env("ORAMA_TOKEN", &stored.shop.credential);
-    let listed = old_cli.output().await.unwrap();
-    let names = String::from_utf8_lossy(&listed.stdout);
-    assert!(names.contains("reader"), "{listed:?}");
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs releases 0.2.9 and 0.2.18; `./check --full` runs it"]
-async fn an_old_cluster_upgrades_through_0_2_18_while_it_serves() {
+#[ignore = "needs older releases; `./check --full` runs it"]
+async fn an_old_cluster_upgrades_through_the_last_release_while_it_serves() {
     let (mut cluster, mut stored) = old_cluster().await;
     for node in 0..3 {
         cluster.stop(node).await;
-        install(&mut cluster, node, &older_release("0.2.18"));
+        install(&mut cluster, node, &older_release(LAST_RELEASE));
         cluster.start_node(node).await;
         stored.verify(&cluster, node).await;
         if node == 1 {
             // One old member is enough to stop the next step, although the other two have a quorum.
             cluster.stop(0).await;
-            install(&mut cluster, 0, &orama_binary());
-            assert_refused(&cluster.try_start_node(0).await.unwrap_err());
-            install(&mut cluster, 0, &older_release("0.2.18"));
-            cluster.start_node(0).await;
+            assert_refused_and_return(&mut cluster, 0, LAST_RELEASE).await;
         }
     }
-    await_versions(&cluster, 0, ["0.2.18"; 3]).await;
+    await_versions(&cluster, 0, [LAST_RELEASE; 3]).await;
     for node in 0..3 {
         cluster.stop(node).await;
         install(&mut cluster, node, &orama_binary());
@@ -207,4 +217,40 @@ async fn an_old_cluster_upgrades_through_0_2_18_while_it_serves() {
         stored.verify(&cluster, node).await;
     }
     cluster.replicas_equal(0, "shop", 3, false).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs older releases; `./check --full` runs it"]
+async fn an_old_worker_stops_the_upgrade_until_it_is_stopped_too() {
+    let (mut cluster, mut stored) = old_cluster().await;
+    let worker = cluster.add_worker().await;
+    for node in 0..3 {
+        cluster.stop(node).await;
+        install(&mut cluster, node, &older_release(LAST_RELEASE));
+        cluster.start_node(node).await;
+    }
+    cluster.stop(0).await;
+    assert_refused_and_return(&mut cluster, 0, LAST_RELEASE).await;
+    let new_worker = cluster.add_worker_later();
+    install(&mut cluster, new_worker, &orama_binary());
+    assert_refused(&cluster.try_start_node(new_worker).await.unwrap_err());
+    stored.verify(&cluster, worker).await;
+
+    // Stopping only the members is no full stop.
+    for node in 0..3 {
+        cluster.stop(node).await;
+        install(&mut cluster, node, &orama_binary());
+    }
+    assert_refused(&cluster.try_start_node(0).await.unwrap_err());
+
+    // The killed worker's record remains, and holds nothing back.
+    cluster.kill(worker);
+    for node in 0..3 {
+        cluster.spawn(node);
+    }
+    for node in 0..3 {
+        cluster.await_ready(node).await;
+    }
+    cluster.start_node(new_worker).await;
+    stored.verify(&cluster, new_worker).await;
 }

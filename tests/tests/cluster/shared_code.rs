@@ -248,20 +248,10 @@ async fn a_worker_compiles_what_no_member_can_supply() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.3.12; `./check --full` runs it"]
-async fn a_worker_beside_a_member_without_shared_code_compiles() {
-    worker_compiles_beside("0.3.12").await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 #[ignore = "needs the last release; `./check --full` runs it"]
 async fn a_worker_takes_no_code_from_the_last_release() {
-    worker_compiles_beside(LAST_RELEASE).await;
-}
-
-async fn worker_compiles_beside(release: &str) {
     let options = Options {
-        program: Some(older_release(release)),
+        program: Some(older_release(LAST_RELEASE)),
         ..Options::default()
     };
     let mut cluster = Cluster::founder(options).await;

@@ -1,9 +1,10 @@
-//! The current binary opens three data directories that `scripts/write-stored-cluster` made with an older release.
+//! The current binary opens three data directories that an older release wrote.
 //!
 //! They hold snapshots and later log entries. `n1` and `n2` were killed, and `n3` had shut down before the last writes.
 
 mod release_0_3_12;
 mod release_0_3_15;
+mod release_0_3_23;
 mod release_0_3_3;
 
 use std::fs;
@@ -14,7 +15,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use orama_tests::clock::Clock;
 use orama_tests::cluster::{Cluster, Convergence, Options};
-use orama_tests::{Acknowledged, Reply, Tenant, eventually};
+use orama_tests::{Acknowledged, Node, Orama, Reply, Tenant, eventually};
 use reqwest::Method;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -32,6 +33,11 @@ struct Stored {
     master_key: String,
     /// The key of the namespace `shop`.
     api_key: String,
+}
+
+/// The further fields of every archive that `scripts/write-stored-cluster` made.
+#[derive(Deserialize)]
+struct StoredShop {
     /// The id of a stored file.
     file: String,
     /// The id of an invocation that is delayed by an hour.
@@ -56,8 +62,17 @@ impl Archive {
         let output = tar.current_dir(&dir).output().unwrap();
         assert!(output.status.success(), "{output:?}");
         let stored: Stored = read_description(&dir);
-        let clock = clock_at(stored.written_at + 2 * 3600);
-        Self { dir, stored, clock }
+        let clock = Clock::default();
+        let archive = Self { dir, stored, clock };
+        archive.set_clock(2 * 3600);
+        archive
+    }
+
+    /// Sets the clock to so many seconds after the archive was written, so that nothing expires as the archive ages.
+    fn set_clock(&self, seconds: i64) {
+        let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
+        let now = i64::try_from(now.as_secs()).unwrap();
+        self.clock.set_ahead(self.stored.written_at + seconds - now);
     }
 
     async fn start_cluster(&self) -> Cluster {
@@ -67,7 +82,9 @@ impl Archive {
             let data_dir = self.dir.path().join(cluster.name(i));
             fs::rename(data_dir, cluster.node(i).data_dir()).unwrap();
             cluster.node_mut(i).reconfigure(|builder| {
-                let builder = builder.env("ORAMA_MASTER_KEY", &self.stored.master_key);
+                let builder = builder
+                    .env("ORAMA_MASTER_KEY", &self.stored.master_key)
+                    .env("ORAMA_EGRESS_ALLOW", "127.0.0.1");
                 self.clock.install(builder.several_data_groups())
             });
         }
@@ -85,19 +102,29 @@ impl Archive {
         cluster.converged(all).await;
         cluster
     }
+
+    /// Verifies the archive's backup, and restores it to a new node. Also returns that node's operator.
+    async fn restore(&self) -> (Node, Orama) {
+        let description: Value = read_description(&self.dir);
+        let backup_key = description["backup_key"].as_str().unwrap();
+        let node = self.clock.install(Node::builder()).start().await;
+        let mut operator = Orama::new()
+            .env("ORAMA_API_URL", node.url())
+            .env("ORAMA_ADMIN_TOKEN", node.admin_token())
+            .env("ORAMA_BACKUP_KEY", backup_key);
+        for (name, value) in self.clock.env() {
+            operator = operator.env(&name, value);
+        }
+        let backup = self.dir.path().join("backup").display().to_string();
+        operator.ok(&["backup", "verify", &backup]).await;
+        operator.ok(&["restore", &backup]).await;
+        (node, operator)
+    }
 }
 
 fn read_description<T: DeserializeOwned>(dir: &TempDir) -> T {
     let text = fs::read(dir.path().join("cluster.json")).unwrap();
     serde_json::from_slice(&text).unwrap()
-}
-
-/// A clock that shows this time now, so that nothing in the archive expires as the archive ages.
-fn clock_at(seconds: i64) -> Clock {
-    let clock = Clock::default();
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    clock.set_ahead(seconds - i64::try_from(now.as_secs()).unwrap());
-    clock
 }
 
 /// Repeats a request while it gets 503 or 504, because leaders move after a start. It must then succeed.
@@ -139,14 +166,15 @@ async fn await_inputs(shop: &Tenant, expected: &[&str]) {
 async fn a_cluster_stored_by_0_2_18_keeps_its_data_and_accepts_writes() {
     let archive = Archive::unpack("0.2.18");
     let cluster = archive.start_cluster().await;
-    check_shop(&cluster, &archive.stored).await;
+    check_shop(&cluster, &archive).await;
 }
 
 /// Checks the data that every archive has, and adds more.
-async fn check_shop(cluster: &Cluster, stored: &Stored) {
+async fn check_shop(cluster: &Cluster, archive: &Archive) {
+    let stored: StoredShop = read_description(&archive.dir);
     let notes = (1..=50).map(|id| json!({"id": id, "text": format!("note {id}")}));
     let notes = Value::from_iter(notes);
-    let client = |i| cluster.node(i).client("shop", &stored.api_key);
+    let client = |i| cluster.node(i).client("shop", &archive.stored.api_key);
     for shop in (0..MEMBERS).map(client) {
         assert_eq!(rows(&shop, "SELECT * FROM notes ORDER BY id").await, notes);
         let file = get(&shop, &format!("/v1/storage/get/{}", stored.file)).await;

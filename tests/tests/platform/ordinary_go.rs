@@ -152,27 +152,6 @@ async fn an_object_with_a_vendored_sdk_sends_requests() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs an older release; `./check --full` builds it"]
-async fn a_deploy_to_an_older_node_warns_of_its_empty_environment() {
-    let node = Node::builder()
-        .binary(older_release("0.3.15"))
-        .start()
-        .await;
-    let orama = Orama::for_tenant(&node.tenant("shop").await);
-    new_project(
-        &orama,
-        "package main\nimport \"os\"\nfunc main() { println(os.Getenv(\"GREETING\")) }",
-    )
-    .await;
-    let output = orama
-        .run(&["function", "deploy", "app"])
-        .await
-        .expect_code(0)
-        .all();
-    assert!(output.contains("they need release 0.3.21"), "{output}");
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn the_sql_driver_passes_its_tests() {
     let orama = Orama::new();
     let project = new_project(&orama, "package main\nfunc main() {}").await;

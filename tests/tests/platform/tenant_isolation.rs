@@ -138,41 +138,6 @@ async fn push_token_belongs_only_to_its_latest_user() {
     assert_eq!(notify("ada").await, ["POST /phone", "POST /watch"]);
 }
 
-/// Release 0.2.3 left the former owner's device in the table.
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.3; `./check --full` runs it"]
-async fn a_push_token_that_an_older_release_gave_to_two_users_keeps_one() {
-    let older = orama_tests::older_release("0.2.3");
-    let options = Options {
-        args: allow_loopback(),
-        program: Some(older),
-        ..Options::default()
-    };
-    let mut cluster = Cluster::start(1, options).await;
-    let shop = cluster.node(0).tenant("shop").await;
-    let ntfy = mock_ntfy(&shop).await;
-    let ada = cluster.node(0).user(&shop, "ada", json!({})).await;
-    let bob = cluster.node(0).user(&shop, "bob", json!({})).await;
-    register(&ada, "phone", "phone").await;
-    register(&bob, "handed-down", "phone").await;
-    cluster.stop(0).await;
-    let node = cluster.node_mut(0);
-    node.reconfigure(|builder| builder.binary(orama_binary()));
-    cluster.start_node(0).await;
-    let shop = cluster.node(0).client_for(&shop);
-    let bob = cluster.node(0).client_for(&bob);
-    assert!(notify(&ntfy, &shop, "ada").await.is_empty());
-    assert_eq!(notify(&ntfy, &shop, "bob").await, ["POST /phone"]);
-    // The first registration after the upgrade creates the index, and removes the stale rows.
-    register(&bob, "watch", "watch").await;
-    let devices = bob.get("/v1/push/devices").await.json();
-    let phone = &devices["devices"][0];
-    assert_eq!(phone["device_id"], "handed-down", "{devices}");
-    let path = format!("/v1/push/devices/{}", phone["id"].as_str().unwrap());
-    bob.call(Method::DELETE, &path, "").await.expect(200);
-    assert!(notify(&ntfy, &shop, "ada").await.is_empty());
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn user_token_cannot_impersonate_its_namespace() {
     let node = Node::start().await;

@@ -328,32 +328,3 @@ async fn websockets_keep_their_version_until_the_canary_ends() {
     post(&shop, "f/abort").await.expect(200);
     assert_eq!(socket.next().await, Err(Some(1012)));
 }
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.14; `./check --full` runs it"]
-async fn a_canary_needs_all_members_and_workers_to_be_upgraded() {
-    let program = Some(orama_tests::older_release("0.2.14"));
-    let mut cluster = Cluster::start(
-        2,
-        Options {
-            program,
-            ..Options::default()
-        },
-    )
-    .await;
-    let shop = cluster.node(0).tenant("shop").await;
-    release(&shop, "1", None).await.expect(200);
-    let worker = cluster.add_worker().await;
-    for upgraded in [0, 1, worker] {
-        cluster.stop(upgraded).await;
-        let node = cluster.node_mut(upgraded);
-        node.reconfigure(|builder| builder.binary(orama_binary()));
-        cluster.start_node(upgraded).await;
-        let reply = release(&cluster.node(upgraded).client_for(&shop), "2", Some(10)).await;
-        if upgraded == worker {
-            reply.expect(200);
-        } else {
-            reply.expect_error(ServiceUnavailable, &["older"]);
-        }
-    }
-}

@@ -98,17 +98,3 @@ async fn the_deploy_that_makes_a_function_private_names_its_public_versions() {
         }
     }
 }
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.18; `./check --full` runs it"]
-async fn a_worker_from_an_older_cli_keeps_its_versions_private() {
-    let node = Node::start().await;
-    let shop = node.tenant("shop").await;
-    shop.deploy(public("1").metadata("private_versions", json!(true)))
-        .await;
-    let script = guests::older_script("0.2.18", "export default () => 2");
-    let worker = Deploy::new("f", &script).public();
-    shop.deploy(worker.metadata("wrangler", json!(true))).await;
-    let reply = node.anonymous(Method::POST, "/v1/invoke/shop/f@1", "");
-    reply.await.expect_error(Unauthorized, &["older versions"]);
-}

@@ -222,57 +222,6 @@ async fn a_request_that_a_worker_runs_for_a_member_keeps_its_method_and_path() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.14; `./check --full` runs it"]
-async fn older_nodes_see_every_record_during_an_upgrade() {
-    let options = Options {
-        program: Some(older_release("0.2.14")),
-        ..Options::default()
-    };
-    let mut cluster = Cluster::start(3, options).await;
-    let shop = cluster.node(0).tenant("shop").await;
-    shop.deploy(Deploy::new("echo", &guests::echo())).await;
-    cluster
-        .node(2)
-        .client_for(&shop)
-        .invoke("echo", "1")
-        .await
-        .expect(200);
-    for node in 0..3 {
-        cluster.stop(node).await;
-        cluster
-            .node_mut(node)
-            .reconfigure(|builder| builder.binary(orama_binary()));
-        cluster.start_node(node).await;
-        if node > 0 {
-            continue;
-        }
-        let [new, old] = [0, 2].map(|at| cluster.node(at).client_for(&shop));
-        // The older nodes would skip a record with `timing`.
-        let id = new.invoke("echo", "2").await.expect(200).request_id();
-        assert_eq!(await_record(&new, "echo", &id).await.timing, None);
-        new.get("/v1/logs?status=5xx").await.expect(503);
-        new.get("/v1/logs?user=ada").await.expect(503);
-        new.get("/v1/logs?slower_than=1s").await.expect(503);
-        new.get("/v1/logs?status=failed,5xx").await.expect(200);
-        for via in [new, old] {
-            until(async || search(&via, "").await == ["-", "-"]).await;
-            until(async || {
-                via.get("/v1/functions?calls=1").await.json()["functions"][0]["calls"]["count"] == 2
-            })
-            .await;
-        }
-    }
-    let clients = [0, 1, 2].map(|at| cluster.node(at).client_for(&shop));
-    for via in &clients {
-        until(async || via.get("/v1/logs?status=5xx").await.status == 200).await;
-    }
-    let reply = clients[0].invoke("echo", "3").await.expect(200);
-    let record = await_record(&clients[2], "echo", &reply.request_id()).await;
-    assert!(record.timing.is_some(), "{record:?}");
-    until(async || search(&clients[2], "").await == ["-", "-", "POST / 200"]).await;
-}
-
-#[tokio::test(flavor = "multi_thread")]
 async fn the_console_leads_from_the_error_rate_to_the_5xx_responses() {
     if !orama_tests::browser::is_permitted() {
         return;

@@ -131,26 +131,3 @@ async fn an_unchanged_asset_is_stored_once() {
         );
     }
 }
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.3.12; `./check --full` runs it"]
-async fn the_prune_of_0_3_12_deletes_no_shared_asset() {
-    let home = tempfile::tempdir().unwrap();
-    let dir = home.path().to_str().unwrap();
-    let node = Node::start().await;
-    deploy_site(&node.tenant("shop").await, "page").await;
-    operator(&node).ok(&["backup", dir]).await;
-    let output = tokio::process::Command::new(older_release("0.3.12"))
-        .env_clear()
-        .env("HOME", node.scratch())
-        .env("ORAMA_BACKUP_KEY", KEY)
-        .args(["backup", "prune", dir, "--keep", "1"])
-        .output()
-        .await
-        .unwrap();
-    assert!(
-        String::from_utf8_lossy(&output.stderr).contains("nothing was deleted"),
-        "{output:?}"
-    );
-    operator(&node).ok(&["backup", "verify", dir]).await;
-}

@@ -1,22 +1,12 @@
-//! Backups move between releases: older CLIs and older nodes insert the rows again.
+//! The last release's CLI backs up and restores this release, whose own CLI reads those backups.
 
-use orama_tests::cluster::{Cluster, Options};
 use orama_tests::sql::Database;
-use orama_tests::{Node, older_release, orama_binary};
+use orama_tests::{LAST_RELEASE, Node, Orama, older_release};
 
-use super::{KEY, numbers, operator, upload};
+use super::{numbers, operator, upload};
 
-async fn older_cli(release: &str, node: &Node, args: &[&str]) {
-    let mut command = tokio::process::Command::new(older_release(release));
-    command
-        .env_clear()
-        .env("HOME", node.scratch())
-        .env("ORAMA_API_URL", node.url());
-    command
-        .env("ORAMA_ADMIN_TOKEN", node.admin_token())
-        .env("ORAMA_BACKUP_KEY", KEY);
-    let output = command.args(args).output().await.unwrap();
-    assert!(output.status.success(), "{output:?}");
+fn last_cli(node: &Node) -> Orama {
+    operator(node).binary(older_release(LAST_RELEASE))
 }
 
 /// Fills a node, and returns the check of a node that it was restored to.
@@ -40,54 +30,18 @@ async fn fill(node: &Node) -> impl AsyncFn(&Node) + use<> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs older releases; `./check --full` runs it"]
-async fn the_backup_of_each_release_verifies_and_restores() {
-    for release in ["0.3.15", "0.3.12", "0.3.3", "0.2.18", "0.2.14", "0.2.9"] {
-        let home = tempfile::tempdir().unwrap();
-        let dir = home.path().to_str().unwrap();
-        let source = Node::builder().binary(older_release(release)).start().await;
-        let check = fill(&source).await;
-        older_cli(release, &source, &["backup", dir]).await;
-        let node = Node::start().await;
-        operator(&node).ok(&["backup", "verify", dir]).await;
-        operator(&node).ok(&["restore", dir]).await;
-        check(&node).await;
-    }
-}
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.3.3; `./check --full` runs it"]
-async fn a_cli_and_a_member_of_0_3_3_restore_a_new_backup() {
-    let home = tempfile::tempdir().unwrap();
-    let dir = home.path().to_str().unwrap();
+#[ignore = "needs the last release; `./check --full` runs it"]
+async fn each_cli_restores_the_backup_of_the_other() {
     let source = Node::start().await;
     let check = fill(&source).await;
-    for _ in 0..2 {
-        operator(&source).ok(&["backup", dir]).await;
+    let clis: [fn(&Node) -> Orama; 2] = [last_cli, operator];
+    for (writer, reader) in [(clis[0], clis[1]), (clis[1], clis[0])] {
+        let home = tempfile::tempdir().unwrap();
+        let dir = home.path().to_str().unwrap();
+        writer(&source).ok(&["backup", dir]).await;
+        let node = Node::start().await;
+        reader(&node).ok(&["backup", "verify", dir]).await;
+        reader(&node).ok(&["restore", dir]).await;
+        check(&node).await;
     }
-    older_cli("0.3.3", &source, &["backup", "prune", dir, "--keep", "1"]).await;
-    let node = Node::start().await;
-    older_cli("0.3.3", &node, &["restore", dir]).await;
-    check(&node).await;
-
-    let options = Options {
-        program: Some(older_release("0.3.3")),
-        ..Options::default()
-    };
-    let mut cluster = Cluster::start(3, options).await;
-    cluster.stop(0).await;
-    cluster
-        .node_mut(0)
-        .reconfigure(|builder| builder.binary(orama_binary()));
-    cluster.start_node(0).await;
-    let output = operator(cluster.node(0))
-        .run(&["restore", dir])
-        .await
-        .expect_code(0);
-    assert!(output.stderr.contains("inserted again"), "{output:?}");
-    for i in 0..3 {
-        check(cluster.node(i)).await;
-        operator(cluster.node(i)).ok(&["backup", dir]).await;
-    }
-    operator(&node).ok(&["backup", "verify", dir]).await;
 }

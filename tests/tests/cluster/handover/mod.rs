@@ -4,9 +4,9 @@
 
 mod data_directory;
 mod last_copy;
+mod last_release;
 mod leaving;
 mod obstacles;
-mod older_release;
 
 use std::path::{Path, PathBuf};
 

@@ -39,7 +39,7 @@ async fn await_field(shop: &Tenant, path: &str, field: &str, value: Value) -> Va
     .await
 }
 
-async fn check_that_the_run_resumes(shop: &Tenant, archive: &Archive) {
+pub(super) async fn check_that_the_run_resumes(shop: &Tenant, archive: &Archive) {
     let run = await_field(shop, "order", "status", "complete".into()).await;
     assert_eq!(run["output"]["item"], "stored order");
     // The older release ran the first step, and this one the second.
@@ -48,7 +48,7 @@ async fn check_that_the_run_resumes(shop: &Tenant, archive: &Archive) {
     assert!(seconds("shippedAt") > archive.stored.written_at, "{run}");
 }
 
-async fn retry_the_exhausted_alarm(shop: &Tenant) {
+pub(super) async fn retry_the_exhausted_alarm(shop: &Tenant) {
     shop.set_secret("REPAIRED", "yes").await;
     let room = await_field(shop, "?name=failing", "hasRung", false.into()).await;
     assert_eq!(room["alarm"], Value::Null);
@@ -69,7 +69,7 @@ async fn retry_the_exhausted_alarm(shop: &Tenant) {
 async fn the_cluster_resumes_its_work_without_a_redeploy() {
     let archive = Archive::unpack("0.3.12");
     let cluster = archive.start_cluster().await;
-    check_shop(&cluster, &archive.stored).await;
+    check_shop(&cluster, &archive).await;
     check_members(&cluster, &archive).await;
     let client = |i| cluster.node(i).client("shop", &archive.stored.api_key);
     for shop in (0..MEMBERS).map(client) {

@@ -27,7 +27,7 @@ async fn await_visit(shop: &Tenant, input: &str) -> Value {
 }
 
 /// Lets the queued events run. Returns the requests of the anonymous caller and of the end user.
-async fn run_queued_visits(shop: &Tenant) -> [Value; 2] {
+pub(super) async fn run_queued_visits(shop: &Tenant) -> [Value; 2] {
     assert_eq!(rows(shop, "SELECT * FROM visits").await, json!([]));
     post(shop, "/v1/functions/visit/enable", json!({})).await;
     assert_eq!(await_visit(shop, "for ada").await, Value::Null);
@@ -37,7 +37,7 @@ async fn run_queued_visits(shop: &Tenant) -> [Value; 2] {
     ]
 }
 
-async fn check_socket_settings(shop: &Tenant) {
+pub(super) async fn check_socket_settings(shop: &Tenant) {
     let mut socket = Socket::open(shop, "visit").await;
     assert_eq!(socket.exchange("stored ping").await, "stored pong");
     socket.send("a frame").await;
@@ -51,7 +51,7 @@ async fn check_socket_settings(shop: &Tenant) {
 async fn the_cluster_runs_queued_calls_with_their_requests() {
     let archive = Archive::unpack("0.3.15");
     let cluster = archive.start_cluster().await;
-    check_shop(&cluster, &archive.stored).await;
+    check_shop(&cluster, &archive).await;
     let client = |i| cluster.node(i).client("shop", &archive.stored.api_key);
     for i in 0..MEMBERS {
         check_credentials(cluster.node(i), &archive).await;

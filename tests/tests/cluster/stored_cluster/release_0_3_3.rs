@@ -16,7 +16,6 @@ use super::{
 /// The further fields of this archive's `cluster.json`.
 #[derive(Deserialize)]
 struct Stored {
-    backup_key: String,
     /// The token of an operator with the scope `read`.
     operator: String,
     revoked_operator: String,
@@ -107,7 +106,7 @@ async fn check_tokens_and_operators(node: &Node, stored: &Stored) {
 async fn the_cluster_keeps_its_data_and_credentials_and_accepts_writes() {
     let archive = Archive::unpack("0.3.3");
     let cluster = archive.start_cluster().await;
-    check_shop(&cluster, &archive.stored).await;
+    check_shop(&cluster, &archive).await;
     deploy_worker(&cluster.node(0).client("shop", &archive.stored.api_key)).await;
     check_members(&cluster, &archive).await;
 }
@@ -138,17 +137,7 @@ async fn the_backup_verifies_and_restores() {
 /// Restores the archive's backup to a new node, and checks the data that needs no Worker.
 pub(super) async fn restore(archive: &Archive) -> Node {
     let stored: Stored = read_description(&archive.dir);
-    let node = archive.clock.install(Node::builder()).start().await;
-    let mut operator = Orama::new()
-        .env("ORAMA_API_URL", node.url())
-        .env("ORAMA_ADMIN_TOKEN", node.admin_token())
-        .env("ORAMA_BACKUP_KEY", &stored.backup_key);
-    for (name, value) in archive.clock.env() {
-        operator = operator.env(&name, value);
-    }
-    let backup = archive.dir.path().join("backup").display().to_string();
-    operator.ok(&["backup", "verify", &backup]).await;
-    operator.ok(&["restore", &backup]).await;
+    let (node, operator) = archive.restore().await;
     operator.ok(&["namespace", "resume", "shop"]).await;
 
     let shop = node.client("shop", &archive.stored.api_key);

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::error::ErrorCode;
 use orama_tests::cluster::{Cluster, Options};
-use orama_tests::{Deploy, Node, PATIENCE, expect_success, guests, older_release, orama_binary};
+use orama_tests::{Deploy, Node, PATIENCE, expect_success, guests};
 
 fn entries(dir: &Path) -> Vec<PathBuf> {
     let entries = fs::read_dir(dir).unwrap();
@@ -88,38 +88,10 @@ async fn the_engine_is_stored_once_and_one_deploy_repairs_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.9; `./check --full` runs it"]
-async fn a_whole_script_runs_after_the_upgrade_and_a_lost_engine_is_fetched() {
-    let options = Options {
-        program: Some(older_release("0.2.9")),
-        ..Options::default()
-    };
-    let mut cluster = Cluster::start(2, options).await;
+async fn a_lost_engine_is_fetched() {
+    let mut cluster = Cluster::start(2, Options::default()).await;
     let shared_parts = |node: &Node| entries(&node.data_dir().join("blobs/shared"));
     let shop = cluster.node(0).tenant("shop").await;
-    let older = guests::older_script("0.2.9", "export default () => 1");
-    shop.deploy(Deploy::new("whole", &older)).await;
-    assert!(!cluster.node(0).data_dir().join("blobs/shared").exists());
-
-    for i in 0..2 {
-        cluster.stop(i).await;
-    }
-    for i in 0..2 {
-        let node = cluster.node_mut(i);
-        node.reconfigure(|builder| builder.binary(orama_binary()));
-        cluster.spawn(i);
-    }
-    for i in 0..2 {
-        cluster.await_ready(i).await;
-    }
-    let upgraded = cluster.wait_until(0, |status| {
-        let older = status.nodes.iter().find(|node| node.version == "0.2.9");
-        older.map(|node| format!("{} is not upgraded", node.name))
-    });
-    upgraded.await;
-    let shop = cluster.node(0).client_for(&shop);
-    // After this write both nodes know of the upgrade.
-    cluster.node(1).tenant("other").await;
     shop.deploy(Deploy::new("split", &script(2))).await;
     assert_eq!(shared_parts(cluster.node(0)).len(), 1);
 
@@ -129,9 +101,7 @@ async fn a_whole_script_runs_after_the_upgrade_and_a_lost_engine_is_fetched() {
     remove_snapshots(cluster.node(1));
     cluster.start_node(1).await;
     let shop = cluster.node(1).client_for(&shop);
-    for (name, output) in [("whole", b"1"), ("split", b"2")] {
-        assert_eq!(expect_success(&shop, name, "").await.0.output(), output);
-    }
+    assert_eq!(expect_success(&shop, "split", "").await.0.output(), b"2");
     // Wait for the engine to be fetched, because the invocation may have been forwarded to the other node.
     let began = Instant::now();
     while !shared.exists() {

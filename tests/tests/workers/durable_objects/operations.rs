@@ -104,39 +104,3 @@ pub(super) async fn upgrade(cluster: &mut Cluster, i: usize) {
     node.reconfigure(|builder| builder.binary(orama_binary()));
     cluster.start_node(i).await;
 }
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.18; `./check --full` runs it"]
-async fn classes_can_be_deployed_once_every_member_is_upgraded() {
-    let options = Options {
-        program: Some(older_release("0.2.18")),
-        ..Options::default()
-    };
-    let mut cluster = Cluster::start(3, options).await;
-    let shop = cluster.node(0).tenant("shop").await;
-    for i in [0, 1] {
-        upgrade(&mut cluster, i).await;
-    }
-    cluster.converged(THREE_NODES).await;
-
-    let output = try_deploy(&shop, 1).await;
-    assert_ne!(output.code, 0, "{output:?}");
-    assert!(output.all().contains("older release"), "{output:?}");
-    // A migration is rejected even with a module that every release can run.
-    let migrations = json!({"history": [{"tag": "v1", "new": ["Counter"]}]});
-    let plain = Deploy::new("plain", &guests::echo()).metadata("class_migrations", migrations);
-    let reply = shop.try_deploy(plain).await;
-    reply.expect_error(ErrorCode::ServiceUnavailable, &["older release"]);
-    assert!(shop.functions().await.is_empty());
-
-    upgrade(&mut cluster, 2).await;
-    eventually(async || {
-        let output = try_deploy(&shop, 1).await;
-        (output.code == 0).then_some(()).ok_or(output.all())
-    })
-    .await;
-    for node in 0..3 {
-        let counter = Object::counter(&cluster.node(node).client_for(&shop), "a");
-        assert_eq!(counter.ok("increment").await, node + 1);
-    }
-}

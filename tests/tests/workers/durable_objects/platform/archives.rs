@@ -115,36 +115,3 @@ async fn an_import_replaces_an_object_with_one_exported_state_or_changes_nothing
     })
     .await;
 }
-
-#[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs an older release; `./check --full` runs it"]
-async fn objects_keep_working_and_archives_wait_for_the_upgrade() {
-    let options = Options {
-        program: Some(older_release("0.3.3")),
-        ..Options::default()
-    };
-    let mut cluster = Cluster::start(3, options).await;
-    // The current engine imports host functions that these members lack.
-    let app = App::create_with(older_release("0.3.15"), cluster.node(0), "shop").await;
-    for node in 0..3 {
-        upgrade(&mut cluster, node).await;
-        cluster.converged(THREE_NODES).await;
-        for name in ["a", "b", "c", "d", "e", "f"] {
-            app.call(name, "write", json!([node])).await;
-            app.call(name, "insertBlobs", json!([3, 1_000_000])).await;
-            app.call(name, "sql", json!(["DROP TABLE blobs"])).await;
-            app.abort(name).await;
-            assert_eq!(app.ask(name, "verify").await, node);
-        }
-        let expected = if node < 2 { 503 } else { 200 };
-        eventually(async || {
-            let status = app
-                .tenant
-                .get(&format!("{CLASS}/object/archive?name=a"))
-                .await
-                .status;
-            (status == expected).then_some(()).ok_or(status.to_string())
-        })
-        .await;
-    }
-}

@@ -1,13 +1,11 @@
-//! Members of release 0.2.18 do not hand over their modules or report on their replicas, so newer members do that.
+//! Members leave a cluster that also has members of the last release.
 
 use orama_tests::cluster::{Cluster, Options};
 use orama_tests::disk_faults::{Area, DiskFaults};
-use orama_tests::{Acknowledged, older_release, orama_binary};
+use orama_tests::{Acknowledged, LAST_RELEASE, older_release, orama_binary};
 use serde_json::json;
 
 use super::THREE_NODES;
-
-const OLDER: &str = "0.2.18";
 
 fn use_this_release(cluster: &mut Cluster, i: usize) {
     let node = cluster.node_mut(i);
@@ -15,11 +13,11 @@ fn use_this_release(cluster: &mut Cluster, i: usize) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.18; `./check --full` runs it"]
+#[ignore = "needs the last release; `./check --full` runs it"]
 async fn an_older_member_leaves_newer_members_all_of_its_data() {
     let faults = DiskFaults::default();
     let options = Options {
-        program: Some(older_release(OLDER)),
+        program: Some(older_release(LAST_RELEASE)),
         ..faults.options(1)
     };
     let mut cluster = Cluster::founder(options).await;
@@ -36,7 +34,7 @@ async fn an_older_member_leaves_newer_members_all_of_its_data() {
         cluster.start_node(new).await;
     }
     cluster.converged(THREE_NODES).await;
-    // The leader of the metadata decides when a member has left, and an older leader waits for nothing.
+    // The leader of the metadata decides when a member has left.
     cluster.make_leader(1, 0, 1).await;
 
     cluster.begin_leave(1, 0);
@@ -53,10 +51,10 @@ async fn an_older_member_leaves_newer_members_all_of_its_data() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-#[ignore = "needs release 0.2.18; `./check --full` runs it"]
+#[ignore = "needs the last release; `./check --full` runs it"]
 async fn either_release_leads_a_mixed_cluster_and_a_dead_older_member_is_removed() {
     let options = Options {
-        program: Some(older_release(OLDER)),
+        program: Some(older_release(LAST_RELEASE)),
         env: vec![("ORAMA_DATA_GROUPS".into(), "1".into())],
         ..Options::default()
     };
