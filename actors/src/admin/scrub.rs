@@ -32,11 +32,10 @@ impl Admin {
             let message = "deleted Durable Objects are still being removed: run the scrub again";
             return Err(ApiError::new(ErrorCode::Conflict, message));
         }
-        let cluster = self.cluster.clone();
+        let data = self.cluster.data().clone();
         let request_id = request_id.clone();
         // A scrub has two steps. A separate task completes both even if the client disconnects.
-        let scrub =
-            tokio::spawn(async move { cluster.scrub(&database, &request_id, deadline).await });
+        let scrub = tokio::spawn(async move { data.scrub(&database, &request_id, deadline).await });
         match scrub.await.map_err(|_| internal())? {
             Ok(SqlOutcome::Committed(_)) => Ok(self.cluster.erasure().deadline()),
             Ok(SqlOutcome::RolledBack { error, .. }) => Err(api_error(&error)),

@@ -32,8 +32,10 @@ fn no_op() -> io::Result<Vec<u8>> {
 }
 
 impl DataGroups {
-    /// Proposes a scrub, and then has the replicas erase their logs and snapshots.
-    pub(crate) async fn scrub(
+    /// Rewrites a database on every replica without its deleted rows, and then has the replicas erase its history, their
+    /// logs and their snapshots. After an error, the caller must retry.
+    #[orama_proto::boxed_future]
+    pub async fn scrub(
         &self,
         database: &DatabaseId,
         request_id: &RequestId,

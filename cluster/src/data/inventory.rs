@@ -4,12 +4,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
 
 use orama_proto::sql::DatabaseId;
-use orama_proto::{GroupId, NodeId, Timestamp};
+use orama_proto::{GroupId, Timestamp};
 use orama_raft::QueueKey;
 use serde::{Deserialize, Serialize};
 
 use super::DataGroups;
-use super::wire::{self, Request, Response};
 
 /// The contents of a replica. Members exchange it, so its fields and their order are a wire format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -94,25 +93,5 @@ impl DataGroups {
         replica
             .map(|replica| replica.machine.fences().0)
             .unwrap_or_default()
-    }
-
-    /// The contents of a replica on a release before 0.2.19, which tells only its fenced databases. `None` if it does
-    /// not respond.
-    pub(crate) async fn inventory_of_older(
-        &self,
-        node: NodeId,
-        group: GroupId,
-        deadline: Instant,
-    ) -> Option<Inventory> {
-        let body = wire::encode(&Request::Databases { group }).ok()?;
-        let Response::Databases(databases) = self.call_node(node, body, deadline).await.ok()?
-        else {
-            return None;
-        };
-        let fenced = databases.into_iter().filter(|it| it.fenced.is_some());
-        Some(Inventory {
-            fenced: fenced.map(|it| it.database).collect(),
-            ..Inventory::default()
-        })
     }
 }

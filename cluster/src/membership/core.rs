@@ -9,7 +9,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use orama_proto::command::{MetaCommand, MetaResponse};
-use orama_proto::topology::{Member, NodeState, Placement, Release, Topology};
+use orama_proto::topology::{Member, NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId, RequestId, limits};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -173,18 +173,6 @@ impl Core {
     pub(super) fn linked_others(&self, topology: &Topology) -> Vec<NodeId> {
         let linked = self.linked(topology).into_iter();
         linked.filter(|node| *node != self.node).collect()
-    }
-
-    /// The other reachable members that run at least this release.
-    pub(super) fn linked_with(&self, topology: &Topology, release: Release) -> Vec<NodeId> {
-        let mut linked = self.linked_others(topology);
-        linked.retain(|node| {
-            topology
-                .nodes
-                .get(node)
-                .is_some_and(|it| it.release() >= release)
-        });
-        linked
     }
 
     /// Whether this node still waits for a reachable member to confirm that its data directory is current.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use orama_proto::NodeId;
-use orama_proto::topology::{Release, Topology};
+use orama_proto::topology::Topology;
 use serde::{Deserialize, Serialize};
 
 use super::core::Core;
@@ -45,7 +45,6 @@ pub(super) async fn gather(
     let calls = topology
         .all_nodes()
         .filter(|node| node.id != core.node && linked.contains(&node.id))
-        .filter(|node| node.release() >= Release::CHECKED_COPIES)
         .map(|node| async move {
             match core.call(node.id, &Request::Damage, within).await {
                 Ok(Response::Damage(report)) => Some((node.id, report)),

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use orama_proto::topology::{Release, Topology};
+use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
 use tokio::task::spawn_blocking;
 
@@ -87,7 +87,7 @@ async fn stop_if_diverged(core: &Arc<Core>) -> bool {
     if let Err(error) = marked.unwrap_or_else(|panic| Err(panic.into())) {
         tracing::error!(%error, "cannot mark the data directory as diverged; the next start compares it again");
     }
-    let members = core.linked_with(&core.meta.topology(), Release::RESTORED_MACHINES);
+    let members = core.linked_others(&core.meta.topology());
     core.call_all(&members, &Request::Diverged, REPORT_TIMEOUT)
         .await;
     core.expel(divergence_marker::ADVICE);
@@ -122,7 +122,7 @@ pub(super) fn known(core: &Core) -> Vec<String> {
 
 /// The names that any reachable member knows. Workers, and members that were down or joined later, were not told.
 pub(super) async fn gather(core: &Core, within: Duration) -> Vec<String> {
-    let members = core.linked_with(&core.meta.topology(), Release::DIVERGENCE_REPORTS);
+    let members = core.linked_others(&core.meta.topology());
     let mut names = BTreeSet::from_iter(known(core));
     for response in core
         .call_all(&members, &Request::DivergedMembers, within)

@@ -11,15 +11,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope};
-use orama_proto::sql::{DatabaseId, SqlOutcome};
-use orama_proto::topology::{Release, Topology};
-use orama_proto::{GroupId, Namespace, NodeId, RequestId, Timestamp, boxed_future, record};
-use orama_sql::disk::BULK_RESERVED_BYTES;
+use orama_proto::sql::DatabaseId;
+use orama_proto::topology::Topology;
+use orama_proto::{GroupId, Namespace, NodeId, RequestId, Timestamp, record};
 
 use super::core::Core;
 use super::wire::{Request, Response};
-use super::{Cluster, health};
-use crate::data::DataError;
 use crate::data_dir::write_atomically;
 use crate::erasure::Deletions;
 
@@ -28,8 +25,6 @@ const CHECK_INTERVAL_MIN: Duration = Duration::from_millis(100);
 const CHECK_INTERVAL_MAX: Duration = Duration::from_secs(60);
 /// The longest pause between the two snapshots of a pass, and before a retry.
 const PAUSE_MAX: Duration = Duration::from_secs(300);
-/// How long replicas may take to report their sizes and free space before a scrub.
-const SPACE_TIMEOUT: Duration = Duration::from_secs(3);
 /// The minimum timeout of a step, which normally gets a quarter of the erasure deadline.
 const STEP_TIMEOUT_MIN: Duration = Duration::from_secs(30);
 /// A replica counts as up to date if its last leader contact and its lag are within these two limits.
@@ -107,7 +102,7 @@ fn save(dir: &Path, erased: &BTreeMap<GroupId, Deletions>) -> io::Result<()> {
     write_atomically(dir, FILE, &lines.collect::<Vec<_>>().concat())
 }
 
-/// A metadata command that every release reads and that changes nothing, since no key has an empty id.
+/// A metadata command that changes nothing, since no key has an empty id.
 fn no_op() -> io::Result<Vec<u8>> {
     let envelope = MetaEnvelope {
         request_id: RequestId::from("erasure"),
@@ -271,39 +266,6 @@ impl Eraser {
     fn step_deadline(&self) -> Instant {
         let quarter = self.core.erasure.deadline() / 4;
         Instant::now() + quarter.clamp(STEP_TIMEOUT_MIN, 60 * CHECK_INTERVAL_MAX)
-    }
-}
-
-impl Cluster {
-    /// Rewrites a database on every replica without its deleted rows, and discards its history. After an error, the
-    /// caller must retry.
-    #[boxed_future]
-    pub async fn scrub(
-        &self,
-        database: &DatabaseId,
-        request_id: &RequestId,
-        deadline: Instant,
-    ) -> Result<SqlOutcome, DataError> {
-        let data = &self.core.data;
-        // Since this release, the replicas check their own space.
-        if self.core.meta.topology().members_support(Release::HANDOVER) {
-            return data.scrub(database, request_id, deadline).await;
-        }
-        let group = data.group_of(database)?;
-        let (copies, healths) = tokio::join!(
-            data.databases(group, SPACE_TIMEOUT),
-            health::gather(&self.core, SPACE_TIMEOUT)
-        );
-        // Check the free space first: a scrub briefly needs two extra copies on every replica, and a full disk would
-        // stop the group on an older release.
-        for copy in copies?.iter().filter(|it| it.database == *database) {
-            let needed = copy.bytes.saturating_mul(3);
-            let free = healths.get(&copy.node).and_then(|it| it.free_bytes);
-            if free.is_some_and(|free| free.saturating_sub(BULK_RESERVED_BYTES) < needed) {
-                return Err(DataError::Full(group));
-            }
-        }
-        data.scrub(database, request_id, deadline).await
     }
 }
 

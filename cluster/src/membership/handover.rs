@@ -1,8 +1,8 @@
 //! Hands over a leaving member's data, says what it waits for, and finds what depends on a member.
 //!
 //! A leaving member runs the handover of its [`NodeData`], because only it knows which files it lacks. The leader of
-//! `meta` runs it too, because the member may have a full disk and stale metadata, or a release before 0.2.19. Replicas
-//! are handed over by their groups' leaders (`replicas.rs`).
+//! `meta` runs it too, because the member may have a full disk and stale metadata. Replicas are handed over by
+//! their groups' leaders (`replicas.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_proto::api::ReplicaDefect;
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::{Member, NodeState, Release, Topology};
+use orama_proto::topology::{Member, NodeState, Topology};
 use orama_proto::{GroupId, NodeId};
 use orama_raft::GroupView;
 use parking_lot::Mutex;
@@ -80,10 +80,6 @@ impl Handovers {
     }
 }
 
-fn runs_own_handover(member: &Member) -> bool {
-    Release::from_version(&member.version) >= Release::HANDOVER
-}
-
 /// Runs as long as the node.
 pub(super) async fn run(core: Arc<Core>) {
     loop {
@@ -110,17 +106,12 @@ pub(super) async fn may_remove(core: &Core, topology: &Topology, node: NodeId) -
         return true;
     }
     let check = async {
-        let is_older = topology
-            .nodes
-            .get(&node)
-            .is_some_and(|it| !runs_own_handover(it));
         if node == core.node {
             return core.handovers.is_complete(node).await;
         }
         match core.call(node, &Request::Needed, FINAL_CHECK_TIMEOUT).await {
-            // An older release checks only its files.
-            Ok(Response::Done) => !is_older || core.handovers.is_complete(node).await,
-            Ok(Response::RetryLater(_)) => !is_older && core.handovers.is_complete(node).await,
+            Ok(Response::Done) => true,
+            Ok(Response::RetryLater(_)) => core.handovers.is_complete(node).await,
             _ => false,
         }
     };
@@ -141,7 +132,7 @@ pub(super) async fn gather(
     {
         return BTreeMap::new();
     }
-    let others = core.linked_with(topology, Release::HANDOVER);
+    let others = core.linked_others(topology);
     let responses = core.call_all(&others, &Request::Handovers, within).await;
     let mut reports = vec![(core.node, core.handovers.waiting())];
     for (from, response) in others.into_iter().zip(responses) {

@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use futures::future::join_all;
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::{NodeState, Release, Topology};
+use orama_proto::topology::{NodeState, Topology};
 use orama_proto::{GroupId, NodeId, Timestamp};
 
 use super::core::Core;
@@ -76,7 +76,7 @@ pub(super) async fn own(core: &Core) -> BTreeMap<GroupId, HistoryStarts> {
 
 /// Asks all members. Each group has an entry, with the replicas of its placement.
 pub(super) async fn gather(core: &Core, topology: &Topology) -> BTreeMap<GroupId, GroupHistories> {
-    let others = core.linked_with(topology, Release::CHECKED_COPIES);
+    let others = core.linked_others(topology);
     let (own, responses) = tokio::join!(
         own(core),
         core.call_all(&others, &Request::Histories, SURVEY_TIMEOUT)

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::sql::SqlRules;
-use orama_proto::topology::{ClusterId, Member, NodeState, Release, Topology};
+use orama_proto::topology::{ClusterId, Member, NodeState, Topology};
 use orama_proto::{GroupId, NodeId, Timestamp, limits};
 
 use super::ClusterError;
@@ -91,9 +91,6 @@ async fn check_and_admit(core: &Core, from: NodeId, member: Member, pristine: bo
             "version {} is not compatible with version {}",
             member.version, core.options.version
         ));
-    }
-    if let Some(why) = added_groups_rejection(&topology, &member) {
-        return Response::Rejected(why);
     }
     // Reject a binary with older SQL rules, because it may be unable to apply the data groups' logs. This does not
     // matter before the groups are placed, because there are no logs yet.
@@ -232,17 +229,6 @@ pub(super) fn joined_response(core: &Core) -> Response {
         member.addresses.truncate(limits::ADDRESSES_PER_MEMBER);
     }
     Response::Joined { cluster, members }
-}
-
-/// Why a node is too old for a cluster that has gained data groups.
-pub(super) fn added_groups_rejection(topology: &Topology, node: &Member) -> Option<String> {
-    let is_old = Release::from_version(&node.version) < Release::ADDED_GROUPS;
-    (is_old && topology.added_groups.is_some()).then(|| {
-        format!(
-            "the cluster has added data groups, which version {} does not support",
-            node.version
-        )
-    })
 }
 
 /// Sends join requests until a leader accepts. Returns the cluster's id.

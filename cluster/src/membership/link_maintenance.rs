@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::command::{MetaCommand, MetaRejection};
-use orama_proto::topology::Release;
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
 use tokio::sync::watch;
@@ -53,9 +52,6 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         let topology = core.meta.topology();
         core.watch_membership(&topology);
         core.record_contact(&topology);
-        let is_upgraded =
-            topology.knows(core.node) && topology.members_support(Release::COMMIT_IN_RESPONSES);
-        core.groups.set_commit_in_responses(is_upgraded);
         // Copies of other nodes reject this one too, but then its own peers still have links to it.
         let rejected_at = mesh.rejected_as_duplicate_at();
         if rejected_at.is_some_and(|at| at.elapsed() < REJECTION_TTL)

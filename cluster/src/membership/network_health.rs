@@ -9,7 +9,7 @@ use orama_mesh::{LinkState, LinkStates, Mesh};
 use orama_proto::NodeId;
 use orama_proto::api::NetworkProblems;
 use orama_proto::limits::CLOCK_SKEW_MAX_MS;
-use orama_proto::topology::{NodeState, Release, Topology};
+use orama_proto::topology::{NodeState, Topology};
 
 use super::core::Core;
 use super::wire::{Request, Response};
@@ -136,11 +136,10 @@ pub(super) async fn problems(
     let mut nodes = Vec::from_iter(topology.all_nodes());
     nodes.sort_by_key(|node| &node.name);
     let responses = nodes.iter().map(|node| async {
-        match node.id {
-            id if id == core.node => Some(own(core, mesh)),
-            _ if Release::from_version(&node.version) < Release::LINK_HEALTH => None,
-            id => core.call(id, &Request::Network, within).await.ok(),
+        if node.id == core.node {
+            return Some(own(core, mesh));
         }
+        core.call(node.id, &Request::Network, within).await.ok()
     });
     let responses = futures::future::join_all(responses).await;
     let mut views = Links(BTreeMap::new());

@@ -71,7 +71,7 @@ async fn abandon(
         replaces: Some(member.id),
     };
     match core.meta.propose(request_id, command).await {
-        // A leader of a release before 0.2.19 has removed it already.
+        // It may have been removed meanwhile.
         Ok(_) | Err(ProposeError::Rejected(MetaRejection::Missing { .. })) => Ok(()),
         Err(error) => Err(operation_error(error)),
     }

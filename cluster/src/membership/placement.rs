@@ -11,7 +11,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use orama_proto::topology::{NodeState, Placement, Release, Topology};
+use orama_proto::topology::{NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId};
 
 use super::histories::GroupHistories;
@@ -115,7 +115,7 @@ impl ClusterView<'_> {
 
     fn grow(&self) -> Option<Action> {
         let topology = self.topology;
-        if topology.groups.is_empty() || !topology.all_nodes_support(Release::ADDED_GROUPS) {
+        if topology.groups.is_empty() {
             return None;
         }
         let members = topology.nodes.keys().filter(|n| self.eligible(**n)).count();

@@ -5,12 +5,11 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use orama_proto::api::ReplicaDefect;
-use orama_proto::topology::{Release, Topology};
+use orama_proto::topology::Topology;
 use orama_proto::{GroupId, NodeId};
 use orama_raft::{Group, GroupView, QueueKey};
 
 use super::core::Core;
-use super::quorum::MAX_LAG;
 use super::replicas;
 use super::survey::{Progress, ReplicaReport, Survey};
 use super::wire::{Request, Response};
@@ -146,24 +145,16 @@ pub(super) async fn survey_all(
             groups_of.entry(*node).or_default().push(*id);
         }
     }
-    let current = core.linked_with(&topology, Release::HANDOVER);
     // Half of the time is left for the call itself.
     let patience = within / 2;
-    let requests = groups_of.into_iter().map(|(node, groups)| {
-        let is_current = current.contains(&node);
-        async move {
-            let reports = if node == core.node {
-                own(core, &groups, patience).await
-            } else if is_current {
-                let request = Request::Replicas { groups, patience };
-                match core.call(node, &request, within).await {
-                    Ok(Response::Replicas(reports)) => reports,
-                    _ => Vec::new(),
-                }
-            } else {
-                of_older(core, node, views, within).await
-            };
-            (node, reports)
+    let requests = groups_of.into_iter().map(|(node, groups)| async move {
+        if node == core.node {
+            return (node, own(core, &groups, patience).await);
+        }
+        let request = Request::Replicas { groups, patience };
+        match core.call(node, &request, within).await {
+            Ok(Response::Replicas(reports)) => (node, reports),
+            _ => (node, Vec::new()),
         }
     });
     let mut reports = BTreeMap::<GroupId, BTreeMap<NodeId, ReplicaReport>>::new();
@@ -177,44 +168,4 @@ pub(super) async fn survey_all(
         (*id, Survey::new(&members(core, &topology, view), reports))
     });
     surveys.collect()
-}
-
-/// Derives the reports of a release before 0.2.19 from its views and its lists of databases.
-async fn of_older(
-    core: &Core,
-    node: NodeId,
-    views: &BTreeMap<GroupId, GroupView>,
-    within: Duration,
-) -> Vec<(GroupId, ReplicaReport)> {
-    let deadline = Instant::now() + within;
-    let Ok(Response::Views(own_views)) = core.call(node, &Request::Views, within).await else {
-        return Vec::new();
-    };
-    let reports = own_views.into_iter().filter_map(|(id, own)| {
-        let view = views.get(&id)?;
-        let progress = if own.stopped {
-            Progress::Stopped
-        } else if own.applied.saturating_add(MAX_LAG) >= view.applied {
-            Progress::Applied
-        } else {
-            Progress::Behind
-        };
-        let is_member = view.voters.contains(&node) || view.learners.contains(&node);
-        is_member.then_some(async move {
-            let mut report = ReplicaReport::new(progress);
-            report.is_leader = own.leader == Some(node) && !own.stopped;
-            report.applied = own.applied;
-            // It does not tell which restore copies it has, so none is waited for.
-            report.snapshot = own.applied;
-            if id != GroupId::META {
-                match core.data.inventory_of_older(node, id, deadline).await {
-                    Some(inventory) => report.inventory = inventory,
-                    None if own.stopped => {}
-                    None => report.progress = Progress::Behind,
-                }
-            }
-            (id, report)
-        })
-    });
-    join_all(reports).await
 }

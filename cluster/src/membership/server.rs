@@ -138,9 +138,7 @@ impl MembershipServer {
                 tokio::spawn(work).await.map_err(|e| e.to_string())
             }
             (Request::Views, Some(core)) => Ok(Response::Views(status::local_views(&core))),
-            (Request::Progress, Some(core)) => {
-                Ok(Response::Progress(progress::report_for(&core, from)))
-            }
+            (Request::Progress, Some(core)) => Ok(Response::Progress(progress::own(&core))),
             (Request::Diverged, Some(core)) => {
                 diverged::record(&core, from);
                 Ok(Response::Done)

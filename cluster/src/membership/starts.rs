@@ -26,7 +26,7 @@ use crate::data_dir::write_atomically;
 /// The file in the data directory: a line for each node, with its id, the number of its start, and the
 /// start's mark. This node's own line is the first.
 const NAME: &str = "starts";
-/// A line with this id repeats this node's start while that is not confirmed. Older releases take it for another node's.
+/// A line with this id repeats this node's start while that is not confirmed.
 const UNCONFIRMED: NodeId = NodeId(0);
 
 /// One start of a node.

@@ -48,7 +48,7 @@ pub(super) enum Phase {
     Joining,
     /// The node belongs to this cluster.
     Member(ClusterId),
-    /// The node looks for a cluster and does not help to form one. Since release 0.2.8.
+    /// The node looks for a cluster and does not help to form one.
     OnlyJoins,
 }
 
@@ -85,21 +85,21 @@ pub(super) enum Request {
     /// Requests the node's free disk space and time.
     Health,
     /// Announces the caller's current start. The response is `Rejected` if a later start is known, which means that the
-    /// caller's data directory is an older copy. This and the next two requests exist since release 0.2.6.
+    /// caller's data directory is an older copy.
     Started(Start),
     /// Requests the hash of the metadata at this log index.
     MetadataHash { after: u64 },
     /// Announces the caller's shutdown, so that its closing links are not treated as a fault.
     Stopping,
-    /// Requests to join as a worker. Since release 0.2.8.
+    /// Requests to join as a worker.
     Work { worker: Member },
-    /// Requests the node's zone and machine. Since release 0.2.9.
+    /// Requests the node's zone and machine.
     Location,
-    /// Requests the node's stores that are past the erasure deadline. Since release 0.2.14.
+    /// Requests the node's stores that are past the erasure deadline.
     ErasureOverdue,
-    /// Requests the node's view of its links, and its Raft timing. Since release 0.2.17.
+    /// Requests the node's view of its links, and its Raft timing.
     Network,
-    /// Requests reports on the node's replicas of these groups. This and the next two requests exist since release 0.2.19.
+    /// Requests reports on the node's replicas of these groups.
     Replicas {
         groups: Vec<GroupId>,
         /// How long a replica may wait for entries that it lacks.
@@ -109,15 +109,15 @@ pub(super) enum Request {
     Handovers,
     /// Requests a snapshot of the node's replica that includes this entry. It is taken in the background.
     Snapshot { group: GroupId, through: u64 },
-    /// Requests whether the node makes progress. Since release 0.3.5.
+    /// Requests whether the node makes progress.
     Progress,
-    /// Requests how far back the node's replicas can restore their databases. Since release 0.3.13.
+    /// Requests how far back the node's replicas can restore their databases.
     Histories,
-    /// Requests the damaged and lost data that the node knows of. Since release 0.3.13.
+    /// Requests the damaged and lost data that the node knows of.
     Damage,
-    /// Announces that the caller stops, because a group has lost entries that it has committed. Since release 0.3.18.
+    /// Announces that the caller stops, because a group has lost entries that it has committed.
     Diverged,
-    /// Requests the names of the nodes that have announced that to this member. Since release 0.3.23.
+    /// Requests the names of the nodes that have announced that to this member.
     DivergedMembers,
 }
 

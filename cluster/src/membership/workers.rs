@@ -68,7 +68,7 @@ fn rejection_reason(topology: &Topology, from: NodeId, worker: &Member) -> Optio
             worker.version, oldest.version
         ));
     }
-    join::added_groups_rejection(topology, worker)
+    None
 }
 
 /// Runs on a worker, and joins again after the leader has removed it.
@@ -99,14 +99,7 @@ pub(super) async fn remove_unreachable(core: &Core, topology: &Topology) -> bool
     let workers = topology.workers.keys().copied();
     let silent =
         workers.filter(|n| !linked.contains(n) && core.unreachable_for(*n) >= REMOVE_AFTER);
-    let removed = silent.map(|node| {
-        let command = if topology.all_nodes_support(Release::SHARED_CODE) {
-            MetaCommand::RemoveSilentWorker { node }
-        } else {
-            MetaCommand::RemoveWorker { node }
-        };
-        remove(core, node, command)
-    });
+    let removed = silent.map(|node| remove(core, node, MetaCommand::RemoveSilentWorker { node }));
     futures::future::join_all(removed).await.contains(&true)
 }
 
@@ -160,12 +153,12 @@ mod tests {
             let rejection = rejection_reason(&members(versions), NodeId(9), &node(9, worker));
             rejection.is_some()
         };
-        assert!(rejected(["0.2.18", "0.2.18"], "0.2.14"));
-        assert!(rejected(["0.2.18", "0.2.18"], "0.4.0"));
-        assert!(!rejected(["0.2.14", "0.3.0"], "0.2.14"));
-        assert!(!rejected(["0.2.14", "0.2.14"], "0.3.0"));
+        assert!(rejected(["0.4.0", "0.4.0"], "0.3.23"));
+        assert!(rejected(["0.3.23", "0.3.23"], "0.5.0"));
+        assert!(!rejected(["0.3.23", "0.4.0"], "0.3.23"));
+        assert!(!rejected(["0.3.23", "0.3.23"], "0.4.0"));
         // The record of a dead member decides nothing.
-        assert!(!rejected(["0.1.0", "0.3.0"], "0.3.0"));
-        assert!(rejected(["0.2.9", "0.3.0"], "0.2.18"));
+        assert!(!rejected(["0.1.0", "0.4.0"], "0.4.0"));
+        assert!(rejected(["0.3.15", "0.4.0"], "0.3.23"));
     }
 }

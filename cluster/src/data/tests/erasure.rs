@@ -78,7 +78,10 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
     }
     // An earlier erasure puts all markers into both snapshots.
     delete(&one, &namespace(&all, "first").await).await;
-    one.scrub(&surviving, &rid(), soon(60)).await.unwrap();
+    one.data()
+        .scrub(&surviving, &rid(), soon(60))
+        .await
+        .unwrap();
     let has_marker = |site: &TestNode, dir: &str, marker| {
         !files_with(&site.dir.path().join(dir), &[marker]).is_empty()
     };
@@ -115,7 +118,10 @@ async fn deleted_data_is_erased_from_an_idle_cluster_and_from_a_node_that_was_do
         &format!("DELETE FROM t WHERE a = '{SCRUBBED_ROW}'"),
     )
     .await;
-    one.scrub(&surviving, &rid(), soon(60)).await.unwrap();
+    one.data()
+        .scrub(&surviving, &rid(), soon(60))
+        .await
+        .unwrap();
     delete(&one, &deleted).await;
     let markers = [DELETED_ROW, DELETED_SECRET, SCRUBBED_ROW];
     wait_until_erased(a, &markers).await;

@@ -277,21 +277,11 @@ proptest! {
 }
 
 #[test]
-fn a_large_cluster_gets_a_group_for_each_member_once_all_are_upgraded() {
+fn a_large_cluster_gets_a_group_for_each_member() {
     let mut world = World::new(3, 4);
     world.settle();
     for n in 4..=12 {
         world.join(n);
-        world.settle();
-        assert_eq!(
-            world.topology.open_groups(),
-            if n <= 7 { 4 } else { n as u32 - 1 }
-        );
-        world
-            .topology
-            .nodes
-            .values_mut()
-            .for_each(|m| m.version = "0.2.17".into());
         world.settle();
         assert_eq!(
             world.topology.open_groups(),

@@ -16,9 +16,9 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use orama_mesh::Lane;
+use orama_proto::NodeId;
 use orama_proto::api::NodeFault;
-use orama_proto::topology::{Member, Release, Topology};
-use orama_proto::{GroupId, NodeId};
+use orama_proto::topology::Topology;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
@@ -152,48 +152,22 @@ pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> 
 }
 
 /// The response to [`Request::Progress`].
-pub(super) fn report_for(core: &Core, caller: NodeId) -> ProgressReport {
-    let mut report = own(core);
-    // An older release cannot decode this cause.
-    report.cause.take_if(|cause| {
-        *cause == Cause::WrongClock
-            && !core
-                .meta
-                .topology()
-                .node_supports(caller, Release::RESTORED_MACHINES)
-    });
-    report
-}
-
-fn own(core: &Core) -> ProgressReport {
+pub(super) fn own(core: &Core) -> ProgressReport {
     ProgressReport {
         applied: core.meta_group.applied_index(),
         ..*core.progress.report.lock()
     }
 }
 
-/// An older release counts as healthy, and only tells its applied index.
-async fn ask(core: &Core, node: &Member, within: Duration) -> Option<ProgressReport> {
-    if node.id == core.node {
+async fn ask(core: &Core, node: NodeId, within: Duration) -> Option<ProgressReport> {
+    if node == core.node {
         return Some(own(core));
     }
-    let mesh = core.mesh.as_ref().filter(|mesh| mesh.linked(node.id))?;
-    let request = if node.release() >= Release::PROGRESS {
-        Request::Progress
-    } else {
-        Request::Views
-    };
+    let mesh = core.mesh.as_ref().filter(|mesh| mesh.linked(node))?;
     let deadline = Instant::now() + within;
-    let response = RPC.call_on(Lane::Heartbeat, mesh, node.id, &request, deadline);
+    let response = RPC.call_on(Lane::Heartbeat, mesh, node, &Request::Progress, deadline);
     match response.await.ok()? {
         Response::Progress(report) => Some(report),
-        Response::Views(views) => {
-            let (_, meta) = views.iter().find(|(group, _)| *group == GroupId::META)?;
-            Some(ProgressReport {
-                applied: meta.applied,
-                ..ProgressReport::default()
-            })
-        }
         _ => None,
     }
 }
@@ -208,7 +182,7 @@ async fn poll_members(core: Arc<Core>, reports: Reports) {
             let reports = Arc::clone(&reports);
             let member = member.clone();
             calls.spawn(async move {
-                if let Some(report) = ask(&core, &member, REPORT_TTL).await {
+                if let Some(report) = ask(&core, member.id, REPORT_TTL).await {
                     reports.lock().insert(member.id, (Instant::now(), report));
                 }
             });
@@ -225,7 +199,7 @@ pub(super) async fn gather(
     within: Duration,
 ) -> BTreeMap<NodeId, NodeFault> {
     let faults = topology.all_nodes().map(|node| async move {
-        let report = ask(core, node, within).await?;
+        let report = ask(core, node.id, within).await?;
         let cause = report.cause?;
         let fault = NodeFault {
             cause: cause.label().to_owned(),

@@ -29,7 +29,6 @@ pub(in crate::membership) enum Cause {
     DirectoryMissing,
     MetadataBehind,
     SecondCluster,
-    /// Since release 0.3.18.
     WrongClock,
 }
 
