@@ -2,6 +2,7 @@
 
 use std::time::{Duration, Instant};
 
+use orama_proto::backoff::Backoff;
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::sql::SqlRules;
 use orama_proto::topology::{ClusterId, Member, NodeState, Topology};
@@ -239,7 +240,7 @@ pub(super) async fn request(
 ) -> Result<ClusterId, ClusterError> {
     let mut changes = mesh.changes();
     let mut leader_hint: Option<NodeId> = None;
-    let mut backoff = Duration::from_millis(50);
+    let mut backoff = Backoff::new(Duration::from_millis(50), Duration::from_secs(1));
     let mut logged_at: Option<Instant> = None;
     loop {
         let peers = mesh.peers();
@@ -288,8 +289,7 @@ pub(super) async fn request(
             logged_at = Some(Instant::now());
             tracing::info!(why, "waiting to join the cluster");
         }
-        tokio::time::sleep(backoff).await;
-        backoff = (backoff * 2).min(Duration::from_secs(1));
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 

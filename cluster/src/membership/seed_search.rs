@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
+use orama_proto::backoff::Backoff;
 use orama_proto::{ClusterId, NodeId};
 use parking_lot::Mutex;
 use tokio::sync::watch;
@@ -16,8 +17,9 @@ use orama_mesh::{DialError, Mesh, Peer};
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Addresses that are tried at the same time.
 const CONNECT_CONCURRENCY: usize = 8;
-/// The first and the longest pause between two rounds.
-const ROUND_DELAY: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(10));
+/// The pause between two rounds doubles from this one, while no seed responds.
+const ROUND_DELAY_MIN: Duration = Duration::from_millis(200);
+const ROUND_DELAY_MAX: Duration = Duration::from_secs(10);
 
 /// Result of the last attempt to reach the seed addresses.
 #[derive(Debug, Default, Clone)]
@@ -108,7 +110,7 @@ async fn search(
     state: Arc<Mutex<SearchResult>>,
     round_counter: watch::Sender<u64>,
 ) {
-    let (mut pause, max_pause) = ROUND_DELAY;
+    let mut backoff = Backoff::new(ROUND_DELAY_MIN, ROUND_DELAY_MAX);
     loop {
         if idle.wait_for(|idle| !*idle).await.is_err() {
             return;
@@ -130,12 +132,10 @@ async fn search(
         result.clusters.extend(known);
         *state.lock() = result;
         round_counter.send_modify(|n| *n += 1);
-        tokio::time::sleep(pause).await;
-        pause = if found_peers {
-            Duration::from_secs(1)
-        } else {
-            (pause * 2).min(max_pause)
-        };
+        tokio::time::sleep(backoff.next_delay()).await;
+        if found_peers {
+            backoff = Backoff::new(Duration::from_secs(1), ROUND_DELAY_MAX);
+        }
     }
 }
 
