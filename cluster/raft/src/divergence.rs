@@ -278,6 +278,7 @@ impl Group {
         let why = Declined(divergence.to_string());
         if self.inner.history.divergence.set(divergence).is_ok() {
             tracing::error!(%group, why = why.0, "this replica has diverged from its leader and rejects its entries");
+            self.inner.shared.divergence_found.send_replace(());
         }
         why
     }

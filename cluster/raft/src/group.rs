@@ -95,6 +95,8 @@ pub(super) struct Shared {
     pub(super) pool: ApplyPool,
     /// Whether this node may vote and be elected where there are other voters.
     pub(super) votes: Arc<watch::Sender<bool>>,
+    /// Announces that a replica has diverged from its leader.
+    pub(super) divergence_found: watch::Sender<()>,
     /// See [`super::Groups::set_suspended`].
     pub(super) is_suspended: Arc<AtomicBool>,
     /// See [`super::Groups::set_full_peers`].

@@ -108,6 +108,7 @@ impl Groups {
             proposal_budget: Arc::new(Semaphore::new(IN_FLIGHT_BYTES_MAX)),
             pool: ApplyPool::default(),
             votes: Arc::new(watch::Sender::new(true)),
+            divergence_found: watch::Sender::default(),
             is_suspended: Arc::default(),
             full_peers: Arc::default(),
         };
@@ -218,6 +219,19 @@ impl Groups {
     pub fn divergences(&self) -> Vec<LogDivergence> {
         let running = self.inner.running.lock();
         running.values().filter_map(Group::divergence).collect()
+    }
+
+    /// Waits until there are [`Self::divergences`], and returns them.
+    pub async fn diverged(&self) -> Vec<LogDivergence> {
+        let mut found = self.inner.shared.divergence_found.subscribe();
+        loop {
+            let divergences = self.divergences();
+            if !divergences.is_empty() {
+                return divergences;
+            }
+            // This cannot fail, because `self` holds the sender.
+            let _ = found.changed().await;
+        }
     }
 
     /// Stops a group and deletes its data. The replica must already be removed from both the group and the topology.

@@ -16,7 +16,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use super::ClusterOptions;
-use super::diverged::DivergedNode;
+use super::diverged::{self, DivergedMembers};
 use super::handover::Handovers;
 use super::locations;
 use super::metrics::Metrics;
@@ -71,11 +71,8 @@ pub(super) struct Core {
     pub(super) metrics: Metrics,
     /// A directory on the disk that holds the node's data.
     pub(super) disk: PathBuf,
-    /// The data directory.
-    pub(super) dir: PathBuf,
     pub(super) starts: Starts,
-    /// The other members that have stopped, because this cluster has lost entries that they have committed.
-    pub(super) diverged_members: Mutex<BTreeMap<NodeId, DivergedNode>>,
+    pub(super) diverged: DivergedMembers,
     pub(super) erasure: Erasure,
     pub(super) locations: locations::LocationCache,
     pub(super) removed: watch::Sender<bool>,
@@ -96,6 +93,11 @@ pub(super) struct Core {
     /// Addresses that peers reported, with at most one entry per member.
     pub(super) address_book: Mutex<BTreeMap<NodeId, Vec<String>>>,
     pub(super) contact: Mutex<BTreeMap<NodeId, Contact>>,
+}
+
+/// The writing side of the state that [`Core`] reads. Each field moves into the one task that changes that state.
+pub(super) struct Owners {
+    pub(super) diverged: diverged::Owner,
 }
 
 /// When a node was in contact with this one. Both times begin when this node first learns of it.

@@ -6,28 +6,32 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use orama_mesh::Mesh;
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
+use orama_raft::LogDivergence;
+use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 
+use super::changes::Changes;
 use super::core::Core;
 use super::wire::{Request, Response};
 use crate::data_dir::{divergence_marker, write_atomically};
 
 /// It has a line for each diverged node: its id, whether it was a member, and its name.
 const FILE: &str = "diverged-members";
-const CHECK_INTERVAL: Duration = Duration::from_millis(100);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(1);
 /// A diverged member exits within this time, so one that stays linked for longer has been repaired.
 const REPAIRED_AFTER: Duration = Duration::from_secs(60);
+const REPAIR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 const WORKER_DIVERGED: &str = "the members lack changes that this worker has seen, because they were restored from \
     older copies of their data directories: restart it";
 
 /// A node that has reported its divergence.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct DivergedNode {
-    pub(super) name: String,
+struct DivergedNode {
+    name: String,
     /// False if it joined after the copies from which this cluster was restored.
     was_member: bool,
 }
@@ -43,45 +47,76 @@ impl DivergedNode {
     }
 }
 
-/// Runs as long as the node.
-pub(super) async fn run(core: Arc<Core>) {
-    let dir = core.dir.clone();
-    let mut saved = spawn_blocking(move || read(&dir)).await.unwrap_or_default();
-    core.diverged_members.lock().extend(saved.clone());
-    loop {
-        if stop_if_diverged(&core).await {
-            return;
-        }
-        let topology = core.meta.topology();
-        let mut current = core.diverged_members.lock().clone();
-        for (id, _) in current.extract_if(.., |id, node| node.is_resolved(*id, &core, &topology)) {
-            core.diverged_members.lock().remove(&id);
-        }
-        let count = i64::try_from(current.len()).unwrap_or(i64::MAX);
-        core.metrics.diverged_members.set(count);
-        if current != saved {
-            save(core.dir.clone(), &current).await;
-            saved = current;
-        }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+/// The other members that have stopped, because this cluster has lost entries that they have committed.
+pub(super) struct DivergedMembers {
+    mailbox: mpsc::Sender<(NodeId, DivergedNode)>,
+    names: watch::Receiver<Vec<String>>,
+}
+
+/// The task's side of [`DivergedMembers`].
+pub(super) struct Owner {
+    dir: PathBuf,
+    mailbox: mpsc::Receiver<(NodeId, DivergedNode)>,
+    names: watch::Sender<Vec<String>>,
+}
+
+impl DivergedMembers {
+    pub(super) fn new(dir: PathBuf) -> (Self, Owner) {
+        let (mailbox, reports) = mpsc::channel(limits::MEMBERS_MAX);
+        let (publisher, names) = watch::channel(Vec::new());
+        let owner = Owner {
+            dir,
+            mailbox: reports,
+            names: publisher,
+        };
+        (Self { mailbox, names }, owner)
+    }
+
+    /// The names of the nodes that have reported their divergence to this one.
+    pub(super) fn names(&self) -> Vec<String> {
+        self.names.borrow().clone()
     }
 }
 
-/// Marks the data directory, tells the members and stops the node, if one of its replicas has diverged.
-async fn stop_if_diverged(core: &Arc<Core>) -> bool {
-    let divergences = core.groups.divergences();
-    if divergences.is_empty() {
-        return false;
+/// Runs until this node stops or diverges.
+pub(super) async fn run(core: Arc<Core>, mut owner: Owner) {
+    let mut changes = Changes::subscribe(&core);
+    let dir = owner.dir.clone();
+    let mut nodes = spawn_blocking(move || read(&dir)).await.unwrap_or_default();
+    let mut saved = nodes.clone();
+    loop {
+        let topology = core.meta.topology();
+        nodes.retain(|id, node| !node.is_resolved(*id, &core, &topology));
+        let names = nodes.values().map(|node| node.name.clone()).collect();
+        owner.names.send_replace(names);
+        let count = i64::try_from(nodes.len()).unwrap_or(i64::MAX);
+        core.metrics.diverged_members.set(count);
+        if nodes != saved {
+            save(owner.dir.clone(), &nodes).await;
+            saved.clone_from(&nodes);
+        }
+        tokio::select! {
+            divergences = core.groups.diverged() => return stop(&core, owner.dir, divergences).await,
+            Some((id, node)) = owner.mailbox.recv() => {
+                if nodes.len() < limits::MEMBERS_MAX {
+                    nodes.insert(id, node);
+                }
+            }
+            () = changes.next_within(REPAIR_CHECK_INTERVAL), if !nodes.is_empty() => {}
+        }
     }
+}
+
+/// Marks the data directory, tells the members and stops the node.
+async fn stop(core: &Arc<Core>, dir: PathBuf, divergences: Vec<LogDivergence>) {
     if core.options.worker {
-        core.expel(WORKER_DIVERGED);
-        return true;
+        return core.expel(WORKER_DIVERGED);
     }
     core.groups.set_votes(false);
     let diverged = Arc::clone(core);
     let mark = move || {
         diverged.starts.forget_others();
-        divergence_marker::write(&diverged.dir, &divergences)
+        divergence_marker::write(&dir, &divergences)
     };
     let marked = spawn_blocking(mark).await;
     if let Err(error) = marked.unwrap_or_else(|panic| Err(panic.into())) {
@@ -91,39 +126,37 @@ async fn stop_if_diverged(core: &Arc<Core>) -> bool {
     core.call_all(&members, &Request::Diverged, REPORT_TIMEOUT)
         .await;
     core.expel(divergence_marker::ADVICE);
-    true
 }
 
 /// Serves [`Request::Diverged`].
-pub(super) fn record(core: &Core, id: NodeId) {
+pub(super) async fn record(core: &Core, id: NodeId) {
     let topology = core.meta.topology();
     let member = topology.nodes.get(&id);
-    let mut peers = core.mesh.iter().flat_map(|mesh| mesh.peers());
-    let peer_name = peers.find(|peer| peer.id == id).map(|peer| peer.name);
-    let name = member.map(|it| it.name.clone()).or(peer_name);
-    let name = name.unwrap_or_else(|| id.to_string());
+    let peers = core.mesh.as_ref().map(Mesh::peers).unwrap_or_default();
+    let name = member
+        .map(|member| &member.name)
+        .or_else(|| {
+            peers
+                .iter()
+                .find(|peer| peer.id == id)
+                .map(|peer| &peer.name)
+        })
+        .map_or_else(|| id.to_string(), String::clone);
     tracing::error!(
         name,
         "a member has stopped, because it has acknowledged changes that this cluster lacks; do not empty its data \
          directory"
     );
     let was_member = member.is_some();
-    let mut known = core.diverged_members.lock();
-    if known.len() < limits::MEMBERS_MAX {
-        known.insert(id, DivergedNode { name, was_member });
-    }
-}
-
-/// The names of the nodes that have reported their divergence to this one.
-pub(super) fn known(core: &Core) -> Vec<String> {
-    let known = core.diverged_members.lock();
-    known.values().map(|node| node.name.clone()).collect()
+    let node = DivergedNode { name, was_member };
+    // The mailbox is closed only while this node stops too.
+    let _ = core.diverged.mailbox.send((id, node)).await;
 }
 
 /// The names that any reachable member knows. Workers, and members that were down or joined later, were not told.
 pub(super) async fn gather(core: &Core, within: Duration) -> Vec<String> {
     let members = core.linked_others(&core.meta.topology());
-    let mut names = BTreeSet::from_iter(known(core));
+    let mut names = BTreeSet::from_iter(core.diverged.names());
     for response in core
         .call_all(&members, &Request::DivergedMembers, within)
         .await

@@ -5,6 +5,7 @@
 
 mod backup_age;
 mod bootstrap;
+mod changes;
 mod controller;
 mod core;
 mod damage;

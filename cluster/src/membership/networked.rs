@@ -9,7 +9,7 @@ use orama_proto::topology::ClusterId;
 use tokio::sync::watch;
 
 use super::bootstrap::{self, BootstrapChoice};
-use super::core::{Core, REMOVED};
+use super::core::{Core, Owners, REMOVED};
 use super::seed_search::SeedSearch;
 use super::server::{self, MembershipServer, State};
 use super::start::{StartingNode, random_cluster_id, storage};
@@ -90,8 +90,18 @@ async fn start_core(
     };
     // A node with state must not vote until its peers confirm that its data directory is current.
     starting.groups.set_votes(pristine);
-    let core = starting.run_meta(mode).await?;
-    let result = become_member(&core, mesh, server, seed_search, idle, choice, pristine).await;
+    let (core, owners) = starting.run_meta(mode).await?;
+    let result = become_member(
+        &core,
+        owners,
+        mesh,
+        server,
+        seed_search,
+        idle,
+        choice,
+        pristine,
+    )
+    .await;
     if result.is_err() {
         core.stop_tasks().await;
     }
@@ -100,6 +110,7 @@ async fn start_core(
 
 async fn become_member(
     core: &Arc<Core>,
+    owners: Owners,
     mesh: &Mesh,
     server: &Arc<MembershipServer>,
     seed_search: &SeedSearch,
@@ -143,7 +154,7 @@ async fn become_member(
         mesh.clone(),
         Arc::clone(idle),
     ));
-    core.spawn(diverged::run(Arc::clone(core)));
+    core.spawn(diverged::run(Arc::clone(core), owners.diverged));
     core.spawn(controller::run(Arc::clone(core)));
     core.spawn(handover::run(Arc::clone(core)));
     core.spawn(health::run(Arc::clone(core)));

@@ -140,11 +140,11 @@ impl MembershipServer {
             (Request::Views, Some(core)) => Ok(Response::Views(status::local_views(&core))),
             (Request::Progress, Some(core)) => Ok(Response::Progress(progress::own(&core))),
             (Request::Diverged, Some(core)) => {
-                diverged::record(&core, from);
+                diverged::record(&core, from).await;
                 Ok(Response::Done)
             }
             (Request::DivergedMembers, Some(core)) => {
-                Ok(Response::DivergedMembers(diverged::known(&core)))
+                Ok(Response::DivergedMembers(core.diverged.names()))
             }
             (Request::Histories, Some(core)) => {
                 Ok(Response::Histories(histories::own(&core).await))

@@ -11,7 +11,8 @@ use orama_proto::{GroupId, NodeId, limits};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-use super::core::Core;
+use super::core::{Core, Owners};
+use super::diverged::DivergedMembers;
 use super::handover::Handovers;
 use super::locations::LocationCache;
 use super::metrics::Metrics;
@@ -74,7 +75,10 @@ impl StartingNode {
         self.options.worker
     }
 
-    pub(super) async fn run_meta(self, mode: StartMode) -> Result<Arc<Core>, ClusterError> {
+    pub(super) async fn run_meta(
+        self,
+        mode: StartMode,
+    ) -> Result<(Arc<Core>, Owners), ClusterError> {
         let group_options = GroupOptions {
             snapshot_every: self.options.snapshot_every,
             ready_within: self.options.ready_within,
@@ -117,7 +121,11 @@ impl StartingNode {
             &self.registry,
         )
         .map_err(MeshError::Metrics)?;
-        Ok(Arc::new(Core {
+        let (diverged, diverged_owner) = DivergedMembers::new(self.dir);
+        let owners = Owners {
+            diverged: diverged_owner,
+        };
+        let core = Core {
             node: self.node,
             erasure: Erasure::new(self.options.erasure_deadline),
             options: self.options,
@@ -130,9 +138,8 @@ impl StartingNode {
             mesh: self.mesh,
             metrics: self.metrics,
             disk: self.databases,
-            dir: self.dir,
             starts: self.starts,
-            diverged_members: Mutex::default(),
+            diverged,
             locations: LocationCache::default(),
             removed: watch::Sender::new(false),
             expelled: OnceLock::new(),
@@ -146,7 +153,8 @@ impl StartingNode {
             tasks: Mutex::default(),
             address_book: Mutex::default(),
             contact: Mutex::default(),
-        }))
+        };
+        Ok((Arc::new(core), owners))
     }
 }
 

@@ -1,8 +1,12 @@
 //! The metadata's Raft state machine. It decodes commands, applies them to the catalog, and encodes the responses.
 
+use std::sync::Arc;
+
 use orama_proto::command::{COMMAND_VERSION, MetaCommand, MetaEnvelope, MetaResponse};
 use orama_proto::record;
+use orama_proto::topology::Topology;
 use parking_lot::RwLock;
+use tokio::sync::watch;
 
 use super::apply;
 use super::catalog::Catalog;
@@ -15,12 +19,24 @@ const RESPONSE_VERSION: u8 = 1;
 #[derive(Debug, Default)]
 pub(crate) struct MetaMachine {
     pub(super) catalog: RwLock<Catalog>,
+    /// The catalog's topology, for tasks that wait for it to change.
+    pub(super) topology: watch::Sender<Arc<Topology>>,
+}
+
+impl MetaMachine {
+    fn publish_topology(&self) {
+        let current = Arc::clone(&self.catalog.read().topology);
+        if !Arc::ptr_eq(&self.topology.borrow(), &current) {
+            self.topology.send_replace(current);
+        }
+    }
 }
 
 impl Machine for MetaMachine {
     fn load(&self, pairs: &mut dyn Iterator<Item = (&[u8], &[u8])>) -> Result<(), String> {
         let catalog = Catalog::load(pairs)?;
         *self.catalog.write() = catalog;
+        self.publish_topology();
         Ok(())
     }
 
@@ -29,6 +45,7 @@ impl Machine for MetaMachine {
             record::decode(COMMAND_VERSION, command).map_err(|e| e.to_string())?;
         let mut changes = Vec::new();
         let reply = apply::apply(&mut self.catalog.write(), envelope, &mut changes)?;
+        self.publish_topology();
         let reply = record::encode(RESPONSE_VERSION, &reply).map_err(|e| e.to_string())?;
         Ok(Applied { reply, changes })
     }

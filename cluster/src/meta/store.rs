@@ -123,6 +123,11 @@ impl MetaStore {
         self.read(|c| Arc::clone(&c.topology))
     }
 
+    /// Announces every change of the topology, but no other change of the metadata.
+    pub(crate) fn topology_changes(&self) -> tokio::sync::watch::Receiver<Arc<Topology>> {
+        self.machine.topology.subscribe()
+    }
+
     pub(super) fn read<T>(&self, read: impl FnOnce(&Catalog) -> T) -> T {
         read(&self.machine.catalog.read())
     }
