@@ -2,7 +2,6 @@
 //! and its tasks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -13,7 +12,6 @@ use orama_proto::topology::{Member, NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId, RequestId, limits};
 use parking_lot::Mutex;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 use super::ClusterOptions;
 use super::diverged::{self, DivergedMembers};
@@ -23,6 +21,7 @@ use super::metrics::Metrics;
 use super::progress::NodeProgress;
 use super::quorum::round_down_to_odd;
 use super::starts::Starts;
+use super::tasks::Tasks;
 use super::wire::{self, NodeAddresses, Request, Response};
 use crate::data::DataGroups;
 use crate::erasure::Erasure;
@@ -78,7 +77,6 @@ pub(super) struct Core {
     pub(super) removed: watch::Sender<bool>,
     /// Why this node must leave the cluster.
     pub(super) expelled: OnceLock<&'static str>,
-    pub(super) stop: watch::Sender<bool>,
     /// Whether the topology has ever listed this node.
     pub(super) was_member: AtomicBool,
     /// This worker was removed, and has to join again.
@@ -89,7 +87,7 @@ pub(super) struct Core {
     pub(super) handovers: Handovers,
     /// When each replica that does not run here last failed to start, or was deleted after it had stopped.
     pub(super) failed_replicas: Mutex<BTreeMap<GroupId, Instant>>,
-    pub(super) tasks: Mutex<Vec<JoinHandle<()>>>,
+    pub(super) tasks: Tasks,
     /// Addresses that peers reported, with at most one entry per member.
     pub(super) address_book: Mutex<BTreeMap<NodeId, Vec<String>>>,
     pub(super) contact: Mutex<BTreeMap<NodeId, Contact>>,
@@ -109,27 +107,6 @@ pub(super) struct Contact {
 }
 
 impl Core {
-    /// Spawns a task that is cancelled when the node stops.
-    pub(super) fn spawn(self: &Arc<Self>, work: impl Future<Output = ()> + Send + 'static) {
-        let mut stop = self.stop.subscribe();
-        let task = tokio::spawn(async move {
-            tokio::select! {
-                () = work => {}
-                _ = stop.wait_for(|stop| *stop) => {}
-            }
-        });
-        self.tasks.lock().push(task);
-    }
-
-    pub(super) async fn stop_tasks(&self) {
-        self.stop.send_replace(true);
-        let tasks = std::mem::take(&mut *self.tasks.lock());
-        for task in tasks {
-            // A panic was reported where it happened.
-            let _ = task.await;
-        }
-    }
-
     /// The addresses that this node advertises.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.mesh.as_ref().map(Mesh::addresses).unwrap_or_default()

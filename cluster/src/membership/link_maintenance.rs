@@ -8,10 +8,10 @@ use std::time::{Duration, Instant};
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
-use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use super::core::Core;
+use super::seed_search::SeedSearch;
 use super::wire::{MemberStatus, Request, Response};
 use crate::meta::{MetaStore, ProposeError};
 use orama_mesh::Mesh;
@@ -41,8 +41,8 @@ pub(super) const ALREADY_RUNNING: &str = "another process with this node's ident
     started from a copy of the other's data directory. Stop the copy, and do not let it restart. To make another \
     cluster with the same data, restore a backup into it";
 
-/// Runs as long as the node. It sets `idle` while all members are linked, which pauses the seed search.
-pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<bool>>) {
+/// Runs as long as the node. It pauses the seed search while all members are linked.
+pub(super) async fn run(core: Arc<Core>, mesh: Mesh, seed_search: SeedSearch) {
     let mut changes = core.meta.changes();
     let mut peers = mesh.changes();
     let mut link_addresses: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
@@ -65,7 +65,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, idle: Arc<watch::Sender<boo
         let all_linked =
             !topology.nodes.is_empty() && topology.nodes.keys().all(|n| linked.contains(n));
         let linked = linked.len();
-        idle.send_if_modified(|idle| std::mem::replace(idle, all_linked) != all_linked);
+        seed_search.set_paused(all_linked);
         let (check_interval, probe_interval) = if core.awaits_start_confirmation(&topology) {
             (UNCONFIRMED_PROBE_INTERVAL, UNCONFIRMED_PROBE_INTERVAL)
         } else {

@@ -48,6 +48,7 @@ pub mod stored;
 mod survey;
 #[cfg(test)]
 mod survey_tests;
+mod tasks;
 #[cfg(test)]
 pub(crate) mod tests;
 mod wire;
@@ -236,17 +237,17 @@ pub struct Cluster {
 
 /// Stops the background tasks when the last handle is dropped. `Core` cannot do this on drop, because the tasks keep it
 /// alive.
-struct StopTasks(tokio::sync::watch::Sender<bool>);
+struct StopTasks(tasks::Tasks);
 
 impl Drop for StopTasks {
     fn drop(&mut self) {
-        self.0.send_replace(true);
+        self.0.cancel();
     }
 }
 
 impl Cluster {
     fn new(core: Arc<Core>, server: Option<Arc<MembershipServer>>) -> Self {
-        let stop_tasks = Arc::new(StopTasks(core.stop.clone()));
+        let stop_tasks = Arc::new(StopTasks(core.tasks.clone()));
         Self {
             core,
             server,

@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 use orama_proto::GroupId;
 use orama_proto::command::MetaCommand;
 use orama_proto::topology::ClusterId;
-use tokio::sync::watch;
 
 use super::bootstrap::{self, BootstrapChoice};
 use super::core::{Core, Owners, REMOVED};
@@ -40,27 +39,12 @@ pub(super) async fn start(
 ) -> Result<Cluster, ClusterError> {
     let server = MembershipServer::new(&mesh);
     server::serve(&mesh, &server);
-    let idle = Arc::new(watch::Sender::new(links.join.is_empty()));
-    let stop = watch::Sender::new(false);
-    let seed_search = SeedSearch::start(
-        mesh.clone(),
-        links.join.clone(),
-        idle.subscribe(),
-        stop.subscribe(),
-    );
-    let started = start_core(starting, &mesh, &server, &seed_search, &links, &idle).await;
-    match started {
-        Ok(core) => {
-            let mut core_stop = core.stop.subscribe();
-            tokio::spawn(async move {
-                // This also completes if the core is dropped without being stopped.
-                let _ = core_stop.wait_for(|stop| *stop).await;
-                stop.send_replace(true);
-            });
-            Ok(Cluster::new(core, Some(server)))
-        }
+    let tasks = starting.tasks.clone();
+    let seed_search = SeedSearch::start(&tasks, mesh.clone(), links.join.clone());
+    match start_core(starting, &mesh, &server, &seed_search, &links).await {
+        Ok(core) => Ok(Cluster::new(core, Some(server))),
         Err(error) => {
-            stop.send_replace(true);
+            tasks.stop().await;
             server.close();
             Err(error)
         }
@@ -73,7 +57,6 @@ async fn start_core(
     server: &Arc<MembershipServer>,
     seed_search: &SeedSearch,
     links: &LinkOptions,
-    idle: &Arc<watch::Sender<bool>>,
 ) -> Result<Arc<Core>, ClusterError> {
     let groups = &starting.groups;
     let pristine = groups.is_pristine(GroupId::META).map_err(storage)?;
@@ -91,21 +74,8 @@ async fn start_core(
     // A node with state must not vote until its peers confirm that its data directory is current.
     starting.groups.set_votes(pristine);
     let (core, owners) = starting.run_meta(mode).await?;
-    let result = become_member(
-        &core,
-        owners,
-        mesh,
-        server,
-        seed_search,
-        idle,
-        choice,
-        pristine,
-    )
-    .await;
-    if result.is_err() {
-        core.stop_tasks().await;
-    }
-    result.map(|()| core)
+    become_member(&core, owners, mesh, server, seed_search, choice, pristine).await?;
+    Ok(core)
 }
 
 async fn become_member(
@@ -114,7 +84,6 @@ async fn become_member(
     mesh: &Mesh,
     server: &Arc<MembershipServer>,
     seed_search: &SeedSearch,
-    idle: &Arc<watch::Sender<bool>>,
     choice: Option<BootstrapChoice>,
     pristine: bool,
 ) -> Result<(), ClusterError> {
@@ -149,31 +118,34 @@ async fn become_member(
     };
     mesh.set_cluster_id(cluster_id);
     server.set(State::Member(Arc::downgrade(core)));
-    core.spawn(link_maintenance::run(
+    core.tasks.spawn(link_maintenance::run(
         Arc::clone(core),
         mesh.clone(),
-        Arc::clone(idle),
+        seed_search.clone(),
     ));
-    core.spawn(diverged::run(Arc::clone(core), owners.diverged));
-    core.spawn(controller::run(Arc::clone(core)));
-    core.spawn(handover::run(Arc::clone(core)));
-    core.spawn(health::run(Arc::clone(core)));
-    core.spawn(network_health::run(Arc::clone(core), mesh.clone()));
-    core.spawn(staleness::run(Arc::clone(core)));
+    core.tasks
+        .spawn(diverged::run(Arc::clone(core), owners.diverged));
+    core.tasks.spawn(controller::run(Arc::clone(core)));
+    core.tasks.spawn(handover::run(Arc::clone(core)));
+    core.tasks.spawn(health::run(Arc::clone(core)));
+    core.tasks
+        .spawn(network_health::run(Arc::clone(core), mesh.clone()));
+    core.tasks.spawn(staleness::run(Arc::clone(core)));
     core.meta.resync().watch_for_pauses().map_err(storage)?;
     let progress = Arc::clone(&core.progress);
     let is_behind = move || progress.is_metadata_behind();
-    core.spawn(
+    core.tasks.spawn(
         core.meta
             .clone()
             .resync_on_request(core.metrics.resyncs.clone(), is_behind),
     );
     if core.options.worker {
-        core.spawn(workers::rejoin_when_removed(Arc::clone(core), mesh.clone()));
+        core.tasks
+            .spawn(workers::rejoin_when_removed(Arc::clone(core), mesh.clone()));
     }
-    core.spawn(replicas::run(Arc::clone(core)));
-    core.spawn(core.pubsub.clone().run());
-    core.spawn(core.live.clone().run());
+    core.tasks.spawn(replicas::run(Arc::clone(core)));
+    core.tasks.spawn(core.pubsub.clone().run());
+    core.tasks.spawn(core.live.clone().run());
     let is_joining = topology.cluster.is_none() && !is_only_voter;
     wait_until_member(core, mesh, seed_search, cluster_id, is_joining).await
 }

@@ -1,16 +1,15 @@
 //! Searches for members at the configured seed addresses.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::StreamExt;
 use orama_proto::backoff::Backoff;
 use orama_proto::{ClusterId, NodeId};
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::seeds::Seed;
+use super::tasks::Tasks;
 use orama_mesh::{DialError, Mesh, Peer};
 
 /// How long connecting to one address may take.
@@ -24,6 +23,8 @@ const ROUND_DELAY_MAX: Duration = Duration::from_secs(10);
 /// Result of the last attempt to reach the seed addresses.
 #[derive(Debug, Default, Clone)]
 pub(super) struct SearchResult {
+    /// Whether every seed was tried.
+    is_complete: bool,
     /// The nodes that responded.
     pub(super) peers: Vec<Peer>,
     /// Failures by address, as texts for the operator.
@@ -40,56 +41,49 @@ pub(super) struct SearchResult {
 /// Handle of the search for seeds. Cheap to clone.
 #[derive(Clone)]
 pub(super) struct SeedSearch {
-    seen: Arc<Mutex<SearchResult>>,
-    rounds: watch::Receiver<u64>,
+    seen: watch::Receiver<SearchResult>,
+    is_paused: watch::Sender<bool>,
     pub(super) seeds: usize,
 }
 
 impl SeedSearch {
-    /// Searches until `stop` is set, and pauses while `idle` is.
-    pub(super) fn start(
-        mesh: Mesh,
-        seeds: Vec<Seed>,
-        idle: watch::Receiver<bool>,
-        mut stop: watch::Receiver<bool>,
-    ) -> Self {
-        let seen = Arc::<Mutex<SearchResult>>::default();
-        let (round_counter, rounds) = watch::channel(0);
+    pub(super) fn start(tasks: &Tasks, mesh: Mesh, seeds: Vec<Seed>) -> Self {
+        let (results, seen) = watch::channel(SearchResult::default());
+        let (is_paused, pauses) = watch::channel(seeds.is_empty());
         let count = seeds.len();
-        let state = Arc::clone(&seen);
-        tokio::spawn(async move {
-            tokio::select! {
-                () = search(mesh, seeds, idle, state, round_counter) => {}
-                _ = stop.wait_for(|stop| *stop) => {}
-            }
-        });
+        tasks.spawn(search(mesh, seeds, pauses, results));
         Self {
             seen,
-            rounds,
+            is_paused,
             seeds: count,
         }
     }
 
+    pub(super) fn set_paused(&self, is_paused: bool) {
+        self.is_paused.send_replace(is_paused);
+    }
+
     /// Result of the last attempt to reach the seed addresses.
     pub(super) fn seen(&self) -> SearchResult {
-        self.seen.lock().clone()
+        self.seen.borrow().clone()
     }
 
     /// Waits until every seed was tried once, or for this long.
     pub(super) async fn first_round(&mut self, within: Duration) {
-        let round = self.rounds.wait_for(|n| *n > 0);
+        let round = self.seen.wait_for(|seen| seen.is_complete);
         // After a timeout, the caller simply sees no results.
         let _ = tokio::time::timeout(within, round).await;
     }
 
     /// Whether every seed was tried and turned out to be this node.
     pub(super) fn all_seeds_are_self(&self) -> bool {
-        *self.rounds.borrow() > 0 && self.seen.lock().other_seeds == 0
+        let seen = self.seen.borrow();
+        seen.is_complete && seen.other_seeds == 0
     }
 
     /// Another cluster that responds at the seed addresses, if no member of this node's own cluster does.
     pub(super) fn foreign(&self, own: ClusterId) -> Option<(String, String)> {
-        let result = self.seen.lock();
+        let result = self.seen.borrow();
         if result.clusters.values().any(|(_, cluster)| *cluster == own) {
             return None;
         }
@@ -106,13 +100,12 @@ impl SeedSearch {
 async fn search(
     mesh: Mesh,
     seeds: Vec<Seed>,
-    mut idle: watch::Receiver<bool>,
-    state: Arc<Mutex<SearchResult>>,
-    round_counter: watch::Sender<u64>,
+    mut is_paused: watch::Receiver<bool>,
+    results: watch::Sender<SearchResult>,
 ) {
     let mut backoff = Backoff::new(ROUND_DELAY_MIN, ROUND_DELAY_MAX);
     loop {
-        if idle.wait_for(|idle| !*idle).await.is_err() {
+        if is_paused.wait_for(|is_paused| !*is_paused).await.is_err() {
             return;
         }
         let mut result = round(&mesh, &seeds).await;
@@ -124,14 +117,14 @@ async fn search(
             // The members are not known yet, so stay linked to every node found.
             mesh.keep_connected(peer.id, &peer.addresses);
         }
-        result.clusters = std::mem::take(&mut state.lock().clusters);
+        result.clusters.clone_from(&results.borrow().clusters);
         let known = result
             .peers
             .iter()
             .filter_map(|p| Some((p.id, (p.name.clone(), p.cluster?))));
         result.clusters.extend(known);
-        *state.lock() = result;
-        round_counter.send_modify(|n| *n += 1);
+        result.is_complete = true;
+        results.send_replace(result);
         tokio::time::sleep(backoff.next_delay()).await;
         if found_peers {
             backoff = Backoff::new(Duration::from_secs(1), ROUND_DELAY_MAX);

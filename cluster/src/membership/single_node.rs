@@ -17,7 +17,7 @@ pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterErro
     let (core, _) = starting.run_meta(StartMode::Bootstrap).await?;
     let result = initialize(&core).await;
     if let Err(error) = result {
-        core.stop_tasks().await;
+        core.tasks.stop().await;
         groups.shutdown().await;
         return Err(error);
     }
@@ -25,8 +25,8 @@ pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterErro
     core.metrics
         .topology(core.node, &core.meta.topology(), &core.options);
     core.metrics.voters.set(1);
-    core.spawn(replicas::run(Arc::clone(&core)));
-    core.spawn(core.live.clone().run());
+    core.tasks.spawn(replicas::run(Arc::clone(&core)));
+    core.tasks.spawn(core.live.clone().run());
     Ok(Cluster::new(core, None))
 }
 

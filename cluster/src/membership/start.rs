@@ -17,6 +17,7 @@ use super::handover::Handovers;
 use super::locations::LocationCache;
 use super::metrics::Metrics;
 use super::starts::Starts;
+use super::tasks::Tasks;
 use super::{Cluster, ClusterError, ClusterOptions, backup_age, erasure, networked, single_node};
 use crate::data::{DataGroups, DataOptions};
 use crate::erasure::Erasure;
@@ -68,6 +69,7 @@ pub(super) struct StartingNode {
     databases: PathBuf,
     registry: prometheus::Registry,
     starts: Starts,
+    pub(super) tasks: Tasks,
 }
 
 impl StartingNode {
@@ -143,14 +145,13 @@ impl StartingNode {
             locations: LocationCache::default(),
             removed: watch::Sender::new(false),
             expelled: OnceLock::new(),
-            stop: watch::Sender::new(false),
             was_member: AtomicBool::new(false),
             must_rejoin: AtomicBool::new(false),
             confirmed_at: Mutex::new(Instant::now()),
             progress: Arc::default(),
             handovers: Handovers::default(),
             failed_replicas: Mutex::default(),
-            tasks: Mutex::default(),
+            tasks: self.tasks,
             address_book: Mutex::default(),
             contact: Mutex::default(),
         };
@@ -229,6 +230,7 @@ pub(super) async fn start_in(
         dir: data_dir.clone(),
         databases: paths.databases.clone(),
         registry: registry.clone(),
+        tasks: Tasks::default(),
     };
     let started = match (mesh.clone(), options.links) {
         (Some(mesh), Some(links)) => networked::start(starting, mesh, links).await,
@@ -239,7 +241,7 @@ pub(super) async fn start_in(
         let core = &cluster.core;
         core.erasure.register(registry).map_err(metrics_error)?;
         super::progress::start(core, data_dir.clone()).map_err(storage)?;
-        core.spawn(erasure::run(Arc::clone(core), data_dir));
+        core.tasks.spawn(erasure::run(Arc::clone(core), data_dir));
         Ok(cluster)
     });
     if started.is_err() {

@@ -13,7 +13,7 @@ use super::wire::Request;
 use super::{network_health, quorum, replicas, reports};
 
 pub(super) async fn shutdown(core: &Core, server: Option<&MembershipServer>) {
-    core.stop_tasks().await;
+    core.tasks.stop().await;
     hand_over_all(core).await;
     core.groups.shutdown().await;
     announce_shutdown(core).await;

@@ -139,14 +139,14 @@ pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> 
     };
     // The first verdict comes before anything is served, because the clock may be wrong.
     monitor.update();
-    core.spawn(async move {
+    core.tasks.spawn(async move {
         loop {
             tokio::time::sleep(JUDGE_INTERVAL).await;
             monitor.update();
         }
     });
     if core.mesh.is_some() {
-        core.spawn(poll_members(Arc::clone(core), reports));
+        core.tasks.spawn(poll_members(Arc::clone(core), reports));
     }
     Ok(())
 }

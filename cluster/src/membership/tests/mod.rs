@@ -144,9 +144,9 @@ pub(crate) async fn start_three_nodes() -> (Vec<TestNode>, Vec<Cluster>) {
 
 /// Simulates a crash: the links close without any leadership transfer.
 pub(crate) async fn kill(node: Cluster) {
-    node.core.stop.send_replace(true);
+    node.core.tasks.cancel();
     node.mesh().unwrap().shutdown().await;
-    node.core.stop_tasks().await;
+    node.core.tasks.stop().await;
     node.core.groups.shutdown().await;
 }
 
