@@ -16,8 +16,8 @@ use tokio::sync::watch;
 use super::ClusterOptions;
 use super::diverged::{self, DivergedMembers};
 use super::handover::Handovers;
-use super::locations;
 use super::metrics::Metrics;
+use super::peers::{self, Peers};
 use super::progress::NodeProgress;
 use super::quorum::round_down_to_odd;
 use super::starts::Starts;
@@ -38,9 +38,6 @@ pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// member may be down, or may itself be starting.
 const START_CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// How long a link must last before its node no longer counts as unreachable for `replace_after`.
-const STEADY_LINK: Duration = Duration::from_secs(10);
-
 /// A replica's failure is remembered for this multiple of `replace_after`, which is an hour by default.
 const FAILURE_MEMORY_FACTOR: u32 = 12;
 
@@ -49,7 +46,7 @@ pub(super) const REMOVED: &str =
     "it was removed from the cluster; to rejoin it needs an empty data directory";
 
 /// The maximum number of nodes whose addresses are stored or sent: all members and workers.
-const KNOWN_MAX: usize = limits::MEMBERS_MAX + limits::WORKERS_MAX;
+pub(super) const KNOWN_MAX: usize = limits::MEMBERS_MAX + limits::WORKERS_MAX;
 
 /// Why a peer's response is missing.
 #[derive(Debug, thiserror::Error)]
@@ -73,12 +70,10 @@ pub(super) struct Core {
     pub(super) starts: Starts,
     pub(super) diverged: DivergedMembers,
     pub(super) erasure: Erasure,
-    pub(super) locations: locations::LocationCache,
+    pub(super) peers: Peers,
     pub(super) removed: watch::Sender<bool>,
     /// Why this node must leave the cluster.
     pub(super) expelled: OnceLock<&'static str>,
-    /// Whether the topology has ever listed this node.
-    pub(super) was_member: AtomicBool,
     /// This worker was removed, and has to join again.
     pub(super) must_rejoin: AtomicBool,
     /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
@@ -88,22 +83,12 @@ pub(super) struct Core {
     /// When each replica that does not run here last failed to start, or was deleted after it had stopped.
     pub(super) failed_replicas: Mutex<BTreeMap<GroupId, Instant>>,
     pub(super) tasks: Tasks,
-    /// Addresses that peers reported, with at most one entry per member.
-    pub(super) address_book: Mutex<BTreeMap<NodeId, Vec<String>>>,
-    pub(super) contact: Mutex<BTreeMap<NodeId, Contact>>,
 }
 
 /// The writing side of the state that [`Core`] reads. Each field moves into the one task that changes that state.
 pub(super) struct Owners {
     pub(super) diverged: diverged::Owner,
-}
-
-/// When a node was in contact with this one. Both times begin when this node first learns of it.
-pub(super) struct Contact {
-    last: Instant,
-    /// When it was last reached over a link that had lasted a while. A node that fails at every start connects too.
-    last_steady: Instant,
-    linked_since: Option<Instant>,
+    pub(super) peers: peers::Owner,
 }
 
 impl Core {
@@ -166,45 +151,6 @@ impl Core {
             || topology.nodes.keys().all(|node| *node == self.node)
     }
 
-    /// Records which members and workers are reachable now.
-    pub(super) fn record_contact(&self, topology: &Topology) {
-        let now = Instant::now();
-        let linked = self.linked_nodes(topology);
-        let steady = STEADY_LINK.min(self.options.replace_after / 2);
-        let mut contact = self.contact.lock();
-        contact.retain(|n, _| topology.knows(*n));
-        for node in topology.all_nodes().map(|node| node.id) {
-            let contact = contact.entry(node).or_insert(Contact {
-                last: now,
-                last_steady: now,
-                linked_since: None,
-            });
-            if !linked.contains(&node) {
-                contact.linked_since = None;
-                continue;
-            }
-            contact.last = now;
-            if now - *contact.linked_since.get_or_insert(now) >= steady {
-                contact.last_steady = now;
-            }
-        }
-    }
-
-    /// For how long a member or worker could not be reached.
-    pub(super) fn unreachable_for(&self, node: NodeId) -> Duration {
-        let contact = self.contact.lock();
-        contact
-            .get(&node)
-            .map_or(Duration::ZERO, |it| it.last.elapsed())
-    }
-
-    /// For how long a member or worker has been reachable without a break.
-    pub(super) fn linked_for(&self, node: NodeId) -> Duration {
-        let contact = self.contact.lock();
-        let since = contact.get(&node).and_then(|it| it.linked_since);
-        since.map_or(Duration::ZERO, |since| since.elapsed())
-    }
-
     /// The members that have been unreachable long enough to be replaced. Only the time after `since` counts.
     pub(super) fn replaceable(
         &self,
@@ -216,15 +162,9 @@ impl Core {
             return BTreeSet::new();
         }
         let linked = self.linked(topology);
-        let contact = self.contact.lock();
-        let is_overdue = |node: &NodeId| {
-            let contact = contact.get(node);
-            contact.is_some_and(|it| it.last_steady.elapsed() >= replace_after)
-        };
-        let nodes = topology.nodes.keys().copied();
-        nodes
-            .filter(|node| !linked.contains(node) && is_overdue(node))
-            .collect()
+        let mut gone = self.peers.without_steady_link_for(replace_after);
+        gone.retain(|node| topology.nodes.contains_key(node) && !linked.contains(node));
+        gone
     }
 
     /// Whether a replica that does not run here has failed recently. It is then reported as stopped, so that rebalancing
@@ -244,39 +184,6 @@ impl Core {
             || node == self.node || self.mesh.as_ref().is_some_and(|it| it.linked(node));
         let member = topology.nodes.get(&node);
         member.is_none_or(|member| member.is_abandoned() && !is_linked())
-    }
-
-    /// Remembers the addresses that a peer reported.
-    pub(super) fn learn_addresses(&self, known: Vec<NodeAddresses>) {
-        let topology = self.meta.topology();
-        let mut address_book = self.address_book.lock();
-        for known in known.into_iter().take(KNOWN_MAX) {
-            let is_member = topology.knows(known.node) || topology.nodes.is_empty();
-            if is_member
-                && known.node != self.node
-                && known.is_within_limits()
-                && !known.addresses.is_empty()
-            {
-                address_book.insert(known.node, known.addresses);
-            }
-        }
-        if address_book.len() > KNOWN_MAX || topology.knows(self.node) {
-            address_book.retain(|n, _| topology.knows(*n));
-        }
-    }
-
-    /// The possible addresses of a member: reported by itself, reported by others, and recorded in
-    /// the topology.
-    pub(super) fn addresses_of(&self, member: &Member) -> Vec<String> {
-        let reported = self.address_book.lock().get(&member.id).cloned();
-        let mut addresses = reported.unwrap_or_default();
-        for address in &member.addresses {
-            if !addresses.contains(address) {
-                addresses.push(address.clone());
-            }
-        }
-        addresses.truncate(2 * orama_proto::limits::ADDRESSES_PER_MEMBER);
-        addresses
     }
 
     /// The addresses of this node and of the nodes that it is linked with.
@@ -365,15 +272,6 @@ impl Core {
             && (!topology.groups.is_empty()
                 || (topology.data_groups == 0
                     && self.meta_group.view().voters.len() >= self.initial_voters()))
-    }
-
-    /// Detects this node's removal: the topology listed it before, and no longer does.
-    pub(super) fn watch_membership(&self, topology: &Topology) {
-        if topology.knows(self.node) {
-            self.was_member.store(true, Ordering::Relaxed);
-        } else if topology.cluster.is_some() && self.was_member.load(Ordering::Relaxed) {
-            self.mark_removed();
-        }
     }
 
     /// Reacts to this node's removal from the topology.

@@ -40,7 +40,7 @@ impl DivergedNode {
     /// Whether an operator has removed, replaced or repaired it.
     fn is_resolved(&self, id: NodeId, core: &Core, topology: &Topology) -> bool {
         if self.was_member {
-            !topology.nodes.contains_key(&id) || core.linked_for(id) >= REPAIRED_AFTER
+            !topology.nodes.contains_key(&id) || core.peers.linked_for(id) >= REPAIRED_AFTER
         } else {
             topology.nodes.values().any(|it| it.name == self.name)
         }

@@ -11,7 +11,7 @@ use orama_proto::{GroupId, NodeId, Timestamp, limits};
 use super::ClusterError;
 use super::core::{Core, call};
 use super::wire::{NodeAddresses, Request, Response};
-use super::{handover, status};
+use super::{handover, peers, status};
 use crate::meta::ProposeError;
 use orama_mesh::Mesh;
 
@@ -66,7 +66,9 @@ pub(super) async fn confirm_leadership(core: &Core) -> Result<(), Response> {
         Some(leader) if leader == core.node => {}
         Some(leader) => {
             let member = topology.nodes.get(&leader);
-            let addresses = member.map(|m| core.addresses_of(m)).unwrap_or_default();
+            let addresses = member
+                .map(|m| core.peers.addresses_of(m))
+                .unwrap_or_default();
             return Err(Response::Redirect(NodeAddresses {
                 node: leader,
                 addresses,
@@ -183,7 +185,7 @@ fn member_to_replace(
             old.id
         )));
     }
-    if core.unreachable_for(old.id) < NAME_TAKEOVER_DELAY {
+    if core.peers.unreachable_for(old.id) < NAME_TAKEOVER_DELAY {
         return Err(Response::RetryLater(format!(
             "the name {name:?} was used by node {} a moment ago",
             old.id
@@ -212,7 +214,7 @@ pub(super) fn joined_response(core: &Core) -> Response {
         .values()
         .map(|m| NodeAddresses {
             node: m.id,
-            addresses: core.addresses_of(m),
+            addresses: core.peers.addresses_of(m),
         })
         .collect();
     for known in core.known_addresses() {
@@ -263,7 +265,7 @@ pub(super) async fn request(
                         for known in members.iter().filter(|k| k.node != core.node) {
                             mesh.keep_connected(known.node, &known.addresses);
                         }
-                        core.learn_addresses(members);
+                        peers::learn_addresses(core, members).await;
                         return Ok(cluster);
                     }
                     Ok(Response::Redirect(leader)) => {

@@ -1,32 +1,27 @@
-//! Keeps a link to every member, exchanges addresses with them, and keeps this node's own record up
-//! to date.
+//! Exchanges addresses and starts with the members, acts on their verdicts about this node, and keeps this node's own
+//! record up to date.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::command::{MetaCommand, MetaRejection};
+use orama_proto::limits;
 use orama_proto::topology::Topology;
-use orama_proto::{NodeId, limits};
 use tokio::task::spawn_blocking;
 
+use super::changes::Changes;
 use super::core::Core;
-use super::seed_search::SeedSearch;
+use super::peers;
 use super::wire::{MemberStatus, Request, Response};
-use crate::meta::{MetaStore, ProposeError};
+use crate::meta::ProposeError;
 use orama_mesh::Mesh;
 
-/// How often links and addresses are checked when no change is announced.
-const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often addresses are exchanged with the linked members.
 const PROBE_INTERVAL: Duration = Duration::from_secs(2);
 /// The probe interval until this node's data directory is confirmed to be current.
 const UNCONFIRMED_PROBE_INTERVAL: Duration = Duration::from_millis(50);
 /// How long one probe may take.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long a removed node's links may stay open for running invocations: as long as the longest
-/// invocation.
-const CLOSE_LINKS_TIMEOUT: Duration = Duration::from_secs(300);
 /// A peer that rejects this process as a duplicate does so again with each dial, within this time.
 const REJECTION_TTL: Duration = Duration::from_secs(10);
 /// The delay before a failed update of this node's record is retried.
@@ -41,17 +36,14 @@ pub(super) const ALREADY_RUNNING: &str = "another process with this node's ident
     started from a copy of the other's data directory. Stop the copy, and do not let it restart. To make another \
     cluster with the same data, restore a backup into it";
 
-/// Runs as long as the node. It pauses the seed search while all members are linked.
-pub(super) async fn run(core: Arc<Core>, mesh: Mesh, seed_search: SeedSearch) {
-    let mut changes = core.meta.changes();
-    let mut peers = mesh.changes();
-    let mut link_addresses: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
-    let mut last_probe: Option<(Instant, usize)> = None;
+/// Runs as long as the node.
+pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
+    let mut changes = Changes::subscribe(&core);
+    let mut probed_at = Instant::now();
+    let mut probed_members = 0;
     let mut retry_record_at: Option<Instant> = None;
     loop {
         let topology = core.meta.topology();
-        core.watch_membership(&topology);
-        core.record_contact(&topology);
         // Copies of other nodes reject this one too, but then its own peers still have links to it.
         let rejected_at = mesh.rejected_as_duplicate_at();
         if rejected_at.is_some_and(|at| at.elapsed() < REJECTION_TTL)
@@ -59,22 +51,16 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, seed_search: SeedSearch) {
         {
             core.expel(ALREADY_RUNNING);
         }
-        core.metrics.topology(core.node, &topology, &core.options);
-        keep(&core, &mesh, &topology, &mut link_addresses);
-        let linked = core.linked(&topology);
-        let all_linked =
-            !topology.nodes.is_empty() && topology.nodes.keys().all(|n| linked.contains(n));
-        let linked = linked.len();
-        seed_search.set_paused(all_linked);
-        let (check_interval, probe_interval) = if core.awaits_start_confirmation(&topology) {
-            (UNCONFIRMED_PROBE_INTERVAL, UNCONFIRMED_PROBE_INTERVAL)
+        // This node counts too, so the first probe is due at once.
+        let linked = core.linked(&topology).len();
+        let interval = if core.awaits_start_confirmation(&topology) {
+            UNCONFIRMED_PROBE_INTERVAL
         } else {
-            (CHECK_INTERVAL, PROBE_INTERVAL)
+            PROBE_INTERVAL
         };
-        let due =
-            last_probe.is_none_or(|(at, count)| at.elapsed() >= probe_interval || count < linked);
-        if due {
-            last_probe = Some((Instant::now(), linked));
+        if probed_at.elapsed() >= interval || probed_members < linked {
+            probed_at = Instant::now();
+            probed_members = linked;
             tokio::join!(
                 probe(&core, &mesh, &topology),
                 announce_start(&core, &topology)
@@ -94,48 +80,8 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh, seed_search: SeedSearch) {
                 }
             };
         }
-        tokio::select! {
-            _ = changes.changed() => {
-                // Metadata changes often and the topology seldom.
-                tokio::time::sleep(Duration::from_millis(20)).await;
-            }
-            _ = peers.changed() => {}
-            () = tokio::time::sleep(check_interval) => {}
-        }
-    }
-}
-
-fn keep(
-    core: &Core,
-    mesh: &Mesh,
-    topology: &Topology,
-    link_addresses: &mut BTreeMap<NodeId, Vec<String>>,
-) {
-    for member in topology.all_nodes().filter(|m| m.id != core.node) {
-        let addresses = core.addresses_of(member);
-        if link_addresses.get(&member.id) != Some(&addresses) {
-            mesh.keep_connected(member.id, &addresses);
-            link_addresses.insert(member.id, addresses);
-        }
-    }
-    // Until the topology lists this node, its links come from the seed search and from joining.
-    if topology.knows(core.node) {
-        for (node, _) in link_addresses.extract_if(.., |node, _| !topology.knows(*node)) {
-            tokio::spawn(close_links_when_idle(mesh.clone(), core.meta.clone(), node));
-        }
-    }
-}
-
-/// Closes the links of a removed node once no calls are in flight on them: the two nodes may be
-/// running invocations for each other.
-async fn close_links_when_idle(mesh: Mesh, meta: MetaStore, node: NodeId) {
-    let until = Instant::now() + CLOSE_LINKS_TIMEOUT;
-    while mesh.is_busy(node) && Instant::now() < until {
-        tokio::time::sleep(Duration::from_millis(100)).await;
-    }
-    // Keep the links if the node has rejoined meanwhile, as a worker can.
-    if !meta.topology().knows(node) {
-        mesh.forget(node);
+        let until_probe = interval.saturating_sub(probed_at.elapsed());
+        changes.next_within(until_probe).await;
     }
 }
 
@@ -145,14 +91,14 @@ async fn probe(core: &Arc<Core>, mesh: &Mesh, topology: &Topology) {
         known: core.known_addresses(),
     };
     // A removed node may still be listed in its own stale topology. It learns of its removal by probing all peers.
-    let peers = mesh.peers();
-    let peers = peers
-        .iter()
-        .filter(|p| p.cluster.is_some() && p.cluster == topology.cluster);
-    let responses = peers.map(|peer| core.call(peer.id, &request, PROBE_TIMEOUT));
+    let responses = mesh
+        .peers()
+        .into_iter()
+        .filter(|peer| peer.cluster.is_some() && peer.cluster == topology.cluster)
+        .map(|peer| core.call(peer.id, &request, PROBE_TIMEOUT));
     for response in futures::future::join_all(responses).await {
         if let Ok(Response::Probe { status, known, .. }) = response {
-            core.learn_addresses(known);
+            peers::learn_addresses(core, known).await;
             // This node's record was committed before it received any metadata. So if the leader confirms that the
             // record is missing, the node was removed.
             match status {

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use orama_proto::NodeId;
 use orama_proto::topology::{Location, Topology};
-use parking_lot::Mutex;
 
 use super::core::Core;
+use super::peers::DatedLocations;
 use super::wire::{Request, Response};
 
 /// How long a location is cached. The member may have restarted elsewhere since.
@@ -43,49 +43,41 @@ pub fn crowding<'a>(
     crowding
 }
 
-/// The locations that members reported, with the time of each report.
-#[derive(Default)]
-pub(super) struct LocationCache(Mutex<BTreeMap<NodeId, (Instant, Location)>>);
-
-impl LocationCache {
-    fn all(&self) -> Locations {
-        let cached = self.0.lock();
-        cached
-            .iter()
-            .map(|(node, (_, location))| (*node, location.clone()))
-            .collect()
-    }
+/// The locations of the current members, from the others' reports and this node's settings.
+fn of_members(core: &Core, topology: &Topology, reported: DatedLocations) -> Locations {
+    reported
+        .into_iter()
+        .map(|(node, (_, location))| (node, location))
+        .chain([(core.node, core.options.location.clone())])
+        .filter(|(node, _)| topology.nodes.contains_key(node))
+        .collect()
 }
 
 /// Returns the cached locations, refreshing them first only if a reachable member's location is missing.
 pub(super) async fn known(core: &Core, topology: &Topology, within: Duration) -> Locations {
-    let linked = core.linked(topology);
-    let known = core.locations.all();
-    let is_missing = |node: &NodeId| topology.nodes.contains_key(node) && !known.contains_key(node);
-    if linked.iter().any(is_missing) {
-        gather(core, topology, within).await
+    let cached = core.peers.locations();
+    let others = core.linked_others(topology);
+    if others.iter().all(|node| cached.contains_key(node)) {
+        of_members(core, topology, cached)
     } else {
-        known
+        gather(core, topology, within).await
     }
 }
 
 /// Refreshes outdated locations. An unreachable member keeps its last location.
 pub(super) async fn gather(core: &Core, topology: &Topology, within: Duration) -> Locations {
+    let mut cached = core.peers.locations();
+    let is_old = |(at, _): &(Instant, Location)| at.elapsed() >= LOCATION_MAX_AGE;
     let mut outdated = core.linked_others(topology);
-    {
-        let cache = core.locations.0.lock();
-        let is_old = |(at, _): &(Instant, Location)| at.elapsed() >= LOCATION_MAX_AGE;
-        outdated.retain(|node| cache.get(node).is_none_or(is_old));
-    }
+    outdated.retain(|node| cached.get(node).is_none_or(is_old));
     let results = core.call_all(&outdated, &Request::Location, within).await;
-    let mut cache = core.locations.0.lock();
+    let mut fresh = DatedLocations::new();
     for (node, response) in outdated.into_iter().zip(results) {
         if let Ok(Response::Location(location)) = response {
-            cache.insert(node, (Instant::now(), location));
+            fresh.insert(node, (Instant::now(), location));
         }
     }
-    cache.insert(core.node, (Instant::now(), core.options.location.clone()));
-    cache.retain(|node, _| topology.nodes.contains_key(node));
-    drop(cache);
-    core.locations.all()
+    core.peers.learn_locations(fresh.clone()).await;
+    cached.extend(fresh);
+    of_members(core, topology, cached)
 }

@@ -25,6 +25,7 @@ mod network_health;
 mod networked;
 mod older_members;
 mod operations;
+mod peers;
 mod placement;
 #[cfg(test)]
 mod placement_tests;

@@ -14,7 +14,7 @@ use super::server::{self, MembershipServer, State};
 use super::start::{StartingNode, random_cluster_id, storage};
 use super::{
     Cluster, ClusterError, LinkOptions, controller, diverged, handover, health, join,
-    link_maintenance, network_health, older_members, replicas, staleness, workers,
+    link_maintenance, network_health, older_members, peers, replicas, staleness, workers,
 };
 use crate::meta::ConfirmError;
 use orama_mesh::Mesh;
@@ -92,7 +92,6 @@ async fn become_member(
     let is_only_voter = voters.len() == 1 && voters.contains(&core.node);
     let cluster_id = match topology.cluster {
         Some(cluster) => {
-            core.watch_membership(&topology);
             // A single-node cluster could resume without any peer, so first check whether the seeds belong to another
             // cluster.
             let mut seed_search = seed_search.clone();
@@ -118,11 +117,15 @@ async fn become_member(
     };
     mesh.set_cluster_id(cluster_id);
     server.set(State::Member(Arc::downgrade(core)));
-    core.tasks.spawn(link_maintenance::run(
+    core.tasks.spawn(peers::run(
         Arc::clone(core),
+        owners.peers,
         mesh.clone(),
         seed_search.clone(),
+        topology.knows(core.node),
     ));
+    core.tasks
+        .spawn(link_maintenance::run(Arc::clone(core), mesh.clone()));
     core.tasks
         .spawn(diverged::run(Arc::clone(core), owners.diverged));
     core.tasks.spawn(controller::run(Arc::clone(core)));
@@ -202,7 +205,6 @@ async fn wait_until_member(
         let confirmed = core.meta.confirm(deadline).await;
         let topology = core.meta.topology();
         let is_member = topology.knows(core.node);
-        core.watch_membership(&topology);
         match core.expelled.get() {
             Some(&REMOVED) => return Err(ClusterError::Removed),
             Some(why) => return Err(ClusterError::Rejected((*why).to_owned())),

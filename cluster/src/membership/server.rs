@@ -11,8 +11,8 @@ use super::bootstrap::Fresh;
 use super::core::Core;
 use super::wire::{self, MemberStatus, NodeAddresses, Phase, Request, Response};
 use super::{
-    damage, diverged, handover, histories, join, network_health, progress, replicas, reports,
-    status, workers,
+    damage, diverged, handover, histories, join, network_health, peers, progress, replicas,
+    reports, status, workers,
 };
 use orama_mesh::{Callers, Declined, Mesh};
 use orama_sql::disk::free_bytes;
@@ -220,7 +220,7 @@ impl MembershipServer {
                 known: self.linked(),
             };
         };
-        core.learn_addresses(known);
+        peers::learn_addresses(&core, known).await;
         let is_known = || core.meta.topology().knows(from);
         let status = if core.groups.lost_acknowledged(from) {
             MemberStatus::StaleDataDir

@@ -21,7 +21,6 @@ pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterErro
         groups.shutdown().await;
         return Err(error);
     }
-    core.watch_membership(&core.meta.topology());
     core.metrics
         .topology(core.node, &core.meta.topology(), &core.options);
     core.metrics.voters.set(1);

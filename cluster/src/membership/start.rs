@@ -14,8 +14,8 @@ use tokio::sync::watch;
 use super::core::{Core, Owners};
 use super::diverged::DivergedMembers;
 use super::handover::Handovers;
-use super::locations::LocationCache;
 use super::metrics::Metrics;
+use super::peers::Peers;
 use super::starts::Starts;
 use super::tasks::Tasks;
 use super::{Cluster, ClusterError, ClusterOptions, backup_age, erasure, networked, single_node};
@@ -124,8 +124,10 @@ impl StartingNode {
         )
         .map_err(MeshError::Metrics)?;
         let (diverged, diverged_owner) = DivergedMembers::new(self.dir);
+        let (peers, peers_owner) = Peers::new();
         let owners = Owners {
             diverged: diverged_owner,
+            peers: peers_owner,
         };
         let core = Core {
             node: self.node,
@@ -142,18 +144,15 @@ impl StartingNode {
             disk: self.databases,
             starts: self.starts,
             diverged,
-            locations: LocationCache::default(),
+            peers,
             removed: watch::Sender::new(false),
             expelled: OnceLock::new(),
-            was_member: AtomicBool::new(false),
             must_rejoin: AtomicBool::new(false),
             confirmed_at: Mutex::new(Instant::now()),
             progress: Arc::default(),
             handovers: Handovers::default(),
             failed_replicas: Mutex::default(),
             tasks: self.tasks,
-            address_book: Mutex::default(),
-            contact: Mutex::default(),
         };
         Ok((Arc::new(core), owners))
     }

@@ -1,7 +1,6 @@
 //! Stops a node: hands over leadership, stops the groups, closes the links.
 
 use std::collections::BTreeMap;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use orama_proto::GroupId;
@@ -23,7 +22,6 @@ pub(super) async fn shutdown(core: &Core, server: Option<&MembershipServer>) {
     if let Some(mesh) = &core.mesh {
         mesh.shutdown().await;
     }
-    core.was_member.store(false, Ordering::Relaxed);
 }
 
 /// Announces the shutdown. A peer that misses the announcement logs a broken link.

@@ -98,7 +98,7 @@ pub(super) async fn remove_unreachable(core: &Core, topology: &Topology) -> bool
     let linked = core.linked_nodes(topology);
     let workers = topology.workers.keys().copied();
     let silent =
-        workers.filter(|n| !linked.contains(n) && core.unreachable_for(*n) >= REMOVE_AFTER);
+        workers.filter(|n| !linked.contains(n) && core.peers.unreachable_for(*n) >= REMOVE_AFTER);
     let removed = silent.map(|node| remove(core, node, MetaCommand::RemoveSilentWorker { node }));
     futures::future::join_all(removed).await.contains(&true)
 }
