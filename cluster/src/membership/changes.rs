@@ -8,6 +8,7 @@ use orama_proto::topology::Topology;
 use tokio::sync::watch;
 
 use super::core::Core;
+use super::starts::Verdicts;
 
 /// Changes of the topology come in bursts, such as when a node catches up. One pass then covers them all.
 const SETTLE_DELAY: Duration = Duration::from_millis(20);
@@ -19,6 +20,7 @@ pub(super) struct Changes {
     meta_view: watch::Receiver<u64>,
     /// Closed on a standalone node.
     links: watch::Receiver<u64>,
+    starts: watch::Receiver<Verdicts>,
     removed: watch::Receiver<bool>,
 }
 
@@ -30,6 +32,7 @@ impl Changes {
             topology: core.meta.topology_changes(),
             meta_view: core.meta_group.views(),
             links: core.mesh.as_ref().map_or_else(closed, Mesh::changes),
+            starts: core.starts.changes(),
             removed: core.removed.subscribe(),
         }
     }
@@ -43,6 +46,7 @@ impl Changes {
             }
             Ok(()) = self.meta_view.changed() => {}
             Ok(()) = self.links.changed() => {}
+            Ok(()) = self.starts.changed() => {}
             Ok(()) = self.removed.changed() => {}
             else => std::future::pending().await,
         }

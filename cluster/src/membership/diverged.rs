@@ -108,17 +108,13 @@ pub(super) async fn run(core: Arc<Core>, mut owner: Owner) {
 }
 
 /// Marks the data directory, tells the members and stops the node.
-async fn stop(core: &Arc<Core>, dir: PathBuf, divergences: Vec<LogDivergence>) {
+async fn stop(core: &Core, dir: PathBuf, divergences: Vec<LogDivergence>) {
     if core.options.worker {
         return core.expel(WORKER_DIVERGED);
     }
     core.groups.set_votes(false);
-    let diverged = Arc::clone(core);
-    let mark = move || {
-        diverged.starts.forget_others();
-        divergence_marker::write(&dir, &divergences)
-    };
-    let marked = spawn_blocking(mark).await;
+    core.starts.forget_others().await;
+    let marked = spawn_blocking(move || divergence_marker::write(&dir, &divergences)).await;
     if let Err(error) = marked.unwrap_or_else(|panic| Err(panic.into())) {
         tracing::error!(%error, "cannot mark the data directory as diverged; the next start compares it again");
     }

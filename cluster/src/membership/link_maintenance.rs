@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::limits;
 use orama_proto::topology::Topology;
-use tokio::task::spawn_blocking;
 
 use super::changes::Changes;
 use super::core::Core;
@@ -86,7 +85,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
 }
 
 /// Exchanges known addresses with the linked members.
-async fn probe(core: &Arc<Core>, mesh: &Mesh, topology: &Topology) {
+async fn probe(core: &Core, mesh: &Mesh, topology: &Topology) {
     let request = Request::Probe {
         known: core.known_addresses(),
     };
@@ -131,7 +130,7 @@ async fn has_diverged(core: &Core, topology: &Topology) -> bool {
 }
 
 /// Announces this node's current start to the linked members.
-async fn announce_start(core: &Arc<Core>, topology: &Topology) {
+async fn announce_start(core: &Core, topology: &Topology) {
     let Some(start) = core.starts.own() else {
         return;
     };
@@ -147,15 +146,13 @@ async fn announce_start(core: &Arc<Core>, topology: &Topology) {
     if is_rejected {
         reject_start(core).await;
     } else if is_confirmed && !core.starts.is_counted() {
-        let core = Arc::clone(core);
-        let _ = spawn_blocking(move || core.starts.confirm()).await;
+        core.starts.confirm().await;
     }
 }
 
 /// Stops a node whose data directory is an older copy.
-async fn reject_start(core: &Arc<Core>) {
-    let stale = Arc::clone(core);
-    let _ = spawn_blocking(move || stale.starts.withdraw()).await;
+async fn reject_start(core: &Core) {
+    core.starts.withdraw().await;
     core.expel(STALE_DATA_DIR);
 }
 

@@ -162,13 +162,12 @@ impl MembershipServer {
                 now: Timestamp::of_machine(),
             }),
             (Request::Started(start), Some(core)) => {
-                let record_start = move || core.starts.record(from, start, &core.meta.topology());
-                match tokio::task::spawn_blocking(record_start).await {
-                    Ok(true) => Ok(Response::Done),
-                    Ok(false) => Ok(Response::Rejected(
+                match core.starts.record(from, start, core.meta.topology()).await {
+                    Some(true) => Ok(Response::Done),
+                    Some(false) => Ok(Response::Rejected(
                         "a later start of this node is already known".into(),
                     )),
-                    Err(e) => Err(e.to_string()),
+                    None => Err("this node is stopping".into()),
                 }
             }
             (Request::MetadataHash { after }, Some(core)) => {

@@ -210,23 +210,19 @@ pub(super) async fn start_in(
             return Err(storage(fault));
         }
     };
-    let is_worker = options.worker;
-    let data_dir = dir.clone();
-    let starts = tokio::task::spawn_blocking(move || {
-        if is_worker {
-            Starts::uncounted(&dir, node)
-        } else {
-            Starts::count(&dir, node)
-        }
-    });
+    let starts = if options.worker {
+        Starts::uncounted(&dir, node)
+    } else {
+        Starts::count(&dir, node).await
+    };
     let starting = StartingNode {
-        starts: starts.await.map_err(storage)?,
+        starts,
         node,
         groups: groups.clone(),
         mesh: mesh.clone(),
         metrics,
         options: options.clone(),
-        dir: data_dir.clone(),
+        dir: dir.clone(),
         databases: paths.databases.clone(),
         registry: registry.clone(),
         tasks: Tasks::default(),
@@ -239,8 +235,8 @@ pub(super) async fn start_in(
         backup_age::register(&cluster.core, registry).map_err(metrics_error)?;
         let core = &cluster.core;
         core.erasure.register(registry).map_err(metrics_error)?;
-        super::progress::start(core, data_dir.clone()).map_err(storage)?;
-        core.tasks.spawn(erasure::run(Arc::clone(core), data_dir));
+        super::progress::start(core, dir.clone()).map_err(storage)?;
+        core.tasks.spawn(erasure::run(Arc::clone(core), dir));
         Ok(cluster)
     });
     if started.is_err() {

@@ -8,18 +8,17 @@
 //! a crash does no harm, and a rejected directory never overtakes the known start by restarting.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Write;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
-use std::sync::OnceLock;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use std::{fs, io};
 
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
-use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::task::spawn_blocking;
 
 use crate::data_dir::write_atomically;
 
@@ -48,53 +47,87 @@ impl Start {
     }
 }
 
-/// The latest starts that this node knows of.
-#[derive(Debug)]
+/// What the known starts say about this node and the others.
+#[derive(Clone, Default, PartialEq, Eq)]
+pub(super) struct Verdicts {
+    /// Whether the members have confirmed this node's start.
+    is_counted: bool,
+    /// Nodes that are running on an older copy of their data directory.
+    stale: BTreeSet<NodeId>,
+}
+
+enum Change {
+    Confirm,
+    Withdraw,
+    ForgetOthers,
+    Record(NodeId, Start, Arc<Topology>),
+}
+
+/// Handle of the latest starts that this node knows of. Their task ends with this handle, because peers announce their
+/// starts also while this node shuts down.
 pub(super) struct Starts {
-    dir: PathBuf,
-    node: NodeId,
     /// `None` if this start could not be stored. It is then not announced, because the next start would repeat its
     /// number.
     own: Option<Start>,
-    /// The other lines of the file.
-    others: Mutex<BTreeMap<NodeId, Start>>,
-    /// Nodes that are running on an older copy of their data directory.
-    stale: Mutex<BTreeSet<NodeId>>,
-    confirmed: AtomicBool,
-    /// Whether the others' starts are no longer recorded.
-    is_closed: AtomicBool,
+    mailbox: mpsc::Sender<(Change, oneshot::Sender<Verdicts>)>,
+    verdicts: watch::Receiver<Verdicts>,
     /// When the wait for confirmation began. It excludes opening the storage, which may take long.
     waiting_since: OnceLock<Instant>,
 }
 
 impl Starts {
-    /// Counts a start of this node. Blocks.
-    pub(super) fn count(dir: &Path, node: NodeId) -> Self {
-        let counted = count(dir, node);
+    /// Counts a start of this node.
+    pub(super) async fn count(dir: &Path, node: NodeId) -> Self {
+        let path = dir.to_owned();
+        let counted = spawn_blocking(move || count(&path, node))
+            .await
+            .unwrap_or_else(|panic| Err(panic.into()));
         // Neither a full disk nor a damaged count may keep a node from starting.
         if let Err(error) = &counted {
             tracing::warn!(file = %dir.join(NAME).display(), %error, "cannot record this start, so a restored older copy of the data directory cannot be detected");
         }
-        Self::new(dir, node, counted.ok())
+        Self::spawn(dir, node, counted.ok())
     }
 
     /// Creates the state without counting this start. Workers use it, because they get a new identity at each start.
     pub(super) fn uncounted(dir: &Path, node: NodeId) -> Self {
-        Self::new(dir, node, None)
+        Self::spawn(dir, node, None)
     }
 
-    fn new(dir: &Path, node: NodeId, counted: Option<(Start, BTreeMap<NodeId, Start>)>) -> Self {
+    fn spawn(dir: &Path, node: NodeId, counted: Option<(Start, BTreeMap<NodeId, Start>)>) -> Self {
         let (own, others) = counted.unzip();
-        Self {
+        let mut owner = Owner {
             dir: dir.to_owned(),
             node,
             own,
-            others: Mutex::new(others.unwrap_or_default()),
-            stale: Mutex::default(),
-            confirmed: AtomicBool::new(false),
-            is_closed: AtomicBool::new(false),
+            others: others.unwrap_or_default(),
+            verdicts: Verdicts::default(),
+            is_closed: false,
+        };
+        let (mailbox, mut changes) = mpsc::channel::<(_, oneshot::Sender<_>)>(limits::MEMBERS_MAX);
+        let (publisher, verdicts) = watch::channel(Verdicts::default());
+        tokio::spawn(async move {
+            while let Some((change, done)) = changes.recv().await {
+                owner.apply(change).await;
+                if *publisher.borrow() != owner.verdicts {
+                    publisher.send_replace(owner.verdicts.clone());
+                }
+                let _ = done.send(owner.verdicts.clone());
+            }
+        });
+        Self {
+            own,
+            mailbox,
+            verdicts,
             waiting_since: OnceLock::new(),
         }
+    }
+
+    /// Returns the verdicts once the change is stored, or `None` if the process is ending.
+    async fn change(&self, change: Change) -> Option<Verdicts> {
+        let (done, verdicts) = oneshot::channel();
+        self.mailbox.send((change, done)).await.ok()?;
+        verdicts.await.ok()
     }
 
     /// The start that this node announces.
@@ -102,36 +135,35 @@ impl Starts {
         self.own
     }
 
-    /// Records that no reachable member knows of a later start of this node. Blocks.
-    pub(super) fn confirm(&self) {
-        let mut others = self.others.lock();
-        if others.remove(&UNCONFIRMED).is_some() {
-            self.store(&others);
-        }
-        self.confirmed.store(true, Ordering::Relaxed);
+    /// Records that no reachable member knows of a later start of this node.
+    pub(super) async fn confirm(&self) {
+        self.change(Change::Confirm).await;
     }
 
-    /// Makes the next start repeat this one, because a member has rejected it. Others may have confirmed it. Blocks.
-    pub(super) fn withdraw(&self) {
-        let mut others = self.others.lock();
-        if let Some(own) = self.own
-            && others.insert(UNCONFIRMED, own).is_none()
-        {
-            self.store(&others);
-        }
+    /// Makes the next start repeat this one, because a member has rejected it. Others may have confirmed it.
+    pub(super) async fn withdraw(&self) {
+        self.change(Change::Withdraw).await;
     }
 
-    /// Forgets the starts of members that were restored, so that their newer directories can be put back. Blocks.
-    pub(super) fn forget_others(&self) {
-        let mut others = self.others.lock();
-        self.is_closed.store(true, Ordering::Relaxed);
-        others.retain(|node, _| *node == UNCONFIRMED);
-        self.store(&others);
+    /// Forgets the starts of members that were restored, so that their newer directories can be put back.
+    pub(super) async fn forget_others(&self) {
+        self.change(Change::ForgetOthers).await;
+    }
+
+    /// Records another node's start. Returns whether it is that node's latest known start.
+    pub(super) async fn record(
+        &self,
+        node: NodeId,
+        start: Start,
+        topology: Arc<Topology>,
+    ) -> Option<bool> {
+        let verdicts = self.change(Change::Record(node, start, topology)).await?;
+        Some(!verdicts.stale.contains(&node))
     }
 
     /// Whether the members have confirmed this start.
     pub(super) fn is_counted(&self) -> bool {
-        self.confirmed.load(Ordering::Relaxed)
+        self.verdicts.borrow().is_counted
     }
 
     /// Whether this start is confirmed, or the wait for that has timed out.
@@ -143,41 +175,79 @@ impl Starts {
 
     /// Whether a node runs on an older copy. Such a node is treated as unreachable.
     pub(super) fn is_stale(&self, node: NodeId) -> bool {
-        self.stale.lock().contains(&node)
+        self.verdicts.borrow().stale.contains(&node)
     }
 
-    /// Records another node's start. Returns whether it is that node's latest known start. Blocks.
-    pub(super) fn record(&self, node: NodeId, start: Start, topology: &Topology) -> bool {
-        let is_latest = self.record_latest(node, start, topology);
-        let mut stale = self.stale.lock();
-        if is_latest {
-            stale.remove(&node)
-        } else {
-            stale.insert(node)
-        };
-        is_latest
+    pub(super) fn changes(&self) -> watch::Receiver<Verdicts> {
+        self.verdicts.clone()
+    }
+}
+
+/// The state of the task that writes the file.
+struct Owner {
+    dir: PathBuf,
+    node: NodeId,
+    own: Option<Start>,
+    /// The other lines of the file.
+    others: BTreeMap<NodeId, Start>,
+    verdicts: Verdicts,
+    /// Whether the others' starts are no longer recorded.
+    is_closed: bool,
+}
+
+impl Owner {
+    async fn apply(&mut self, change: Change) {
+        match change {
+            Change::Confirm => {
+                if self.others.remove(&UNCONFIRMED).is_some() {
+                    self.store().await;
+                }
+                self.verdicts.is_counted = true;
+            }
+            Change::Withdraw => {
+                if let Some(own) = self.own
+                    && self.others.insert(UNCONFIRMED, own).is_none()
+                {
+                    self.store().await;
+                }
+            }
+            Change::ForgetOthers => {
+                self.is_closed = true;
+                self.others.retain(|node, _| *node == UNCONFIRMED);
+                self.store().await;
+            }
+            Change::Record(node, start, topology) => {
+                if self.record_latest(node, start, &topology).await {
+                    self.verdicts.stale.remove(&node);
+                } else {
+                    self.verdicts.stale.insert(node);
+                }
+            }
+        }
     }
 
-    fn record_latest(&self, node: NodeId, start: Start, topology: &Topology) -> bool {
-        let mut others = self.others.lock();
+    async fn record_latest(&mut self, node: NodeId, start: Start, topology: &Topology) -> bool {
+        let others = &mut self.others;
         match others.get(&node) {
             Some(known) if *known == start => return true,
             Some(known) if known.number >= start.number => return false,
-            _ if self.is_closed.load(Ordering::Relaxed) => return true,
+            _ if self.is_closed => return true,
             _ => {}
         }
         others.retain(|other, _| *other == UNCONFIRMED || topology.nodes.contains_key(other));
         if others.len() <= limits::MEMBERS_MAX {
             others.insert(node, start);
         }
-        self.store(&others);
+        self.store().await;
         true
     }
 
-    fn store(&self, others: &BTreeMap<NodeId, Start>) {
-        if let Some(own) = self.own
-            && let Err(error) = write(&self.dir, self.node, own, others)
-        {
+    async fn store(&self) {
+        let Some(own) = self.own else { return };
+        let dir = self.dir.clone();
+        let text = to_text(self.node, own, &self.others);
+        let stored = spawn_blocking(move || write_atomically(&dir, NAME, &text)).await;
+        if let Err(error) = stored.unwrap_or_else(|panic| Err(panic.into())) {
             tracing::warn!(%error, "cannot store the start counters; they are kept in memory only");
         }
     }
@@ -202,7 +272,7 @@ fn count(dir: &Path, node: NodeId) -> io::Result<(Start, BTreeMap<NodeId, Start>
         mark: getrandom::u64()?,
     };
     known.insert(UNCONFIRMED, own);
-    write(dir, node, own, &known)?;
+    write_atomically(dir, NAME, &to_text(node, own, &known))?;
     Ok((own, known))
 }
 
@@ -222,14 +292,12 @@ fn parse(text: &str) -> Option<BTreeMap<NodeId, Start>> {
     text.lines().map(line).collect()
 }
 
-fn write(dir: &Path, node: NodeId, own: Start, others: &BTreeMap<NodeId, Start>) -> io::Result<()> {
-    let mut text = String::new();
-    for (node, start) in [(&node, &own)].into_iter().chain(others) {
-        let Start { number, mark } = start;
-        // Writing to a string does not fail.
-        let _ = writeln!(text, "{node} {number} {mark}");
-    }
-    write_atomically(dir, NAME, &text)
+fn to_text(node: NodeId, own: Start, others: &BTreeMap<NodeId, Start>) -> String {
+    let lines = [(&node, &own)]
+        .into_iter()
+        .chain(others)
+        .map(|(node, Start { number, mark })| format!("{node} {number} {mark}\n"));
+    Vec::from_iter(lines).concat()
 }
 
 #[cfg(test)]
@@ -239,55 +307,57 @@ mod tests {
     const A: NodeId = NodeId(1);
     const B: NodeId = NodeId(2);
 
-    #[test]
-    fn a_start_from_a_restored_directory_is_detected() {
+    #[tokio::test]
+    async fn a_start_from_a_restored_directory_is_detected() {
         let a = tempfile::tempdir().unwrap();
         let b = tempfile::tempdir().unwrap();
-        let topology = Topology::default();
-        let announce = |start: &Starts| {
+        let announce = async |start: &Starts| {
             // The other node restarts before each announcement.
-            let other = Starts::count(b.path(), B);
-            other.record(A, start.own().unwrap(), &topology)
+            let other = Starts::count(b.path(), B).await;
+            other
+                .record(A, start.own().unwrap(), Arc::default())
+                .await
+                .unwrap()
         };
-        let is_accepted = |start: &Starts| {
-            let is_accepted = announce(start);
+        let is_accepted = async |start: &Starts| {
+            let is_accepted = announce(start).await;
             if is_accepted {
-                start.confirm();
+                start.confirm().await;
             }
             is_accepted
         };
-        assert!(is_accepted(&Starts::count(a.path(), A)));
+        assert!(is_accepted(&Starts::count(a.path(), A).await).await);
         let old = fs::read(a.path().join(NAME)).unwrap();
-        let current = Starts::count(a.path(), A);
-        assert!(is_accepted(&current) && is_accepted(&current));
+        let current = Starts::count(a.path(), A).await;
+        assert!(is_accepted(&current).await && is_accepted(&current).await);
         let latest = fs::read(a.path().join(NAME)).unwrap();
         fs::write(a.path().join(NAME), old).unwrap();
         for _ in 0..3 {
-            let stale = Starts::count(a.path(), A);
+            let stale = Starts::count(a.path(), A).await;
             // A member that has missed the later start confirms this one first.
-            stale.confirm();
-            assert!(!announce(&stale));
-            stale.withdraw();
-            assert!(!is_accepted(&Starts::count(a.path(), A)));
+            stale.confirm().await;
+            assert!(!announce(&stale).await);
+            stale.withdraw().await;
+            assert!(!is_accepted(&Starts::count(a.path(), A).await).await);
         }
-        assert!(is_accepted(&current));
+        assert!(is_accepted(&current).await);
         // A crash before the announcement, or before its confirmation is stored, does no harm.
         fs::write(a.path().join(NAME), latest).unwrap();
-        Starts::count(a.path(), A);
-        assert!(announce(&Starts::count(a.path(), A)));
-        assert!(is_accepted(&Starts::count(a.path(), A)));
-        assert!(is_accepted(&Starts::count(a.path(), A)));
+        Starts::count(a.path(), A).await;
+        assert!(announce(&Starts::count(a.path(), A).await).await);
+        assert!(is_accepted(&Starts::count(a.path(), A).await).await);
+        assert!(is_accepted(&Starts::count(a.path(), A).await).await);
     }
 
-    #[test]
-    fn a_damaged_start_counter_is_not_reset() {
+    #[tokio::test]
+    async fn a_damaged_start_counter_is_not_reset() {
         let dir = tempfile::tempdir().unwrap();
-        assert!(Starts::count(dir.path(), A).own().is_some());
+        assert!(Starts::count(dir.path(), A).await.own().is_some());
         let path = dir.path().join(NAME);
         let text = fs::read_to_string(&path).unwrap();
         for damaged in [text.replace(' ', ""), String::new(), "1 2 3 4\n".into()] {
             fs::write(&path, &damaged).unwrap();
-            assert_eq!(Starts::count(dir.path(), A).own(), None);
+            assert_eq!(Starts::count(dir.path(), A).await.own(), None);
             assert_eq!(fs::read_to_string(&path).unwrap(), damaged);
         }
     }
