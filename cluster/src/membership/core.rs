@@ -15,7 +15,7 @@ use tokio::sync::watch;
 
 use super::ClusterOptions;
 use super::diverged::{self, DivergedMembers};
-use super::handover::Handovers;
+use super::handover::{Handovers, Waiting};
 use super::metrics::Metrics;
 use super::peers::{self, Peers};
 use super::progress::NodeProgress;
@@ -89,6 +89,7 @@ pub(super) struct Core {
 pub(super) struct Owners {
     pub(super) diverged: diverged::Owner,
     pub(super) peers: peers::Owner,
+    pub(super) handovers: watch::Sender<Waiting>,
 }
 
 impl Core {

@@ -5,7 +5,7 @@
 //! their groups' leaders (`replicas.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
@@ -14,8 +14,9 @@ use orama_proto::sql::DatabaseId;
 use orama_proto::topology::{Member, NodeState, Topology};
 use orama_proto::{GroupId, NodeId};
 use orama_raft::GroupView;
-use parking_lot::Mutex;
+use tokio::sync::watch;
 
+use super::changes::Changes;
 use super::core::Core;
 use super::stored::{Copies, Inspection, NodeData, NodeStore, ReplicaData};
 use super::survey::Survey;
@@ -31,21 +32,27 @@ pub(super) const VERIFY_TIME: Duration = Duration::from_secs(5);
 /// How long it may take to find what depends on a member, besides that.
 const INSPECTION_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// What each leaving member waited for in the last round.
+pub(super) type Waiting = BTreeMap<NodeId, Vec<String>>;
+
 /// The stores of this node, and the handovers that it runs.
-#[derive(Default)]
 pub(super) struct Handovers {
-    stores: Mutex<BTreeMap<NodeData, Arc<dyn NodeStore>>>,
-    /// What each leaving member waited for in the last round.
-    waiting: Mutex<BTreeMap<NodeId, Vec<String>>>,
+    stores: BTreeMap<NodeData, OnceLock<Arc<dyn NodeStore>>>,
+    waiting: watch::Receiver<Waiting>,
 }
 
 impl Handovers {
+    pub(super) fn new(waiting: watch::Receiver<Waiting>) -> Self {
+        let stores = NodeData::ALL.map(|kind| (kind, OnceLock::new())).into();
+        Self { stores, waiting }
+    }
+
     pub(super) fn register(&self, kind: NodeData, store: Arc<dyn NodeStore>) {
-        self.stores.lock().insert(kind, store);
+        self.stores[&kind].get_or_init(|| store);
     }
 
     pub(super) fn waiting(&self) -> Vec<(NodeId, Vec<String>)> {
-        self.waiting.lock().clone().into_iter().collect()
+        self.waiting.borrow().clone().into_iter().collect()
     }
 
     /// See [`NodeStore::lost`].
@@ -58,7 +65,7 @@ impl Handovers {
     }
 
     fn store(&self, kind: NodeData) -> Option<Arc<dyn NodeStore>> {
-        self.stores.lock().get(&kind).cloned()
+        self.stores[&kind].get().cloned()
     }
 
     /// Runs one round, and returns what the member still waits for.
@@ -75,13 +82,14 @@ impl Handovers {
     /// Whether a member's handover is complete. The last round may have missed a deploy or an upload, so a complete
     /// handover is checked once more.
     pub(super) async fn is_complete(&self, node: NodeId) -> bool {
-        let was_complete = self.waiting.lock().get(&node).is_some_and(Vec::is_empty);
+        let was_complete = self.waiting.borrow().get(&node).is_some_and(Vec::is_empty);
         was_complete && self.round(node).await.is_empty()
     }
 }
 
 /// Runs as long as the node.
-pub(super) async fn run(core: Arc<Core>) {
+pub(super) async fn run(core: Arc<Core>, publisher: watch::Sender<Waiting>) {
+    let mut changes = Changes::subscribe(&core);
     loop {
         let topology = core.meta.topology();
         let leads = core.meta_group.leader() == Some(core.node);
@@ -93,9 +101,14 @@ pub(super) async fn run(core: Arc<Core>) {
         });
         let rounds =
             leaving.map(|member| async { (member.id, core.handovers.round(member.id).await) });
-        let waiting = join_all(rounds).await;
-        *core.handovers.waiting.lock() = waiting.into_iter().collect();
-        tokio::time::sleep(ROUND_INTERVAL).await;
+        let waiting = Waiting::from_iter(join_all(rounds).await);
+        let is_idle = waiting.is_empty();
+        publisher.send_replace(waiting);
+        if is_idle {
+            changes.next().await;
+        } else {
+            tokio::time::sleep(ROUND_INTERVAL).await;
+        }
     }
 }
 

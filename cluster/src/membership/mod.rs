@@ -305,7 +305,7 @@ impl Cluster {
     pub fn live(&self) -> &LiveState {
         &self.core.live
     }
-    /// Sets the store that hands over one kind of data. The store must not keep this cluster alive.
+    /// Sets the store that hands over one kind of data, once. The store must not keep this cluster alive.
     pub fn register_store(&self, kind: NodeData, store: Arc<dyn NodeStore>) {
         self.core.handovers.register(kind, store);
     }

@@ -129,7 +129,8 @@ async fn become_member(
     core.tasks
         .spawn(diverged::run(Arc::clone(core), owners.diverged));
     core.tasks.spawn(controller::run(Arc::clone(core)));
-    core.tasks.spawn(handover::run(Arc::clone(core)));
+    core.tasks
+        .spawn(handover::run(Arc::clone(core), owners.handovers));
     core.tasks.spawn(health::run(Arc::clone(core)));
     core.tasks
         .spawn(network_health::run(Arc::clone(core), mesh.clone()));

@@ -128,6 +128,7 @@ impl StartingNode {
         let owners = Owners {
             diverged: diverged_owner,
             peers: peers_owner,
+            handovers: watch::Sender::default(),
         };
         let core = Core {
             node: self.node,
@@ -150,7 +151,7 @@ impl StartingNode {
             must_rejoin: AtomicBool::new(false),
             confirmed_at: Mutex::new(Instant::now()),
             progress: Arc::default(),
-            handovers: Handovers::default(),
+            handovers: Handovers::new(owners.handovers.subscribe()),
             failed_replicas: Mutex::default(),
             tasks: self.tasks,
         };
