@@ -1,7 +1,7 @@
 //! State that all parts of membership share: the node's identity, the members that it can reach,
 //! and its tasks.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::topology::{Member, NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId, RequestId, limits};
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::ClusterOptions;
@@ -20,6 +19,7 @@ use super::metrics::Metrics;
 use super::peers::{self, Peers};
 use super::progress::NodeProgress;
 use super::quorum::round_down_to_odd;
+use super::replicas::FailedReplicas;
 use super::starts::Starts;
 use super::tasks::Tasks;
 use super::wire::{self, NodeAddresses, Request, Response};
@@ -77,11 +77,10 @@ pub(super) struct Core {
     /// This worker was removed, and has to join again.
     pub(super) must_rejoin: AtomicBool,
     /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
-    pub(super) confirmed_at: Mutex<Instant>,
+    pub(super) confirmed_at: watch::Receiver<Instant>,
     pub(super) progress: Arc<NodeProgress>,
     pub(super) handovers: Handovers,
-    /// When each replica that does not run here last failed to start, or was deleted after it had stopped.
-    pub(super) failed_replicas: Mutex<BTreeMap<GroupId, Instant>>,
+    pub(super) failed_replicas: watch::Receiver<FailedReplicas>,
     pub(super) tasks: Tasks,
 }
 
@@ -90,6 +89,8 @@ pub(super) struct Owners {
     pub(super) diverged: diverged::Owner,
     pub(super) peers: peers::Owner,
     pub(super) handovers: watch::Sender<Waiting>,
+    pub(super) confirmed_at: watch::Sender<Instant>,
+    pub(super) failed_replicas: watch::Sender<FailedReplicas>,
 }
 
 impl Core {
@@ -175,7 +176,7 @@ impl Core {
             .options
             .replace_after
             .saturating_mul(FAILURE_MEMORY_FACTOR);
-        let failed = self.failed_replicas.lock();
+        let failed = self.failed_replicas.borrow();
         failed.get(&group).is_some_and(|at| at.elapsed() < memory)
     }
 

@@ -134,7 +134,8 @@ async fn become_member(
     core.tasks.spawn(health::run(Arc::clone(core)));
     core.tasks
         .spawn(network_health::run(Arc::clone(core), mesh.clone()));
-    core.tasks.spawn(staleness::run(Arc::clone(core)));
+    core.tasks
+        .spawn(staleness::run(Arc::clone(core), owners.confirmed_at));
     core.meta.resync().watch_for_pauses().map_err(storage)?;
     let progress = Arc::clone(&core.progress);
     let is_behind = move || progress.is_metadata_behind();
@@ -147,7 +148,8 @@ async fn become_member(
         core.tasks
             .spawn(workers::rejoin_when_removed(Arc::clone(core), mesh.clone()));
     }
-    core.tasks.spawn(replicas::run(Arc::clone(core)));
+    core.tasks
+        .spawn(replicas::run(Arc::clone(core), owners.failed_replicas));
     core.tasks.spawn(core.pubsub.clone().run());
     core.tasks.spawn(core.live.clone().run());
     let is_joining = topology.cluster.is_none() && !is_only_voter;

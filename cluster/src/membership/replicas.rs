@@ -1,14 +1,16 @@
 //! Reconciles this node's data group replicas with the topology: starts them, moves the groups that it leads
 //! towards their placement, and deletes a replica once both the group and the topology no longer need it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_proto::api::ReplicaDefect;
 use orama_proto::topology::{Placement, Topology};
 use orama_proto::{GroupId, NodeId};
+use tokio::sync::watch;
 
+use super::changes::Changes;
 use super::core::Core;
 use super::locations::Locations;
 use super::quorum::{MembershipPlanner, Step};
@@ -17,10 +19,10 @@ use super::{controller, handover, network_health, reports, status};
 use crate::meta::ProposeError;
 use orama_raft::{Group, OpenFault, ProposeFault, StartMode};
 
-/// How often the replicas are checked when no change is announced.
+/// How often the replicas are checked for what changes with time: a learner's lag, a silent leader, a member's health.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
-/// Pause before a failed step is tried again.
-const RETRY_DELAY: Duration = Duration::from_millis(20);
+/// Pause between two steps.
+const STEP_DELAY: Duration = Duration::from_millis(20);
 /// How long it may take to confirm the topology before a replica is founded or deleted.
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long the replicas may take to report before an operator or the controller moves a group's leadership.
@@ -28,23 +30,23 @@ const LEADER_SURVEY_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long handing over a group's leadership may take.
 const HAND_OVER_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// When each replica that does not run here last failed to start, or was deleted after it had stopped.
+pub(super) type FailedReplicas = BTreeMap<GroupId, Instant>;
+
 /// Runs as long as the node.
-pub(super) async fn run(core: Arc<Core>) {
-    let mut changes = core.meta.changes();
+pub(super) async fn run(core: Arc<Core>, publisher: watch::Sender<FailedReplicas>) {
+    let mut changes = Changes::subscribe(&core);
     loop {
         let topology = core.meta.topology();
-        start_replicas(&core, &topology).await;
+        start_replicas(&core, &topology, &publisher).await;
         announce_founded(&core).await;
         let mut has_changed = reconcile_members(&core).await;
-        has_changed |= drop_replicas(&core).await;
+        has_changed |= drop_replicas(&core, &publisher).await;
         update_metrics(&core);
         if has_changed {
-            tokio::time::sleep(RETRY_DELAY).await;
-            continue;
-        }
-        tokio::select! {
-            _ = changes.changed() => tokio::time::sleep(RETRY_DELAY).await,
-            () = tokio::time::sleep(CHECK_INTERVAL) => {}
+            tokio::time::sleep(STEP_DELAY).await;
+        } else {
+            changes.next_within(CHECK_INTERVAL).await;
         }
     }
 }
@@ -63,7 +65,7 @@ fn stored(core: &Core, group: GroupId) -> bool {
 
 /// Starts the replicas that are placed here, and any others that are still stored here. Such a leftover replica may
 /// have to vote until its group removes it.
-pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
+async fn start_replicas(core: &Core, topology: &Topology, failed: &watch::Sender<FailedReplicas>) {
     let groups = (1..=topology.data_groups).map(GroupId);
     let missing = groups.filter(|g| core.groups.get(*g).is_none());
     let starts = missing
@@ -80,11 +82,13 @@ pub(super) async fn start_replicas(core: &Core, topology: &Topology) {
                 core.data.start(group, StartMode::Wait).await.map(drop)
             };
             match result {
-                Ok(()) => {
-                    core.failed_replicas.lock().remove(&group);
-                }
+                Ok(()) => failed.send_modify(|failed| {
+                    failed.remove(&group);
+                }),
                 Err(error) => {
-                    core.failed_replicas.lock().insert(group, Instant::now());
+                    failed.send_modify(|failed| {
+                        failed.insert(group, Instant::now());
+                    });
                     tracing::error!(%group, %error, "a replica cannot be started");
                 }
             }
@@ -202,7 +206,7 @@ async fn reconcile_members(core: &Core) -> bool {
 }
 
 /// Deletes replicas that neither the topology nor their group needs.
-async fn drop_replicas(core: &Core) -> bool {
+async fn drop_replicas(core: &Core, failed: &watch::Sender<FailedReplicas>) -> bool {
     let topology = core.meta.topology();
     let is_placed_elsewhere = |t: &Topology, g: GroupId| {
         let placement = t.groups.get(&g);
@@ -237,7 +241,9 @@ async fn drop_replicas(core: &Core) -> bool {
             continue;
         }
         if running.is_stopped() {
-            core.failed_replicas.lock().insert(group, Instant::now());
+            failed.send_modify(|failed| {
+                failed.insert(group, Instant::now());
+            });
         }
         match core.data.remove(group).await {
             Ok(()) => {

@@ -14,7 +14,7 @@ use orama_raft::StartMode;
 /// Runs the metadata and every data group here.
 pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterError> {
     let groups = starting.groups.clone();
-    let (core, _) = starting.run_meta(StartMode::Bootstrap).await?;
+    let (core, owners) = starting.run_meta(StartMode::Bootstrap).await?;
     let result = initialize(&core).await;
     if let Err(error) = result {
         core.tasks.stop().await;
@@ -24,7 +24,8 @@ pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterErro
     core.metrics
         .topology(core.node, &core.meta.topology(), &core.options);
     core.metrics.voters.set(1);
-    core.tasks.spawn(replicas::run(Arc::clone(&core)));
+    core.tasks
+        .spawn(replicas::run(Arc::clone(&core), owners.failed_replicas));
     core.tasks.spawn(core.live.clone().run());
     Ok(Cluster::new(core, None))
 }

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use tokio::sync::watch;
+
 use super::Cluster;
 use super::core::Core;
 
@@ -11,11 +13,11 @@ const CONFIRM_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Periodically confirms the metadata with a quorum, if `max_staleness` is set. Heartbeats are not enough, because a
 /// deposed leader sends them too.
-pub(super) async fn run(core: Arc<Core>) {
+pub(super) async fn run(core: Arc<Core>, confirmed_at: watch::Sender<Instant>) {
     while core.options.max_staleness.is_some() {
         let began = Instant::now();
         if core.meta.confirm(began + CONFIRM_TIMEOUT).await.is_ok() {
-            *core.confirmed_at.lock() = began;
+            confirmed_at.send_replace(began);
         }
         tokio::time::sleep(CONFIRM_INTERVAL).await;
     }
@@ -24,7 +26,7 @@ pub(super) async fn run(core: Arc<Core>) {
 impl Cluster {
     fn stale_at(&self) -> Option<Instant> {
         let limit = self.mesh().and(self.core.options.max_staleness)?;
-        Some(*self.core.confirmed_at.lock() + limit)
+        Some(*self.core.confirmed_at.borrow() + limit)
     }
 
     /// Whether this node may have missed a revocation: it does not apply what its peers have, or no quorum has

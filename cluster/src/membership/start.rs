@@ -8,7 +8,6 @@ use std::time::Instant;
 
 use orama_proto::topology::ClusterId;
 use orama_proto::{GroupId, NodeId, limits};
-use parking_lot::Mutex;
 use tokio::sync::watch;
 
 use super::core::{Core, Owners};
@@ -129,6 +128,8 @@ impl StartingNode {
             diverged: diverged_owner,
             peers: peers_owner,
             handovers: watch::Sender::default(),
+            confirmed_at: watch::Sender::new(Instant::now()),
+            failed_replicas: watch::Sender::default(),
         };
         let core = Core {
             node: self.node,
@@ -149,10 +150,10 @@ impl StartingNode {
             removed: watch::Sender::new(false),
             expelled: OnceLock::new(),
             must_rejoin: AtomicBool::new(false),
-            confirmed_at: Mutex::new(Instant::now()),
+            confirmed_at: owners.confirmed_at.subscribe(),
             progress: Arc::default(),
             handovers: Handovers::new(owners.handovers.subscribe()),
-            failed_replicas: Mutex::default(),
+            failed_replicas: owners.failed_replicas.subscribe(),
             tasks: self.tasks,
         };
         Ok((Arc::new(core), owners))
