@@ -8,19 +8,21 @@ mod second_cluster;
 mod verdict;
 mod wrong_clock;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
 
+use futures::StreamExt;
 use futures::future::join_all;
+use futures::stream::FuturesUnordered;
 use orama_mesh::Lane;
 use orama_proto::NodeId;
 use orama_proto::api::NodeFault;
 use orama_proto::topology::Topology;
-use parking_lot::Mutex;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
+use tokio::time::{MissedTickBehavior, interval};
 
 use super::Cluster;
 use super::core::Core;
@@ -36,12 +38,18 @@ const REPORT_TTL: Duration = Duration::from_secs(2);
 /// The most indexes that are remembered as missing. The oldest decides the delay.
 const MISSING_MAX: usize = 64;
 
+#[derive(Clone, Copy, Default)]
+struct Verdict {
+    report: ProgressReport,
+    /// When the report was made, if there were enough other members to take over.
+    judged_at: Option<Instant>,
+}
+
 /// This node's own verdict. It does not keep the cluster alive.
 #[derive(Default)]
 pub struct NodeProgress {
-    report: Mutex<ProgressReport>,
-    /// When the report was made, if there were enough other members to take over.
-    judged_at: Mutex<Option<Instant>>,
+    /// Set when the monitor starts, like `probe`.
+    verdict: OnceLock<watch::Receiver<Verdict>>,
     probe: OnceLock<Weak<DiskProbe>>,
     /// As in the report. Every request reads it.
     is_impaired: AtomicBool,
@@ -52,17 +60,24 @@ pub struct NodeProgress {
 }
 
 impl NodeProgress {
+    fn verdict(&self) -> Verdict {
+        self.verdict
+            .get()
+            .map(|it| *it.borrow())
+            .unwrap_or_default()
+    }
+
     /// Why load balancers should avoid this node.
     pub fn unready_reason(&self) -> Option<&'static str> {
-        let report = *self.report.lock();
+        let report = self.verdict().report;
         let impairment = report.cause.filter(|_| report.is_impaired);
         impairment.or_else(|| self.blockage()).map(Cause::describe)
     }
 
     /// A disk that hangs can also block the async threads, through a log file on it for example. Then no report is made.
     fn blockage(&self) -> Option<Cause> {
-        self.judged_at
-            .lock()
+        self.verdict()
+            .judged_at
             .filter(|at| at.elapsed() > DELAY_LIMIT)?;
         let delay = self.probe.get()?.upgrade()?.delay()?;
         (delay.time > DELAY_LIMIT).then_some(delay.cause)
@@ -70,7 +85,7 @@ impl NodeProgress {
 
     /// Whether this node has founded a cluster by mistake, while its former cluster still runs.
     pub fn is_second_cluster(&self) -> bool {
-        self.report.lock().cause == Some(Cause::SecondCluster)
+        self.verdict().report.cause == Some(Cause::SecondCluster)
     }
 
     /// Whether a connected member has had a change of the metadata, perhaps a revocation, for three seconds, which this
@@ -88,7 +103,7 @@ impl NodeProgress {
     pub fn rejects_anonymous(&self) -> bool {
         // A full node stops being impaired when others fill up too.
         self.is_metadata_behind()
-            && (self.is_impaired() || self.report.lock().cause == Some(Cause::DiskFull))
+            && (self.is_impaired() || self.verdict().report.cause == Some(Cause::DiskFull))
     }
 
     /// Waits until [`Self::rejects_anonymous`].
@@ -123,31 +138,22 @@ impl Cluster {
     }
 }
 
-/// The last report of each other member, and when it arrived.
-type Reports = Arc<Mutex<BTreeMap<NodeId, (Instant, ProgressReport)>>>;
-
 pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> {
     let probe = Arc::new(DiskProbe::start(data_dir)?);
+    let verdict = watch::Sender::default();
     core.progress.probe.get_or_init(|| Arc::downgrade(&probe));
-    let reports = Reports::default();
+    core.progress.verdict.get_or_init(|| verdict.subscribe());
     let mut monitor = Monitor {
         core: Arc::clone(core),
         probe,
+        verdict,
         judge: Judge::default(),
-        reports: Arc::clone(&reports),
+        reports: BTreeMap::new(),
         missing: BTreeMap::new(),
     };
     // The first verdict comes before anything is served, because the clock may be wrong.
     monitor.update();
-    core.tasks.spawn(async move {
-        loop {
-            tokio::time::sleep(JUDGE_INTERVAL).await;
-            monitor.update();
-        }
-    });
-    if core.mesh.is_some() {
-        core.tasks.spawn(poll_members(Arc::clone(core), reports));
-    }
+    core.tasks.spawn(monitor.run());
     Ok(())
 }
 
@@ -155,7 +161,7 @@ pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> 
 pub(super) fn own(core: &Core) -> ProgressReport {
     ProgressReport {
         applied: core.meta_group.applied_index(),
-        ..*core.progress.report.lock()
+        ..core.progress.verdict().report
     }
 }
 
@@ -169,26 +175,6 @@ async fn ask(core: &Core, node: NodeId, within: Duration) -> Option<ProgressRepo
     match response.await.ok()? {
         Response::Progress(report) => Some(report),
         _ => None,
-    }
-}
-
-async fn poll_members(core: Arc<Core>, reports: Reports) {
-    // A task for each call, so that a silent member does not delay the next round.
-    let mut calls = tokio::task::JoinSet::new();
-    loop {
-        let topology = core.meta.topology();
-        for member in topology.nodes.values().filter(|it| it.id != core.node) {
-            let core = Arc::clone(&core);
-            let reports = Arc::clone(&reports);
-            let member = member.clone();
-            calls.spawn(async move {
-                if let Some(report) = ask(&core, member.id, REPORT_TTL).await {
-                    reports.lock().insert(member.id, (Instant::now(), report));
-                }
-            });
-        }
-        tokio::time::sleep(POLL_INTERVAL).await;
-        while calls.try_join_next().is_some() {}
     }
 }
 
@@ -215,23 +201,47 @@ struct Monitor {
     core: Arc<Core>,
     probe: Arc<DiskProbe>,
     judge: Judge,
-    reports: Reports,
+    verdict: watch::Sender<Verdict>,
+    /// The last report of each other member, and when it arrived.
+    reports: BTreeMap<NodeId, (Instant, ProgressReport)>,
     /// Indexes of the metadata that a member has applied and this node has not, and since when that is known.
     missing: BTreeMap<u64, Instant>,
 }
 
 impl Monitor {
+    async fn run(mut self) {
+        let shared = Arc::clone(&self.core);
+        let core = &*shared;
+        let mut judgements = interval(JUDGE_INTERVAL);
+        judgements.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut polls = interval(POLL_INTERVAL);
+        polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // The calls of several rounds overlap, so that a silent member does not delay the next round.
+        let mut calls = FuturesUnordered::new();
+        loop {
+            tokio::select! {
+                _ = judgements.tick() => self.update(),
+                _ = polls.tick(), if core.mesh.is_some() => {
+                    for node in core.linked_others(&core.meta.topology()) {
+                        calls.push(async move { (node, ask(core, node, REPORT_TTL).await) });
+                    }
+                }
+                Some((node, response)) = calls.next() => {
+                    if let Some(report) = response {
+                        self.reports.insert(node, (Instant::now(), report));
+                    }
+                }
+            }
+        }
+    }
+
     fn update(&mut self) {
         let core = Arc::clone(&self.core);
         let topology = core.meta.topology();
         let linked = core.linked(&topology);
-        let mut reports = {
-            let mut reports = self.reports.lock();
-            reports.retain(|node, _| linked.contains(node));
-            reports.clone()
-        };
+        self.reports.retain(|node, _| linked.contains(node));
         let disk = self.disk_delay();
-        let metadata = self.metadata_delay(&reports, disk);
+        let metadata = self.metadata_delay(disk);
         let is_behind = metadata.is_some_and(|it| it.time > DELAY_LIMIT);
         // A bad disk also delays the metadata, so it is the cause to name.
         let is_disk_at_fault = |it: &Delay| !is_behind || it.time > DELAY_LIMIT / 2;
@@ -248,7 +258,7 @@ impl Monitor {
         let syncs = self.probe.sync_times();
         // This node has no report here, so it counts itself among the slow members.
         let members = Vec::from_iter(topology.nodes.keys().map(|node| {
-            let (at, report) = reports.get(node)?;
+            let (at, report) = self.reports.get(node)?;
             (now < *at + REPORT_TTL).then_some(*report)
         }));
         let mut report = self.judge.judge(now, delay, syncs, &members);
@@ -260,10 +270,10 @@ impl Monitor {
             report.cause = Some(Cause::SecondCluster);
             report.is_impaired = true;
         }
-        let previous = std::mem::replace(&mut *core.progress.report.lock(), report);
+        let judged_at = (members.len() > 2).then_some(now);
+        let previous = self.verdict.send_replace(Verdict { report, judged_at });
 
         let progress = &core.progress;
-        *progress.judged_at.lock() = (members.len() > 2).then_some(now);
         progress
             .is_metadata_behind
             .store(is_behind, Ordering::Relaxed);
@@ -294,17 +304,19 @@ impl Monitor {
         core.groups
             .set_suspended(report.is_impaired && cannot_write);
         // An impaired member keeps its cause for a while after it has space again.
-        let full = reports
+        let full = self
+            .reports
             .iter()
             .filter(|(_, (_, it))| it.cause == Some(Cause::DiskFull) && !it.is_impaired);
         core.groups
             .set_full_peers(full.map(|(node, _)| *node).collect());
         if let Some(mesh) = &core.mesh {
-            reports.insert(core.node, (now, report));
-            reports.retain(|_, (_, report)| report.is_impaired);
-            mesh.set_impaired(reports.into_keys().collect());
+            let others = self.reports.iter().filter(|(_, (_, it))| it.is_impaired);
+            let mut impaired = BTreeSet::from_iter(others.map(|(node, _)| *node));
+            impaired.extend(report.is_impaired.then_some(core.node));
+            mesh.set_impaired(impaired.into_iter().collect());
         }
-        self.announce(previous, report);
+        self.announce(previous.report, report);
     }
 
     fn disk_delay(&self) -> Option<Delay> {
@@ -318,15 +330,15 @@ impl Monitor {
         delays.max_by_key(|it| it.time)
     }
 
-    fn metadata_delay(
-        &mut self,
-        reports: &BTreeMap<NodeId, (Instant, ProgressReport)>,
-        disk: Option<Delay>,
-    ) -> Option<Delay> {
+    fn metadata_delay(&mut self, disk: Option<Delay>) -> Option<Delay> {
         let mesh = self.core.mesh.as_ref()?;
         let applied = self.core.meta_group.applied_index();
         let mut can_catch_up = false;
-        for (node, (at, report)) in reports.iter().filter(|(_, (_, it))| it.applied > applied) {
+        for (node, (at, report)) in self
+            .reports
+            .iter()
+            .filter(|(_, (_, it))| it.applied > applied)
+        {
             can_catch_up |= mesh.is_responsive(*node);
             if self.missing.len() < MISSING_MAX {
                 self.missing.entry(report.applied).or_insert(*at);
