@@ -2,10 +2,11 @@
 
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 use orama_proto::{GroupId, NodeId};
+use tokio::sync::SetOnce;
 
 /// Log, state or snapshots cannot be opened or trusted.
 #[derive(Debug, thiserror::Error)]
@@ -187,7 +188,7 @@ pub enum Halt {
 /// The reason why a group stopped, left by the writer or the state machine. openraft itself reports
 /// only that it stopped.
 #[derive(Debug, Clone, Default)]
-pub struct HaltReason(Arc<OnceLock<Halt>>);
+pub struct HaltReason(Arc<SetOnce<Halt>>);
 
 impl HaltReason {
     pub fn set(&self, halt: Halt) {
@@ -203,6 +204,9 @@ impl HaltReason {
     }
     pub fn get(&self) -> Option<&Halt> {
         self.0.get()
+    }
+    pub async fn wait(&self) {
+        self.0.wait().await;
     }
 }
 

@@ -201,6 +201,26 @@ impl Group {
         Some(fatal.to_string())
     }
 
+    /// Waits until there is a [`Self::failure`].
+    pub async fn failed(&self) -> String {
+        const SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
+        let mut views = self.views();
+        let stopped = async { while !self.is_stopped() && views.changed().await.is_ok() {} };
+        tokio::select! {
+            // An idle group does not notice that the log has failed.
+            () = self.inner.log_halt.wait() => {}
+            () = self.inner.halt.wait() => {}
+            () = stopped => {}
+        }
+        loop {
+            if let Some(cause) = self.failure() {
+                return cause;
+            }
+            // A stop on a full disk may prove to be a failure once there is space.
+            tokio::time::sleep(SPACE_CHECK_INTERVAL).await;
+        }
+    }
+
     /// Whether the disk has enough free space for this replica to accept entries.
     pub fn has_disk_space(&self) -> bool {
         disk::has_room(&self.inner.disk, 0)

@@ -17,7 +17,7 @@ use super::quorum::{MembershipPlanner, Step};
 use super::{handover, network_health, replicas, reports, status, workers};
 use orama_raft::Group;
 
-/// How often the cluster is checked when no change is announced.
+/// How often the leader checks the cluster when no change is announced.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Pause between two steps.
 const STEP_DELAY: Duration = Duration::from_millis(20);
@@ -82,17 +82,19 @@ pub(super) async fn run(core: Arc<Core>) {
         core.metrics
             .voters
             .set(i64::try_from(view.voters.len()).unwrap_or(i64::MAX));
-        if view.leader == Some(core.node) && !view.stopped {
-            let leadership = leadership.get_or_insert_with(Leadership::new);
-            leadership
-                .leader_moved_at
-                .retain(|_, at| at.elapsed() < MOVED_LEADER_DELAY);
-            if reconcile(&core, leadership).await {
-                tokio::time::sleep(STEP_DELAY).await;
-                continue;
-            }
-        } else {
+        if view.leader != Some(core.node) || view.stopped {
             leadership = None;
+            // This cannot fail, because `core` holds the sender.
+            let _ = views.changed().await;
+            continue;
+        }
+        let leadership = leadership.get_or_insert_with(Leadership::new);
+        leadership
+            .leader_moved_at
+            .retain(|_, at| at.elapsed() < MOVED_LEADER_DELAY);
+        if reconcile(&core, leadership).await {
+            tokio::time::sleep(STEP_DELAY).await;
+            continue;
         }
         tokio::select! {
             _ = changes.changed() => tokio::time::sleep(STEP_DELAY).await,

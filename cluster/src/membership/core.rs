@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -74,8 +73,6 @@ pub(super) struct Core {
     pub(super) removed: watch::Sender<bool>,
     /// Why this node must leave the cluster.
     pub(super) expelled: OnceLock<&'static str>,
-    /// This worker was removed, and has to join again.
-    pub(super) must_rejoin: AtomicBool,
     /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
     pub(super) confirmed_at: watch::Receiver<Instant>,
     pub(super) progress: Arc<NodeProgress>,
@@ -280,7 +277,6 @@ impl Core {
     pub(super) fn mark_removed(&self) {
         if self.options.worker {
             self.meta.resync().announce_removal();
-            self.must_rejoin.store(true, Ordering::Relaxed);
         } else {
             self.expel(REMOVED);
         }

@@ -79,9 +79,6 @@ use stored::{NodeData, NodeStore};
 
 pub use seeds::Seed;
 
-/// How often the log and the metadata are checked for a failure.
-const FAILURE_CHECK_INTERVAL: Duration = Duration::from_millis(100);
-
 /// The mesh settings of a node.
 #[derive(Debug, Clone)]
 pub struct LinkOptions {
@@ -312,13 +309,7 @@ impl Cluster {
     /// Waits until this node's Raft log or metadata has failed, and returns the cause. The node must then stop serving,
     /// because it no longer learns of changes such as revoked keys. A full disk is no failure.
     pub async fn failure(&self) -> String {
-        loop {
-            // Polled, because an idle metadata group does not notice that the log has failed.
-            if let Some(cause) = self.core.meta_group.failure() {
-                return cause;
-            }
-            tokio::time::sleep(FAILURE_CHECK_INTERVAL).await;
-        }
+        self.core.meta_group.failed().await
     }
     /// The mesh, or `None` on a standalone node.
     pub fn mesh(&self) -> Option<&Mesh> {

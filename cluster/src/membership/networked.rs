@@ -8,6 +8,7 @@ use orama_proto::command::MetaCommand;
 use orama_proto::topology::ClusterId;
 
 use super::bootstrap::{self, BootstrapChoice};
+use super::changes::Changes;
 use super::core::{Core, Owners, REMOVED};
 use super::seed_search::SeedSearch;
 use super::server::{self, MembershipServer, State};
@@ -28,8 +29,10 @@ const SEEDS_TIMEOUT: Duration = Duration::from_secs(4);
 const REJOIN_DELAY: Duration = Duration::from_secs(20);
 /// How often the node logs why it is waiting.
 const LOG_INTERVAL: Duration = Duration::from_secs(5);
-/// How often the node's progress is checked.
-const CHECK_INTERVAL: Duration = Duration::from_millis(50);
+/// The pause after a failed attempt to confirm the metadata.
+const CONFIRM_RETRY_DELAY: Duration = Duration::from_millis(50);
+/// How often a waiting node checks its deadlines and its seeds.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Resumes, joins or founds a cluster. Returns when the node is a usable member.
 pub(super) async fn start(
@@ -200,6 +203,7 @@ async fn wait_until_member(
     cluster_id: ClusterId,
     is_joining: bool,
 ) -> Result<(), ClusterError> {
+    let mut changes = Changes::subscribe(core);
     let start = Instant::now();
     let mut logged_at = start;
     let mut requested_at = Instant::now();
@@ -252,6 +256,10 @@ async fn wait_until_member(
                 .collect();
             tracing::info!(awaits = why, unreachable = ?missing, "waiting for the cluster");
         }
-        tokio::time::sleep(CHECK_INTERVAL).await;
+        if confirmed.is_ok() {
+            changes.next_within(CHECK_INTERVAL).await;
+        } else {
+            tokio::time::sleep(CONFIRM_RETRY_DELAY).await;
+        }
     }
 }

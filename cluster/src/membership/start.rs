@@ -2,7 +2,6 @@
 //! metadata group. [`super::single_node`] and [`super::networked`] continue from there.
 
 use std::path::PathBuf;
-use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 
@@ -149,7 +148,6 @@ impl StartingNode {
             peers,
             removed: watch::Sender::new(false),
             expelled: OnceLock::new(),
-            must_rejoin: AtomicBool::new(false),
             confirmed_at: owners.confirmed_at.subscribe(),
             progress: Arc::default(),
             handovers: Handovers::new(owners.handovers.subscribe()),

@@ -5,7 +5,6 @@
 //! network partition rejoins with the same id.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use orama_proto::command::MetaCommand;
@@ -21,7 +20,7 @@ use orama_mesh::Mesh;
 
 /// How long a worker may be unreachable before it is removed.
 const REMOVE_AFTER: Duration = Duration::from_secs(30);
-/// How often a worker checks whether it was removed.
+/// How often a worker notes that it still follows a leader.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Admits a worker, if this node leads. The request is idempotent.
@@ -73,10 +72,11 @@ fn rejection_reason(topology: &Topology, from: NodeId, worker: &Member) -> Optio
 
 /// Runs on a worker, and joins again after the leader has removed it.
 pub(super) async fn rejoin_when_removed(core: Arc<Core>, mesh: Mesh) {
+    let mut removals = core.meta.resync().removals();
     let mut followed_at = Instant::now();
     loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        if !core.must_rejoin.swap(false, Ordering::Relaxed) {
+        let removal = tokio::time::timeout(CHECK_INTERVAL, removals.changed());
+        if removal.await.is_err() {
             if core.meta_group.has_leader() {
                 followed_at = Instant::now();
             }
