@@ -33,7 +33,7 @@ impl Changes {
             meta_view: core.meta_group.views(),
             links: core.mesh.as_ref().map_or_else(closed, Mesh::changes),
             starts: core.starts.changes(),
-            removed: core.removed.subscribe(),
+            removed: core.removed(),
         }
     }
 

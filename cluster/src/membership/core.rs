@@ -1,5 +1,4 @@
-//! State that all parts of membership share: the node's identity, the members that it can reach,
-//! and its tasks.
+//! What all parts of membership share: the node's identity, its services, and handles of the state that tasks own.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -11,7 +10,6 @@ use orama_proto::topology::{Member, NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId, RequestId, limits};
 use tokio::sync::watch;
 
-use super::ClusterOptions;
 use super::diverged::{self, DivergedMembers};
 use super::handover::{Handovers, Waiting};
 use super::metrics::Metrics;
@@ -19,16 +17,18 @@ use super::peers::{self, Peers};
 use super::progress::NodeProgress;
 use super::quorum::round_down_to_odd;
 use super::replicas::FailedReplicas;
+use super::start::{StartingNode, open_error};
 use super::starts::Starts;
 use super::tasks::Tasks;
 use super::wire::{self, NodeAddresses, Request, Response};
-use crate::data::DataGroups;
+use super::{ClusterError, ClusterOptions};
+use crate::data::{DataGroups, DataOptions};
 use crate::erasure::Erasure;
 use crate::live::LiveState;
-use crate::meta::{MetaStore, ProposeError};
+use crate::meta::{MetaMachine, MetaStore, ProposeError};
 use crate::pubsub::PubSub;
-use orama_mesh::Mesh;
-use orama_raft::{Group, Groups};
+use orama_mesh::{Mesh, MeshError};
+use orama_raft::{Group, GroupOptions, Groups, StartMode};
 
 /// How long one change of the topology may take.
 pub(super) const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -66,19 +66,17 @@ pub(super) struct Core {
     pub(super) metrics: Metrics,
     /// A directory on the disk that holds the node's data.
     pub(super) disk: PathBuf,
-    pub(super) starts: Starts,
-    pub(super) diverged: DivergedMembers,
     pub(super) erasure: Erasure,
-    pub(super) peers: Peers,
-    pub(super) removed: watch::Sender<bool>,
-    /// Why this node must leave the cluster.
-    pub(super) expelled: OnceLock<&'static str>,
-    /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
-    pub(super) confirmed_at: watch::Receiver<Instant>,
-    pub(super) progress: Arc<NodeProgress>,
-    pub(super) handovers: Handovers,
-    pub(super) failed_replicas: watch::Receiver<FailedReplicas>,
     pub(super) tasks: Tasks,
+    pub(super) starts: Starts,
+    pub(super) peers: Peers,
+    pub(super) diverged: DivergedMembers,
+    pub(super) handovers: Handovers,
+    pub(super) progress: Arc<NodeProgress>,
+    failed_replicas: watch::Receiver<FailedReplicas>,
+    confirmed_at: watch::Receiver<Instant>,
+    removed: watch::Sender<bool>,
+    expelled: OnceLock<&'static str>,
 }
 
 /// The writing side of the state that [`Core`] reads. Each field moves into the one task that changes that state.
@@ -91,6 +89,92 @@ pub(super) struct Owners {
 }
 
 impl Core {
+    /// Runs the metadata group, and creates the services on top of it.
+    pub(super) async fn start(
+        starting: StartingNode,
+        mode: StartMode,
+    ) -> Result<(Arc<Self>, Owners), ClusterError> {
+        let node = starting.node;
+        let options = starting.options;
+        let groups = starting.groups;
+        let mesh = starting.mesh;
+        let registry = &starting.registry;
+        let group_options = GroupOptions {
+            snapshot_every: options.snapshot_every,
+            ready_within: options.ready_within,
+            heartbeat: options.raft_heartbeat,
+        };
+        groups.limit_log_cache(options.storage_cache_bytes / 4);
+        let machine = Arc::<MetaMachine>::default();
+        let backend = Arc::clone(&machine) as Arc<dyn orama_raft::Machine>;
+        let backend = orama_raft::Backend::Pairs(backend);
+        let group = groups
+            .start(GroupId::META, backend, &group_options, mode)
+            .await
+            .map_err(open_error)?;
+        let meta = MetaStore::new(group.clone(), machine);
+        let mut data_options = DataOptions::new(starting.databases.clone(), group_options);
+        data_options.connection_bytes = options.storage_cache_bytes / 4 * 3;
+        data_options.is_worker = options.worker;
+        data_options.history = options.database_history;
+        data_options.drop_every = data_options.drop_every.min(options.erasure_deadline / 8);
+        let data = DataGroups::new(
+            node,
+            groups.clone(),
+            meta.clone(),
+            mesh.clone(),
+            data_options,
+            registry,
+        )
+        .map_err(MeshError::Metrics)?;
+        let pubsub =
+            PubSub::new(node, mesh.clone(), meta.clone(), registry).map_err(MeshError::Metrics)?;
+        let live = LiveState::new(
+            node,
+            groups.clone(),
+            data.clone(),
+            meta.clone(),
+            mesh.clone(),
+            options.live_bytes,
+            registry,
+        )
+        .map_err(MeshError::Metrics)?;
+        let (diverged, diverged_owner) = DivergedMembers::new(starting.dir);
+        let (peers, peers_owner) = Peers::new();
+        let owners = Owners {
+            diverged: diverged_owner,
+            peers: peers_owner,
+            handovers: watch::Sender::default(),
+            confirmed_at: watch::Sender::new(Instant::now()),
+            failed_replicas: watch::Sender::default(),
+        };
+        let core = Self {
+            node,
+            erasure: Erasure::new(options.erasure_deadline),
+            options,
+            groups,
+            meta,
+            meta_group: group,
+            data,
+            pubsub,
+            live,
+            mesh,
+            metrics: starting.metrics,
+            disk: starting.databases,
+            starts: starting.starts,
+            diverged,
+            peers,
+            removed: watch::Sender::new(false),
+            expelled: OnceLock::new(),
+            confirmed_at: owners.confirmed_at.subscribe(),
+            progress: Arc::default(),
+            handovers: Handovers::new(owners.handovers.subscribe()),
+            failed_replicas: owners.failed_replicas.subscribe(),
+            tasks: starting.tasks,
+        };
+        Ok((Arc::new(core), owners))
+    }
+
     /// The addresses that this node advertises.
     pub(super) fn addresses(&self) -> Vec<String> {
         self.mesh.as_ref().map(Mesh::addresses).unwrap_or_default()
@@ -271,6 +355,21 @@ impl Core {
             && (!topology.groups.is_empty()
                 || (topology.data_groups == 0
                     && self.meta_group.view().voters.len() >= self.initial_voters()))
+    }
+
+    /// When the last successful confirmation of the metadata began. Only kept with `max_staleness`.
+    pub(super) fn confirmed_at(&self) -> Instant {
+        *self.confirmed_at.borrow()
+    }
+
+    /// Why this node must leave the cluster.
+    pub(super) fn expelled(&self) -> Option<&'static str> {
+        self.expelled.get().copied()
+    }
+
+    /// Turns true once this node is [`Self::expelled`].
+    pub(super) fn removed(&self) -> watch::Receiver<bool> {
+        self.removed.subscribe()
     }
 
     /// Reacts to this node's removal from the topology.

@@ -65,7 +65,7 @@ pub(super) async fn run(core: Arc<Core>, mesh: Mesh) {
                 announce_start(&core, &topology)
             );
         }
-        if core.expelled.get().is_some() || !core.groups.divergences().is_empty() {
+        if core.expelled().is_some() || !core.groups.divergences().is_empty() {
             core.groups.set_votes(false);
         } else if core.may_vote(&topology) {
             core.groups.set_votes(true);
@@ -142,7 +142,7 @@ async fn announce_start(core: &Core, topology: &Topology) {
     // All members must confirm. A member that is still starting may know of a later start, so it is retried.
     let is_confirmed = !responses.is_empty()
         && responses.iter().all(|it| matches!(it, Ok(Response::Done)))
-        && core.expelled.get().is_none();
+        && core.expelled().is_none();
     if is_rejected {
         reject_start(core).await;
     } else if is_confirmed && !core.starts.is_counted() {

@@ -384,16 +384,16 @@ impl Cluster {
     /// Whether this node was removed from the cluster: it must stop.
     /// The watch turns true once.
     pub fn removed(&self) -> tokio::sync::watch::Receiver<bool> {
-        self.core.removed.subscribe()
+        self.core.removed()
     }
     /// Whether this node has left the cluster, so that other nodes have its data.
     pub fn has_left(&self) -> bool {
-        self.core.expelled.get() == Some(&core::REMOVED)
+        self.core.expelled() == Some(core::REMOVED)
     }
     /// Why this node must stop although it has not left, for example because its data directory is an older copy.
     pub fn rejection(&self) -> Option<ClusterError> {
-        let why = self.core.expelled.get().filter(|_| !self.has_left())?;
-        Some(ClusterError::Rejected((*why).to_owned()))
+        let why = self.core.expelled().filter(|_| !self.has_left())?;
+        Some(ClusterError::Rejected(why.to_owned()))
     }
     /// The state of the cluster, gathered from all reachable members. It omits the nodes' `load`.
     #[boxed_future]

@@ -64,7 +64,7 @@ async fn start_core(
     let groups = &starting.groups;
     let pristine = groups.is_pristine(GroupId::META).map_err(storage)?;
     // A worker never founds a cluster. It retries until a cluster admits it.
-    let choice = if pristine && !starting.is_worker() {
+    let choice = if pristine && !starting.options.worker {
         let decision = bootstrap::decide(mesh, server, seed_search, links);
         Some(older_members::unless_outdated(mesh, seed_search, decision).await?)
     } else {
@@ -76,7 +76,7 @@ async fn start_core(
     };
     // A node with state must not vote until its peers confirm that its data directory is current.
     starting.groups.set_votes(pristine);
-    let (core, owners) = starting.run_meta(mode).await?;
+    let (core, owners) = Core::start(starting, mode).await?;
     become_member(&core, owners, mesh, server, seed_search, choice, pristine).await?;
     Ok(core)
 }
@@ -120,41 +120,35 @@ async fn become_member(
     };
     mesh.set_cluster_id(cluster_id);
     server.set(State::Member(Arc::downgrade(core)));
-    core.tasks.spawn(peers::run(
+    let tasks = &core.tasks;
+    tasks.spawn(peers::run(
         Arc::clone(core),
         owners.peers,
         mesh.clone(),
         seed_search.clone(),
         topology.knows(core.node),
     ));
-    core.tasks
-        .spawn(link_maintenance::run(Arc::clone(core), mesh.clone()));
-    core.tasks
-        .spawn(diverged::run(Arc::clone(core), owners.diverged));
-    core.tasks.spawn(controller::run(Arc::clone(core)));
-    core.tasks
-        .spawn(handover::run(Arc::clone(core), owners.handovers));
-    core.tasks.spawn(health::run(Arc::clone(core)));
-    core.tasks
-        .spawn(network_health::run(Arc::clone(core), mesh.clone()));
-    core.tasks
-        .spawn(staleness::run(Arc::clone(core), owners.confirmed_at));
+    tasks.spawn(link_maintenance::run(Arc::clone(core), mesh.clone()));
+    tasks.spawn(diverged::run(Arc::clone(core), owners.diverged));
+    tasks.spawn(controller::run(Arc::clone(core)));
+    tasks.spawn(handover::run(Arc::clone(core), owners.handovers));
+    tasks.spawn(health::run(Arc::clone(core)));
+    tasks.spawn(network_health::run(Arc::clone(core), mesh.clone()));
+    tasks.spawn(staleness::run(Arc::clone(core), owners.confirmed_at));
     core.meta.resync().watch_for_pauses().map_err(storage)?;
     let progress = Arc::clone(&core.progress);
     let is_behind = move || progress.is_metadata_behind();
-    core.tasks.spawn(
+    tasks.spawn(
         core.meta
             .clone()
             .resync_on_request(core.metrics.resyncs.clone(), is_behind),
     );
     if core.options.worker {
-        core.tasks
-            .spawn(workers::rejoin_when_removed(Arc::clone(core), mesh.clone()));
+        tasks.spawn(workers::rejoin_when_removed(Arc::clone(core), mesh.clone()));
     }
-    core.tasks
-        .spawn(replicas::run(Arc::clone(core), owners.failed_replicas));
-    core.tasks.spawn(core.pubsub.clone().run());
-    core.tasks.spawn(core.live.clone().run());
+    tasks.spawn(replicas::run(Arc::clone(core), owners.failed_replicas));
+    tasks.spawn(core.pubsub.clone().run());
+    tasks.spawn(core.live.clone().run());
     let is_joining = topology.cluster.is_none() && !is_only_voter;
     wait_until_member(core, mesh, seed_search, cluster_id, is_joining).await
 }
@@ -212,9 +206,9 @@ async fn wait_until_member(
         let confirmed = core.meta.confirm(deadline).await;
         let topology = core.meta.topology();
         let is_member = topology.knows(core.node);
-        match core.expelled.get() {
-            Some(&REMOVED) => return Err(ClusterError::Removed),
-            Some(why) => return Err(ClusterError::Rejected((*why).to_owned())),
+        match core.expelled() {
+            Some(REMOVED) => return Err(ClusterError::Removed),
+            Some(why) => return Err(ClusterError::Rejected(why.to_owned())),
             None => {}
         }
         if mesh.rejected_as_duplicate_at().is_some() {

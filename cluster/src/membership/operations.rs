@@ -215,7 +215,7 @@ impl Cluster {
             );
         }
         let mut changes = core.meta.changes();
-        let mut removed = core.removed.subscribe();
+        let mut removed = core.removed();
         let departure = async {
             while core.meta.topology().nodes.contains_key(&id) {
                 tokio::select! {

@@ -14,7 +14,7 @@ use orama_raft::StartMode;
 /// Runs the metadata and every data group here.
 pub(super) async fn start(starting: StartingNode) -> Result<Cluster, ClusterError> {
     let groups = starting.groups.clone();
-    let (core, owners) = starting.run_meta(StartMode::Bootstrap).await?;
+    let (core, owners) = Core::start(starting, StartMode::Bootstrap).await?;
     let result = initialize(&core).await;
     if let Err(error) = result {
         core.tasks.stop().await;

@@ -26,7 +26,7 @@ pub(super) async fn run(core: Arc<Core>, confirmed_at: watch::Sender<Instant>) {
 impl Cluster {
     fn stale_at(&self) -> Option<Instant> {
         let limit = self.mesh().and(self.core.options.max_staleness)?;
-        Some(*self.core.confirmed_at.borrow() + limit)
+        Some(self.core.confirmed_at() + limit)
     }
 
     /// Whether this node may have missed a revocation: it does not apply what its peers have, or no quorum has

@@ -1,29 +1,18 @@
-//! Starts a node on its data directory: checks the settings, opens mesh and log, and runs the
-//! metadata group. [`super::single_node`] and [`super::networked`] continue from there.
+//! Starts a node on its data directory: checks the settings, and opens mesh and log. [`super::single_node`] and
+//! [`super::networked`] continue from there.
 
 use std::path::PathBuf;
-use std::sync::{Arc, OnceLock};
-use std::time::Instant;
+use std::sync::Arc;
 
 use orama_proto::topology::ClusterId;
 use orama_proto::{GroupId, NodeId, limits};
-use tokio::sync::watch;
 
-use super::core::{Core, Owners};
-use super::diverged::DivergedMembers;
-use super::handover::Handovers;
 use super::metrics::Metrics;
-use super::peers::Peers;
 use super::starts::Starts;
 use super::tasks::Tasks;
 use super::{Cluster, ClusterError, ClusterOptions, backup_age, erasure, networked, single_node};
-use crate::data::{DataGroups, DataOptions};
-use crate::erasure::Erasure;
-use crate::live::LiveState;
-use crate::meta::{MetaMachine, MetaStore};
-use crate::pubsub::PubSub;
 use orama_mesh::{Mesh, MeshError, MeshOptions, NodeKey};
-use orama_raft::{GroupOptions, Groups, OpenFault, Paths, StartMode, StorageFault};
+use orama_raft::{Groups, OpenFault, Paths, StorageFault};
 
 pub(super) fn storage(message: impl ToString) -> ClusterError {
     ClusterError::Storage(message.to_string())
@@ -58,104 +47,16 @@ fn check(options: &ClusterOptions) -> Result<(), ClusterError> {
 
 /// The parts of a node that are opened before the metadata group starts.
 pub(super) struct StartingNode {
-    node: NodeId,
-    options: ClusterOptions,
+    pub(super) node: NodeId,
+    pub(super) options: ClusterOptions,
     pub(super) groups: Groups,
-    mesh: Option<Mesh>,
-    metrics: Metrics,
-    dir: PathBuf,
-    databases: PathBuf,
-    registry: prometheus::Registry,
-    starts: Starts,
+    pub(super) mesh: Option<Mesh>,
+    pub(super) metrics: Metrics,
+    pub(super) dir: PathBuf,
+    pub(super) databases: PathBuf,
+    pub(super) registry: prometheus::Registry,
+    pub(super) starts: Starts,
     pub(super) tasks: Tasks,
-}
-
-impl StartingNode {
-    pub(super) fn is_worker(&self) -> bool {
-        self.options.worker
-    }
-
-    pub(super) async fn run_meta(
-        self,
-        mode: StartMode,
-    ) -> Result<(Arc<Core>, Owners), ClusterError> {
-        let group_options = GroupOptions {
-            snapshot_every: self.options.snapshot_every,
-            ready_within: self.options.ready_within,
-            heartbeat: self.options.raft_heartbeat,
-        };
-        self.groups
-            .limit_log_cache(self.options.storage_cache_bytes / 4);
-        let machine = Arc::<MetaMachine>::default();
-        let backend = Arc::clone(&machine) as Arc<dyn orama_raft::Machine>;
-        let backend = orama_raft::Backend::Pairs(backend);
-        let group = self
-            .groups
-            .start(GroupId::META, backend, &group_options, mode)
-            .await
-            .map_err(open_error)?;
-        let meta = MetaStore::new(group.clone(), machine);
-        let mut options = DataOptions::new(self.databases.clone(), group_options);
-        options.connection_bytes = self.options.storage_cache_bytes / 4 * 3;
-        options.is_worker = self.is_worker();
-        options.history = self.options.database_history;
-        options.drop_every = options.drop_every.min(self.options.erasure_deadline / 8);
-        let data = DataGroups::new(
-            self.node,
-            self.groups.clone(),
-            meta.clone(),
-            self.mesh.clone(),
-            options,
-            &self.registry,
-        )
-        .map_err(MeshError::Metrics)?;
-        let pubsub = PubSub::new(self.node, self.mesh.clone(), meta.clone(), &self.registry)
-            .map_err(MeshError::Metrics)?;
-        let live = LiveState::new(
-            self.node,
-            self.groups.clone(),
-            data.clone(),
-            meta.clone(),
-            self.mesh.clone(),
-            self.options.live_bytes,
-            &self.registry,
-        )
-        .map_err(MeshError::Metrics)?;
-        let (diverged, diverged_owner) = DivergedMembers::new(self.dir);
-        let (peers, peers_owner) = Peers::new();
-        let owners = Owners {
-            diverged: diverged_owner,
-            peers: peers_owner,
-            handovers: watch::Sender::default(),
-            confirmed_at: watch::Sender::new(Instant::now()),
-            failed_replicas: watch::Sender::default(),
-        };
-        let core = Core {
-            node: self.node,
-            erasure: Erasure::new(self.options.erasure_deadline),
-            options: self.options,
-            groups: self.groups,
-            meta,
-            meta_group: group,
-            data,
-            pubsub,
-            live,
-            mesh: self.mesh,
-            metrics: self.metrics,
-            disk: self.databases,
-            starts: self.starts,
-            diverged,
-            peers,
-            removed: watch::Sender::new(false),
-            expelled: OnceLock::new(),
-            confirmed_at: owners.confirmed_at.subscribe(),
-            progress: Arc::default(),
-            handovers: Handovers::new(owners.handovers.subscribe()),
-            failed_replicas: owners.failed_replicas.subscribe(),
-            tasks: self.tasks,
-        };
-        Ok((Arc::new(core), owners))
-    }
 }
 
 /// The node's directories and its identity.
