@@ -224,14 +224,9 @@ impl Groups {
     /// Waits until there are [`Self::divergences`], and returns them.
     pub async fn diverged(&self) -> Vec<LogDivergence> {
         let mut found = self.inner.shared.divergence_found.subscribe();
-        loop {
-            let divergences = self.divergences();
-            if !divergences.is_empty() {
-                return divergences;
-            }
-            // This cannot fail, because `self` holds the sender.
-            let _ = found.changed().await;
-        }
+        // This cannot fail, because `self` holds the sender.
+        let _ = found.wait_for(|()| !self.divergences().is_empty()).await;
+        self.divergences()
     }
 
     /// Stops a group and deletes its data. The replica must already be removed from both the group and the topology.

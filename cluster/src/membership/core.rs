@@ -19,7 +19,7 @@ use super::quorum::round_down_to_odd;
 use super::replicas::FailedReplicas;
 use super::start::{StartingNode, open_error};
 use super::starts::Starts;
-use super::tasks::Tasks;
+use super::tasks::{self, Tasks};
 use super::wire::{self, NodeAddresses, Request, Response};
 use super::{ClusterError, ClusterOptions};
 use crate::data::{DataGroups, DataOptions};
@@ -66,6 +66,8 @@ pub(super) struct Core {
     pub(super) metrics: Metrics,
     /// A directory on the disk that holds the node's data.
     pub(super) disk: PathBuf,
+    /// The data directory.
+    pub(super) dir: PathBuf,
     pub(super) erasure: Erasure,
     pub(super) tasks: Tasks,
     pub(super) starts: Starts,
@@ -139,8 +141,8 @@ impl Core {
             registry,
         )
         .map_err(MeshError::Metrics)?;
-        let (diverged, diverged_owner) = DivergedMembers::new(starting.dir);
-        let (peers, peers_owner) = Peers::new();
+        let (diverged, diverged_owner) = tasks::channels();
+        let (peers, peers_owner) = tasks::channels();
         let owners = Owners {
             diverged: diverged_owner,
             peers: peers_owner,
@@ -161,6 +163,7 @@ impl Core {
             mesh,
             metrics: starting.metrics,
             disk: starting.databases,
+            dir: starting.dir,
             starts: starting.starts,
             diverged,
             peers,

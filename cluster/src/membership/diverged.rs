@@ -10,11 +10,12 @@ use orama_mesh::Mesh;
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
 use orama_raft::LogDivergence;
-use tokio::sync::{mpsc, watch};
 use tokio::task::spawn_blocking;
 
 use super::changes::Changes;
 use super::core::Core;
+use super::starts::Change;
+use super::tasks;
 use super::wire::{Request, Response};
 use crate::data_dir::{divergence_marker, write_atomically};
 
@@ -30,7 +31,7 @@ const WORKER_DIVERGED: &str = "the members lack changes that this worker has see
 
 /// A node that has reported its divergence.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct DivergedNode {
+pub(super) struct DivergedNode {
     name: String,
     /// False if it joined after the copies from which this cluster was restored.
     was_member: bool,
@@ -47,56 +48,35 @@ impl DivergedNode {
     }
 }
 
-/// The other members that have stopped, because this cluster has lost entries that they have committed.
-pub(super) struct DivergedMembers {
-    mailbox: mpsc::Sender<(NodeId, DivergedNode)>,
-    names: watch::Receiver<Vec<String>>,
-}
-
-/// The task's side of [`DivergedMembers`].
-pub(super) struct Owner {
-    dir: PathBuf,
-    mailbox: mpsc::Receiver<(NodeId, DivergedNode)>,
-    names: watch::Sender<Vec<String>>,
-}
+/// Takes the reports of diverged nodes, and publishes their names.
+pub(super) type DivergedMembers = tasks::Handle<(NodeId, DivergedNode), Vec<String>>;
+pub(super) type Owner = tasks::Owner<(NodeId, DivergedNode), Vec<String>>;
 
 impl DivergedMembers {
-    pub(super) fn new(dir: PathBuf) -> (Self, Owner) {
-        let (mailbox, reports) = mpsc::channel(limits::MEMBERS_MAX);
-        let (publisher, names) = watch::channel(Vec::new());
-        let owner = Owner {
-            dir,
-            mailbox: reports,
-            names: publisher,
-        };
-        (Self { mailbox, names }, owner)
-    }
-
-    /// The names of the nodes that have reported their divergence to this one.
     pub(super) fn names(&self) -> Vec<String> {
-        self.names.borrow().clone()
+        self.state.borrow().clone()
     }
 }
 
 /// Runs until this node stops or diverges.
 pub(super) async fn run(core: Arc<Core>, mut owner: Owner) {
     let mut changes = Changes::subscribe(&core);
-    let dir = owner.dir.clone();
+    let dir = core.dir.clone();
     let mut nodes = spawn_blocking(move || read(&dir)).await.unwrap_or_default();
     let mut saved = nodes.clone();
     loop {
         let topology = core.meta.topology();
         nodes.retain(|id, node| !node.is_resolved(*id, &core, &topology));
         let names = nodes.values().map(|node| node.name.clone()).collect();
-        owner.names.send_replace(names);
+        owner.state.send_replace(names);
         let count = i64::try_from(nodes.len()).unwrap_or(i64::MAX);
         core.metrics.diverged_members.set(count);
         if nodes != saved {
-            save(owner.dir.clone(), &nodes).await;
+            save(core.dir.clone(), &nodes).await;
             saved.clone_from(&nodes);
         }
         tokio::select! {
-            divergences = core.groups.diverged() => return stop(&core, owner.dir, divergences).await,
+            divergences = core.groups.diverged() => return stop(&core, divergences).await,
             Some((id, node)) = owner.mailbox.recv() => {
                 if nodes.len() < limits::MEMBERS_MAX {
                     nodes.insert(id, node);
@@ -108,12 +88,13 @@ pub(super) async fn run(core: Arc<Core>, mut owner: Owner) {
 }
 
 /// Marks the data directory, tells the members and stops the node.
-async fn stop(core: &Core, dir: PathBuf, divergences: Vec<LogDivergence>) {
+async fn stop(core: &Core, divergences: Vec<LogDivergence>) {
     if core.options.worker {
         return core.expel(WORKER_DIVERGED);
     }
     core.groups.set_votes(false);
-    core.starts.forget_others().await;
+    core.starts.change(Change::ForgetOthers).await;
+    let dir = core.dir.clone();
     let marked = spawn_blocking(move || divergence_marker::write(&dir, &divergences)).await;
     if let Err(error) = marked.unwrap_or_else(|panic| Err(panic.into())) {
         tracing::error!(%error, "cannot mark the data directory as diverged; the next start compares it again");

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -33,7 +33,6 @@ const CURRENT_ENTRIES: u64 = 1024;
 
 struct Eraser {
     core: Arc<Core>,
-    dir: PathBuf,
     /// The contents of [`FILE`]: the last erased deletion marker of each group with a local replica.
     erased: BTreeMap<GroupId, Deletions>,
     /// When each replica was last seen to be up to date. This is the earliest possible time of a newly seen deletion.
@@ -43,9 +42,9 @@ struct Eraser {
     undropped: BTreeMap<DatabaseId, Instant>,
 }
 
-pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
+pub(super) async fn run(core: Arc<Core>) {
     let deadline = core.erasure.deadline();
-    let file = dir.join(FILE);
+    let file = core.dir.join(FILE);
     // A missing or unreadable file is safe: the erasure is simply repeated.
     let text = tokio::task::spawn_blocking(move || std::fs::read_to_string(file))
         .await
@@ -54,7 +53,6 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
         .unwrap_or_default();
     let mut eraser = Eraser {
         core,
-        dir,
         erased: text.lines().filter_map(parse_line).collect(),
         current_at: BTreeMap::new(),
         pending: BTreeMap::new(),
@@ -79,7 +77,7 @@ pub(super) async fn run(core: Arc<Core>, dir: PathBuf) {
             eraser.report();
         }
         if eraser.erased != saved {
-            let dir = eraser.dir.clone();
+            let dir = eraser.core.dir.clone();
             let erased = eraser.erased.clone();
             if let Ok(Ok(())) = tokio::task::spawn_blocking(move || save(&dir, &erased)).await {
                 saved.clone_from(&eraser.erased);

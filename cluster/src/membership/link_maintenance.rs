@@ -11,6 +11,7 @@ use orama_proto::topology::Topology;
 use super::changes::Changes;
 use super::core::Core;
 use super::peers;
+use super::starts::Change;
 use super::wire::{MemberStatus, Request, Response};
 use crate::meta::ProposeError;
 use orama_mesh::Mesh;
@@ -146,13 +147,13 @@ async fn announce_start(core: &Core, topology: &Topology) {
     if is_rejected {
         reject_start(core).await;
     } else if is_confirmed && !core.starts.is_counted() {
-        core.starts.confirm().await;
+        core.starts.change(Change::Confirm).await;
     }
 }
 
 /// Stops a node whose data directory is an older copy.
 async fn reject_start(core: &Core) {
-    core.starts.withdraw().await;
+    core.starts.change(Change::Withdraw).await;
     core.expel(STALE_DATA_DIR);
 }
 

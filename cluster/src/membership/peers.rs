@@ -9,11 +9,11 @@ use std::time::{Duration, Instant};
 use orama_mesh::Mesh;
 use orama_proto::topology::{Location, Member, Topology};
 use orama_proto::{NodeId, limits};
-use tokio::sync::{mpsc, watch};
 
 use super::changes::Changes;
 use super::core::{Core, KNOWN_MAX};
 use super::seed_search::SeedSearch;
+use super::tasks;
 use super::wire::NodeAddresses;
 use crate::meta::MetaStore;
 
@@ -35,57 +35,39 @@ struct Contact {
 }
 
 #[derive(Default)]
-struct Known {
+pub(super) struct Known {
     contacts: BTreeMap<NodeId, Contact>,
     /// The addresses that peers reported.
     addresses: BTreeMap<NodeId, Vec<String>>,
     locations: DatedLocations,
 }
 
-enum Report {
+pub(super) enum Report {
     Addresses(Vec<NodeAddresses>),
     Locations(DatedLocations),
 }
 
-pub(super) struct Peers {
-    mailbox: mpsc::Sender<Report>,
-    known: watch::Receiver<Known>,
-}
-
-/// The task's side of [`Peers`].
-pub(super) struct Owner {
-    mailbox: mpsc::Receiver<Report>,
-    known: watch::Sender<Known>,
-}
+pub(super) type Peers = tasks::Handle<Report, Known>;
+pub(super) type Owner = tasks::Owner<Report, Known>;
 
 impl Peers {
-    pub(super) fn new() -> (Self, Owner) {
-        let (mailbox, reports) = mpsc::channel(KNOWN_MAX);
-        let (publisher, known) = watch::channel(Known::default());
-        let owner = Owner {
-            mailbox: reports,
-            known: publisher,
-        };
-        (Self { mailbox, known }, owner)
-    }
-
     /// For how long a member or worker could not be reached.
     pub(super) fn unreachable_for(&self, node: NodeId) -> Duration {
-        let known = self.known.borrow();
+        let known = self.state.borrow();
         let contact = known.contacts.get(&node).filter(|it| !it.is_linked);
         contact.map_or(Duration::ZERO, |it| it.since.elapsed())
     }
 
     /// For how long a member or worker has been reachable without a break.
     pub(super) fn linked_for(&self, node: NodeId) -> Duration {
-        let known = self.known.borrow();
+        let known = self.state.borrow();
         let contact = known.contacts.get(&node).filter(|it| it.is_linked);
         contact.map_or(Duration::ZERO, |it| it.since.elapsed())
     }
 
     /// The unreachable nodes that have had no steady link for this long.
     pub(super) fn without_steady_link_for(&self, time: Duration) -> BTreeSet<NodeId> {
-        let known = self.known.borrow();
+        let known = self.state.borrow();
         known
             .contacts
             .iter()
@@ -96,7 +78,7 @@ impl Peers {
 
     /// The possible addresses of a member: reported by itself, reported by others, and recorded in the topology.
     pub(super) fn addresses_of(&self, member: &Member) -> Vec<String> {
-        let reported = self.known.borrow().addresses.get(&member.id).cloned();
+        let reported = self.state.borrow().addresses.get(&member.id).cloned();
         let mut addresses = reported.unwrap_or_default();
         for address in &member.addresses {
             if !addresses.contains(address) {
@@ -108,7 +90,7 @@ impl Peers {
     }
 
     pub(super) fn locations(&self) -> DatedLocations {
-        self.known.borrow().locations.clone()
+        self.state.borrow().locations.clone()
     }
 
     pub(super) async fn learn_locations(&self, locations: DatedLocations) {
@@ -132,7 +114,7 @@ pub(super) async fn learn_addresses(core: &Core, mut reported: Vec<NodeAddresses
             && it.node != core.node
             && it.is_within_limits()
             && !it.addresses.is_empty()
-            && core.peers.known.borrow().addresses.get(&it.node) != Some(&it.addresses)
+            && core.peers.state.borrow().addresses.get(&it.node) != Some(&it.addresses)
     });
     if !reported.is_empty() {
         core.peers.send(Report::Addresses(reported)).await;
@@ -196,7 +178,7 @@ pub(super) async fn run(
         }
         let linked = core.linked_nodes(&topology);
         let now = Instant::now();
-        owner.known.send_modify(|known| {
+        owner.state.send_modify(|known| {
             known.forget_removed(&topology, core.node);
             for node in topology.all_nodes() {
                 known.record_contact(node.id, linked.contains(&node.id), steady, now);
@@ -207,7 +189,7 @@ pub(super) async fn run(
         let all_linked = topology.nodes.keys().all(|node| linked.contains(node));
         seed_search.set_paused(all_linked && !topology.nodes.is_empty());
         tokio::select! {
-            Some(report) = owner.mailbox.recv() => owner.known.send_modify(|known| known.add(report)),
+            Some(report) = owner.mailbox.recv() => owner.state.send_modify(|known| known.add(report)),
             () = changes.next() => {}
         }
     }
@@ -256,12 +238,12 @@ mod tests {
     #[test]
     fn only_a_steady_link_postpones_a_replacement() {
         const NODE: NodeId = NodeId(1);
-        let (peers, owner) = Peers::new();
+        let (peers, owner): (Peers, Owner) = tasks::channels();
         let record = |is_linked, secs_ago| {
             let at = Instant::now()
                 .checked_sub(Duration::from_secs(secs_ago))
                 .unwrap();
-            let known = &owner.known;
+            let known = &owner.state;
             known.send_modify(|known| known.record_contact(NODE, is_linked, STEADY_LINK, at));
         };
         let is_gone = || {

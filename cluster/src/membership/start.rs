@@ -123,7 +123,7 @@ pub(super) async fn start_in(
         mesh: mesh.clone(),
         metrics,
         options: options.clone(),
-        dir: dir.clone(),
+        dir,
         databases: paths.databases.clone(),
         registry: registry.clone(),
         tasks: Tasks::default(),
@@ -136,8 +136,8 @@ pub(super) async fn start_in(
         backup_age::register(&cluster.core, registry).map_err(metrics_error)?;
         let core = &cluster.core;
         core.erasure.register(registry).map_err(metrics_error)?;
-        super::progress::start(core, dir.clone()).map_err(storage)?;
-        core.tasks.spawn(erasure::run(Arc::clone(core), dir));
+        super::progress::start(core).map_err(storage)?;
+        core.tasks.spawn(erasure::run(Arc::clone(core)));
         Ok(cluster)
     });
     if started.is_err() {

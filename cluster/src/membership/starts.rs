@@ -17,9 +17,10 @@ use std::{fs, io};
 use orama_proto::topology::Topology;
 use orama_proto::{NodeId, limits};
 use serde::{Deserialize, Serialize};
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 use tokio::task::spawn_blocking;
 
+use super::tasks;
 use crate::data_dir::write_atomically;
 
 /// The file in the data directory: a line for each node, with its id, the number of its start, and the
@@ -56,10 +57,14 @@ pub(super) struct Verdicts {
     stale: BTreeSet<NodeId>,
 }
 
-enum Change {
+pub(super) enum Change {
+    /// No reachable member knows of a later start of this node.
     Confirm,
+    /// Makes the next start repeat this one, because a member has rejected it. Others may have confirmed it.
     Withdraw,
+    /// Forgets the starts of members that were restored, so that their newer directories can be put back.
     ForgetOthers,
+    /// Another node has announced its start.
     Record(NodeId, Start, Arc<Topology>),
 }
 
@@ -69,8 +74,7 @@ pub(super) struct Starts {
     /// `None` if this start could not be stored. It is then not announced, because the next start would repeat its
     /// number.
     own: Option<Start>,
-    mailbox: mpsc::Sender<(Change, oneshot::Sender<Verdicts>)>,
-    verdicts: watch::Receiver<Verdicts>,
+    task: tasks::Handle<(Change, oneshot::Sender<Verdicts>), Verdicts>,
     /// When the wait for confirmation began. It excludes opening the storage, which may take long.
     waiting_since: OnceLock<Instant>,
 }
@@ -96,7 +100,7 @@ impl Starts {
 
     fn spawn(dir: &Path, node: NodeId, counted: Option<(Start, BTreeMap<NodeId, Start>)>) -> Self {
         let (own, others) = counted.unzip();
-        let mut owner = Owner {
+        let file = StartsFile {
             dir: dir.to_owned(),
             node,
             own,
@@ -104,50 +108,25 @@ impl Starts {
             verdicts: Verdicts::default(),
             is_closed: false,
         };
-        let (mailbox, mut changes) = mpsc::channel::<(_, oneshot::Sender<_>)>(limits::MEMBERS_MAX);
-        let (publisher, verdicts) = watch::channel(Verdicts::default());
-        tokio::spawn(async move {
-            while let Some((change, done)) = changes.recv().await {
-                owner.apply(change).await;
-                if *publisher.borrow() != owner.verdicts {
-                    publisher.send_replace(owner.verdicts.clone());
-                }
-                let _ = done.send(owner.verdicts.clone());
-            }
-        });
+        let (task, owner) = tasks::channels();
+        tokio::spawn(file.run(owner));
         Self {
             own,
-            mailbox,
-            verdicts,
+            task,
             waiting_since: OnceLock::new(),
         }
     }
 
     /// Returns the verdicts once the change is stored, or `None` if the process is ending.
-    async fn change(&self, change: Change) -> Option<Verdicts> {
+    pub(super) async fn change(&self, change: Change) -> Option<Verdicts> {
         let (done, verdicts) = oneshot::channel();
-        self.mailbox.send((change, done)).await.ok()?;
+        self.task.mailbox.send((change, done)).await.ok()?;
         verdicts.await.ok()
     }
 
     /// The start that this node announces.
     pub(super) fn own(&self) -> Option<Start> {
         self.own
-    }
-
-    /// Records that no reachable member knows of a later start of this node.
-    pub(super) async fn confirm(&self) {
-        self.change(Change::Confirm).await;
-    }
-
-    /// Makes the next start repeat this one, because a member has rejected it. Others may have confirmed it.
-    pub(super) async fn withdraw(&self) {
-        self.change(Change::Withdraw).await;
-    }
-
-    /// Forgets the starts of members that were restored, so that their newer directories can be put back.
-    pub(super) async fn forget_others(&self) {
-        self.change(Change::ForgetOthers).await;
     }
 
     /// Records another node's start. Returns whether it is that node's latest known start.
@@ -163,7 +142,7 @@ impl Starts {
 
     /// Whether the members have confirmed this start.
     pub(super) fn is_counted(&self) -> bool {
-        self.verdicts.borrow().is_counted
+        self.task.state.borrow().is_counted
     }
 
     /// Whether this start is confirmed, or the wait for that has timed out.
@@ -175,16 +154,16 @@ impl Starts {
 
     /// Whether a node runs on an older copy. Such a node is treated as unreachable.
     pub(super) fn is_stale(&self, node: NodeId) -> bool {
-        self.verdicts.borrow().stale.contains(&node)
+        self.task.state.borrow().stale.contains(&node)
     }
 
     pub(super) fn changes(&self) -> watch::Receiver<Verdicts> {
-        self.verdicts.clone()
+        self.task.state.clone()
     }
 }
 
 /// The state of the task that writes the file.
-struct Owner {
+struct StartsFile {
     dir: PathBuf,
     node: NodeId,
     own: Option<Start>,
@@ -195,7 +174,17 @@ struct Owner {
     is_closed: bool,
 }
 
-impl Owner {
+impl StartsFile {
+    async fn run(mut self, mut owner: tasks::Owner<(Change, oneshot::Sender<Verdicts>), Verdicts>) {
+        while let Some((change, done)) = owner.mailbox.recv().await {
+            self.apply(change).await;
+            if *owner.state.borrow() != self.verdicts {
+                owner.state.send_replace(self.verdicts.clone());
+            }
+            let _ = done.send(self.verdicts.clone());
+        }
+    }
+
     async fn apply(&mut self, change: Change) {
         match change {
             Change::Confirm => {
@@ -322,7 +311,7 @@ mod tests {
         let is_accepted = async |start: &Starts| {
             let is_accepted = announce(start).await;
             if is_accepted {
-                start.confirm().await;
+                start.change(Change::Confirm).await;
             }
             is_accepted
         };
@@ -335,9 +324,9 @@ mod tests {
         for _ in 0..3 {
             let stale = Starts::count(a.path(), A).await;
             // A member that has missed the later start confirms this one first.
-            stale.confirm().await;
+            stale.change(Change::Confirm).await;
             assert!(!announce(&stale).await);
-            stale.withdraw().await;
+            stale.change(Change::Withdraw).await;
             assert!(!is_accepted(&Starts::count(a.path(), A).await).await);
         }
         assert!(is_accepted(&current).await);

@@ -1,6 +1,30 @@
-//! The background tasks of a node's membership.
+//! The background tasks of a node's membership, and the channels through which they own state.
 
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
+
+/// Sends messages to a task, and reads the state that it publishes.
+pub(super) struct Handle<Message, State> {
+    pub(super) mailbox: mpsc::Sender<Message>,
+    pub(super) state: watch::Receiver<State>,
+}
+
+/// The task's side of a [`Handle`].
+pub(super) struct Owner<Message, State> {
+    pub(super) mailbox: mpsc::Receiver<Message>,
+    pub(super) state: watch::Sender<State>,
+}
+
+/// The mailbox has room for a message from each member. Further senders wait.
+pub(super) fn channels<Message, State: Default>() -> (Handle<Message, State>, Owner<Message, State>)
+{
+    let (sender, mailbox) = mpsc::channel(orama_proto::limits::MEMBERS_MAX);
+    let state = watch::Sender::default();
+    let handle = Handle {
+        mailbox: sender,
+        state: state.subscribe(),
+    };
+    (handle, Owner { mailbox, state })
+}
 
 /// Handle of the tasks. Each of them holds a receiver of the stop signal until it has ended.
 #[derive(Clone, Default)]

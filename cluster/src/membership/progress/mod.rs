@@ -9,7 +9,6 @@ mod verdict;
 mod wrong_clock;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::PathBuf;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, Instant};
@@ -138,8 +137,8 @@ impl Cluster {
     }
 }
 
-pub(super) fn start(core: &Arc<Core>, data_dir: PathBuf) -> std::io::Result<()> {
-    let probe = Arc::new(DiskProbe::start(data_dir)?);
+pub(super) fn start(core: &Arc<Core>) -> std::io::Result<()> {
+    let probe = Arc::new(DiskProbe::start(core.dir.clone())?);
     let verdict = watch::Sender::default();
     core.progress.probe.get_or_init(|| Arc::downgrade(&probe));
     core.progress.verdict.get_or_init(|| verdict.subscribe());
