@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
+use futures::future::join_all;
 use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::topology::{Member, NodeState, Placement, Topology};
 use orama_proto::{GroupId, NodeId, RequestId, limits};
@@ -225,6 +226,12 @@ impl Core {
         linked.filter(|node| *node != self.node).collect()
     }
 
+    /// The other members and workers that can be reached now.
+    pub(super) fn linked_peers(&self, topology: &Topology) -> Vec<NodeId> {
+        let linked = self.linked_nodes(topology).into_iter();
+        linked.filter(|node| *node != self.node).collect()
+    }
+
     /// Whether this node still waits for a reachable member to confirm that its data directory is current.
     pub(super) fn awaits_start_confirmation(&self, topology: &Topology) -> bool {
         !self.starts.is_confirmed(START_CONFIRMATION_TIMEOUT)
@@ -301,15 +308,17 @@ impl Core {
         }
     }
 
-    /// Sends a request to all `nodes` at once. The responses are in the order of `nodes`.
+    /// Sends a request to all `nodes` at once, and returns the responses that arrive in time.
     pub(super) async fn call_all(
         &self,
         nodes: &[NodeId],
         request: &Request,
         within: Duration,
-    ) -> Vec<Result<Response, NoResponse>> {
-        let calls = nodes.iter().map(|node| self.call(*node, request, within));
-        futures::future::join_all(calls).await
+    ) -> Vec<(NodeId, Response)> {
+        let calls = nodes.iter().map(|node| async move {
+            Some((*node, self.call(*node, request, within).await.ok()?))
+        });
+        join_all(calls).await.into_iter().flatten().collect()
     }
 
     /// Proposes a change of the topology.

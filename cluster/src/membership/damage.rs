@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use futures::future::join_all;
 use orama_proto::NodeId;
 use orama_proto::topology::Topology;
 use serde::{Deserialize, Serialize};
@@ -41,17 +40,13 @@ pub(super) async fn gather(
     topology: &Topology,
     within: Duration,
 ) -> BTreeMap<NodeId, DamageReport> {
-    let linked = core.linked_nodes(topology);
-    let calls = topology
-        .all_nodes()
-        .filter(|node| node.id != core.node && linked.contains(&node.id))
-        .map(|node| async move {
-            match core.call(node.id, &Request::Damage, within).await {
-                Ok(Response::Damage(report)) => Some((node.id, report)),
-                _ => None,
-            }
-        });
-    let mut reports = BTreeMap::from_iter(join_all(calls).await.into_iter().flatten());
+    let peers = core.linked_peers(topology);
+    let mut reports = BTreeMap::new();
+    for (node, response) in core.call_all(&peers, &Request::Damage, within).await {
+        if let Response::Damage(report) = response {
+            reports.insert(node, report);
+        }
+    }
     reports.insert(core.node, own(core));
     reports
 }

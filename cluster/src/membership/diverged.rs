@@ -134,11 +134,9 @@ pub(super) async fn record(core: &Core, id: NodeId) {
 pub(super) async fn gather(core: &Core, within: Duration) -> Vec<String> {
     let members = core.linked_others(&core.meta.topology());
     let mut names = BTreeSet::from_iter(core.diverged.names());
-    for response in core
-        .call_all(&members, &Request::DivergedMembers, within)
-        .await
-    {
-        if let Ok(Response::DivergedMembers(reported)) = response {
+    let request = Request::DivergedMembers;
+    for (_, response) in core.call_all(&members, &request, within).await {
+        if let Response::DivergedMembers(reported) = response {
             names.extend(reported);
         }
     }

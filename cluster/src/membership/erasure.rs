@@ -273,17 +273,13 @@ pub(super) async fn gather(
     topology: &Topology,
     within: Duration,
 ) -> BTreeMap<NodeId, Vec<String>> {
-    let linked = core.linked_nodes(topology);
-    let peers = topology
-        .all_nodes()
-        .filter(|node| node.id != core.node && linked.contains(&node.id));
-    let responses = peers.map(|node| async move {
-        match core.call(node.id, &Request::ErasureOverdue, within).await {
-            Ok(Response::ErasureOverdue(stores)) => Some((node.id, stores)),
-            _ => None,
+    let peers = core.linked_peers(topology);
+    let request = Request::ErasureOverdue;
+    let mut overdue = BTreeMap::from([(core.node, core.erasure.overdue())]);
+    for (node, response) in core.call_all(&peers, &request, within).await {
+        if let Response::ErasureOverdue(stores) = response {
+            overdue.insert(node, stores);
         }
-    });
-    let responses = futures::future::join_all(responses).await;
-    let local = (core.node, core.erasure.overdue());
-    responses.into_iter().flatten().chain([local]).collect()
+    }
+    overdue
 }

@@ -148,8 +148,8 @@ pub(super) async fn gather(
     let others = core.linked_others(topology);
     let responses = core.call_all(&others, &Request::Handovers, within).await;
     let mut reports = vec![(core.node, core.handovers.waiting())];
-    for (from, response) in others.into_iter().zip(responses) {
-        if let Ok(Response::Handovers(handovers)) = response {
+    for (from, response) in responses {
+        if let Response::Handovers(handovers) = response {
             reports.push((from, handovers));
         }
     }

@@ -82,8 +82,8 @@ pub(super) async fn gather(core: &Core, topology: &Topology) -> BTreeMap<GroupId
         core.call_all(&others, &Request::Histories, SURVEY_TIMEOUT)
     );
     let mut reports = BTreeMap::from([(core.node, own)]);
-    for (node, response) in others.into_iter().zip(responses) {
-        if let Ok(Response::Histories(groups)) = response {
+    for (node, response) in responses {
+        if let Response::Histories(groups) = response {
             reports.insert(node, groups);
         }
     }

@@ -138,11 +138,11 @@ async fn announce_start(core: &Core, topology: &Topology) {
     let others = core.linked_others(topology);
     let request = Request::Started(start);
     let responses = core.call_all(&others, &request, PROBE_TIMEOUT).await;
-    let mut received = responses.iter().flatten();
-    let is_rejected = received.any(|response| matches!(response, Response::Rejected(_)));
+    let received = || responses.iter().map(|(_, response)| response);
+    let is_rejected = received().any(|it| matches!(it, Response::Rejected(_)));
     // All members must confirm. A member that is still starting may know of a later start, so it is retried.
-    let is_confirmed = !responses.is_empty()
-        && responses.iter().all(|it| matches!(it, Ok(Response::Done)))
+    let is_confirmed = !others.is_empty()
+        && received().filter(|it| **it == Response::Done).count() == others.len()
         && core.expelled().is_none();
     if is_rejected {
         reject_start(core).await;

@@ -70,10 +70,9 @@ pub(super) async fn gather(core: &Core, topology: &Topology, within: Duration) -
     let is_old = |(at, _): &(Instant, Location)| at.elapsed() >= LOCATION_MAX_AGE;
     let mut outdated = core.linked_others(topology);
     outdated.retain(|node| cached.get(node).is_none_or(is_old));
-    let results = core.call_all(&outdated, &Request::Location, within).await;
     let mut fresh = DatedLocations::new();
-    for (node, response) in outdated.into_iter().zip(results) {
-        if let Ok(Response::Location(location)) = response {
+    for (node, response) in core.call_all(&outdated, &Request::Location, within).await {
+        if let Response::Location(location) = response {
             fresh.insert(node, (Instant::now(), location));
         }
     }

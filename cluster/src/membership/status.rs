@@ -46,24 +46,15 @@ pub(super) struct Views {
 /// Collects the views of all members.
 pub(super) async fn views(core: &Core, within: Duration) -> Views {
     let topology = core.meta.topology();
-    let members = topology.nodes.keys().copied();
-    let others: Vec<NodeId> = members.filter(|n| *n != core.node).collect();
-    let linked = core.linked(&topology);
-    let responses = others.iter().map(|node| async {
-        if !linked.contains(node) {
-            return None;
-        }
-        core.call(*node, &Request::Views, within).await.ok()
-    });
-    let responses = futures::future::join_all(responses).await;
-    let mut silent = BTreeSet::new();
-    let local_views = local_views(core).into_iter();
-    let mut all: Vec<_> = local_views.map(|(g, v)| (core.node, g, v)).collect();
-    for (node, response) in others.into_iter().zip(responses) {
-        if let Some(Response::Views(peer_views)) = response {
-            all.extend(peer_views.into_iter().map(|(g, v)| (node, g, v)));
-        } else {
-            silent.insert(node);
+    let others = core.linked_others(&topology);
+    let responses = core.call_all(&others, &Request::Views, within).await;
+    let mut silent = BTreeSet::from_iter(topology.nodes.keys().copied());
+    let mut all = Vec::new();
+    let own = (core.node, Response::Views(local_views(core)));
+    for (node, response) in std::iter::once(own).chain(responses) {
+        if let Response::Views(views) = response {
+            all.extend(views.into_iter().map(|(group, view)| (node, group, view)));
+            silent.remove(&node);
         }
     }
     Views { all, silent }

@@ -27,10 +27,7 @@ pub(super) async fn shutdown(core: &Core, server: Option<&MembershipServer>) {
 /// Announces the shutdown. A peer that misses the announcement logs a broken link.
 async fn announce_shutdown(core: &Core) {
     const ANNOUNCE_TIMEOUT: Duration = Duration::from_millis(500);
-    let topology = core.meta.topology();
-    let mut others = core.linked_others(&topology);
-    let linked = core.linked_nodes(&topology).into_iter();
-    others.extend(linked.filter(|node| *node != core.node && topology.workers.contains_key(node)));
+    let others = core.linked_peers(&core.meta.topology());
     core.call_all(&others, &Request::Stopping, ANNOUNCE_TIMEOUT)
         .await;
 }
