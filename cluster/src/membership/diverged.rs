@@ -110,15 +110,11 @@ pub(super) async fn record(core: &Core, id: NodeId) {
     let topology = core.meta.topology();
     let member = topology.nodes.get(&id);
     let peers = core.mesh.as_ref().map(Mesh::peers).unwrap_or_default();
+    let peer = peers.into_iter().find(|peer| peer.id == id);
     let name = member
-        .map(|member| &member.name)
-        .or_else(|| {
-            peers
-                .iter()
-                .find(|peer| peer.id == id)
-                .map(|peer| &peer.name)
-        })
-        .map_or_else(|| id.to_string(), String::clone);
+        .map(|member| member.name.clone())
+        .or(peer.map(|peer| peer.name))
+        .unwrap_or_else(|| id.to_string());
     tracing::error!(
         name,
         "a member has stopped, because it has acknowledged changes that this cluster lacks; do not empty its data \

@@ -2,7 +2,6 @@
 //! After a restart, the node uses it to detect missed or unfinished deletions.
 
 use std::io;
-use std::path::Path;
 
 use super::Cluster;
 use crate::data_dir::{DataDir, read_small, write_atomically};
@@ -24,20 +23,16 @@ impl Cluster {
 
     /// The value that [`Self::record_erased`] stored last. Blocks.
     pub fn erased(&self) -> Deletions {
-        Deletions(read_small(&self.data_dir().join(FILE)).unwrap_or_default())
+        Deletions(read_small(&self.core.dir.join(FILE)).unwrap_or_default())
     }
 
     /// Records that the data of these deletions is erased. Blocks.
     pub fn record_erased(&self, deletions: &Deletions) -> io::Result<()> {
-        write_atomically(self.data_dir(), FILE, &deletions.0)
+        write_atomically(&self.core.dir, FILE, &deletions.0)
     }
 
     /// See [`DataDir::remove_left`]. Blocks.
     pub fn remove_left_data(&self) -> io::Result<()> {
-        DataDir::remove_left(self.data_dir())
-    }
-
-    fn data_dir(&self) -> &Path {
-        self.core.disk.parent().unwrap_or(&self.core.disk)
+        DataDir::remove_left(&self.core.dir)
     }
 }

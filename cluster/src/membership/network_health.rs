@@ -135,19 +135,16 @@ pub(super) async fn problems(
     let linked = core.linked_nodes(topology);
     let mut nodes = Vec::from_iter(topology.all_nodes());
     nodes.sort_by_key(|node| &node.name);
-    let responses = nodes.iter().map(|node| async {
-        if node.id == core.node {
-            return Some(own(core, mesh));
-        }
-        core.call(node.id, &Request::Network, within).await.ok()
-    });
-    let responses = futures::future::join_all(responses).await;
+    let others = Vec::from_iter(nodes.iter().map(|it| it.id).filter(|id| *id != core.node));
+    let mut responses =
+        BTreeMap::from_iter(core.call_all(&others, &Request::Network, within).await);
+    responses.insert(core.node, own(core, mesh));
     let mut views = Links(BTreeMap::new());
-    for (node, response) in nodes.iter().zip(responses) {
+    for node in &nodes {
         if let Some(Response::Network {
             links,
             raft_heartbeat_ms,
-        }) = response
+        }) = responses.remove(&node.id)
         {
             views.0.insert(node.id, Arc::new(links));
             if topology.nodes.contains_key(&node.id) {
