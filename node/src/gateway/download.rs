@@ -1,25 +1,19 @@
 //! Conditional and range requests for content with an ETag. Used for stored files and static assets.
 
-use actix_web::HttpResponse;
 use actix_web::body::SizedStream;
 use actix_web::http::StatusCode;
 use actix_web::http::header::{
-    ACCEPT_RANGES, CACHE_CONTROL, CONTENT_TYPE, HeaderName, HeaderValue,
+    ACCEPT_RANGES, ByteRangeSpec, CACHE_CONTROL, CONTENT_TYPE, EntityTag, HeaderName, HeaderValue,
+    IfMatch, IfNoneMatch, Range,
 };
+use actix_web::{HttpMessage, HttpRequest, HttpResponse};
 use bytes::Bytes;
 use futures::Stream;
 use orama_proto::ApiError;
 
-use super::headers::{CONTENT_RANGE, ETAG, IF_MATCH, IF_NONE_MATCH, IF_RANGE, RANGE};
+use super::headers::{CONTENT_RANGE, ETAG, IF_RANGE};
 use super::pipeline::Call;
 use super::respond;
-
-/// A part of a file.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct ByteRange {
-    from: u64,
-    until: u64,
-}
 
 /// The metadata of the content to send.
 pub(super) struct Download<'a> {
@@ -41,21 +35,19 @@ impl Download<'_> {
         S: Stream<Item = Result<Bytes, ApiError>> + 'static,
     {
         let Self { tag, bytes, .. } = *self;
-        let header_text = |header: HeaderName| call.request.headers().get(header)?.to_str().ok();
-        if header_text(IF_MATCH).is_some_and(|tags| !matches_etag(tags, tag)) {
+        let request = &call.request;
+        if let Some(IfMatch::Items(tags)) = request.get_header()
+            && !contains(&tags, tag)
+        {
             return precondition_failed(call);
         }
-        if header_text(IF_NONE_MATCH).is_some_and(|tags| matches_etag(tags, tag)) {
+        if is_cached(request, tag) {
             return self.tagged(HttpResponse::new(StatusCode::NOT_MODIFIED));
         }
-        // If `If-Range` names another version, the client gets the whole file.
-        let range = header_text(RANGE)
-            .filter(|_| header_text(IF_RANGE).is_none_or(|if_range| if_range.trim() == tag));
-        let Ok(part) = range.map_or(Ok(None), |range| parse_range(range, bytes)) else {
-            return range_not_satisfiable(call, bytes);
-        };
+        let part = requested_part(request, tag).map(|part| part.to_satisfiable_range(bytes));
         let (status, from, until) = match part {
-            Some(ByteRange { from, until }) => (StatusCode::PARTIAL_CONTENT, from, until),
+            Some(Some((first, last))) => (StatusCode::PARTIAL_CONTENT, first, last + 1),
+            Some(None) => return range_not_satisfiable(call, bytes),
             None => (StatusCode::OK, 0, bytes),
         };
         let body = SizedStream::new(until - from, read(from, until));
@@ -83,38 +75,27 @@ pub(super) fn set(response: &mut HttpResponse, name: HeaderName, value: &str) {
     }
 }
 
-/// The part that a `Range` header requests. `None` means the whole file, also when several parts are requested.
-/// `Err` means that the file has no such part.
-fn parse_range(range: &str, bytes: u64) -> Result<Option<ByteRange>, ()> {
-    let range = range.trim().strip_prefix("bytes=");
-    let Some((first, last)) = range.and_then(|range| range.split_once('-')) else {
-        return Ok(None);
-    };
-    let first = first.trim();
-    let last = last.trim();
-    let part = match (first.parse::<u64>(), last.parse::<u64>()) {
-        (Ok(from), Ok(last)) if from <= last => ByteRange {
-            from,
-            until: last.saturating_add(1).min(bytes),
-        },
-        (Ok(from), Err(_)) if last.is_empty() => ByteRange { from, until: bytes },
-        (Err(_), Ok(length)) if first.is_empty() => ByteRange {
-            from: bytes.saturating_sub(length),
-            until: if length == 0 { 0 } else { bytes },
-        },
-        _ => return Ok(None),
-    };
-    if part.from < part.until {
-        Ok(Some(part))
-    } else {
-        Err(())
+/// `None` means the whole file, also for an invalid range, for several ranges, or if `If-Range` names another version.
+fn requested_part(request: &HttpRequest, tag: &str) -> Option<ByteRangeSpec> {
+    let is_same_version = request.headers().get(IF_RANGE).is_none_or(|it| it == tag);
+    match request.get_header()? {
+        Range::Bytes(mut parts) if is_same_version && parts.len() == 1 => parts.pop(),
+        _ => None,
     }
 }
 
-/// Whether a list of entity tags matches `tag`.
-pub(super) fn matches_etag(tags: &str, tag: &str) -> bool {
-    let mut tags = tags.split(',').map(str::trim);
-    tags.any(|candidate| candidate == "*" || candidate.trim_start_matches("W/") == tag)
+/// Whether `If-None-Match` matches `tag`, which has its quotes.
+pub(super) fn is_cached(request: &HttpRequest, tag: &str) -> bool {
+    match request.get_header() {
+        Some(IfNoneMatch::Any) => true,
+        Some(IfNoneMatch::Items(tags)) => contains(&tags, tag),
+        None => false,
+    }
+}
+
+/// Weak tags count too, because a proxy that compresses a response weakens its tag.
+fn contains(tags: &[EntityTag], tag: &str) -> bool {
+    tags.iter().any(|it| it.tag() == tag.trim_matches('"'))
 }
 
 /// The response when `If-Match` does not match.
@@ -138,37 +119,45 @@ fn range_not_satisfiable(call: &Call, bytes: u64) -> HttpResponse {
 
 #[cfg(test)]
 mod tests {
+    use actix_web::test::TestRequest;
+
     use super::*;
 
     #[test]
     fn range_header_follows_http_semantics() {
-        let byte_range = |from, until| Ok(Some(ByteRange { from, until }));
+        let part = |range, bytes| {
+            let request = TestRequest::get().insert_header(("range", range));
+            requested_part(&request.to_http_request(), "\"a\"")
+                .map(|part| part.to_satisfiable_range(bytes))
+        };
         for (range, expected) in [
-            ("bytes=0-0", byte_range(0, 1)),
-            ("bytes=2-", byte_range(2, 10)),
-            ("bytes=-3", byte_range(7, 10)),
-            ("bytes=-30", byte_range(0, 10)),
-            ("bytes=5-99", byte_range(5, 10)),
-            ("bytes=10-", Err(())),
-            ("bytes=-0", Err(())),
-            // An invalid range, or several ranges, returns the whole file.
-            ("bytes=5-2", Ok(None)),
-            ("bytes=0-1,3-4", Ok(None)),
-            ("lines=0-1", Ok(None)),
-            ("bytes=a-b", Ok(None)),
+            ("bytes=0-0", Some((0, 0))),
+            ("bytes=2-", Some((2, 9))),
+            ("bytes=-3", Some((7, 9))),
+            ("bytes=-30", Some((0, 9))),
+            ("bytes=5-99", Some((5, 9))),
+            ("bytes=10-", None),
+            ("bytes=-0", None),
         ] {
-            assert_eq!(parse_range(range, 10), expected, "{range}");
+            assert_eq!(part(range, 10), Some(expected), "{range}");
         }
-        assert_eq!(parse_range("bytes=0-", 0), Err(()));
+        assert_eq!(part("bytes=0-", 0), Some(None));
+        for whole_file in ["bytes=5-2", "bytes=0-1,3-4", "lines=0-1", "bytes=a-b"] {
+            assert_eq!(part(whole_file, 10), None, "{whole_file}");
+        }
     }
 
     #[test]
-    fn etag_matches_wildcards_weak_tags_and_lists() {
+    fn if_none_match_takes_wildcards_weak_tags_and_lists() {
+        let matches = |tags| {
+            let request = TestRequest::get().insert_header(("if-none-match", tags));
+            is_cached(&request.to_http_request(), "\"a\"")
+        };
         for tags in ["*", "\"a\"", "W/\"a\"", "\"b\", \"a\""] {
-            assert!(matches_etag(tags, "\"a\""), "{tags}");
+            assert!(matches(tags), "{tags}");
         }
         for tags in ["", "a", "\"ab\"", "\"b\", \"c\""] {
-            assert!(!matches_etag(tags, "\"a\""), "{tags}");
+            assert!(!matches(tags), "{tags}");
         }
     }
 }

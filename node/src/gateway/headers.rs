@@ -27,9 +27,7 @@ headers! {
     X_API_KEY = "x-api-key",
     /// The requested part of a file.
     RANGE = "range",
-    /// Conditional requests by entity tag.
-    IF_NONE_MATCH = "if-none-match",
-    IF_MATCH = "if-match",
+    /// The version of the file that a range is meant for.
     IF_RANGE = "if-range",
     /// The key with which a node encrypts the keys in a backup.
     ORAMA_BACKUP_KEY = "orama-backup-key",

@@ -1,12 +1,12 @@
 //! Serves the files of `node/console/`, which `build.rs` embeds.
 
 use actix_web::http::StatusCode;
-use actix_web::http::header::{CACHE_CONTROL, ETAG, IF_NONE_MATCH, LOCATION};
+use actix_web::http::header::{CACHE_CONTROL, ETAG, LOCATION};
 use actix_web::{HttpRequest, HttpResponse};
 use bytes::Bytes;
 
 use super::headers::{CONSOLE_POLICY, protect};
-use crate::gateway::download::{matches_etag, set};
+use crate::gateway::download::{is_cached, set};
 use crate::gateway::respond;
 
 pub(super) const PREFIX: &str = "/console/";
@@ -43,11 +43,7 @@ pub(super) fn serve(request: &HttpRequest) -> Option<HttpResponse> {
 }
 
 fn file(request: &HttpRequest, asset: &Asset) -> HttpResponse {
-    let cached = request
-        .headers()
-        .get(IF_NONE_MATCH)
-        .and_then(|tags| tags.to_str().ok());
-    let mut response = if cached.is_some_and(|tags| matches_etag(tags, asset.etag)) {
+    let mut response = if is_cached(request, asset.etag) {
         HttpResponse::new(StatusCode::NOT_MODIFIED)
     } else {
         respond::bytes(asset.content_type, Bytes::from_static(asset.content))
