@@ -28,6 +28,19 @@ pub enum SqlValue {
     Blob(#[serde(with = "serde_bytes")] Vec<u8>),
 }
 
+impl SqlValue {
+    /// An upper bound on the value's size in a log entry.
+    pub fn log_bytes(&self) -> usize {
+        /// A tag, and a length or a number.
+        const FRAME_BYTES: usize = 10;
+        match self {
+            Self::Null | Self::Integer(_) | Self::Real(_) => FRAME_BYTES,
+            Self::Text(text) => FRAME_BYTES + text.len(),
+            Self::Blob(bytes) => FRAME_BYTES + bytes.len(),
+        }
+    }
+}
+
 // Prints only the type, to keep tenants' data out of logs.
 impl fmt::Debug for SqlValue {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

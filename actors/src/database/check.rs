@@ -8,9 +8,6 @@ use orama_proto::limits::{
 };
 use orama_proto::sql::{RowFormat, SchemaChecks, SessionState, SqlCode, SqlError, SqlOp, SqlValue};
 
-/// Bytes of a value in a log entry besides its content: tag and length, or tag and number.
-const VALUE_FRAME_BYTES: usize = 10;
-
 /// A statement with its arguments.
 type Statement<'a> = (&'a str, &'a [SqlValue]);
 
@@ -66,7 +63,7 @@ pub(super) fn statements<'a>(
                     path("args")
                 )));
             }
-            bytes += size(value);
+            bytes += value.log_bytes();
         }
     }
     if bytes > SQL_REQUEST_MAX_BYTES {
@@ -106,13 +103,4 @@ pub(crate) fn sql_too_large(path: &str, bytes: usize) -> SqlError {
         SqlCode::PayloadTooLarge,
         format!("{path} has {bytes} bytes, the limit is {SQL_STATEMENT_MAX_BYTES}"),
     )
-}
-
-fn size(value: &SqlValue) -> usize {
-    VALUE_FRAME_BYTES
-        + match value {
-            SqlValue::Null | SqlValue::Integer(_) | SqlValue::Real(_) => 0,
-            SqlValue::Text(text) => text.len(),
-            SqlValue::Blob(bytes) => bytes.len(),
-        }
 }

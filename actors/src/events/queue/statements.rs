@@ -87,7 +87,7 @@ pub(crate) fn split_transactions(ops: Vec<SqlOp>) -> Vec<Vec<SqlOp>> {
     let mut transactions: Vec<Vec<SqlOp>> = Vec::new();
     let mut bytes = 0;
     for op in ops {
-        let size = op.sql.len() + op.args.iter().map(size).sum::<usize>();
+        let size = op.sql.len() + op.args.iter().map(SqlValue::log_bytes).sum::<usize>();
         match transactions.last_mut() {
             Some(transaction)
                 if transaction.len() < SQL_OPS_MAX && bytes + size <= TRANSACTION_MAX_BYTES =>
@@ -102,16 +102,6 @@ pub(crate) fn split_transactions(ops: Vec<SqlOp>) -> Vec<Vec<SqlOp>> {
         }
     }
     transactions
-}
-
-fn size(value: &SqlValue) -> usize {
-    let text = match value {
-        SqlValue::Text(text) => text.len(),
-        SqlValue::Blob(bytes) => bytes.len(),
-        SqlValue::Null | SqlValue::Integer(_) | SqlValue::Real(_) => 0,
-    };
-    // Include the overhead of the encoding.
-    16 + text
 }
 
 /// Adds an event for each function in `?10`. If a queue is full, the event's id is NULL, which violates a constraint.

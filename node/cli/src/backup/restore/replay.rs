@@ -85,14 +85,7 @@ impl<T> Batches<T> {
 
 /// An upper bound on the size of these values in a log entry.
 fn size(values: &[SqlValue]) -> usize {
-    /// The encoding overhead per value.
-    const FRAME_BYTES: usize = 16;
-    let sizes = values.iter().map(|value| match value {
-        SqlValue::Text(text) => text.len(),
-        SqlValue::Blob(bytes) => bytes.len(),
-        SqlValue::Null | SqlValue::Integer(_) | SqlValue::Real(_) => 0,
-    });
-    sizes.map(|bytes| FRAME_BYTES + bytes).sum()
+    values.iter().map(SqlValue::log_bytes).sum()
 }
 
 /// Merges the usage and the audit log of a backup into those of the cluster.
