@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 
 use futures::FutureExt;
 use orama_cluster::MetaStore;
+use orama_proto::backoff::Backoff;
 use orama_proto::function::FunctionVersion;
 use orama_proto::{ContentId, FunctionName, Namespace};
 use tokio::task::JoinSet;
@@ -238,6 +239,13 @@ impl Deployer {
     }
 }
 
+/// How often a module failed, and when it is tried again.
+struct Failures {
+    times: u32,
+    backoff: Backoff,
+    retry_at: Instant,
+}
+
 /// The work to do. It holds only modules that the metadata refers to.
 #[derive(Default)]
 struct Plan {
@@ -246,8 +254,7 @@ struct Plan {
     /// Finished modules, and whether they are loaded too.
     done: HashMap<ContentId, bool>,
     running: HashSet<ContentId>,
-    /// How often a module failed, and when it is tried again.
-    failed: HashMap<ContentId, (u32, Instant)>,
+    failed: HashMap<ContentId, Failures>,
     /// The functions of the loaded modules, whose snapshots may be missing.
     snapshots: VecDeque<Arc<FunctionVersion>>,
 }
@@ -289,7 +296,10 @@ impl Plan {
                 .done
                 .get(&job.cid)
                 .is_some_and(|loaded| *loaded || job.warm.is_empty());
-            let is_backing_off = self.failed.get(&job.cid).is_some_and(|(_, at)| *at > now);
+            let is_backing_off = self
+                .failed
+                .get(&job.cid)
+                .is_some_and(|it| it.retry_at > now);
             !done && !is_backing_off && !self.running.contains(&job.cid)
         };
         self.queue = self.wanted.iter().filter(is_due).cloned().collect();
@@ -310,7 +320,7 @@ impl Plan {
             .failed
             .iter()
             .filter(|(cid, _)| !self.running.contains(cid));
-        waiting.map(|(_, (_, at))| *at).min()
+        waiting.map(|(_, failures)| failures.retry_at).min()
     }
 
     fn done(&mut self, job: Job) {
@@ -333,15 +343,18 @@ impl Plan {
             self.done.insert(cid, true);
             return;
         }
-        let (times, at) = self.failed.entry(cid).or_insert((0, now));
-        let pause = FIRST_RETRY_DELAY * 2_u32.pow((*times).min(10));
-        *times += 1;
-        *at = now + pause.min(LONGEST_RETRY_DELAY);
-        match *times {
+        let failures = self.failed.entry(cid).or_insert_with(|| Failures {
+            times: 0,
+            backoff: Backoff::new(FIRST_RETRY_DELAY, LONGEST_RETRY_DELAY),
+            retry_at: now,
+        });
+        failures.times += 1;
+        failures.retry_at = now + failures.backoff.next_delay();
+        match failures.times {
             WARN_AFTER_FAILURES => {
                 tracing::warn!(%cid, error, "a module cannot be fetched; retrying until it succeeds");
             }
-            _ => tracing::debug!(%cid, error, times, "a module cannot be fetched yet"),
+            times => tracing::debug!(%cid, error, times, "a module cannot be fetched yet"),
         }
     }
 

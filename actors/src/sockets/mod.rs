@@ -22,6 +22,7 @@ use bytes::Bytes;
 use orama_cluster::Cluster;
 use orama_cluster::live::DisconnectedClients;
 use orama_cluster::pubsub::{Delivery, Topics};
+use orama_proto::backoff::Backoff;
 use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::SOCKET_TOPICS_MAX;
 use orama_proto::{ClientId, GroupId, Namespace, Timestamp, Topic};
@@ -194,7 +195,7 @@ impl Clients {
 
 /// Removes the data of disconnected clients, and retries until it succeeds.
 async fn leave(cluster: &Cluster, gone: DisconnectedClients, groups: Option<BTreeSet<GroupId>>) {
-    let mut pause = CLEANUP_RETRY_DELAY;
+    let mut backoff = Backoff::new(CLEANUP_RETRY_DELAY, CLEANUP_RETRY_DELAY_MAX);
     loop {
         let deadline = Instant::now() + LIVE_STATE_TIMEOUT;
         match cluster.live().leave(gone, groups.as_ref(), deadline).await {
@@ -204,8 +205,7 @@ async fn leave(cluster: &Cluster, gone: DisconnectedClients, groups: Option<BTre
             }
         }
         // Many clients may leave while a group has no quorum, so the pause grows.
-        tokio::time::sleep(pause).await;
-        pause = (2 * pause).min(CLEANUP_RETRY_DELAY_MAX);
+        tokio::time::sleep(backoff.next_delay()).await;
     }
 }
 

@@ -3,39 +3,40 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
+use orama_proto::backoff::Backoff;
 use orama_proto::durable_objects::{ClassId, ObjectKey, Shard};
 
 const PAUSE_MIN: Duration = Duration::from_millis(500);
 const PAUSE_MAX: Duration = Duration::from_secs(8);
 
 struct Pause {
-    length: Duration,
+    backoff: Backoff,
     until: Instant,
 }
 
 /// An alarm is postponed because of its class, its shard or the node. So a pause covers all objects of one class in one
 /// shard, and memory does not grow with the number of objects.
 #[derive(Default)]
-pub(super) struct Backoff(HashMap<(ClassId, Shard), Pause>);
+pub(super) struct Pauses(HashMap<(ClassId, Shard), Pause>);
 
 fn group(key: ObjectKey) -> (ClassId, Shard) {
     (key.class, key.id.shard())
 }
 
-impl Backoff {
+impl Pauses {
     pub(super) fn is_paused(&self, key: ObjectKey, now: Instant) -> bool {
         self.0.get(&group(key)).is_some_and(|it| now < it.until)
     }
 
     pub(super) fn record_postponed(&mut self, key: ObjectKey, now: Instant) {
-        let length = match self.0.get(&group(key)) {
-            // Alarms that were started together count as one attempt.
-            Some(pause) if now < pause.until => return,
-            Some(pause) => (pause.length * 2).min(PAUSE_MAX),
-            None => PAUSE_MIN,
-        };
-        let until = now + length;
-        self.0.insert(group(key), Pause { length, until });
+        let pause = self.0.entry(group(key)).or_insert_with(|| Pause {
+            backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX),
+            until: now,
+        });
+        // Alarms that were started together count as one attempt.
+        if now >= pause.until {
+            pause.until = now + pause.backoff.next_delay();
+        }
     }
 
     pub(super) fn record_done(&mut self, key: ObjectKey) {
@@ -64,7 +65,7 @@ mod tests {
     #[test]
     fn a_pause_doubles_up_to_its_limit_and_spares_other_classes_and_shards() {
         let mut now = Instant::now();
-        let mut backoff = Backoff::default();
+        let mut backoff = Pauses::default();
         for millis in [500, 1000, 2000, 4000, 8000, 8000] {
             backoff.record_postponed(key(1, 1), now);
             backoff.record_postponed(key(1, 1), now);
@@ -79,7 +80,7 @@ mod tests {
     #[test]
     fn a_pause_is_forgotten_after_a_run_or_a_quiet_time() {
         let now = Instant::now();
-        let mut backoff = Backoff::default();
+        let mut backoff = Pauses::default();
         backoff.record_postponed(key(1, 1), now);
         backoff.record_postponed(key(2, 1), now);
         backoff.record_done(key(1, 1));

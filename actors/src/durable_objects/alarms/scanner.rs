@@ -10,7 +10,7 @@ use orama_proto::durable_objects::{ObjectKey, Shard};
 use orama_proto::sql::{DatabaseId, SqlError};
 use tokio::task::{self, JoinError, JoinSet};
 
-use super::backoff::Backoff;
+use super::backoff::Pauses;
 use super::{Inner, Wakeup};
 use crate::durable_objects::instances::AlarmOutcome;
 
@@ -86,7 +86,7 @@ pub(super) struct Scanner {
     database: DatabaseId,
     tasks: JoinSet<(ObjectKey, AlarmOutcome)>,
     runs: HashMap<ObjectKey, Run>,
-    backoff: Backoff,
+    backoff: Pauses,
     /// When the next scan is needed, by the wall clock.
     scan_at_ms: i64,
     /// No scan starts before this time.
@@ -105,7 +105,7 @@ impl Scanner {
             database,
             tasks: JoinSet::new(),
             runs: HashMap::new(),
-            backoff: Backoff::default(),
+            backoff: Pauses::default(),
             scan_at_ms: i64::MAX,
             rest_until: Instant::now(),
             probed_index: None,

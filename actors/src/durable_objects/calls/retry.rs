@@ -4,6 +4,7 @@ use crate::invoke::nested::CallFailure;
 use std::time::Duration;
 
 use orama_proto::NodeId;
+use orama_proto::backoff::Backoff;
 use tokio::time::Instant;
 
 /// How long a call looks for a node that starts it. Several failovers fit.
@@ -28,7 +29,7 @@ impl From<CallFailure> for Miss {
 
 pub(super) struct Retries {
     deadline: Instant,
-    pause: Duration,
+    backoff: Backoff,
     /// The node that declined the last attempt.
     pub(super) declined_by: Option<NodeId>,
 }
@@ -37,7 +38,7 @@ impl Retries {
     pub(super) fn new() -> Self {
         Self {
             deadline: Instant::now() + START_TIMEOUT,
-            pause: FIRST_PAUSE,
+            backoff: Backoff::new(FIRST_PAUSE, PAUSE_MAX),
             declined_by: None,
         }
     }
@@ -60,8 +61,7 @@ impl Retries {
             Miss::Later => None,
             Miss::Failed(failure) => return Err(failure),
         };
-        tokio::time::sleep(self.pause).await;
-        self.pause = PAUSE_MAX.min(self.pause * 2);
+        tokio::time::sleep(self.backoff.next_delay()).await;
         Ok(())
     }
 }

@@ -13,6 +13,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use orama_cluster::Written;
+use orama_proto::backoff::Backoff;
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::log_limiter::LogLimiter;
 use orama_proto::sql::{DatabaseId, SqlCode, SqlError, SqlOutcome};
@@ -124,7 +125,7 @@ impl Store {
             commit,
             entries: Entries::new(commit),
             may_have_duplicate: false,
-            backoff: FIRST_BACKOFF,
+            backoff: Backoff::new(FIRST_BACKOFF, BACKOFF_MAX),
         };
         let result = attempt.run().await;
         if attempt.entries.orphans_storage() {
@@ -151,7 +152,7 @@ struct Attempt<'a> {
     entries: Entries<'a>,
     /// Whether an entry had an unknown outcome, and so may be applied at any later time.
     may_have_duplicate: bool,
-    backoff: Duration,
+    backoff: Backoff,
 }
 
 impl Attempt<'_> {
@@ -306,8 +307,7 @@ impl Attempt<'_> {
             return Err(CommitError::Gone);
         }
         self.store.0.metrics.retries.inc();
-        tokio::time::sleep(self.backoff).await;
-        self.backoff = BACKOFF_MAX.min(self.backoff * 2);
+        tokio::time::sleep(self.backoff.next_delay()).await;
         Ok(())
     }
 

@@ -4,6 +4,7 @@
 use std::collections::{BTreeSet, HashMap};
 use std::time::Duration;
 
+use orama_proto::backoff::Backoff;
 use orama_proto::limits::EVENTS_RETURNING_PER_SEC;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Timestamp};
 
@@ -30,8 +31,8 @@ pub(super) struct Throttles(HashMap<FunctionName, Throttle>);
 struct Throttle {
     /// The origins of the events that have failed since the last success, up to [`FAILURE_THRESHOLD`].
     failed: BTreeSet<Origin>,
-    /// The pause before the next probe, and when it ends.
-    pause: Duration,
+    /// The pauses between probes while the function is failing, and when the current one ends.
+    backoff: Option<Backoff>,
     paused_until: Timestamp,
     /// The running event that probes whether the function works again.
     probing: Option<i64>,
@@ -173,7 +174,7 @@ impl Throttles {
             throttle.updated_at = now;
         }
         throttle.failed.clear();
-        throttle.pause = Duration::ZERO;
+        throttle.backoff = None;
     }
 
     fn failed(&mut self, event: &Event, now: Timestamp) {
@@ -186,8 +187,10 @@ impl Throttles {
             throttle.failed.insert(event.origin());
         }
         if throttle.is_failing() {
-            throttle.pause = (throttle.pause * 2).clamp(PAUSE_RANGE.0, PAUSE_RANGE.1);
-            throttle.paused_until = after(now, throttle.pause);
+            let backoff = throttle
+                .backoff
+                .get_or_insert_with(|| Backoff::new(PAUSE_RANGE.0, PAUSE_RANGE.1));
+            throttle.paused_until = after(now, backoff.next_delay());
         }
     }
 }

@@ -9,6 +9,7 @@ use bytes::Bytes;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use opentelemetry_proto::tonic::resource::v1::Resource;
+use orama_proto::backoff::Backoff;
 use orama_proto::limits::KIB;
 use orama_proto::log_limiter::LogLimiter;
 use prost::Message;
@@ -173,19 +174,20 @@ impl Exporter {
         let body = Bytes::from(body);
         let limit = self.target.timeout;
         let deadline = Instant::now() + limit;
-        let mut backoff = FIRST_BACKOFF;
+        let mut backoff = Backoff::new(FIRST_BACKOFF, limit);
         loop {
             let failure = match timeout_at(deadline, self.send(body.clone())).await {
                 Ok(Ok(response)) => return Ok(response),
                 Ok(Err(failure)) => failure,
                 Err(_) => return Err(permanent_failure(format!("no response within {limit:?}"))),
             };
-            let jittered = backoff.mul_f64(0.75 + rand::random::<f64>() / 2.0);
+            let jittered = backoff
+                .next_delay()
+                .mul_f64(0.75 + rand::random::<f64>() / 2.0);
             match failure.retry_after.map(|pause| pause.max(jittered)) {
                 Some(pause) if Instant::now() + pause < deadline => tokio::time::sleep(pause).await,
                 _ => return Err(failure),
             }
-            backoff *= 2;
         }
     }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use orama_proto::backoff::Backoff;
 use orama_proto::invocation_kind::Timeout;
 use orama_proto::{ApiError, Timestamp};
 
@@ -63,14 +64,13 @@ impl Invoker {
         let module = request.function.wasm_cid;
         // Runs in a task of its own, because an accepted offer must not be dropped when the module is loaded.
         let mut loading = tokio::spawn(async move { modules.get(module).await });
-        let mut pause = FIRST_OFFER_INTERVAL;
+        let mut backoff = Backoff::new(FIRST_OFFER_INTERVAL, LONGEST_OFFER_INTERVAL);
         loop {
             match self.offer(request, input, repeatable, Reason::Module).await {
                 OfferResult::Here => {}
                 result => return result,
             }
-            let Ok(loaded) = tokio::time::timeout(pause, &mut loading).await else {
-                pause = (pause * 2).min(LONGEST_OFFER_INTERVAL);
+            let Ok(loaded) = tokio::time::timeout(backoff.next_delay(), &mut loading).await else {
                 continue;
             };
             let Ok(Err(error)) = loaded else {

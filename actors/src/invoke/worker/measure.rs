@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::ApiError;
+use orama_proto::backoff::Backoff;
 use orama_proto::invocation_kind::Recipient;
 use orama_proto::log_limiter::LogLimiter;
 
@@ -60,14 +61,13 @@ impl Invoker {
         let (deadline, on_timeout) = self.cpu_deadline(request);
         let waiter = self.waiter(request, cost);
         request.queued_since.get_or_init(Instant::now);
-        let mut pause = FIRST_OFFER_PAUSE;
+        let mut backoff = Backoff::new(FIRST_OFFER_PAUSE, LONGEST_OFFER_PAUSE);
         let next = loop {
             let mut meter = Box::new(Meter::new(&self.cpu.node, cost));
             let wait_span = Span::wait(&request.id, "wait for CPU");
             let faster_peer = async {
                 loop {
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(LONGEST_OFFER_PAUSE);
+                    tokio::time::sleep(backoff.next_delay()).await;
                     // A peer would take a waiter at risk for a new one, and prefer it to those that can still succeed.
                     if !waiter.is_at_risk()
                         && self.router.has_faster_peer(request, cost, input.len())
