@@ -109,8 +109,8 @@ pub struct RollbackResponse {
     /// The new version, as in the response to a deploy.
     #[serde(flatten)]
     pub deployed: DeployResponse,
-    /// The changes to the function's triggers. Absent if the version was deployed by a release before 0.2.7. The
-    /// triggers are then left unchanged.
+    /// The changes to the function's triggers. Absent if an older release deployed the version without recording
+    /// them. The triggers are then left unchanged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub triggers: Option<TriggerChanges>,
 }
@@ -232,7 +232,7 @@ pub struct VersionList {
     pub added_asset_bytes: BTreeMap<String, u64>,
 }
 
-/// The response to `GET /v1/functions/{name}/logs`. It has the fields that both older and newer clients read.
+/// The response to `GET /v1/functions/{name}/logs`.
 #[derive(Debug, Clone, Serialize, Deserialize, JsonSchema)]
 pub struct LogsResponse {
     /// The function's name.
@@ -321,8 +321,7 @@ pub struct SecretList {
     pub secrets: Vec<String>,
     /// The number of secrets.
     pub count: usize,
-    /// With `?used=1`: when a function last read each secret. Reads are tracked since release 0.2.8; a secret without
-    /// any is omitted.
+    /// With `?used=1`: when a function last read each secret. A secret without a recorded read is omitted.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub last_used: BTreeMap<String, Timestamp>,
     /// With `?used=1`: the nodes that did not respond, by name. They may have seen later reads.

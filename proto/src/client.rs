@@ -95,8 +95,8 @@ pub enum ClientResponse {
     Done,
     /// Nothing was done, because the client's queue is full.
     Full,
-    /// A failure without a code, between nodes of which one is older than `Release::LAST_ERROR`.
-    Rejected(String),
+    /// Never sent. It keeps the number of the next variant.
+    Retired,
     Failed(HostError),
 }
 

@@ -10,7 +10,7 @@ use crate::command::ApiKeyRecord;
 use crate::sealed::{SealedValue, WrappedKey};
 use crate::{Namespace, SecretName, Timestamp};
 
-/// A change to credentials. Every node must run [`crate::topology::Release::KEY_ROTATION`] first.
+/// A change to credentials.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum CredentialCommand {
     /// Adds an API key with its origin. Fails if its parent is missing, or the key would exceed the parent's limits.

@@ -15,29 +15,24 @@ use crate::record::{self, RecordError};
 use crate::traceparent::TraceParent;
 use crate::{ApiError, ClientId, ContentId, ErrorCode, FunctionName, Namespace, RequestId};
 
-/// The version of [`ForwardedInvoke`] and [`ForwardResponse`] on the wire.
+/// The version of a [`ForwardedInvoke`] that no function has caused.
 const FORWARD_VERSION: u8 = 1;
-/// The version of a [`ForwardedInvoke`] that is followed by its lineage. Since release 0.2.1; older nodes
-/// decline it.
+/// The version of a [`ForwardedInvoke`] that is followed by its lineage.
 const FORWARD_VERSION_LINEAGE: u8 = 2;
-/// The version of a [`ForwardedInvoke`] that is followed by its lineage and its WebSocket client. Since release 0.2.2;
-/// older nodes decline it.
+/// Like [`FORWARD_VERSION_LINEAGE`], with a WebSocket client.
 const FORWARD_VERSION_CLIENT: u8 = 3;
-/// The version of a [`ForwardedInvoke`] that is followed by its lineage, its WebSocket client if it has one, and the
-/// HTTP request that started it. Since release 0.2.8; older nodes decline it.
+/// Like [`FORWARD_VERSION_LINEAGE`], with an optional WebSocket client, and the HTTP request that started it.
 const FORWARD_VERSION_REQUEST: u8 = 4;
-/// The version of a [`ForwardedInvoke`] that is followed by its lineage and its fencing token. Since release 0.2.14.
+/// Like [`FORWARD_VERSION_LINEAGE`], with a fencing token.
 const FORWARD_VERSION_FENCE: u8 = 5;
-/// Like [`FORWARD_VERSION_FENCE`], with a WebSocket client. Since release 0.3.7; older nodes decline it.
+/// Like [`FORWARD_VERSION_FENCE`], with a WebSocket client.
 const FORWARD_VERSION_FENCE_CLIENT: u8 = 6;
-/// The version of an extra head that holds only a `traceparent`. The invocation follows it, in any other version. Since
-/// release 0.2.9; older nodes decline it.
+/// The version of an extra head that holds only a `traceparent`. The invocation follows it, in any other version.
 const FORWARD_VERSION_TRACE: u8 = 128;
-/// Like [`FORWARD_VERSION_TRACE`], with an optional `traceparent` and an [`HttpSummary`]. Since release 0.2.18.
+/// Like [`FORWARD_VERSION_TRACE`], with an optional `traceparent` and an [`HttpSummary`].
 const FORWARD_VERSION_SUMMARY: u8 = 129;
-/// The version of a [`ForwardResponse`] that is followed by the node's [`CpuLoad`]. Since release 0.2.10; older nodes
-/// cannot read it.
-const RESPONSE_VERSION_LOAD: u8 = 2;
+/// The version of a [`ForwardResponse`], which is followed by the node's [`CpuLoad`].
+const RESPONSE_VERSION: u8 = 2;
 /// The maximum number of hops. The second node runs the invocation or declines it, which prevents forwarding loops.
 pub const FORWARD_HOPS_MAX: u8 = 1;
 /// Longest input that is forwarded: 16 MiB with the head.
@@ -69,8 +64,7 @@ pub struct ForwardedInvoke {
     pub trigger: Trigger,
     /// How often it was forwarded, including this time.
     pub hops: u8,
-    /// The chain of messages and calls that led to the invocation. An empty lineage is not encoded, so that older nodes
-    /// can still decode such invocations.
+    /// The chain of messages and calls that led to the invocation.
     #[serde(skip, default = "root_lineage")]
     pub lineage: Lineage,
     /// The HTTP request that started it, if the function may read that (see [`crate::http::RequestHead`]).
@@ -205,8 +199,7 @@ pub enum ForwardResponse {
     Failed(WireError),
     /// Nothing was started.
     NotStarted(NotStarted),
-    /// The function succeeded and chose its HTTP response, whose body follows the head. Since release 0.2.1,
-    /// like the setting that permits it.
+    /// The function succeeded and chose its HTTP response, whose body follows the head.
     DoneHttp {
         /// The duration of the last attempt.
         duration_ms: u64,
@@ -216,23 +209,15 @@ pub enum ForwardResponse {
 }
 
 impl ForwardResponse {
-    /// Encodes the body of the response. Only a successful function has output. Pass no `load` if the receiver runs a
-    /// release before 0.2.10.
-    pub fn encode(&self, load: Option<CpuLoad>, output: &[u8]) -> Result<Vec<u8>, RecordError> {
-        match load {
-            Some(load) => encode(RESPONSE_VERSION_LOAD, &(self, load), output),
-            None => encode(FORWARD_VERSION, self, output),
-        }
+    /// Encodes the body of the response. Only a successful function has output.
+    pub fn encode(&self, load: CpuLoad, output: &[u8]) -> Result<Vec<u8>, RecordError> {
+        encode(RESPONSE_VERSION, &(self, load), output)
     }
 
     /// Decodes the body of a response. Returns also the node's load, and where the output begins.
-    pub fn decode(body: &[u8]) -> Result<(Self, Option<CpuLoad>, usize), RecordError> {
-        if body.get(LENGTH_PREFIX_BYTES) == Some(&RESPONSE_VERSION_LOAD) {
-            let ((response, load), at) = decode(RESPONSE_VERSION_LOAD, body)?;
-            return Ok((response, Some(load), at));
-        }
-        let (response, at) = decode(FORWARD_VERSION, body)?;
-        Ok((response, None, at))
+    pub fn decode(body: &[u8]) -> Result<(Self, CpuLoad, usize), RecordError> {
+        let ((response, load), at) = decode(RESPONSE_VERSION, body)?;
+        Ok((response, load, at))
     }
 }
 
@@ -294,6 +279,12 @@ fn decode<T: DeserializeOwned>(version: u8, body: &[u8]) -> Result<(T, usize), R
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    const LOAD: CpuLoad = CpuLoad {
+        work_us: 1,
+        millicores: 2,
+        utilization_percent: 3,
+    };
 
     fn invoke() -> ForwardedInvoke {
         ForwardedInvoke {
@@ -358,7 +349,7 @@ mod tests {
         let (head, at) = ForwardedInvoke::decode(&body).unwrap();
         assert_eq!((head, &body[at..]), (invoke(), &b"input"[..]));
         let done = ForwardResponse::Done { duration_ms: 3 };
-        let body = done.encode(None, b"").unwrap();
+        let body = done.encode(LOAD, b"").unwrap();
         let (head, _, at) = ForwardResponse::decode(&body).unwrap();
         assert_eq!((head, at), (done, body.len()));
     }
@@ -368,7 +359,7 @@ mod tests {
         let mut error = ApiError::new(ErrorCode::RateLimited, "wait").after(1.5);
         error.retryable = false;
         let reply = ForwardResponse::Failed(error.clone().into());
-        let body = reply.encode(None, b"").unwrap();
+        let body = reply.encode(LOAD, b"").unwrap();
         let (ForwardResponse::Failed(wire), ..) = ForwardResponse::decode(&body).unwrap() else {
             panic!("unexpected response type");
         };

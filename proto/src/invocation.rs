@@ -16,13 +16,13 @@ use crate::{ClientId, FunctionName, KeyLimits, Namespace, RequestId, Scope, Time
 
 /// The version of an [`InvocationRecord`] without `http` in the journal.
 const RECORD_VERSION: u8 = 1;
-/// The version of a record with `http`. Since release 0.2.18; older nodes skip it.
+/// The version of a record with `http`.
 const RECORD_VERSION_HTTP: u8 = 2;
-/// The version of a record with `key_id`. Since release 0.3.1; older nodes skip it.
+/// The version of a record with `key_id`.
 const RECORD_VERSION_KEY: u8 = 3;
-/// The version of a record with `timing`. Since release 0.3.3; older nodes skip it.
+/// The version of a record with `timing`.
 const RECORD_VERSION_TIMING: u8 = 4;
-/// The version of a record with `node` or `socket_event`. Since release 0.3.7; older nodes skip it.
+/// The version that is written, which also has `node` and `socket_event`.
 const RECORD_VERSION_ORIGIN: u8 = 5;
 
 /// The smallest record id for a time in Unix milliseconds (see [`InvocationRecord::id`]).
@@ -245,31 +245,22 @@ pub struct InvocationRecord {
     /// The id of the caller's API key, if the caller used a key or the token of one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub key_id: Option<String>,
-    /// Where the time went. Missing if it was not measured, and while a member is older than 0.3.3.
+    /// Where the time went. Missing if it was not measured.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub timing: Option<Timing>,
-    /// The name of the node that ran the attempt. Missing while a node is older than 0.3.7.
+    /// The name of the node that ran the attempt. Missing in records of older releases.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<Arc<str>>,
-    /// The event, if the trigger is a WebSocket. Missing while a node is older than 0.3.7.
+    /// The event, if the trigger is a WebSocket.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub socket_event: Option<SocketEvent>,
 }
 
 impl InvocationRecord {
-    /// Encodes the record in the oldest version that can hold it.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
-        let version = match (&self.http, &self.key_id, &self.timing) {
-            _ if self.node.is_some() || self.socket_event.is_some() => RECORD_VERSION_ORIGIN,
-            (_, _, Some(_)) => RECORD_VERSION_TIMING,
-            (_, Some(_), None) => RECORD_VERSION_KEY,
-            (Some(_), None, None) => RECORD_VERSION_HTTP,
-            (None, None, None) => RECORD_VERSION,
-        };
         // Most records fit, which saves several reallocations for each invocation.
         let mut bytes = Vec::with_capacity(256);
-        record::encode_into(version, &self.stored_fields(), &mut bytes)?;
-        bytes.truncate(bytes.len() - missing_fields(version).len());
+        record::encode_into(RECORD_VERSION_ORIGIN, &self.stored_fields(), &mut bytes)?;
         Ok(bytes)
     }
 

@@ -8,7 +8,6 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
 
-use crate::gather::GatherRequest;
 use crate::invocation::InvocationStatus;
 use crate::{FunctionName, Namespace, RequestId, SecretName, Timestamp};
 
@@ -34,11 +33,11 @@ pub struct JournalQuery {
     pub version: Option<u64>,
     /// Only records with this text in a log line or in the error.
     pub text: Option<String>,
-    /// Sent beside the query, in [`JournalRequest::SearchHttp`].
+    /// Sent beside the query, in [`JournalRequest::SearchOrigin`].
     #[serde(skip)]
     pub http: HttpFilter,
     /// Only records whose `InvocationRecord::total_time` is at least this. Sent beside the query, in
-    /// [`JournalRequest::SearchSlow`].
+    /// [`JournalRequest::SearchOrigin`].
     #[serde(skip)]
     pub slower_than: Option<Duration>,
     /// Sent beside the query, in [`JournalRequest::SearchOrigin`].
@@ -104,58 +103,42 @@ impl JournalQuery {
     }
 }
 
-impl From<GatherRequest> for JournalQuery {
-    fn from(request: GatherRequest) -> Self {
-        Self {
-            after: request.after,
-            request_id: request.request_id,
-            ..Self::for_function(request.namespace, request.function, request.limit as usize)
-        }
-    }
-}
-
 /// A journal request from one node to another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JournalRequest {
-    /// Returns a [`JournalPage`].
+    /// Like `SearchOrigin`, without its filters. Only 0.3.23 sends it.
     Search(JournalQuery),
     /// Returns the number of records that were deleted.
     Delete(JournalRange),
-    /// Returns the names of a namespace's functions, each with the first four fields of its [`FunctionCalls`].
-    Calls(Namespace),
-    /// Returns the name of each namespace with the bytes of its records. Since release 0.2.7.
+    /// Never sent. It keeps the numbers of the later variants.
+    Retired,
+    /// Returns the name of each namespace with the bytes of its records.
     Sizes,
     /// Stores the records of a worker node, which has no journal. Each is encoded as in a [`JournalPage`]. Returns
-    /// their number once they are on disk. Since release 0.2.8.
+    /// their number once they are on disk.
     Keep(Vec<ByteBuf>),
-    /// Returns when each resource of a namespace was last used, as a list of [`UsedResource`] and times. Since release 0.2.8.
+    /// Returns when each resource of a namespace was last used, as a list of [`UsedResource`] and times.
     Uses(Namespace),
-    /// Reports the resources that functions on a worker node last used. The response is empty. Since release 0.2.8.
+    /// Reports the resources that functions on a worker node last used. The response is empty.
     NoteUses(Vec<(Namespace, UsedResource, Timestamp)>),
-    /// Like `Search`, with the query's HTTP filter. Since release 0.2.18.
+    /// Like `Search`, with the query's HTTP filter. Only 0.3.23 sends it.
     SearchHttp(JournalQuery, HttpFilter),
-    /// Like `Calls`, with all fields. Since release 0.2.18.
+    /// Returns the names of a namespace's functions, each with its [`FunctionCalls`].
     CallsWithErrors(Namespace),
-    /// Returns a list of [`KeyUse`] for one namespace, or for all. `Uses` omits API keys, because older nodes could not
-    /// decode them. Since release 0.3.1.
+    /// Returns a list of [`KeyUse`] for one namespace, or for all. `Uses` omits API keys.
     KeyUses(Option<Namespace>),
-    /// Like `SearchHttp`, with the query's `slower_than`. Since release 0.3.3.
+    /// Like `SearchHttp`, with the query's `slower_than`. Only 0.3.23 sends it.
     SearchSlow(JournalQuery, HttpFilter, Duration),
-    /// Like `SearchSlow`, with the query's `origin`. Since release 0.3.7.
+    /// Returns a [`JournalPage`]. The query's `http`, `slower_than` and `origin` follow it.
     SearchOrigin(JournalQuery, HttpFilter, Option<Duration>, OriginFilter),
 }
 
 impl JournalRequest {
-    /// The oldest kind of search that carries all filters of the query.
     pub fn search(query: JournalQuery) -> Self {
         let http = query.http.clone();
         let origin = query.origin.clone();
-        match query.slower_than {
-            time if !origin.is_empty() => Self::SearchOrigin(query, http, time, origin),
-            Some(time) => Self::SearchSlow(query, http, time),
-            None if http.is_empty() => Self::Search(query),
-            None => Self::SearchHttp(query, http),
-        }
+        let slower_than = query.slower_than;
+        Self::SearchOrigin(query, http, slower_than, origin)
     }
 }
 
@@ -168,7 +151,7 @@ pub enum UsedResource {
     Secret(SecretName),
     /// A file that was read, by its content id.
     File(String),
-    /// An API key that authenticated a request, by its id. Since release 0.3.1.
+    /// An API key that authenticated a request, by its id.
     ApiKey(String),
 }
 
@@ -197,21 +180,6 @@ pub struct FunctionCalls {
 }
 
 impl FunctionCalls {
-    /// The fields in a response to [`JournalRequest::Calls`].
-    pub fn to_older(self) -> [u64; 4] {
-        [self.count, self.failed, self.total_ms, self.slowest_ms]
-    }
-
-    pub fn from_older([count, failed, total_ms, slowest_ms]: [u64; 4]) -> Self {
-        Self {
-            count,
-            failed,
-            total_ms,
-            slowest_ms,
-            errors: failed,
-        }
-    }
-
     /// Adds the statistics of another node or period.
     pub fn add(&mut self, other: Self) {
         self.count = self.count.saturating_add(other.count);
@@ -255,25 +223,4 @@ pub struct JournalPage {
     pub next: Option<String>,
     /// The time of the oldest record that the node has of the namespace or of the function.
     pub since: Option<Timestamp>,
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_gather_request_converts_to_a_query_of_one_function() {
-        let request = GatherRequest {
-            namespace: Namespace::parse("ns").unwrap(),
-            function: FunctionName::parse("f").unwrap(),
-            limit: 50,
-            after: Some("a".into()),
-            request_id: Some(RequestId::from("r")),
-        };
-        let mut query =
-            JournalQuery::for_function(request.namespace.clone(), request.function.clone(), 50);
-        query.after = Some("a".into());
-        query.request_id = Some(RequestId::from("r"));
-        assert_eq!(JournalQuery::from(request), query);
-    }
 }

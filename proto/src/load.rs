@@ -6,12 +6,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::record::{self, RecordError};
 
-/// The version of [`LoadReport`] on the wire.
-pub const LOAD_VERSION: u8 = 1;
-/// The version of a [`LoadReport`] that is followed by a [`CpuLoad`]. Since release 0.2.10; older nodes decline it.
+/// The version of a [`LoadMessage`] without waiting calls, which only 0.3.23 sends.
 const LOAD_VERSION_CPU: u8 = 2;
-/// The version that also has [`LoadMessage::waiting_calls`]. Since release 0.3.22; older nodes decline it.
-const LOAD_VERSION_WAITING: u8 = 3;
+/// The version of a [`LoadMessage`] on the wire.
+const LOAD_VERSION: u8 = 3;
 
 /// The load of a node.
 #[derive(
@@ -31,7 +29,7 @@ pub struct LoadReport {
 }
 
 /// What a node sends to one peer.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LoadMessage {
     pub report: LoadReport,
     pub cpu: Option<CpuLoad>,
@@ -40,29 +38,19 @@ pub struct LoadMessage {
 }
 
 impl LoadMessage {
-    /// Uses the oldest version that holds the message.
     pub fn encode(&self) -> Result<Vec<u8>, RecordError> {
-        match (self.cpu, self.waiting_calls) {
-            (None, 0) => record::encode(LOAD_VERSION, &self.report),
-            (Some(cpu), 0) => record::encode(LOAD_VERSION_CPU, &(self.report, cpu)),
-            (cpu, calls) => record::encode(LOAD_VERSION_WAITING, &(self.report, cpu, calls)),
-        }
+        record::encode(LOAD_VERSION, self)
     }
 
-    /// Decodes a message of any version.
     pub fn decode(body: &[u8]) -> Result<Self, RecordError> {
-        let (report, cpu, waiting_calls) = match body.first() {
-            Some(&LOAD_VERSION_WAITING) => record::decode(LOAD_VERSION_WAITING, body)?,
-            Some(&LOAD_VERSION_CPU) => {
-                let (report, cpu) = record::decode(LOAD_VERSION_CPU, body)?;
-                (report, Some(cpu), 0)
-            }
-            _ => (record::decode(LOAD_VERSION, body)?, None, 0),
-        };
+        if body.first() != Some(&LOAD_VERSION_CPU) {
+            return record::decode(LOAD_VERSION, body);
+        }
+        let (report, cpu) = record::decode(LOAD_VERSION_CPU, body)?;
         Ok(Self {
             report,
-            cpu,
-            waiting_calls,
+            cpu: Some(cpu),
+            waiting_calls: 0,
         })
     }
 }
@@ -97,7 +85,7 @@ mod tests {
 
     proptest::proptest! {
         #[test]
-        fn message_round_trips_in_every_version(running: u32, cpu: Option<(u64, u32, u8)>, waiting_calls in 0..3_u32) {
+        fn message_round_trips(running: u32, cpu: Option<(u64, u32, u8)>, waiting_calls in 0..3_u32) {
             let report = LoadReport { running, ..LoadReport::default() };
             let cpu = cpu.map(|(work_us, millicores, utilization_percent)| {
                 CpuLoad { work_us, millicores, utilization_percent }
@@ -105,8 +93,6 @@ mod tests {
             let message = LoadMessage { report, cpu, waiting_calls };
             let body = message.encode().unwrap();
             assert_eq!(LoadMessage::decode(&body).unwrap(), message);
-            let older_node_reads = record::decode::<LoadReport>(LOAD_VERSION, &body);
-            assert_eq!(older_node_reads.is_ok(), cpu.is_none() && waiting_calls == 0);
         }
 
         #[test]

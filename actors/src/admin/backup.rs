@@ -159,7 +159,6 @@ mod tests {
 
         replace_data_key(&mut record, &masters, &backup).unwrap();
 
-        // Older releases read only the form of a key that has not rotated.
         assert!(!record.data_key.has_rotated());
         let keys = DataKeys::unwrap(&backup, &shop, &record.data_key).unwrap();
         let open = |sealed: &SealedValue| keys.open(&shop, &name, sealed);

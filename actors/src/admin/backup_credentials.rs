@@ -1,7 +1,6 @@
 //! Backs up and restores a namespace's API keys with their origins, and its revocations.
 //!
-//! The backup format has no field for origins and revocations, and older CLIs must still read it. So they travel as a
-//! setting in the namespace's record.
+//! The backup format has no field for origins and revocations, so they travel as a setting in the namespace's record.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -45,7 +44,7 @@ impl BackupCredentials {
     }
 
     fn write(&self, settings: &mut Vec<(SecretName, SealedValue)>) -> Result<(), ApiError> {
-        // A restore by an older release stores the setting like any other.
+        // A restore by an older release may have stored the setting like any other.
         settings.retain(|(name, _)| name.as_str() != SETTING);
         if self.is_empty() {
             return Ok(());

@@ -7,7 +7,6 @@ use orama_proto::api::data_keys::DataKeyRotation;
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::credentials::{CredentialCommand, SealedSlot};
 use orama_proto::sealed::SealedValue;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, Namespace, RequestId, SecretName, Timestamp};
 
 use super::Admin;
@@ -35,7 +34,6 @@ impl Admin {
         request_id: &RequestId,
         namespace: &Namespace,
     ) -> Result<DataKeyRotation, ApiError> {
-        self.meta.require_everywhere(Release::KEY_ROTATION)?;
         let mut contents = self.vault_contents(namespace).await?;
         let retiring = self.data_keys(&contents.entry)?;
         // Each step depends only on the stored state, so concurrent rotations share the work.

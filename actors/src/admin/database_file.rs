@@ -7,7 +7,6 @@ use futures::{Stream, TryStreamExt};
 use orama_cluster::data::AdoptionError;
 use orama_proto::backup::CHECKED_VERSION_PREFIX;
 use orama_proto::sql::{ReadOptions, SqlError};
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode};
 use serde::Deserialize;
 
@@ -32,24 +31,10 @@ impl Admin {
         self.meta.catch_up().await?;
         let created_at = self.meta.existing_namespace(caller.namespace)?.created_at;
         let state = self.database_state(caller).await?;
-        let is_checked = self
-            .cluster
-            .topology()
-            .members_support(Release::CHECKED_COPIES);
-        let prefix = if is_checked {
-            CHECKED_VERSION_PREFIX
-        } else {
-            ""
-        };
         Ok(format!(
-            "{prefix}{}.{}.{}",
+            "{CHECKED_VERSION_PREFIX}{}.{}.{}",
             created_at.0, state.applied, state.hash
         ))
-    }
-
-    /// Whether all nodes support [`Self::restore_database`].
-    pub fn accepts_database_files(&self) -> bool {
-        self.meta.require_everywhere(Release::ADOPTION).is_ok()
     }
 
     /// Replaces the database of a namespace that is being restored with the file from its backup. A later call makes
@@ -61,7 +46,6 @@ impl Admin {
         mut file: impl Stream<Item = Result<Bytes, ApiError>> + Unpin,
     ) -> Result<(), ApiError> {
         let namespace = caller.namespace;
-        self.meta.require_everywhere(Release::ADOPTION)?;
         self.must_be_restoring(namespace).await?;
         let deadline = Instant::now() + STATEMENT_TIMEOUT;
         let database = self

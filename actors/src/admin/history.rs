@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 use orama_cluster::{DataError, Export, HistoryError, SqlQuery};
 use orama_proto::api::database::HistoryResponse;
 use orama_proto::sql::{DatabaseId, Rows, SqlError};
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, Namespace, Timestamp};
 
 use super::Admin;
@@ -77,8 +76,6 @@ impl Admin {
         at: Timestamp,
         tables: Vec<String>,
     ) -> Result<Timestamp, ApiError> {
-        // Require upgraded members: after a restore, an older member would reuse ids that were already issued.
-        self.meta.require(Release::CHECKED_RESTORES)?;
         let deadline = Instant::now() + REPLAY_TIMEOUT;
         let database = self.existing_database(namespace, deadline).await?;
         let histories = self.cluster.data().histories();

@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 use futures::future::join_all;
 use orama_cluster::{Callers, Rpc, Service};
 use orama_proto::sealed::WrappedKey;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode};
 
 use super::Admin;
@@ -29,7 +28,7 @@ impl Admin {
         }
     }
 
-    /// Whether each other connected node can decrypt `sample`, or `None` if it is silent. Older releases cannot be asked.
+    /// Whether each other connected node can decrypt `sample`, or `None` if it is silent.
     async fn ask_to_unwrap(
         &self,
         sample: &WrappedKey,
@@ -38,8 +37,7 @@ impl Admin {
         let Some(mesh) = self.cluster.mesh() else {
             return BTreeMap::new();
         };
-        let mut nodes = self.cluster.linked_nodes();
-        nodes.retain(|node| node.release() >= Release::PROGRESS);
+        let nodes = self.cluster.linked_nodes();
         let calls = nodes.iter().map(|node| async move {
             (
                 node.name.clone(),

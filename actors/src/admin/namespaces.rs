@@ -23,7 +23,7 @@ const FIRST_KEY_LABEL: &str = "first key";
 
 impl Admin {
     /// Creates a namespace without an API key.
-    pub(super) async fn create_without_key(
+    async fn create_without_key(
         &self,
         request_id: &RequestId,
         namespace: &Namespace,

@@ -6,9 +6,8 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use orama_cluster::restore_row_op;
 use orama_proto::api::NamespaceState;
-use orama_proto::backup::{FunctionRecord, NamespaceRecord, PlatformRows};
+use orama_proto::backup::{FunctionRecord, NamespaceRecord};
 use orama_proto::command::MetaCommand;
 use orama_proto::credentials::SealedSlot;
 use orama_proto::domain::Domain;
@@ -22,8 +21,7 @@ use zeroize::Zeroizing;
 use super::Admin;
 use super::backup_credentials::BackupCredentials;
 use crate::auth::identity::PlatformKeys;
-use crate::database::tables::{Headroom, committed};
-use crate::database::{self, SqlCaller};
+use crate::database;
 use crate::errors;
 use crate::metadata::NamespaceFlag;
 use crate::secrets::vault::DataKeys;
@@ -31,8 +29,6 @@ use crate::secrets::{self, MasterKeys};
 
 /// The timeout for replicating a module to a quorum of the voters.
 const REPLICATION_TIMEOUT: Duration = Duration::from_secs(30);
-/// How long a transaction of rows may take.
-const ROWS_TIMEOUT: Duration = Duration::from_secs(10);
 /// The label of the API key that is created if the backup's keys are not valid in this cluster.
 const NEW_KEY_LABEL: &str = "after a restore";
 
@@ -69,9 +65,8 @@ impl Admin {
         if !self.meta.namespace_entries().is_empty() {
             return Ok(has_same_pepper);
         }
-        let is_upgraded = self.meta.require_everywhere(Release::KEY_ROTATION).is_ok();
-        let keys = keys.restored(is_upgraded);
-        self.install_keys(request_id, &current, &keys).await?;
+        self.install_keys(request_id, &current, &keys.restored())
+            .await?;
         tracing::info!(%request_id, "the cluster now uses the keys from the backup");
         Ok(true)
     }
@@ -86,7 +81,6 @@ impl Admin {
         key_issuer: [u8; 32],
     ) -> Result<(), ApiError> {
         self.meta.catch_up().await?;
-        self.meta.require_everywhere(Release::KEY_ROTATION)?;
         let current = self.stored_keys()?;
         if key_issuer != self.key_issuer() {
             return Ok(());
@@ -107,9 +101,6 @@ impl Admin {
         current: &WrappedKey,
         keys: &PlatformKeys,
     ) -> Result<(), ApiError> {
-        if keys.has_rotated() {
-            self.meta.require_everywhere(Release::KEY_ROTATION)?;
-        }
         let sealed = keys.wrap(self.vaults.masters());
         let command = MetaCommand::RewrapPlatformKeys {
             replaces: current.clone(),
@@ -127,12 +118,15 @@ impl Admin {
     /// Stores the module of a function that is about to be restored.
     pub async fn restore_module(&self, module: Bytes) -> Result<ContentId, ApiError> {
         let blobs = &self.blobs;
-        let stored = blobs.store().put(module.clone()).await;
-        let id = stored.map_err(|error| errors::blob_at_deploy(&error))?;
-        let replication = blobs
+        let id = blobs
+            .store()
+            .put(module.clone())
+            .await
+            .map_err(|error| errors::blob_at_deploy(&error))?;
+        blobs
             .replicate(id, Instant::now() + REPLICATION_TIMEOUT)
-            .await;
-        replication.map_err(|error| errors::too_few(&error))?;
+            .await
+            .map_err(|error| errors::too_few(&error))?;
         // Compiling is slow, so imports are checked only while older nodes exist. Compile errors are ignored, because
         // the blob may be an asset archive.
         let this_release = Release::from_version(env!("CARGO_PKG_VERSION"));
@@ -141,9 +135,6 @@ impl Admin {
         {
             self.meta
                 .require_everywhere(self.runtime.release_needed(&module))?;
-            if module.wants_env {
-                self.meta.require_everywhere(Release::WASI_ENV)?;
-            }
         }
         Ok(id)
     }
@@ -167,9 +158,6 @@ impl Admin {
         let is_copy = record.name != *namespace;
         let keys_are_valid = !is_copy && record.key_issuer == self.key_issuer();
         let credentials = BackupCredentials::take_from(&mut record.settings)?;
-        if keys_are_valid && !credentials.is_empty() {
-            self.meta.require_everywhere(Release::KEY_ROTATION)?;
-        }
         self.ensure_modules(&record.functions, options.lost_modules)
             .await?;
         self.restore_defaults(request_id, &mut record, options.with_default_limits)
@@ -267,10 +255,6 @@ impl Admin {
         request_id: &RequestId,
         namespace: &Namespace,
     ) -> Result<(), ApiError> {
-        if !self.accepts_database_files() {
-            self.create_without_key(request_id, namespace).await?;
-            return self.set_flag(NamespaceFlag::RESTORING, namespace).await;
-        }
         let data_key = DataKeys::generate().wrap(self.vaults.masters(), namespace);
         let command = MetaCommand::BeginRestore {
             namespace: namespace.clone(),
@@ -289,33 +273,6 @@ impl Admin {
                 format!("namespace {namespace} is not being restored"),
             )),
         }
-    }
-
-    /// Writes rows of the platform's own tables into a namespace that is being restored.
-    pub async fn restore_rows(
-        &self,
-        caller: SqlCaller<'_>,
-        rows: PlatformRows,
-    ) -> Result<(), ApiError> {
-        self.must_be_restoring(caller.namespace).await?;
-        let mut ops = Vec::with_capacity(rows.rows.len());
-        for row in rows.rows {
-            let table = row.table.clone();
-            let op = restore_row_op(row).ok_or_else(|| {
-                ApiError::validation(format!(
-                    "this release does not know the table {table:?}: the backup comes from a newer one"
-                ))
-            })?;
-            ops.push(op);
-        }
-        let deadline = Instant::now() + ROWS_TIMEOUT;
-        let written = self
-            .sql
-            .execute_internal(caller, ops, Headroom::None, deadline)
-            .await
-            .map_err(|error| database::api_error(&error))?;
-        committed(written.outcome).map_err(|error| database::api_error(&error))?;
-        Ok(())
     }
 
     /// Completes a restore. The namespace stays paused.

@@ -6,7 +6,6 @@ use hashlink::LruCache;
 use orama_proto::ContentId;
 use orama_proto::host_error::{HostError, HostErrorCode};
 use orama_proto::limits::KIB;
-use orama_proto::topology::Release;
 use serde_json::json;
 use wasmtime::Caller;
 
@@ -38,11 +37,9 @@ type Cache = Arc<AssetCache>;
 pub(crate) const FAMILY: &[Import<Cache>] = &[
     // Looks up a path and query in the version's [static assets](../guides/web-apps.md). Returns JSON with `status`,
     // `headers`, and the `file` and `size` of the body.
-    import!([no_effect, last_error: js] bytes assets_fetch(method: Slice, target: Slice) = fetch(cache))
-        .since(Release::BINDINGS),
+    import!([no_effect, last_error: js] bytes assets_fetch(method: Slice, target: Slice) = fetch(cache)),
     // Up to 256 KiB of a `file` that `assets_fetch` has named.
-    import!([no_effect, last_error: js] bytes assets_read(file: Slice, from: i64) = read(cache))
-        .since(Release::BINDINGS),
+    import!([no_effect, last_error: js] bytes assets_read(file: Slice, from: i64) = read(cache)),
 ];
 
 async fn load(caller: &mut Caller<'_, Guest>, cache: &AssetCache, path: &str) -> Option<Assets> {

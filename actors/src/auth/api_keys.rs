@@ -2,8 +2,7 @@
 
 use orama_proto::command::{ApiKeyRecord, MetaCommand};
 use orama_proto::credentials::{ApiKeyOrigin, CredentialCommand};
-use orama_proto::topology::Release;
-use orama_proto::{ApiError, KeyLimits, Namespace, RequestId, Scope, Timestamp};
+use orama_proto::{ApiError, KeyLimits, Namespace, RequestId, Timestamp};
 use zeroize::Zeroizing;
 
 use super::Auth;
@@ -26,11 +25,6 @@ impl Auth {
         parent: Option<&str>,
     ) -> Result<(ApiKeyRecord, Zeroizing<String>), ApiError> {
         check_label(label)?;
-        let upgraded = self.meta.require_everywhere(Release::KEY_ROTATION);
-        let stores_origin = upgraded.is_ok();
-        if parent.is_some() || limits.allow(Scope::Keys) {
-            upgraded?;
-        }
         let api_key = new_key(namespace);
         let key = ApiKeyRecord {
             id: new_key_id(limits),
@@ -39,18 +33,14 @@ impl Auth {
             label: label.to_owned(),
             created_at: Timestamp::now(),
         };
-        let command = if stores_origin {
-            MetaCommand::Credentials(CredentialCommand::IssueApiKey {
-                key: key.clone(),
-                origin: ApiKeyOrigin {
-                    created_by: created_by.to_owned(),
-                    parent: parent.map(str::to_owned),
-                    last_chars: last_chars(&api_key).to_owned(),
-                },
-            })
-        } else {
-            MetaCommand::CreateApiKey { key: key.clone() }
-        };
+        let command = MetaCommand::Credentials(CredentialCommand::IssueApiKey {
+            key: key.clone(),
+            origin: ApiKeyOrigin {
+                created_by: created_by.to_owned(),
+                parent: parent.map(str::to_owned),
+                last_chars: last_chars(&api_key).to_owned(),
+            },
+        });
         self.meta.change(request_id, command).await?;
         Ok((key, api_key))
     }

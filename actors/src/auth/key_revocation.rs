@@ -6,7 +6,6 @@ use orama_proto::api::KeyRevocation;
 use orama_proto::command::{ApiKeyRecord, MetaCommand};
 use orama_proto::credentials::CredentialCommand;
 use orama_proto::limits::LEAKED_KEYS_PER_NAMESPACE;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, KeyLimits, Namespace, RequestId, Scope};
 
 use super::Auth;
@@ -39,14 +38,6 @@ impl Auth {
         request_id: &RequestId,
         request: RevokeKey<'_>,
     ) -> Result<KeyRevocation, ApiError> {
-        if request.leaked
-            && let Err(mut error) = self.meta.require_everywhere(Release::KEY_ROTATION)
-        {
-            error.message = "nothing was revoked, and the key is still valid, because some nodes run an older release; \
-                             revoke it without --leaked now, and repeat with its id and --leaked after the upgrade"
-                .to_owned();
-            return Err(error);
-        }
         let mut found = self.find_key(&request)?;
         if found.is_none() {
             self.meta.catch_up().await?;

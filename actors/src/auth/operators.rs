@@ -3,7 +3,6 @@
 use orama_proto::api::operators::{CreateOperatorRequest, check_name};
 use orama_proto::command::MetaCommand;
 use orama_proto::credentials::{CredentialCommand, OperatorRecord, OperatorScope};
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, RequestId, Timestamp};
 use zeroize::Zeroizing;
 
@@ -57,7 +56,6 @@ impl Auth {
         request_id: &RequestId,
         command: CredentialCommand,
     ) -> Result<(), ApiError> {
-        self.meta.require_everywhere(Release::KEY_ROTATION)?;
         let command = MetaCommand::Credentials(command);
         self.meta.change(request_id, command).await
     }

@@ -6,7 +6,6 @@ use orama_cluster::ProposeError;
 use orama_proto::api::signing::SigningKeyInfo;
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::credentials::{CredentialCommand, Signed};
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, Namespace, RequestId, Timestamp};
 
 use super::Auth;
@@ -19,7 +18,6 @@ const ATTEMPTS: usize = 5;
 impl Auth {
     /// The keys that still verify tokens and URLs, newest first for each kind.
     pub fn signing_keys(&self) -> Result<Vec<SigningKeyInfo>, ApiError> {
-        self.meta.require_everywhere(Release::KEY_ROTATION)?;
         let keys = self.credentials.current();
         let url_keys = keys
             .url_keys
@@ -38,10 +36,6 @@ impl Auth {
         sign_after: Duration,
         retire_after: Duration,
     ) -> Result<(), ApiError> {
-        if !sign_after.is_zero() {
-            self.meta.require_everywhere(Release::ANNOUNCED_KEYS)?;
-        }
-        self.meta.require_everywhere(Release::KEY_ROTATION)?;
         for _ in 0..ATTEMPTS {
             self.meta.catch_up().await?;
             let command = self.rotation(kinds, sign_after, retire_after)?;

@@ -7,8 +7,7 @@ use std::time::Duration;
 use orama_cluster::MetaStore;
 use orama_proto::api::{CreateTokenRequest, TokenResponse};
 use orama_proto::credentials::Signed;
-use orama_proto::invocation::KEY_CLAIM;
-use orama_proto::{ApiError, KeyLimits, Namespace};
+use orama_proto::{ApiError, Namespace};
 use zeroize::Zeroizing;
 
 use super::Auth;
@@ -51,12 +50,7 @@ impl Auth {
             key_id: Some(key_id.to_owned()),
             provenance: Provenance::now(&self.meta, namespace, Signed::Tokens, Some(key_id))?,
         };
-        let mut claims = BTreeMap::new();
-        // Releases before 0.3.1 take a key's limits from this claim.
-        if KeyLimits::from_id(key_id) != KeyLimits::NONE {
-            claims.insert(KEY_CLAIM.to_owned(), key_id.to_owned());
-        }
-        identity.mint(namespace, binding, namespace.as_str(), claims, ttl)
+        identity.mint(namespace, binding, namespace.as_str(), BTreeMap::new(), ttl)
     }
 }
 

@@ -14,7 +14,6 @@ use orama_proto::api::auth::{
 use orama_proto::invocation::{Lineage, Principal, Trigger};
 use orama_proto::invocation_kind::InvocationKind;
 use orama_proto::log_limiter::LogLimiter;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde_json::json;
 
@@ -104,7 +103,7 @@ impl Auth {
         let now = Timestamp::now().secs();
         let expires_at = now + NONCE_TTL_SECS;
         let identity = self.credentials.current();
-        let nonce = identity.new_nonce(&namespace, &wallet, expires_at, self.all_nodes_upgraded());
+        let nonce = identity.new_nonce(&namespace, &wallet, expires_at);
         let message = SignInMessage {
             domain,
             wallet,
@@ -274,13 +273,7 @@ impl Auth {
     fn write_refresh_token(&self, token: &RefreshToken) -> Result<String, ApiError> {
         let epoch = self.meta.revocations(&token.namespace).tokens_epoch;
         let identity = self.credentials.current();
-        identity.write_refresh_token(token, epoch, self.all_nodes_upgraded())
-    }
-
-    fn all_nodes_upgraded(&self) -> bool {
-        self.meta
-            .topology()
-            .all_nodes_support(Release::KEY_ROTATION)
+        identity.write_refresh_token(token, epoch)
     }
 
     fn sessions<'a>(&'a self, request_id: &'a RequestId, namespace: &'a Namespace) -> Sessions<'a> {

@@ -5,7 +5,7 @@ use std::time::Instant;
 use futures::future::BoxFuture;
 use orama_cluster::{DataError, DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
 use orama_proto::quotas::Limit;
-use orama_proto::sql::{DatabaseId, ReadOptions, SqlRules, SqlTransaction};
+use orama_proto::sql::{DatabaseId, ReadOptions, SqlTransaction};
 use orama_proto::{Namespace, Timestamp};
 
 pub(super) trait Databases: Send + Sync + 'static {
@@ -15,11 +15,6 @@ pub(super) trait Databases: Send + Sync + 'static {
     /// See [`MetaStore::size_limit`].
     fn max_bytes(&self, _namespace: &Namespace, ceiling: u64) -> u64 {
         ceiling
-    }
-
-    /// The newest SQL rules that all members support.
-    fn rules(&self) -> SqlRules {
-        SqlRules::NEWEST
     }
 
     /// See [`MetaStore::confirm`]. The error message is only logged.
@@ -69,10 +64,6 @@ impl Databases for Node {
     fn max_bytes(&self, namespace: &Namespace, ceiling: u64) -> u64 {
         self.meta
             .size_limit(namespace, Limit::DatabaseBytes, ceiling)
-    }
-
-    fn rules(&self) -> SqlRules {
-        self.meta.topology().sql_rules()
     }
 
     fn created_at(&self, namespace: &Namespace) -> Option<Timestamp> {

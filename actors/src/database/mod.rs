@@ -26,12 +26,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_cluster::{DataGroups, Export, MetaStore, QueryResponse, SqlQuery, Written};
-use orama_cluster::{SCHEMA_CHECKS_UNAVAILABLE, explain_limit_failure, rewrite_limit};
+use orama_cluster::{explain_limit_failure, rewrite_limit};
 use orama_proto::invocation::Fence;
 use orama_proto::limits::{SQL_INDEX_STEPS_MAX, SQL_READ_MAX_SECS, SQL_STEPS_MAX};
 use orama_proto::sql::{
     DatabaseId, OpKind, ReadOptions, RowFormat, SchemaChecks, SqlCode, SqlError, SqlLimits, SqlOp,
-    SqlOutcome, SqlRules, SqlTransaction,
+    SqlOutcome, SqlTransaction,
 };
 use orama_proto::{Namespace, RequestId};
 use prometheus::Registry;
@@ -186,14 +186,6 @@ impl Sql {
         deadline: Instant,
     ) -> Result<Written, SqlError> {
         check::statements(ops.iter().map(|op| (&*op.sql, &*op.args)))?;
-        if caller.checks != SchemaChecks::default()
-            && self.0.databases.rules() < SqlRules::KeptCounters
-        {
-            return Err(SqlError::new(
-                SqlCode::Unavailable,
-                SCHEMA_CHECKS_UNAVAILABLE,
-            ));
-        }
         let database = self.database(caller.namespace, deadline).await?;
         let statements = ops.iter().map(|op| &op.sql);
         let span = Span::sql(caller.request_id, caller.namespace, statements);
@@ -202,7 +194,7 @@ impl Sql {
             optimize::rewrite(&mut op.sql);
             has_limit |= rewrite_limit(&mut op.sql)?;
         }
-        let session_uses = self.prepare_writes(caller, &mut ops)?;
+        let session_uses = session::prepare_writes(caller, &mut ops)?;
         let tenant_ops = ops.iter_mut().filter(|op| op.kind != OpKind::Own);
         set_row_format(caller.format, tenant_ops.map(|op| &mut op.sql));
         let count = ops.len();
@@ -282,7 +274,7 @@ impl Sql {
             // A write that begins with WITH is first tried as a read, and must not fail with a syntax error.
             rewrite_limit(&mut query.sql)?;
         }
-        self.prepare_reads(caller, &mut queries)?;
+        session::prepare_reads(caller, &mut queries)?;
         set_row_format(
             caller.format,
             queries.iter_mut().map(|query| &mut query.sql),

@@ -2,9 +2,9 @@
 //! connections and nodes. The current values are sent as a prefix of each statement that uses them.
 
 use orama_cluster::{SessionUse, SqlQuery, turns_foreign_keys_off};
-use orama_proto::sql::{OpKind, SessionState, SqlCode, SqlError, SqlOp, SqlOutcome, SqlRules};
+use orama_proto::sql::{OpKind, SessionState, SqlError, SqlOp, SqlOutcome};
 
-use super::{Sql, SqlCaller};
+use super::SqlCaller;
 use crate::hostfn::sql_session::{SessionValues, SqlSession};
 
 impl SqlSession {
@@ -74,64 +74,42 @@ impl Call {
     }
 }
 
-impl Sql {
-    fn has_sessions(&self) -> bool {
-        self.0.databases.rules() >= SqlRules::Sessions
-    }
-
-    fn attach(&self, state: SessionState, sql: &mut String) -> Result<(), SqlError> {
-        if !self.has_sessions() {
-            let message = "last_insert_rowid() and changes() work across calls once all nodes run release 0.2.17";
-            return Err(SqlError::new(SqlCode::Unavailable, message));
+/// Attaches the session's state where needed. Returns each statement's use of it, for [`SqlSession::record`].
+pub(super) fn prepare_writes(
+    caller: SqlCaller<'_>,
+    ops: &mut [SqlOp],
+) -> Result<Vec<SessionUse>, SqlError> {
+    let mut call = Call::new(caller);
+    let mut uses = Vec::with_capacity(ops.len());
+    let mut resembles_import = false;
+    for op in ops {
+        let statement = match op.kind {
+            OpKind::Own => SessionUse::default(),
+            _ => SessionUse::from_sql(&op.sql),
+        };
+        let state = call.state_for(statement)?;
+        // Also attach a session to inserts that look like an import, so that replicas do not parse their text as a
+        // dump's FTS token list.
+        if state != SessionState::default() || (resembles_import && statement.sets_rowid) {
+            op.sql.insert_str(0, &state.prefix());
+        } else if caller.session.is_some() && !statement.sets_changes {
+            resembles_import |= turns_foreign_keys_off(&op.sql);
         }
-        sql.insert_str(0, &state.prefix());
-        Ok(())
+        uses.push(statement);
     }
+    Ok(uses)
+}
 
-    /// Attaches the session's state where needed. Returns each statement's use of it, for [`SqlSession::record`].
-    pub(super) fn prepare_writes(
-        &self,
-        caller: SqlCaller<'_>,
-        ops: &mut [SqlOp],
-    ) -> Result<Vec<SessionUse>, SqlError> {
-        let mut call = Call::new(caller);
-        let mut uses = Vec::with_capacity(ops.len());
-        let mut resembles_import = false;
-        for op in ops {
-            let statement = match op.kind {
-                OpKind::Own => SessionUse::default(),
-                _ => SessionUse::from_sql(&op.sql),
-            };
-            let follows_insert = call.has_inserted;
-            let mut state = call.state_for(statement)?;
-            if state.rowid != 0 && follows_insert && !self.has_sessions() {
-                // Until all nodes support sessions, the statement sees only the inserts of its own transaction.
-                state.rowid = 0;
-            }
-            // Also attach a session to inserts that look like an import, so that replicas do not parse their text as a
-            // dump's FTS token list.
-            if state != SessionState::default() || (resembles_import && statement.sets_rowid) {
-                self.attach(state, &mut op.sql)?;
-            } else if caller.session.is_some() && !statement.sets_changes {
-                resembles_import |= turns_foreign_keys_off(&op.sql) && self.has_sessions();
-            }
-            uses.push(statement);
+pub(super) fn prepare_reads(
+    caller: SqlCaller<'_>,
+    queries: &mut [SqlQuery],
+) -> Result<(), SqlError> {
+    let mut call = Call::new(caller);
+    for query in queries {
+        let state = call.state_for(SessionUse::from_sql(&query.sql))?;
+        if state.rowid != 0 || state.changes.is_some_and(|count| count != 0) {
+            query.sql.insert_str(0, &state.prefix());
         }
-        Ok(uses)
     }
-
-    pub(super) fn prepare_reads(
-        &self,
-        caller: SqlCaller<'_>,
-        queries: &mut [SqlQuery],
-    ) -> Result<(), SqlError> {
-        let mut call = Call::new(caller);
-        for query in queries {
-            let state = call.state_for(SessionUse::from_sql(&query.sql))?;
-            if state.rowid != 0 || state.changes.is_some_and(|count| count != 0) {
-                self.attach(state, &mut query.sql)?;
-            }
-        }
-        Ok(())
-    }
+    Ok(())
 }

@@ -4,9 +4,7 @@ use std::time::Instant;
 
 use orama_cluster::{QueryResponse, SqlQuery, Written, first_word, sql_statements};
 use orama_proto::limits::SQL_TRANSACTION_OPS_MAX;
-use orama_proto::sql::{
-    OpKind, ReadOptions, RowFormat, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome, SqlRules,
-};
+use orama_proto::sql::{OpKind, ReadOptions, SqlCode, SqlError, SqlHint, SqlOp, SqlOutcome};
 
 use super::{Sql, SqlCaller};
 
@@ -59,12 +57,6 @@ impl Sql {
             Ok(split) => split,
             Err(error) => return ReadOrWrite::Read(Err(error)),
         };
-        if caller.format == RowFormat::TypedArrays
-            && self.0.databases.rules() < SqlRules::DeclaredTypes
-        {
-            let message = "column types are available once all nodes run release 0.3.21";
-            return ReadOrWrite::Read(Err(SqlError::new(SqlCode::Unavailable, message)));
-        }
         let access = statements.iter().map(Access::from_query).max();
         if access != Some(Access::Write) {
             let queries = match access {

@@ -7,7 +7,6 @@ use orama_proto::api::sites::PagesPieces;
 use orama_proto::asset_archive::AssetArchive;
 use orama_proto::asset_pieces::{self, Patch, Step};
 use orama_proto::limits::MIB;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, boxed_future};
 
 use super::Deployer;
@@ -22,8 +21,6 @@ impl Deployer {
         namespace: &Namespace,
         archive: AssetArchive,
     ) -> Result<PagesPieces, ApiError> {
-        // Any node may get the upload.
-        self.meta.require_everywhere(Release::SHARED_ASSETS)?;
         let namespace_semaphore = self.namespace_permits.for_key(namespace);
         let _permits = self.acquire_permits(&namespace_semaphore).await?;
         let reserved = self.reserve_archive(archive.bytes as usize)?;

@@ -9,7 +9,6 @@ use orama_proto::durable_objects::{AppliedClassChanges, ClassMigrations, ClassRe
 use orama_proto::function::FunctionVersion;
 use orama_proto::invocation::Principal;
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, Scope};
 
 use super::{Deployer, FunctionSettings};
@@ -57,7 +56,6 @@ impl Deployer {
             return Ok(None);
         }
         function.class_migrations.validate()?;
-        self.meta.require_everywhere(Release::DURABLE_OBJECTS)?;
         let mut update = ClassUpdate {
             database: DatabaseId {
                 namespace: namespace.clone(),

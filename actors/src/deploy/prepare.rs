@@ -24,7 +24,6 @@ use orama_proto::durable_objects::AppliedClassChanges;
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::gather::{GATHER_VERSION, PrepareRequest, Program};
 use orama_proto::record::{self, RecordError};
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, FunctionName, NodeId, RequestId};
 use tokio::time::timeout;
 
@@ -284,11 +283,9 @@ impl Deployer {
         nodes
     }
 
-    /// An older worker is left out, because it would compile.
     fn notify_workers(&self, mesh: &Mesh, preparation: &Preparation) {
-        for worker in self.cluster.topology().workers.values() {
-            let node = worker.id;
-            if node == self.cluster.node_id() || worker.release() < Release::SHARED_CODE {
+        for &node in self.cluster.topology().workers.keys() {
+            if node == self.cluster.node_id() {
                 continue;
             }
             let mesh = mesh.clone();

@@ -1,31 +1,10 @@
 //! Keeps a deploy from leaving older versions public unnoticed.
 
 use orama_proto::function::{FunctionSpec, FunctionStatus, FunctionVersion};
-use orama_proto::topology::Release;
-use orama_proto::{FunctionName, Namespace};
 
 use super::Deployer;
 
 impl Deployer {
-    /// Keeps a Worker's `private_versions` if its script is from a CLI that cannot set it. `engine` is that CLI's release.
-    pub(super) fn keep_private_versions(
-        &self,
-        namespace: &Namespace,
-        name: &FunctionName,
-        engine: Option<&str>,
-        spec: &mut FunctionSpec,
-    ) {
-        let is_older =
-            engine.is_some_and(|it| Release::from_version(it) < Release::PRIVATE_VERSIONS);
-        let stable = self.meta.function(namespace, name, None);
-        if is_older
-            && spec.options.has_preview_urls()
-            && stable.is_some_and(|stable| stable.spec.options.private_versions)
-        {
-            spec.options = spec.options.with_private_versions();
-        }
-    }
-
     /// Warns once, when a new version looks private or drops `private_versions`, and older versions are open to anybody.
     pub(super) fn public_versions_warning(&self, function: &FunctionVersion) -> Option<String> {
         let name = &function.name;
@@ -49,7 +28,7 @@ impl Deployer {
             .collect::<Vec<_>>()
             .join(", ");
         let advice = if function.spec.options.has_preview_urls() {
-            "deploy without `preview_urls = true`, with a CLI of 0.2.19 or later"
+            "deploy without `preview_urls = true`"
         } else {
             "deploy with `private_versions: true` in function.yaml"
         };

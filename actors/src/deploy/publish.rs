@@ -10,7 +10,6 @@ use orama_proto::command::{MetaCommand, MetaResponse};
 use orama_proto::function::{FunctionSpec, FunctionVersion};
 use orama_proto::invocation::Principal;
 use orama_proto::limits::WASM_MAX_BYTES;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ContentId, ErrorCode, Namespace, NodeId, RequestId, boxed_future};
 use tokio::sync::{AcquireError, Semaphore, SemaphorePermit};
 
@@ -126,9 +125,6 @@ impl Deployer {
             .map_err(errors::module_at_deploy)?;
         self.meta
             .require_everywhere(self.runtime.release_needed(&module))?;
-        if spec.is_some_and(|spec| !module.env(spec).is_empty()) {
-            self.meta.require_everywhere(Release::WASI_ENV)?;
-        }
         if self.store_blob(wasm, REPLICATION_TIMEOUT).await? == cid {
             Ok(cid)
         } else {
@@ -222,11 +218,7 @@ impl Deployer {
         let mut origin = self.origin(namespace, &name, principal, &triggers);
         origin.bindings = module.as_ref().and_then(|it| it.bindings().cloned());
         origin.engine = module.and_then(|module| module.engine_release().map(str::to_owned));
-        self.keep_private_versions(namespace, &name, origin.engine.as_deref(), &mut spec);
         let triggers = self.wanted_triggers(namespace, &name, triggers)?;
-        if canary.is_some() {
-            self.meta.require_everywhere(Release::CANARIES)?;
-        }
         origin.canary = canary;
         // A canary's triggers wait in its origin until it is promoted.
         let triggers = triggers.filter(|_| canary.is_none());

@@ -6,7 +6,6 @@ mod module;
 use orama_cluster::{JournalError, ProposeError};
 use orama_proto::command::MetaRejection;
 use orama_proto::log_limiter::LogLimiter;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, RequestId};
 
 use crate::runtime::GuestError;
@@ -130,14 +129,6 @@ pub(crate) fn propose(error: ProposeError) -> ApiError {
         ProposeError::Unknown(cause) => {
             tracing::warn!(cause, "the outcome of a change is unknown");
             outcome_unknown("the leader did not respond")
-        }
-        // Wrangler projects get these keys by default, so their authors may not know them.
-        ProposeError::UpgradeRequired(release) if release == Release::STREAMING_REQUESTS => {
-            unavailable(
-                "some nodes of this cluster still run an older release; this works once all are upgraded, or with \
-             `stream_request: false` and `long_requests: false` in function.yaml, plus `private_versions: false` if a \
-             node is older than 0.2.19",
-            )
         }
         ProposeError::UpgradeRequired(_) => unavailable(
             "some nodes of this cluster still run an older release; this works once all are upgraded",

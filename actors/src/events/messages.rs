@@ -3,7 +3,6 @@
 use orama_proto::function::{FunctionStatus, QueueConsumer};
 use orama_proto::limits::{EVENTS_WAITING_MAX, QUEUE_BATCH_MAX, QUEUE_DELAY_MAX_SECS};
 use orama_proto::sql::SqlOp;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
 use serde_json::json;
 
@@ -74,7 +73,6 @@ impl Queue {
         consumers: &[QueueConsumer],
     ) -> Result<(), ApiError> {
         for QueueConsumer { queue, .. } in consumers {
-            self.meta.require_everywhere(Release::BINDINGS)?;
             if let Some((other, _)) = self.consumer(namespace, queue)
                 && other != *function
                 && self.meta.resolve(namespace, &other, None).is_some()
@@ -149,7 +147,6 @@ impl Queue {
                 "the limits are {QUEUE_BATCH_MAX} messages at once, and a delay of {QUEUE_DELAY_MAX_SECS} seconds"
             )));
         }
-        self.meta.require_everywhere(Release::BINDINGS)?;
         let namespace = context.namespace();
         let id = &context.request_id;
         self.expect_events(namespace).await?;

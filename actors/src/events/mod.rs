@@ -101,7 +101,6 @@ impl Events {
                 metrics: Arc::clone(&metrics),
             },
             invocations: AsyncInvocations {
-                cluster: cluster.clone(),
                 masters: masters.clone(),
                 queue: queue.clone(),
                 metrics: Arc::clone(&metrics),

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use orama_cluster::{Cluster, MetaStore, NamespaceEntry, ProposeError};
 use orama_proto::command::{MetaCommand, MetaResponse};
-use orama_proto::topology::{Member, Release};
+use orama_proto::topology::Release;
 use orama_proto::{ApiError, Namespace, NodeId, RequestId, boxed_future};
 use prometheus::Registry;
 
@@ -93,14 +93,22 @@ impl Metadata {
         Ok(())
     }
 
-    /// Fails with 503 until every member runs `release` or a later one.
-    pub(crate) fn require(&self, release: Release) -> Result<(), ApiError> {
-        require_of(self.store.topology().nodes.values(), release)
-    }
-
-    /// Like [`Self::require`], for something that workers need too.
+    /// Fails with 503, and the names of the older nodes, until every member and worker runs `release` or a later one.
     pub(crate) fn require_everywhere(&self, release: Release) -> Result<(), ApiError> {
-        require_of(self.store.topology().all_nodes(), release)
+        let topology = self.store.topology();
+        let older = Vec::from_iter(topology.all_nodes().filter(|node| node.release() < release));
+        if older.is_empty() {
+            return Ok(());
+        }
+        let named = older.iter().take(NAMED_NODES_MAX);
+        let mut names =
+            Vec::from_iter(named.map(|node| format!("{} ({})", node.name, node.version)));
+        if older.len() > NAMED_NODES_MAX {
+            names.push(format!("{} more", older.len() - NAMED_NODES_MAX));
+        }
+        let mut error = errors::propose(ProposeError::UpgradeRequired(release));
+        error.message = format!("{}. Older nodes: {}", error.message, names.join(", "));
+        Err(error)
     }
 
     /// Proposes a command, and waits briefly until the other nodes have applied it.
@@ -163,23 +171,4 @@ pub fn unconfirmed_trigger_warning(nodes: &[String]) -> Option<String> {
             nodes.join(", ")
         )
     })
-}
-
-/// Fails with the names of the nodes that are older than `release`.
-fn require_of<'a>(
-    nodes: impl Iterator<Item = &'a Member>,
-    release: Release,
-) -> Result<(), ApiError> {
-    let older = Vec::from_iter(nodes.filter(|node| node.release() < release));
-    if older.is_empty() {
-        return Ok(());
-    }
-    let named = older.iter().take(NAMED_NODES_MAX);
-    let mut names = Vec::from_iter(named.map(|node| format!("{} ({})", node.name, node.version)));
-    if older.len() > NAMED_NODES_MAX {
-        names.push(format!("{} more", older.len() - NAMED_NODES_MAX));
-    }
-    let mut error = errors::propose(ProposeError::UpgradeRequired(release));
-    error.message = format!("{}. Older nodes: {}", error.message, names.join(", "));
-    Err(error)
 }

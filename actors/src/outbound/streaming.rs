@@ -30,7 +30,7 @@ use crate::runtime::memory::Slice;
 use crate::runtime::operations::{self, BufferReservation, Failed, Frames, Input};
 use crate::runtime::waits::WaitKind;
 
-/// The header of a guest that decompresses gzip itself. No node sends it on. Older ones would reject a new field.
+/// The header of a guest that decompresses gzip itself. No node sends it on.
 const KEEP_GZIP: &str = "proxy-keep-gzip";
 
 /// An object's invocation never ends. So a body that it has not read for this long gives way to new requests.

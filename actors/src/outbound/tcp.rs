@@ -12,7 +12,6 @@ use orama_cluster::Cluster;
 use orama_proto::Namespace;
 use orama_proto::host_error::HostError;
 use orama_proto::limits::KIB;
-use orama_proto::topology::Release;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
@@ -43,11 +42,9 @@ const SOCKET_BYTES: usize = 5 * CHUNK_MAX_BYTES;
 
 pub(crate) const FAMILY: &[Import<Arc<Tcp>>] = &[
     // Opens a [TCP socket](../guides/outbound-http.md#tcp-sockets) to `HOST:PORT` as an [operation](#operations). Frame 1 means connected.
-    import!([ticket, in_result: js] async tcp_start(address: Slice) -> u32 = start(tcp))
-        .since(Release::BINDINGS),
+    import!([ticket, in_result: js] async tcp_start(address: Slice) -> u32 = start(tcp)),
     // Queues a command, which a frame of its kind acknowledges: 2 reads, 3 writes up to 64 KiB, 4 ends writing, 5 starts TLS with a server name. One read and one other command may be pending. 1 on success.
-    import!([ticket, last_error: js] tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send)
-        .since(Release::BINDINGS),
+    import!([ticket, last_error: js] tcp_send(descriptor: u32, kind: u32, data: Slice) -> u32 = send),
 ];
 
 /// A command other than a read: its kind, its data, and its ticket for the output gate.

@@ -49,7 +49,7 @@ const DELETE_FORMER_OWNERS: &str = "DELETE FROM _orama_devices \
     WHERE token = ?1 AND provider = ?2 AND (user, device) <> (?3, ?4)";
 const DELETE_OLDEST: &str = "DELETE FROM _orama_devices WHERE id IN \
     (SELECT id FROM _orama_devices WHERE user = ?1 ORDER BY updated_at DESC, id LIMIT -1 OFFSET ?2)";
-/// Omits devices that another user registered later, since nodes before release 0.2.4 keep the old rows.
+/// Omits devices that another user registered later, since releases before 0.2.4 kept the old rows.
 const USER_DEVICES: &str = "SELECT id, device, provider, token, platform, app_version, created_at, updated_at \
     FROM _orama_devices AS own WHERE user = ?1 AND NOT EXISTS \
     (SELECT 1 FROM _orama_devices AS later WHERE later.token = own.token AND later.provider = own.provider \

@@ -271,27 +271,17 @@ impl Runtime {
 
     /// The first release whose nodes can run a module. A script's state has the imports of its engine.
     pub(crate) fn release_needed(&self, module: &PreparedModule) -> Release {
-        let imports = &self.inner.modules.imports;
-        let mut for_imports = imports.release_needed(module.pre.module());
         if let Some(script) = &module.script
             && script::missing_imports::are_handled_by(
                 script.engine.module.exports().map(|it| it.name()),
             )
         {
-            for_imports = for_imports.min(Release::LAST_ERROR);
+            return Release::OLDEST;
         }
-        if module
-            .script
-            .as_ref()
-            .is_some_and(|script| script.description.rewrites_html)
-        {
-            return for_imports.max(Release::SHARED_ASSETS);
-        }
-        // Earlier releases stop a script's top level at this size.
-        if module.script.is_some() && module.initial_memory_bytes() > 128 * MIB {
-            return for_imports.max(Release::STREAMING_REQUESTS);
-        }
-        for_imports
+        self.inner
+            .modules
+            .imports
+            .release_needed(module.pre.module())
     }
 
     /// The memory to reserve for a call of this module: as much as recent calls took.

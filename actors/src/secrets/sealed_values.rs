@@ -5,8 +5,6 @@ use std::sync::Arc;
 use orama_cluster::{NamespaceEntry, ProposeError};
 use orama_proto::command::{MetaCommand, MetaRejection};
 use orama_proto::credentials::{CredentialCommand, SealedSlot};
-use orama_proto::sealed::SealedValue;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, Namespace, RequestId, SecretName};
 use zeroize::Zeroizing;
 
@@ -35,7 +33,14 @@ pub(crate) async fn store_sealed(
             .seal(&entry, name, value)
             .await
             .map_err(|error| api_error(&error))?;
-        let command = put_command(meta, &entry, slot, name.clone(), sealed);
+        let command = MetaCommand::Credentials(CredentialCommand::PutSealed {
+            namespace: entry.name.clone(),
+            data_key: entry.data_key.clone(),
+            slot,
+            name: name.clone(),
+            value: sealed,
+            replaces: None,
+        });
         match meta.propose(request_id, command).await {
             Err(ProposeError::Rejected(MetaRejection::Conflict { .. })) => {
                 entry = entry_after_conflict(meta, &entry).await?;
@@ -60,37 +65,4 @@ async fn entry_after_conflict(
         .namespace(&stale.name)
         .filter(|entry| entry.created_at == stale.created_at);
     entry.ok_or_else(|| errors::not_found("namespace", stale.name.as_str()))
-}
-
-fn put_command(
-    meta: &Metadata,
-    entry: &NamespaceEntry,
-    slot: SealedSlot,
-    name: SecretName,
-    value: SealedValue,
-) -> MetaCommand {
-    let namespace = entry.name.clone();
-    if entry.data_key.has_rotated() || meta.topology().all_nodes_support(Release::KEY_ROTATION) {
-        return MetaCommand::Credentials(CredentialCommand::PutSealed {
-            namespace,
-            data_key: entry.data_key.clone(),
-            slot,
-            name,
-            value,
-            replaces: None,
-        });
-    }
-    // Older nodes know only these commands, which are rejected once the data key has rotated.
-    match slot {
-        SealedSlot::Secret => MetaCommand::PutSecret {
-            namespace,
-            name,
-            value,
-        },
-        SealedSlot::Setting => MetaCommand::PutSetting {
-            namespace,
-            name,
-            value,
-        },
-    }
 }

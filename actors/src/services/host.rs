@@ -7,7 +7,6 @@ use orama_proto::host_error::HostError;
 use orama_proto::invocation::Lineage;
 use orama_proto::invocation_kind::Recipient;
 use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, KIB};
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName};
 use serde::Deserialize;
 use wasmtime::Caller;
@@ -36,9 +35,9 @@ const SUCCEEDED: u32 = 0;
 
 pub(crate) const FAMILY: &[Import<Arc<ServiceCalls>>] = &[
     // Starts a call through a service binding, and returns its descriptor.
-    import!([ticket, in_result: js_extended] async service_call_start(request: Slice, message: Slice) -> u32 = service_call_start(calls)).since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: js_extended] async service_call_start(request: Slice, message: Slice) -> u32 = service_call_start(calls)),
     // Replies to a call through a service binding with a result (`outcome` 0) or an exception (1). 1 on success.
-    import!([no_effect, last_error: js_extended] service_reply(outcome: u32, message: Slice) -> u32 = service_reply).since(Release::DURABLE_OBJECTS),
+    import!([no_effect, last_error: js_extended] service_reply(outcome: u32, message: Slice) -> u32 = service_reply),
 ];
 
 #[derive(Deserialize)]

@@ -1,6 +1,5 @@
 //! The host functions with which a guest creates and uses the ends of WebSockets.
 
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::held::{Held, hold};
@@ -14,17 +13,16 @@ use crate::runtime::{AcceptedSocket, SocketMessage, SocketReceiver, socket_pair}
 pub(crate) const FAMILY: &[Import] = &[
     // Creates the two ends of a WebSocket, and returns the handle of one. The other has the next number. 0 if the guest
     // holds 1,000 ends.
-    import!([no_effect, last_error: go rust js_extended] websocket_pair() -> u32 = create).since(Release::DURABLE_OBJECTS),
+    import!([no_effect, last_error: go rust js_extended] websocket_pair() -> u32 = create),
     // An operation that receives the messages of an end, in frames of kind 2 (text), 3 (binary) and finally 4 (Close).
-    import!([no_effect, in_result: js_extended] websocket_accept_start(handle: u32) -> u32 = accept).since(Release::DURABLE_OBJECTS),
+    import!([no_effect, in_result: js_extended] websocket_accept_start(handle: u32) -> u32 = accept),
     // Sends a message of such a kind. 0 if it is queued or the socket is closed, 1 if it is invalid, 2 if it exceeds
     // 32 MiB, and 3 if there is no memory for it, which closes the socket.
-    import!([ticket, in_result: js_extended] websocket_pair_send(handle: u32, kind: u32, data: Slice) -> u32 = send)
-        .since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: js_extended] websocket_pair_send(handle: u32, kind: u32, data: Slice) -> u32 = send),
     // The handle of the end that came with the reply of a call, or 0.
-    import!([no_effect, last_error: go rust js_extended] websocket_take(descriptor: u32) -> u32 = take).since(Release::DURABLE_OBJECTS),
+    import!([no_effect, last_error: go rust js_extended] websocket_take(descriptor: u32) -> u32 = take),
     // Drops an end. Its queued messages are still sent.
-    import!([no_effect, never: go rust js_extended] websocket_release(handle: u32) = release).since(Release::DURABLE_OBJECTS),
+    import!([no_effect, never: go rust js_extended] websocket_release(handle: u32) = release),
 ];
 
 fn create(caller: &mut Caller<'_, Guest>) -> u32 {

@@ -1,7 +1,6 @@
 //! The host function that gives an end to the client of an upgrade.
 
 use orama_proto::host_error::HostError;
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::held::take;
@@ -14,8 +13,7 @@ use crate::runtime::memory::Slice;
 pub(crate) const FAMILY: &[Import] = &[
     // Responds to a WebSocket upgrade with status 101, and gives the client an end that is not accepted. `headers` is as
     // in `set_http_response`. 1 on success.
-    import!([no_effect, last_error: go rust js_extended] websocket_respond(handle: u32, headers: Slice) -> u32 = respond)
-        .since(Release::DURABLE_OBJECTS),
+    import!([no_effect, last_error: go rust js_extended] websocket_respond(handle: u32, headers: Slice) -> u32 = respond),
 ];
 
 fn respond(caller: &mut Caller<'_, Guest>, handle: u32, headers: Slice) -> u32 {

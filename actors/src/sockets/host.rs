@@ -11,7 +11,6 @@ use orama_proto::host_error::HostError;
 use orama_proto::limits::{
     EPHEMERAL_PAYLOAD_MAX_BYTES, KIB, LISTED_MAX, MESSAGE_MAX_BYTES, SOCKET_FRAME_MAX_BYTES,
 };
-use orama_proto::topology::Release;
 use orama_proto::{ClientId, Namespace, Timestamp, Topic};
 use serde_bytes::ByteBuf;
 use serde_json::json;
@@ -44,8 +43,7 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     // `user:SUBJECT`, it is `ws_disconnect_user`.
     import!([waits, last_error: go rust js] async ws_send_as(client: Slice, data: Slice, binary: u32) -> u32 = send_as(clients)),
     // Closes all sockets of an end user. 1 on success.
-    import!([waits, last_error: go rust js] async ws_disconnect_user(subject: Slice) -> u32 = disconnect_user(clients))
-        .since(Release::LAST_ERROR),
+    import!([waits, last_error: go rust js] async ws_disconnect_user(subject: Slice) -> u32 = disconnect_user(clients)),
     // Sends a frame to the clients that are subscribed to the topic. 1 on success.
     import!([waits, last_error: go rust js] async ws_broadcast(topic: Slice, data: Slice) -> u32 = broadcast(clients)),
     // Subscribes a client to a topic. 1 on success.
@@ -54,8 +52,7 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     // `ws_pubsub_unbridge_user`.
     import!([waits, last_error: go rust js] async ws_pubsub_unbridge(client: Slice, topic: Slice) -> u32 = unbridge(clients)),
     // Unsubscribes all clients of an end user from a topic. 1 on success.
-    import!([waits, last_error: go rust js] async ws_pubsub_unbridge_user(subject: Slice, topic: Slice) -> u32 = unbridge_user(clients))
-        .since(Release::LAST_ERROR),
+    import!([waits, last_error: go rust js] async ws_pubsub_unbridge_user(subject: Slice, topic: Slice) -> u32 = unbridge_user(clients)),
     // Sets presence state that other clients can see. A TTL of 0 means one minute. 1 on success.
     import!([waits, last_error: go rust js] async ephemeral_state_set(topic: Slice, key: Slice, payload: Slice, ttl_ms: i64) -> u32 = set(clients)),
     // Removes an entry of the current client. 1 if the entry no longer exists.

@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use orama_cluster::{Callers, Rpc, Service};
+use orama_proto::backoff::Backoff;
 use orama_proto::client::{CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse};
 use orama_proto::host_error::{HostError, HostErrorCode};
-use orama_proto::topology::Release;
 use tokio::time::timeout;
 
 use super::Inner;
@@ -51,7 +51,7 @@ impl Inner {
             return sent.map_err(|_| self.slow_client_error());
         }
         let started = Instant::now();
-        let mut pause = QUEUE_RETRY_DELAY;
+        let mut backoff = Backoff::new(QUEUE_RETRY_DELAY, QUEUE_RETRY_DELAY_MAX);
         loop {
             let response = if is_local {
                 self.execute(request.clone()).await
@@ -61,13 +61,13 @@ impl Inner {
             match response {
                 ClientResponse::Done => return Ok(()),
                 ClientResponse::Failed(error) => return Err(error),
-                ClientResponse::Rejected(reason) => {
-                    return Err(HostError::new(HostErrorCode::Internal, reason));
+                ClientResponse::Retired => {
+                    let message = "the client's node sent a retired response";
+                    return Err(HostError::new(HostErrorCode::Internal, message));
                 }
                 // The wait happens on the sending node, so that it does not occupy the connection between the nodes.
                 ClientResponse::Full if started.elapsed() < QUEUE_TIMEOUT => {
-                    tokio::time::sleep(pause).await;
-                    pause = (pause * 2).min(QUEUE_RETRY_DELAY_MAX);
+                    tokio::time::sleep(backoff.next_delay()).await;
                 }
                 ClientResponse::Full => return Err(self.slow_client_error()),
             }
@@ -151,16 +151,7 @@ pub(super) fn serve(inner: &Arc<Inner>) {
     if let Some(mesh) = inner.cluster.mesh() {
         let callers = Callers::Members(|inner: &Inner| inner.cluster.topology());
         CLIENTS.serve(mesh, inner, callers, |inner, call| async move {
-            let reads_codes = inner
-                .cluster
-                .topology()
-                .node_supports(call.from, Release::LAST_ERROR);
-            Ok(match inner.execute(call.body).await {
-                ClientResponse::Failed(error) if !reads_codes => {
-                    ClientResponse::Rejected(error.message)
-                }
-                response => response,
-            })
+            Ok(inner.execute(call.body).await)
         });
     }
 }

@@ -8,7 +8,6 @@ use futures::future::join_all;
 use orama_cluster::{Callers, Rpc, Service};
 use orama_proto::client::{CLIENT_VERSION, UserCommand, UserRequest};
 use orama_proto::host_error::HostError;
-use orama_proto::topology::Release;
 use tokio::sync::watch;
 
 use super::{Client, ClientsById, Inner};
@@ -36,9 +35,6 @@ impl Inner {
             .filter(|node| node.id != self.cluster.node_id())
         {
             calls.push(async move {
-                if node.release() < Release::SOCKET_EVENTS {
-                    return Some(format!("{} needs an upgrade", node.name));
-                }
                 let error = USERS.call(mesh, node.id, request, deadline).await.err()?;
                 Some(format!("{}: {error}", node.name))
             });

@@ -25,7 +25,7 @@ pub fn api_error(error: StorageError) -> ApiError {
             ApiError::new(ErrorCode::Forbidden, text)
         }
         StorageError::Unsigned(error) => *error,
-        StorageError::Busy | StorageError::OlderRelease | StorageError::NoCopy => unavailable(text),
+        StorageError::Busy | StorageError::NoCopy => unavailable(text),
         StorageError::File(FileError::Missing) | StorageError::Restoring => unavailable(text),
         StorageError::File(FileError::Full) => disk_full(),
         StorageError::File(FileError::Disk(cause)) => {

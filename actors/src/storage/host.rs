@@ -7,7 +7,6 @@ use orama_cluster::files::Verification;
 use orama_proto::api::storage::FileUrlRequest;
 use orama_proto::host_error::HostError;
 use orama_proto::limits::FILE_CALL_MAX_BYTES;
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::kv_and_r2::host::start as object_start;
@@ -37,9 +36,8 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     // Deletes a file. 1 if the file no longer exists.
     import!([waits, last_error: go rust js] async storage_delete(cid: Slice) -> u32 = delete(files)),
     // Starts a request of the [KV and R2 bindings](../guides/kv-and-r2.md) as an operation, or
-    // [stores a file from a stream](#streaming-a-file). Since 0.2.18.
-    import!([ticket, in_result: go rust js] async object_start(request: Slice, data: Slice) -> u32 = object_start(files))
-        .since(Release::BINDINGS),
+    // [stores a file from a stream](#streaming-a-file).
+    import!([ticket, in_result: go rust js] async object_start(request: Slice, data: Slice) -> u32 = object_start(files)),
 ];
 
 async fn put(

@@ -109,9 +109,6 @@ pub enum StorageError {
         "this node takes {UPLOADS_MAX} uploads at once, and {UPLOADS_PER_NAMESPACE} of one namespace"
     )]
     Busy,
-    /// Some nodes have an older release, which lacks the feature.
-    #[error("a node of the cluster runs an older release; this works once all are upgraded")]
-    OlderRelease,
     /// No second node, or none in a second zone, took a copy.
     #[error("no other node or zone could take a copy of the file: it was not stored")]
     NoCopy,

@@ -7,7 +7,6 @@ use std::sync::Arc;
 
 use orama_proto::api::storage::{FileUrl, FileUrlRequest};
 use orama_proto::credentials::Signed;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, Namespace, Timestamp};
 
 use super::url_signature::{self, UrlKey};
@@ -106,8 +105,6 @@ impl Storage {
         let keys = (self.0.url_keys)();
         let key = keys.first().ok_or_else(errors::no_signing_key)?;
         let meta = self.0.cluster.meta();
-        // Older nodes reject a signature that names an API key.
-        let issuer = issuer.filter(|_| meta.topology().all_nodes_support(Release::KEY_ROTATION));
         let provenance = Provenance::now(meta, url.namespace, Signed::Urls, issuer)?;
         Ok(key.sign(url, &provenance))
     }

@@ -1,8 +1,7 @@
 //! The `signature` parameter of a public URL.
 //!
 //! Its form is `KEY.EPOCH[.API_KEY]….MAC`: the id of the signing key, the URL's provenance, and a MAC over these and
-//! the URL's other fields. A bare MAC stands for the cluster's original key and an empty provenance. Releases before
-//! 0.3.1 know only that form.
+//! the URL's other fields. A bare MAC stands for the cluster's original key and an empty provenance.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;

@@ -46,7 +46,7 @@ pub struct NamespaceInfo {
     /// Whether the operator has stopped all of its traffic.
     #[serde(default)]
     pub suspended: bool,
-    /// The number of the data group that holds its database. Releases before 0.2.17 omit it.
+    /// The number of the data group that holds its database.
     #[serde(default)]
     pub data_group: Option<u32>,
 }
@@ -142,7 +142,7 @@ pub struct RestoredNamespace {
     /// A new API key, shown only once. Absent if the API keys in the backup are valid on this cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<String>,
-    /// Whether the cluster accepts the database as a file. Otherwise it must be sent as transactions and rows.
+    /// Always true: the database is sent as a file.
     #[serde(default)]
     pub accepts_database_file: bool,
 }
@@ -154,7 +154,7 @@ pub struct NamespaceList {
     pub namespaces: Vec<NamespaceInfo>,
     /// The number of namespaces.
     pub count: usize,
-    /// The cluster's id. Releases before 0.3.4 omit it.
+    /// The cluster's id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
     /// With `?diverged=1`: the members that have acknowledged changes which this cluster lacks.
@@ -227,8 +227,7 @@ pub struct WhoAmI {
     /// The API key, masked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_key: Option<String>,
-    /// The scopes of the API key, or of the key that the token was issued for. It omits `keys`, which older clients
-    /// cannot parse.
+    /// The scopes of the API key, or of the key that the token was issued for. It omits `keys`: see `manages_keys`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub scopes: Vec<Scope>,

@@ -145,11 +145,9 @@ pub struct TransactionRequest {
     pub stop_on_error: Option<bool>,
     /// Has no effect: a failed transaction changes nothing.
     pub partial_results: Option<bool>,
-    /// Makes the transaction a migration, with the limits of building an index. It gets 503 until all members run
-    /// release 0.3.20.
+    /// Makes the transaction a migration, with the limits of building an index.
     pub migration: Option<MigrationOptions>,
-    /// Keeps the `AUTOINCREMENT` counters that the transaction lowers or drops. It gets 503 until all members run
-    /// release 0.3.20.
+    /// Keeps the `AUTOINCREMENT` counters that the transaction lowers or drops.
     pub counters: Option<crate::sql::Counters>,
 }
 

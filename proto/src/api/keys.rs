@@ -31,7 +31,7 @@ pub struct CreateKeyResponse {
     pub namespace: String,
     /// The API key. It is shown only once.
     pub api_key: String,
-    /// The key's scopes. Absent before release 0.2.9, which introduced scopes and expiry.
+    /// The key's scopes.
     #[serde(default)]
     #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub scopes: Vec<Scope>,
@@ -45,14 +45,14 @@ pub struct CreateKeyResponse {
 pub struct KeyInfo {
     /// The key's public id.
     pub id: String,
-    /// The key's namespace. Absent before release 0.3.1.
+    /// The key's namespace.
     #[serde(default)]
     pub namespace: String,
     /// A human-readable label.
     pub label: String,
     /// When it was created.
     pub created_at: Timestamp,
-    /// The key's scopes, except `keys`, which older clients cannot parse. Absent before release 0.2.9.
+    /// The key's scopes, except `keys`: see `manages_keys`.
     #[serde(default)]
     #[serde(deserialize_with = "crate::unknown_values::skip")]
     pub scopes: Vec<Scope>,
@@ -62,10 +62,10 @@ pub struct KeyInfo {
     /// When the key expires. Absent if it never does.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub expires_at: Option<Timestamp>,
-    /// The last four characters before the key's colon. Absent for keys from before release 0.3.1.
+    /// The last four characters before the key's colon. Absent if an older release created the key without recording it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_chars: Option<String>,
-    /// The creator, as named in the audit log. Absent for keys from before release 0.3.1.
+    /// The creator, as named in the audit log. Absent if an older release created the key without recording it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub created_by: Option<String>,
     /// The id of the API key that created this key. Revoking it revokes this key too.
@@ -143,7 +143,7 @@ pub struct KeyRevocation {
     pub descendants: Vec<String>,
     /// False if no key had the id: it was revoked earlier, or the id is wrong. Only `leaked` accepts such an id.
     pub existed: bool,
-    /// Set with `leaked` for a key from before release 0.3.1. The tokens and URLs that it issued before the upgrade name
+    /// Set with `leaked` for a key without `created_by`. The tokens and URLs that it issued under an older release name
     /// no key, and stay valid.
     pub may_have_untracked_credentials: bool,
 }

@@ -85,8 +85,7 @@ pub struct FileStatus {
     pub replication_factor: usize,
     /// The names of the nodes that have a replica.
     pub peers: Vec<String>,
-    /// In a list with `?used=1`: when the file was last read. Reads are tracked since release 0.2.8; absent if there
-    /// were none.
+    /// In a list with `?used=1`: when the file was last read. Absent if no read was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used: Option<Timestamp>,
 }

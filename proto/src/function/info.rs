@@ -61,8 +61,8 @@ pub struct FunctionInfo {
     pub updated_at: Timestamp,
     /// The namespace whose credential deployed it.
     pub created_by: String,
-    /// The label of the API key that deployed it, or the key's id if it has no label. Absent for versions deployed
-    /// before release 0.2.7.
+    /// The label of the API key that deployed it, or the key's id if it has no label. Absent if an older release
+    /// deployed the version without recording it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub deployed_by: Option<String>,
     /// For a JavaScript function: the release whose engine it was deployed with. The version keeps that engine.
@@ -86,8 +86,7 @@ pub struct FunctionInfo {
     /// In lists with `?calls=1`: the invocation statistics for the last 24 hours.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub calls: Option<FunctionCalls>,
-    /// In lists with `?calls=1`: when the function was last invoked. This is tracked since release 0.2.8; absent if
-    /// there was no invocation.
+    /// In lists with `?calls=1`: when the function was last invoked. Absent if no invocation was recorded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_used: Option<Timestamp>,
     /// With `?urls=1`: where clients reach the function.

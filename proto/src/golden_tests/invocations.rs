@@ -178,19 +178,15 @@ fn golden_forwarded_invocations() {
         ForwardResponse::NotStarted(why) => Some(why),
         _ => None,
     }));
-    let with_load = (
-        "done-with-load",
-        ForwardResponse::Done { duration_ms: 3 },
-        Some(cpu_load()),
-    );
-    let replies = replies
-        .into_iter()
-        .map(|(sample, reply)| (sample, reply, None));
-    for (sample, reply, load) in replies.chain([with_load]) {
-        golden.holds(sample, &reply.encode(load, b"out").unwrap(), |bytes| {
-            let (head, load, at) = ForwardResponse::decode(bytes).unwrap();
-            head.encode(load, &bytes[at..]).unwrap()
-        });
+    for (sample, reply) in replies {
+        golden.holds(
+            sample,
+            &reply.encode(cpu_load(), b"out").unwrap(),
+            |bytes| {
+                let (head, load, at) = ForwardResponse::decode(bytes).unwrap();
+                head.encode(load, &bytes[at..]).unwrap()
+            },
+        );
     }
 }
 
@@ -269,8 +265,15 @@ fn golden_records_of_the_journal() {
             InvocationRecord::decode(&value.encode().unwrap()).unwrap(),
             value
         );
-        golden.holds(sample, &value.encode().unwrap(), |bytes| {
-            InvocationRecord::decode(bytes).unwrap().encode().unwrap()
-        });
+        let stored = golden.stored(sample, || value.encode().unwrap());
+        assert_eq!(
+            InvocationRecord::decode(&stored).unwrap(),
+            value,
+            "{sample}"
+        );
+        // The other samples have versions that are only read.
+        if value.node.is_some() {
+            assert_eq!(value.encode().unwrap(), stored, "{sample}");
+        }
     }
 }

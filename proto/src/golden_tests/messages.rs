@@ -8,10 +8,7 @@ use crate::client::{
     CLIENT_VERSION, ClientCommand, ClientRequest, ClientResponse, UserCommand, UserRequest,
 };
 use crate::frame::{self, Head, Outcome};
-use crate::gather::{
-    GATHER_VERSION, GatherRequest, GatherResponse, PrepareRequest, Program, SNAPSHOT_VERSION,
-    SNAPSHOT_WITH_ENV_VERSION, VisibleRequest, VisibleResponse,
-};
+use crate::gather::{GATHER_VERSION, PrepareRequest, Program, VisibleRequest, VisibleResponse};
 use crate::golden::{Golden, has_every_variant};
 use crate::host_error::HostError;
 use crate::invocation::InvocationStatus;
@@ -19,7 +16,7 @@ use crate::journal::{
     FunctionCalls, HttpFilter, JOURNAL_VERSION, JournalPage, JournalQuery, JournalRange,
     JournalRequest, OriginFilter, UsedResource,
 };
-use crate::load::{LOAD_VERSION, LoadMessage, LoadReport};
+use crate::load::{LoadMessage, LoadReport};
 use crate::rate_limit::{Charge, Charged, RATE_LIMIT_VERSION, RateLimitRule};
 use crate::{ContentId, RequestId, Timestamp, Topic};
 
@@ -129,29 +126,20 @@ fn golden_messages_between_nodes() {
     let responses = [
         ("client-done", ClientResponse::Done),
         ("client-full", ClientResponse::Full),
-        ("client-refused", ClientResponse::Rejected("why".into())),
         (
             "client-failed",
             ClientResponse::Failed(HostError::unavailable("why").with_unknown_outcome()),
         ),
     ];
-    has_every_variant(responses.iter().map(|(_, it)| it));
+    has_every_variant(
+        responses
+            .iter()
+            .map(|(_, it)| it)
+            .chain([&ClientResponse::Retired]),
+    );
     for (sample, response) in responses {
         check_record(golden, sample, CLIENT_VERSION, &response);
     }
-    let request = GatherRequest {
-        namespace: namespace(),
-        function: function(),
-        limit: 50,
-        after: Some("a".into()),
-        request_id: Some(RequestId::from("r-1")),
-    };
-    check_record(golden, "gather-request", GATHER_VERSION, &request);
-    let reply = GatherResponse {
-        records: vec![ByteBuf::from(vec![1, 2, 3])],
-        truncated: true,
-    };
-    check_record(golden, "gather-reply", GATHER_VERSION, &reply);
     journal(golden);
     check_record(
         golden,
@@ -173,22 +161,21 @@ fn golden_messages_between_nodes() {
         GATHER_VERSION,
         &PrepareRequest { module },
     );
-    check_record(
-        golden,
-        "snapshot-request",
-        SNAPSHOT_VERSION,
-        &(module, function.clone()),
+    let mut program = Program {
+        module,
+        function,
+        env: Default::default(),
+    };
+    let without_env = golden.stored("snapshot-request", Vec::new);
+    assert_eq!(
+        Program::decode(&without_env).unwrap().as_ref(),
+        Some(&program)
     );
-    let env = [("KEY".to_owned(), "value".to_owned())].into();
-    check_record(
-        golden,
+    program.env.insert("KEY".into(), "value".into());
+    golden.holds(
         "snapshot-request-with-env",
-        SNAPSHOT_WITH_ENV_VERSION,
-        &Program {
-            module,
-            function,
-            env,
-        },
+        &program.encode().unwrap(),
+        |bytes| Program::decode(bytes).unwrap().unwrap().encode().unwrap(),
     );
     let load = LoadReport {
         running: 1,
@@ -197,18 +184,19 @@ fn golden_messages_between_nodes() {
         latency_us: 70_000,
         closed: true,
     };
-    check_record(golden, "load", LOAD_VERSION, &load);
-    for (name, waiting_calls) in [("load-with-cpu", 0), ("load-with-waiting-calls", 300)] {
-        let message = LoadMessage {
-            report: load,
-            cpu: Some(super::cpu_load()),
-            waiting_calls,
-        };
-        golden.holds(name, &message.encode().unwrap(), |bytes| {
-            let decoded = LoadMessage::decode(bytes).unwrap();
-            decoded.encode().unwrap()
-        });
-    }
+    let mut message = LoadMessage {
+        report: load,
+        cpu: Some(super::cpu_load()),
+        waiting_calls: 0,
+    };
+    let without_calls = golden.stored("load-with-cpu", Vec::new);
+    assert_eq!(LoadMessage::decode(&without_calls).unwrap(), message);
+    message.waiting_calls = 300;
+    golden.holds(
+        "load-with-waiting-calls",
+        &message.encode().unwrap(),
+        |bytes| LoadMessage::decode(bytes).unwrap().encode().unwrap(),
+    );
 }
 
 fn journal(golden: &mut Golden) {
@@ -269,7 +257,6 @@ fn journal(golden: &mut Golden) {
         ),
         ("journal-search", JournalRequest::Search(query)),
         ("journal-delete", JournalRequest::Delete(range)),
-        ("journal-calls", JournalRequest::Calls(namespace())),
         ("journal-sizes", JournalRequest::Sizes),
         ("journal-uses", JournalRequest::Uses(namespace())),
         (
@@ -297,7 +284,12 @@ fn journal(golden: &mut Golden) {
             JournalRequest::Keep(vec![serde_bytes::ByteBuf::from(vec![2, 3])]),
         ),
     ];
-    has_every_variant(requests.iter().map(|(_, it)| it));
+    has_every_variant(
+        requests
+            .iter()
+            .map(|(_, it)| it)
+            .chain([&JournalRequest::Retired]),
+    );
     for (sample, request) in requests {
         check_record(golden, sample, JOURNAL_VERSION, &request);
     }
@@ -320,8 +312,6 @@ fn journal(golden: &mut Golden) {
         JOURNAL_VERSION,
         &vec![(function(), calls)],
     );
-    let calls = vec![(function(), calls.to_older())];
-    check_record(golden, "journal-calls-reply", JOURNAL_VERSION, &calls);
 }
 
 #[test]

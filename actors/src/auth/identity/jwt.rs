@@ -26,7 +26,7 @@ use crate::secrets::vault::hex;
 
 pub(super) const ISSUER: &str = "orama-gateway";
 const AUDIENCE: &str = "gateway";
-/// The audience of tokens that stand for a limited API key. Nodes of releases that do not support limits reject it.
+/// The audience of tokens that stand for a limited API key.
 const LIMITED_AUDIENCE: &str = "gateway/limited";
 /// Seconds by which the clocks of two nodes may differ.
 pub(super) const LEEWAY_SECS: u64 = 60;
@@ -67,7 +67,7 @@ pub(crate) struct TokenBinding {
     /// The API key that the token was made for, if there is one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) key_id: Option<String>,
-    /// Releases before 0.3.1 leave it out, and ignore it.
+    /// Releases before 0.3.1 left it out.
     #[serde(rename = "from", default, skip_serializing_if = "Provenance::is_empty")]
     pub(crate) provenance: Provenance,
 }

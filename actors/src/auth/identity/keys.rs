@@ -2,7 +2,7 @@
 //!
 //! Until the first rotation, the record has 64 bytes: the pepper, which also signs URLs, and the key that signs tokens.
 //! Afterwards it has a version byte, the pepper, and a list of keys for tokens and one for URLs. A list is a count and,
-//! for each key, its secret and two times. Releases before 0.3.1 read only the short form.
+//! for each key, its secret and two times.
 
 use std::time::Duration;
 
@@ -107,8 +107,8 @@ impl PlatformKeys {
         }
     }
 
-    /// Whether the record has the long form, which releases before 0.3.1 cannot read.
-    pub(crate) fn has_rotated(&self) -> bool {
+    /// Whether the record has the long form.
+    fn has_rotated(&self) -> bool {
         let mut keys = self.tokens.iter().chain(&self.urls);
         keys.any(|key| key.created_at.is_some())
     }
@@ -170,15 +170,15 @@ impl PlatformKeys {
         Ok(())
     }
 
-    /// The keys for a backup. Its token key has signed nothing, and only fills the record for older releases.
+    /// The keys for a backup. Its token key has signed nothing, and only fills the record.
     pub(crate) fn for_backup(&self) -> Self {
         self.clone().with_token_key(None)
     }
 
-    /// The keys that a restore installs, with a new token key. Unless that key counts as the cluster's original one,
-    /// which older nodes need, it also retires the refresh tokens that the pepper signed.
-    pub(crate) fn restored(self, all_nodes_upgraded: bool) -> Self {
-        self.with_token_key(all_nodes_upgraded.then(Timestamp::now))
+    /// The keys that a restore installs. The new token key is not an original one, so it also retires the refresh tokens
+    /// that the pepper signed.
+    pub(crate) fn restored(self) -> Self {
+        self.with_token_key(Some(Timestamp::now()))
     }
 
     fn with_token_key(mut self, created_at: Option<Timestamp>) -> Self {
@@ -347,17 +347,15 @@ mod tests {
         for secret in secrets(&keys, Signed::Tokens) {
             assert!(!contains(&backup.encode(), &secret));
         }
-        for all_nodes_upgraded in [false, true] {
-            let restored = backup.clone().restored(all_nodes_upgraded);
-            assert_eq!(restored.has_rotated(), all_nodes_upgraded);
-            assert_eq!(restored.pepper(), keys.pepper());
-            assert!(!contains(
-                &restored.encode(),
-                &secrets(&backup, Signed::Tokens)[0]
-            ));
-        }
+        let restored = backup.clone().restored();
+        assert!(restored.has_rotated());
+        assert_eq!(restored.pepper(), keys.pepper());
+        assert!(!contains(
+            &restored.encode(),
+            &secrets(&backup, Signed::Tokens)[0]
+        ));
         keys.rotate(Signed::Urls, Timestamp::now(), HOUR).unwrap();
-        let restored = keys.for_backup().restored(true);
+        let restored = keys.for_backup().restored();
         assert_eq!(
             secrets(&restored, Signed::Urls),
             secrets(&keys, Signed::Urls)

@@ -258,7 +258,7 @@ impl Identity {
     }
 
     /// The hash under which an API key is stored. A limited key is hashed differently, so that releases without key
-    /// limits never find it, in a cluster or in a backup.
+    /// limits never find it in a backup.
     pub(crate) fn key_hash(&self, key: &str, limits: KeyLimits) -> [u8; 32] {
         if limits == KeyLimits::NONE {
             self.hash(key)
@@ -284,8 +284,8 @@ impl Identity {
         keyed_hash(&self.pepper, credential)
     }
 
-    /// The valid proofs of a text, newest first. They rotate with the token keys. Releases before 0.3.1 use the pepper,
-    /// so it stands in for the original key.
+    /// The valid proofs of a text, newest first. They rotate with the token keys. The pepper stands in for the
+    /// original key.
     pub(crate) fn proofs<'a>(&'a self, text: &'a str) -> impl Iterator<Item = [u8; 32]> + 'a {
         self.tokens.verifying().map(move |key| {
             if key.info.is_original() {

@@ -111,11 +111,9 @@ impl Passwords {
         password: Zeroizing<String>,
     ) -> Result<String, PasswordError> {
         check_length(&password)?;
-        // Normalize to NFC, which `check` always tries. NFD input is hashed unchanged, so that older releases, which do
-        // not normalize, can still verify it.
-        let [given, composed, decomposed] = unicode_forms(&password);
-        let password = if given == decomposed { given } else { composed };
-        let hash = move || Argon2::default().hash_password(password.as_bytes());
+        // `check` always tries NFC.
+        let [_, composed, _] = unicode_forms(&password);
+        let hash = move || Argon2::default().hash_password(composed.as_bytes());
         let hash = self.compute(namespace, hash).await?;
         hash.map(|hash| hash.to_string())
             .map_err(PasswordError::Argon2)

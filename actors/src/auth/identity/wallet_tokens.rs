@@ -1,9 +1,9 @@
 //! Nonces and refresh tokens for wallet sign-in. A keyed hash proves that this cluster issued them. Issuing a nonce
 //! therefore stores nothing, a forged one never reaches a database, and the sessions table holds no secret.
 //!
-//! A refresh token is signed with a token key, together with its namespace's epoch. Releases before 0.3.1 use the
-//! pepper instead, which every backup contains. That signature is therefore accepted only for sessions that began while
-//! such a node was in the cluster, and only until the original token key retires or the epoch changes.
+//! A refresh token is signed with a token key, together with its namespace's epoch. Releases before 0.3.1 used the
+//! pepper instead, which every backup contains. That signature is therefore accepted only for sessions that began under
+//! such a release, and only until the original token key retires or the epoch changes.
 
 use orama_proto::{ApiError, Namespace, Timestamp};
 use ring::hmac;
@@ -16,7 +16,7 @@ use crate::secrets::vault::{hex, random};
 
 const NONCE: &str = "nonce";
 const REFRESH: &str = "refresh token";
-/// Set in the first byte of a nonce, and so of its session's id, if the pepper must never sign for the session.
+/// Set in the first byte of a nonce, and so of its session's id, unless the session is old enough for the pepper.
 const UPGRADED: u8 = 0x80;
 
 /// The contents of a valid nonce.
@@ -66,13 +66,10 @@ impl Identity {
         namespace: &Namespace,
         wallet: &Wallet,
         expires_at: u64,
-        all_nodes_upgraded: bool,
     ) -> String {
         let mut body = random::bytes::<16>();
         body[..5].copy_from_slice(&expires_at.to_be_bytes()[3..]);
-        if all_nodes_upgraded {
-            body[0] |= UPGRADED;
-        }
+        body[0] |= UPGRADED;
         hex(&body) + &hex(&self.nonce_mac(namespace, wallet, &body)[..16])
     }
 
@@ -106,14 +103,9 @@ impl Identity {
         &self,
         token: &RefreshToken,
         epoch: Timestamp,
-        all_nodes_upgraded: bool,
     ) -> Result<String, ApiError> {
         let body = token.body();
-        let mac = if token.began_before_upgrade() && !all_nodes_upgraded {
-            hex(&self.mac(REFRESH, body.as_bytes()))
-        } else {
-            hex(refresh_mac(self.tokens.active()?, &body, epoch).as_ref())
-        };
+        let mac = hex(refresh_mac(self.tokens.active()?, &body, epoch).as_ref());
         Ok(format!("{body}_{mac}"))
     }
 
@@ -162,10 +154,10 @@ mod tests {
         Identity::new(keys, "operator").unwrap()
     }
 
-    fn begin_session(identity: &Identity, all_nodes_upgraded: bool) -> RefreshToken {
+    fn begin_session(identity: &Identity) -> RefreshToken {
         let namespace = Namespace::parse("shop").unwrap();
         let wallet = Wallet::Ethereum([1; 20]);
-        let nonce = identity.new_nonce(&namespace, &wallet, 1, all_nodes_upgraded);
+        let nonce = identity.new_nonce(&namespace, &wallet, 1);
         RefreshToken {
             session: identity
                 .read_nonce(&namespace, &wallet, &nonce)
@@ -186,10 +178,8 @@ mod tests {
         let keys = PlatformKeys::generate();
         let cluster = identity(&keys);
         let backup = identity(&keys.for_backup());
-        let token = begin_session(&cluster, true);
-        let with_token_key = backup
-            .write_refresh_token(&token, FIRST_EPOCH, true)
-            .unwrap();
+        let token = begin_session(&cluster);
+        let with_token_key = backup.write_refresh_token(&token, FIRST_EPOCH).unwrap();
         for text in [signed_with_pepper(&backup, &token), with_token_key] {
             assert_eq!(cluster.read_refresh_token(&text, FIRST_EPOCH), None);
         }
@@ -198,19 +188,16 @@ mod tests {
     #[test]
     fn older_session_works_until_the_original_key_retires_unless_it_is_refreshed() {
         let mut keys = PlatformKeys::generate();
-        let token = begin_session(&identity(&keys), false);
-        let write = |keys: &PlatformKeys, upgraded| {
-            identity(keys)
-                .write_refresh_token(&token, FIRST_EPOCH, upgraded)
-                .unwrap()
+        let token = RefreshToken {
+            session: hex(&[!UPGRADED; 16]),
+            ..begin_session(&identity(&keys))
         };
         let is_valid = |keys: &PlatformKeys, text: &str, epoch| {
             identity(keys).read_refresh_token(text, epoch).is_some()
         };
-        let old = write(&keys, false);
-        assert_eq!(old, signed_with_pepper(&identity(&keys), &token));
+        let old = signed_with_pepper(&identity(&keys), &token);
         assert!(!is_valid(&keys, &old, Timestamp(1)));
-        assert!(!is_valid(&keys.clone().restored(true), &old, FIRST_EPOCH));
+        assert!(!is_valid(&keys.clone().restored(), &old, FIRST_EPOCH));
 
         let hour = Duration::from_secs(3600);
         let mut past_retirement = keys.clone();
@@ -223,7 +210,9 @@ mod tests {
         past_retirement
             .rotate(Signed::Tokens, Timestamp::ago(2 * hour), hour)
             .unwrap();
-        let refreshed = write(&past_retirement, true);
+        let refreshed = identity(&past_retirement)
+            .write_refresh_token(&token, FIRST_EPOCH)
+            .unwrap();
         assert!(!is_valid(&past_retirement, &old, FIRST_EPOCH));
         assert!(is_valid(&past_retirement, &refreshed, FIRST_EPOCH));
         assert!(!is_valid(&past_retirement, &refreshed, Timestamp(1)));
@@ -235,13 +224,12 @@ mod tests {
         fn tampered_nonces_and_refresh_tokens_are_rejected(
             expires_at in 0..1u64 << 39,
             generation: u32,
-            upgraded: bool,
             position: prop::sample::Index,
         ) {
             let identity = identity(&PlatformKeys::generate());
             let [shop, other] = ["shop", "other"].map(|name| Namespace::parse(name).unwrap());
             let wallet = Wallet::Ethereum([1; 20]);
-            let text = identity.new_nonce(&shop, &wallet, expires_at, upgraded);
+            let text = identity.new_nonce(&shop, &wallet, expires_at);
             let nonce = identity.read_nonce(&shop, &wallet, &text).unwrap();
             prop_assert_eq!(nonce.expires_at, expires_at);
             prop_assert_eq!(identity.read_nonce(&other, &wallet, &text), None);
@@ -249,7 +237,7 @@ mod tests {
             prop_assert_eq!(identity.read_nonce(&shop, &wallet, &tampered(&text, position)), None);
 
             let token = RefreshToken { namespace: shop, session: nonce.session, generation };
-            let text = identity.write_refresh_token(&token, FIRST_EPOCH, upgraded).unwrap();
+            let text = identity.write_refresh_token(&token, FIRST_EPOCH).unwrap();
             prop_assert_eq!(identity.read_refresh_token(&text, FIRST_EPOCH), Some(token));
             prop_assert_eq!(identity.read_refresh_token(&tampered(&text, position), FIRST_EPOCH), None);
         }

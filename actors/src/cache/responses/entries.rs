@@ -2,9 +2,6 @@
 //!
 //! The script's own key holds a random *generation*, and an entry is valid only if it starts with that generation.
 //! Removing the generation therefore deletes all entries of the URL at once.
-//!
-//! Release 0.2.18 stored the response itself under that key. Such a value is no generation, so it is never served. In a
-//! cluster with both releases, a `delete` or `put` on either node invalidates the other's entries.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +12,7 @@ use uuid::Uuid;
 
 use crate::cache::{CALL_TIMEOUT, Cache, CacheError, as_bytes};
 
-/// A script on a node of 0.2.18 reads a generation as a list of variants that has no entries.
+/// Nodes of 0.3.23 accept only a generation that begins like this.
 const GENERATION_START: &str = r#"{"vary":"orama-generation","id":""#;
 /// The longest TTL of a response.
 const GENERATION_TTL: Duration = Duration::from_secs(365 * 86_400);
@@ -61,7 +58,7 @@ impl<'a> Entries<'a> {
             .await?
             .into_iter()
             .map(|value| value.map(as_bytes));
-        let generation = values.next().flatten().filter(|it| is_generation(it));
+        let generation = values.next().flatten();
         let newest = values
             .flatten()
             .filter_map(|entry| decode(generation.as_deref()?, &entry))
@@ -100,20 +97,17 @@ impl<'a> Entries<'a> {
     /// The current generation, which is created if needed. `None` if it was deleted meanwhile.
     async fn generation(&self) -> Result<Option<Bytes>, CacheError> {
         let found = self.read_generation_key().await?;
-        if found.as_deref().is_some_and(is_generation) {
+        if found.is_some() {
             return Ok(found);
         }
         let created = Bytes::from(format!("{GENERATION_START}{}\"}}\n", Uuid::new_v4()));
-        let key = self.generation_key.clone();
-        let value = LiveValue::bytes(created.clone());
-        let ttl = Some(GENERATION_TTL);
-        let change = match found {
-            Some(_) => Change::Put { key, value, ttl },
-            None => Change::PutIfAbsent { key, value, ttl },
+        let change = Change::PutIfAbsent {
+            key: self.generation_key.clone(),
+            value: LiveValue::bytes(created.clone()),
+            ttl: Some(GENERATION_TTL),
         };
         if self.cache.change(change, self.deadline).await? == ChangeResult::Exists {
-            let winner = self.read_generation_key().await?;
-            return Ok(winner.filter(|it| is_generation(it)));
+            return self.read_generation_key().await;
         }
         Ok(Some(created))
     }
@@ -123,10 +117,6 @@ impl<'a> Entries<'a> {
         let mut values = self.cache.0.live.get(keys, self.deadline).await?;
         Ok(values.pop().flatten().map(as_bytes))
     }
-}
-
-fn is_generation(value: &[u8]) -> bool {
-    value.starts_with(GENERATION_START.as_bytes())
 }
 
 /// The time and the value of an entry, if it belongs to this generation.

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use orama_proto::Namespace;
 use orama_proto::invocation_kind::Recipient;
 use orama_proto::limits::{CACHE_KEY_MAX_BYTES, CACHE_VALUE_MAX_BYTES};
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::{Cache, CacheError};
@@ -26,8 +25,7 @@ const FOUND: u8 = 1;
 
 pub(crate) const FAMILY: &[Import<Arc<Cache>>] = &[
     // An [operation](#operations) on a cached response: a `ttl` above 0 stores it for that many seconds, 0 reads it and -1 deletes it. The last two send a frame if it exists.
-    import!([ticket, in_result: js] async response_cache_start(key: Slice, value: Slice, ttl: i64) -> u32 = start(cache))
-        .since(Release::BINDINGS),
+    import!([ticket, in_result: js] async response_cache_start(key: Slice, value: Slice, ttl: i64) -> u32 = start(cache)),
 ];
 
 /// An operation, with the keys that the invocation may use for it.

@@ -13,7 +13,6 @@ use std::time::Instant;
 use orama_cluster::{QueryResponse, SqlQuery, Written};
 use orama_proto::limits::{SQL_BODY_MAX_BYTES, SQL_STATEMENT_MAX_BYTES};
 use orama_proto::sql::{ReadOptions, RowFormat, Rows, SqlCode, SqlError, SqlOutcome};
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::statements::exec_op;
@@ -92,8 +91,7 @@ pub(crate) const FAMILY: &[Import<Store>] = &[
     // Runs [statements of any kind](database-api.md#db_statements), and returns rows as arrays.
     import!([waits, in_result: js_blocking] bytes db_statements(ops: Slice) = statements(store)),
     // Like `db_statements`, with [the columns' declared types](database-api.md#db_typed_statements).
-    import!([waits, in_result: go] bytes db_typed_statements(ops: Slice) = typed_statements(store))
-        .since(Release::WASI_ENV),
+    import!([waits, in_result: go] bytes db_typed_statements(ops: Slice) = typed_statements(store)),
     // Starts [SQL as an operation](database-api.md#db_start-and-db_finish).
     import!([ticket, in_result: js] async db_start(kind: u32, ops: Slice) -> u32 = start(store)),
     // The result of the operation of `db_start`.

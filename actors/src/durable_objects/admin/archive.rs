@@ -12,7 +12,6 @@ use orama_proto::durable_objects::ObjectKey;
 use orama_proto::limits::{DURABLE_OBJECT_NAME_MAX_BYTES, DURABLE_VALUE_MAX_BYTES, MIB};
 use orama_proto::object_archive::{self, Item, Manifest};
 use orama_proto::sql::ReadOptions;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode};
 use tokio::sync::mpsc;
 
@@ -41,7 +40,6 @@ impl From<StagingError> for ApiError {
 impl ObjectAdmin<'_> {
     /// One committed state of the object's SQL database, keys and alarm.
     pub async fn export_archive(&self, key: ObjectKey) -> Result<Export, ApiError> {
-        self.meta.require(Release::OBJECT_REPAIR)?;
         // The limit may have been lowered since the object grew.
         let max_bytes = self.archive_max_bytes().max(self.row(key).await?.bytes);
         let deadline = Instant::now() + EXPORT_TIMEOUT;
@@ -65,7 +63,6 @@ impl ObjectAdmin<'_> {
         name: Option<String>,
         archive: impl Stream<Item = Result<Bytes, ApiError>>,
     ) -> Result<DurableObjectImported, ApiError> {
-        self.meta.require(Release::OBJECT_REPAIR)?;
         let _permit = self.transfer_permit()?;
         let store = self.objects.store.clone();
         let staging = Staging::new(store, self.database.clone(), self.room_for(key).await?);

@@ -11,7 +11,6 @@ use orama_proto::api::durable_objects::{
 use orama_proto::durable_objects::{ObjectId, ObjectKey, validate_classes};
 use orama_proto::limits::DURABLE_ALARM_RETRIES_MAX;
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace};
 
 use super::DurableObjects;
@@ -53,14 +52,11 @@ pub struct ObjectAdmin<'a> {
 }
 
 impl<'a> ObjectAdmin<'a> {
-    /// # Errors
-    /// `SERVICE_UNAVAILABLE` until every member supports Durable Objects.
     pub async fn open(
         objects: &'a DurableObjects,
         meta: &'a Metadata,
         namespace: Namespace,
     ) -> Result<Self, ApiError> {
-        meta.require(Release::DURABLE_OBJECTS)?;
         let created_at = meta.namespace_confirmed(&namespace).await?.created_at;
         Ok(Self {
             objects,
@@ -150,7 +146,6 @@ impl<'a> ObjectAdmin<'a> {
 
     /// Schedules an exhausted alarm again, with all its retries.
     pub async fn retry_alarm(&self, key: ObjectKey) -> Result<(), ApiError> {
-        self.meta.require(Release::OBJECT_REPAIR)?;
         if !self.row(key).await?.alarm.is_some_and(Alarm::is_exhausted) {
             return Err(ApiError::not_found("the object has no exhausted alarm"));
         }

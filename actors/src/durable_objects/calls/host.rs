@@ -7,7 +7,6 @@ use bytes::Bytes;
 use orama_proto::FunctionName;
 use orama_proto::durable_objects::ObjectId;
 use orama_proto::limits::{DURABLE_CLASS_NAME_MAX_BYTES, DURABLE_MESSAGE_MAX_BYTES, KIB, MIB};
-use orama_proto::topology::Release;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use wasmtime::Caller;
@@ -41,9 +40,9 @@ const FROM_TEXT: u32 = 2;
 
 pub(crate) const FAMILY: &[Import<Arc<Calls>>] = &[
     // Creates a Durable Object's id (`kind` 0), derives it from a name (1), or checks its text (2). Returns the byte 0 and the id, 2 and the id if the class takes only JSON, or 1 and an error.
-    import!([no_effect, in_result: go rust js_extended] bytes durable_id(binding: Slice, kind: u32, input: Slice) = durable_id(calls)).since(Release::DURABLE_OBJECTS),
+    import!([no_effect, in_result: go rust js_extended] bytes durable_id(binding: Slice, kind: u32, input: Slice) = durable_id(calls)),
     // Starts a call to a Durable Object, and returns its descriptor.
-    import!([ticket, in_result: go rust js_extended] async durable_call_start(request: Slice, message: Slice) -> u32 = durable_call_start(calls)).since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: go rust js_extended] async durable_call_start(request: Slice, message: Slice) -> u32 = durable_call_start(calls)),
 ];
 
 /// A class. Without `function`, it belongs to the caller's own function.

@@ -7,7 +7,6 @@ use futures::FutureExt;
 use orama_cluster::mesh::channel::{Stream, StreamError, StreamReceiver, StreamSender};
 use orama_proto::durable_objects::ObjectKey;
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::Release;
 use tokio::sync::mpsc;
 
 use super::bridge::{Bridge, Bridges, Side};
@@ -145,7 +144,7 @@ impl Incoming {
             std::future::pending().await
         };
         let result = tokio::select! {
-            result = send_reply(&self.instances, sender, replies, receipt, head.is_upgrade) => result,
+            result = send_reply(sender, replies, receipt, head.is_upgrade) => result,
             never = body => never,
         };
         let has_left = !head.is_upgrade && sender.closed().now_or_never().is_some();
@@ -180,7 +179,6 @@ async fn receive_body(receiver: &mut StreamReceiver, parts: mpsc::Sender<BodyPar
 
 /// Passes the reply on until it ends or the caller leaves. `receipt` is sent unless the reply is quick.
 async fn send_reply(
-    instances: &Instances,
     sender: &mut StreamSender,
     mut replies: mpsc::Receiver<ReplyPart>,
     mut receipt: Option<Generation>,
@@ -226,10 +224,8 @@ async fn send_reply(
             Some(ReplyPart::End) => break Response::End,
             Some(ReplyPart::NotStarted) => break Response::NotOwner,
             Some(ReplyPart::Failed(failure)) => match failure.exceeded_memory {
-                Some(limit_mb) if instances.all_nodes_run(Release::ANNOUNCED_KEYS) => {
-                    break Response::OutOfMemory(failure, limit_mb);
-                }
-                _ => break Response::Failed(failure),
+                Some(limit_mb) => break Response::OutOfMemory(failure, limit_mb),
+                None => break Response::Failed(failure),
             },
             // The caller takes a stream without a final part as an unknown outcome.
             None => return Ok(None),

@@ -6,7 +6,6 @@
 //! stream belongs to its [bridge](super::bridge).
 //!
 //! After its body, a caller without a socket may say with an empty message that it gives up.
-//! Nodes before 0.3.6 do not read it.
 
 use bytes::Bytes;
 use orama_proto::RequestId;
@@ -34,9 +33,7 @@ pub(super) struct Request {
 pub(super) enum Action {
     Call(Box<CallHead>),
     Delete,
-    /// Since release 0.3.8.
     Import(StagedObject),
-    /// Since release 0.3.8.
     RetryAlarm,
 }
 
@@ -88,7 +85,7 @@ pub(super) enum Response {
     Maintained {
         had_storage: bool,
     },
-    /// A failure with its `exceeded_memory`. Since release 0.3.6.
+    /// A failure with its `exceeded_memory`.
     OutOfMemory(CallFailure, u32),
 }
 

@@ -5,7 +5,6 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use orama_proto::limits::{DURABLE_MESSAGE_MAX_BYTES, KIB};
-use orama_proto::topology::Release;
 use serde_json::json;
 use wasmtime::Caller;
 
@@ -33,30 +32,27 @@ pub(crate) const FAMILY: &[Import] = &[
     // The Durable Object that this instance runs, as `{"class":"Counter","id":"…","name":"…"}`. The name may be null.
     // From `"revision":2`, `durable_transaction` has the operations above 3. With `"constructFirst":true`, the guest runs
     // its constructor before it takes an event.
-    import!([own_state, stops: go rust js_extended] bytes durable_self() = describe).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] bytes durable_self() = describe),
     // An operation that never ends, and sends an empty frame of kind 1 when the object's mailbox may have events.
     // A script also gets frames of kind 2, with a `u32` for each event whose caller has given up.
-    import!([own_state, in_result: go rust js_extended] durable_mailbox_start() -> u32 = start_mailbox).since(Release::DURABLE_OBJECTS),
+    import!([own_state, in_result: go rust js_extended] durable_mailbox_start() -> u32 = start_mailbox),
     // Starts the object's next event, if there is one: its number as a `u32`, a byte for its kind (1 call, 2 alarm,
     // 3 socket), a byte of flags (1 a streamed body, 2 a script's event has a call chain), and its message. That of a
     // socket is its id as a `u32`, a byte for the kind as in `websocket_accept_start`, and the payload.
-    import!([own_state, stops: go rust js_extended] bytes durable_next_event() = next_event).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] bytes durable_next_event() = next_event),
     // An operation that sends the streamed body of an event's request, in frames of kind 2.
-    import!([ticket, in_result: go rust js_extended] durable_body_start(event: u32) -> u32 = start_body).since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: go rust js_extended] durable_body_start(event: u32) -> u32 = start_body),
     // Ends an event. The caller gets the message once the object's writes are committed. The outcome is 0, 1 if the
     // handler threw, or 2 if the class has no handler for an alarm, which then waits.
-    import!([ticket, stops: go rust js_extended] durable_reply(event: u32, outcome: u32, message: Slice) = reply)
-        .since(Release::DURABLE_OBJECTS),
+    import!([ticket, stops: go rust js_extended] durable_reply(event: u32, outcome: u32, message: Slice) = reply),
     // Like `durable_reply`, and gives the caller an end of a WebSocket that the object holds and has not accepted.
-    import!([ticket, stops: go rust js_extended] durable_reply_socket(event: u32, message: Slice, handle: u32) = reply_with_socket)
-        .since(Release::DURABLE_OBJECTS),
+    import!([ticket, stops: go rust js_extended] durable_reply_socket(event: u32, message: Slice, handle: u32) = reply_with_socket),
     // Like `durable_reply`, as an operation whose input is the body of the reply. The event ends with the operation.
-    import!([ticket, in_result: js_extended] durable_reply_start(event: u32, message: Slice) -> u32 = start_reply)
-        .since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: js_extended] durable_reply_start(event: u32, message: Slice) -> u32 = start_reply),
     // Ends the object's turn, whose writes commit together. `idle` is 1 if the object has nothing left to do.
-    import!([own_state, stops: go rust js_extended] async durable_seal(idle: u32) = seal).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] async durable_seal(idle: u32) = seal),
     // Resets the object, and discards the writes of its open turn. All running and queued calls get the message.
-    import!([ticket, stops: go rust js_extended] durable_abort(message: Slice) = abort).since(Release::DURABLE_OBJECTS),
+    import!([ticket, stops: go rust js_extended] durable_abort(message: Slice) = abort),
 ];
 
 #[derive(Debug, thiserror::Error)]

@@ -35,7 +35,6 @@ use orama_proto::durable_objects::ObjectKey;
 use orama_proto::invocation::ChainId;
 use orama_proto::limits::{KIB, MIB};
 use orama_proto::sql::DatabaseId;
-use orama_proto::topology::Release;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::sync::{Notify, oneshot};
@@ -135,10 +134,6 @@ impl Instances {
             let evict = move || capacity.upgrade().is_some_and(|it| it.evict());
             invoker.memory().evict_with(evict);
         }
-    }
-
-    pub(crate) fn all_nodes_run(&self, release: Release) -> bool {
-        self.0.meta.require_everywhere(release).is_ok()
     }
 
     /// The objects in the chain of a lineage.

@@ -343,7 +343,6 @@ impl ObjectTask {
         let name = self.object.mailbox.lock().name.clone();
         let opened = ObjectState::open(
             self.node.store.clone(),
-            self.node.meta.clone(),
             lease.clone(),
             self.object.key,
             name,

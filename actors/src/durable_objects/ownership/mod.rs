@@ -26,7 +26,7 @@ use orama_proto::NodeId;
 use orama_proto::api::NamespaceState;
 use orama_proto::durable_objects::Shard;
 use orama_proto::sql::{DatabaseId, ReadLevel, ReadOptions};
-use orama_proto::topology::{NodeState, Release};
+use orama_proto::topology::NodeState;
 use parking_lot::Mutex;
 use prometheus::Registry;
 use tokio::sync::mpsc;
@@ -283,7 +283,7 @@ impl Ownership {
             let is_active = member.state == NodeState::Active
                 && warm_for.is_some()
                 && !wrong_clocks.contains(&member.id);
-            let readiness = if member.release() < Release::DURABLE_OBJECTS || (is_me && !can_host) {
+            let readiness = if is_me && !can_host {
                 Readiness::Unable
             } else if is_me && self.is_stopping() {
                 Readiness::Stopping

@@ -24,7 +24,7 @@ pub(super) enum Readiness {
     Draining,
     /// The process is stopping. Only that process knows this.
     Stopping,
-    /// Its release is too old, or it is this node and its replica is unusable.
+    /// It is this node, and its replica is unusable.
     Unable,
 }
 

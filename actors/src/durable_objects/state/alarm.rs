@@ -2,7 +2,6 @@
 
 use orama_proto::Timestamp;
 use orama_proto::limits::{DURABLE_ALARM_RETRIES_MAX, DURABLE_EXHAUSTED_ALARM_DAYS};
-use orama_proto::topology::Release;
 
 use super::ObjectState;
 use super::layer::{AlarmVersion, Layer};
@@ -135,9 +134,6 @@ impl ObjectState {
             RunResult::Succeeded
         };
         let ending = run.end(&mut inner.turns.overlay, result, now);
-        if ending == Ending::Exhausted && !self.keeps_exhausted_alarms() {
-            inner.turns.overlay.write_alarm(None);
-        }
         let next = inner.turns.overlay.alarm().alarm;
         drop(inner);
         match (ending, next) {
@@ -147,11 +143,6 @@ impl ObjectState {
             (Ending::Replaced, Some(next)) => self.lease.note_alarm(next.due),
             _ => {}
         }
-    }
-
-    /// An older owner would show such an alarm to its object.
-    fn keeps_exhausted_alarms(&self) -> bool {
-        self.meta.require_everywhere(Release::OBJECT_REPAIR).is_ok()
     }
 
     /// Schedules an exhausted alarm again, or deletes it once it has expired. Call it between turns.
@@ -183,9 +174,11 @@ impl ObjectState {
         if alarm.is_exhausted() {
             self.metrics.abandoned_alarms.inc();
         }
-        let alarm = Some(alarm).filter(|it| !it.is_exhausted() || self.keeps_exhausted_alarms());
         let mut layer = Layer::default();
-        layer.set_alarm(Some(AlarmVersion { alarm, ..stored }));
+        layer.set_alarm(Some(AlarmVersion {
+            alarm: Some(alarm),
+            ..stored
+        }));
         Some(layer)
     }
 

@@ -8,7 +8,6 @@ use orama_proto::limits::{
     DURABLE_ATTACHED_MAX_BYTES, DURABLE_ATTACHED_OPS_MAX, KIB, SQL_BODY_MAX_BYTES,
 };
 use orama_proto::sql::SqlError;
-use orama_proto::topology::Release;
 use serde::Deserialize;
 use wasmtime::Caller;
 
@@ -30,8 +29,7 @@ const MESSAGES: u32 = 1;
 pub(crate) const FAMILY: &[Import<Arc<Events>>] = &[
     // Adds work to the commit of a Durable Object's turn. Kind 0 is statements for the namespace's database,
     // `[{"sql","args"}]`. Kind 1 is messages, `{"queue","messages":[[body, delay]]}`. Empty on success, else an error.
-    import!([own_state, in_result: go rust js_extended] bytes durable_commit_with(kind: u32, json: Slice) = commit_with(events))
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, in_result: go rust js_extended] bytes durable_commit_with(kind: u32, json: Slice) = commit_with(events)),
 ];
 
 /// Why nothing was added. The guest gets the text, and continues.

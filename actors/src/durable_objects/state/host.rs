@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use orama_proto::limits::{DURABLE_KEY_MAX_BYTES, DURABLE_VALUE_MAX_BYTES, KIB};
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::ObjectState;
@@ -25,37 +24,33 @@ const BOUND_MAX_BYTES: usize = DURABLE_KEY_MAX_BYTES + 1;
 
 pub(crate) const FAMILY: &[Import] = &[
     // The value of a key in a Durable Object's storage. Empty if the key does not exist.
-    import!([own_state, stops: go rust js_extended] bytes durable_get(key: Slice) = get).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] bytes durable_get(key: Slice) = get),
     // Sets a key to a value that is not empty. 0 on success, 1 if the namespace is full, 2 if the turn is too large, 3
     // if the key or the value is too large.
-    import!([own_state, in_result: go rust js_extended] async durable_put(key: Slice, value: Slice) -> u32 = put)
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, in_result: go rust js_extended] async durable_put(key: Slice, value: Slice) -> u32 = put),
     // Deletes a key. 1 if it existed.
-    import!([own_state, stops: go rust js_extended] async durable_delete(key: Slice) -> u32 = delete).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] async durable_delete(key: Slice) -> u32 = delete),
     // Up to `limit` keys from `start` to before `end`, which is unbounded if empty. The first byte is 1 if there may be
     // more. Keys and values follow, each after its length as a little-endian `u32`.
-    import!([own_state, stops: go rust js_extended] bytes durable_list(start: Slice, end: Slice, limit: u32, reverse: u32) = list)
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] bytes durable_list(start: Slice, end: Slice, limit: u32, reverse: u32) = list),
     // Deletes the object's keys, its SQL database and its alarm. Not allowed in a transaction.
-    import!([own_state, stops: go rust js_extended] async durable_delete_all() = delete_all).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] async durable_delete_all() = delete_all),
     // 0 begins a synchronous transaction, 1 begins an asynchronous one, 2 commits and 3 rolls back. Transactions nest,
     // and cover keys, the alarm and `durable_commit_with`. Before `durable_abort`, 4 keeps the turn up to its last
     // `durable_delete_all`, and 5 cancels the retry of a running alarm. Calls between 6 and 7 belong to earlier turns,
     // and do not wait for the open one. Pages between 8 and 9 come from deletions, and may exceed the share.
-    import!([own_state, stops: go rust js_extended] async durable_transaction(op: u32) = transaction).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] async durable_transaction(op: u32) = transaction),
     // The time of the object's alarm in milliseconds since 1970, or -1 if none is set.
-    import!([own_state, stops: go rust js_extended] durable_get_alarm() -> i64 = get_alarm).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] durable_get_alarm() -> i64 = get_alarm),
     // Sets the object's alarm. -1 deletes it.
-    import!([own_state, stops: go rust js_extended] durable_set_alarm(time: i64) = set_alarm).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] durable_set_alarm(time: i64) = set_alarm),
     // The descriptor of an operation that ends when the object's earlier writes are committed.
-    import!([ticket, in_result: js_extended] durable_sync_start() -> u32 = sync_start).since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: js_extended] durable_sync_start() -> u32 = sync_start),
     // Fills the buffer with up to 32 consecutive pages of the object's SQL database. A page has 1 KiB, and an absent
     // page reads as zeros.
-    import!([own_state, stops] async durable_read_pages(first: u32, buffer: Slice) = read_pages)
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops] async durable_read_pages(first: u32, buffer: Slice) = read_pages),
     // Writes one page of the object's SQL database. The result is that of `durable_put`.
-    import!([own_state, in_result] async durable_write_page(number: u32, data: Slice) -> u32 = write_page)
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, in_result] async durable_write_page(number: u32, data: Slice) -> u32 = write_page),
 ];
 
 /// Stops the guest.

@@ -30,7 +30,6 @@ use tokio::time::Instant;
 use super::ownership::ShardLease;
 use super::store::{AttachmentError, ObjectRow, StagedObject, Store};
 use crate::budget::Reservation;
-use crate::metadata::Metadata;
 use crate::runtime::gate::{GateBroken, InTransaction, OutputGate, Ticket};
 use crate::runtime::guest::Guest;
 pub(crate) use alarm::{AlarmRun, RunResult};
@@ -66,7 +65,6 @@ pub(crate) struct Unreadable(SqlError);
 pub(crate) struct ObjectState {
     this: Weak<Self>,
     store: Store,
-    meta: Metadata,
     lease: ShardLease,
     key: ObjectKey,
     name: Option<String>,
@@ -104,7 +102,6 @@ impl ObjectState {
     /// of `memory`.
     pub(crate) async fn open(
         store: Store,
-        meta: Metadata,
         lease: ShardLease,
         key: ObjectKey,
         name: Option<String>,
@@ -121,7 +118,6 @@ impl ObjectState {
         Ok(Arc::new_cyclic(|this| Self {
             this: Weak::clone(this),
             store,
-            meta,
             lease,
             key,
             name,

@@ -26,7 +26,7 @@ pub(super) async fn delete_expired_in(dispatcher: Weak<Dispatcher>, databases: V
 
 impl Dispatcher {
     /// Whether this node deletes the expired results of a database. They expire in a paused namespace too, but nothing
-    /// is deleted while a restore writes its rows.
+    /// is deleted during a restore.
     fn should_sweep(&self, database: &DatabaseId) -> bool {
         self.leads(database)
             && self.meta.namespace_state(&database.namespace) != NamespaceState::Restoring

@@ -7,11 +7,9 @@ pub(super) mod results;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use orama_cluster::Cluster;
 use orama_proto::api::events::{InvocationAccepted, InvocationState, InvokeOptions};
 use orama_proto::invocation::{Lineage, Principal};
 use orama_proto::limits::{ASYNC_CALL_KEPT_HOURS, ASYNC_CALL_MAX_BYTES};
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, ErrorCode, FunctionName, Namespace, RequestId, Timestamp};
 use serde::Deserialize;
 
@@ -75,7 +73,6 @@ struct CallRow {
 pub struct AsyncInvocations {
     pub(super) queue: Queue,
     pub(super) metrics: Arc<Metrics>,
-    pub(super) cluster: Cluster,
     pub(super) masters: MasterKeys,
 }
 
@@ -104,15 +101,12 @@ impl AsyncInvocations {
             let message = "delay, at, id and key need an API key of the namespace; end users go through a function";
             return Err(ApiError::new(ErrorCode::Forbidden, message));
         }
-        // An older member would take the head for a part of the input.
-        let keeps_head = !is_developer
-            && self
-                .cluster
-                .topology()
-                .members_support(Release::SOCKET_EVENTS);
-        let sealed_head = invoke.http_request.filter(|_| keeps_head).and_then(|http| {
-            request_head::seal(&self.masters, &namespace, http.request.as_deref()?)
-        });
+        let sealed_head = invoke
+            .http_request
+            .filter(|_| !is_developer)
+            .and_then(|http| {
+                request_head::seal(&self.masters, &namespace, http.request.as_deref()?)
+            });
         let call = self.enqueue(AsyncCall {
             id: invoke.request_id.cause(None),
             namespace: &namespace,

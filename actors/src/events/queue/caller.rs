@@ -23,7 +23,7 @@ pub(crate) struct EventCaller<'a> {
     pub(super) parent: Option<TraceParent>,
     /// The end user who published the message.
     pub(super) sender: Option<Cow<'a, str>>,
-    /// The WebSocket client whose frame led to the invocation. Releases before 0.3.7 ignore it.
+    /// The WebSocket client whose frame led to the invocation.
     pub(super) client: Option<ClientId>,
     /// The end user for whom a function published the message. Only the circuit breaker sees it.
     pub(super) on_behalf_of: Option<Cow<'a, str>>,

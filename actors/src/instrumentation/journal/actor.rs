@@ -8,9 +8,9 @@ use actix::fut::wrap_future;
 use actix::{Actor, ActorFutureExt, AsyncContext, Context};
 use orama_cluster::{JournalError, MetaStore};
 use orama_proto::Timestamp;
+use orama_proto::backoff::Backoff;
 use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::UsedResource;
-use orama_proto::topology::Release;
 use tokio::sync::{Mutex, oneshot};
 
 use super::gather::blocking;
@@ -59,32 +59,9 @@ impl PendingBatch {
             .wait_for_batch(tokio::time::Instant::now() + wait)
             .await;
         let (mut batch, waiters) = shared.queue.take(std::mem::take(&mut self.spare));
-        let topology = shared.options.meta.as_ref().map(|meta| meta.topology());
-        let lacks = |release| {
-            topology
-                .as_ref()
-                .is_some_and(|it| !it.all_nodes_support(release))
-        };
-        // An older node would skip the whole record.
-        if lacks(Release::RESPONSE_STATUS) {
-            batch.iter_mut().for_each(|record| record.http = None);
-        }
-        if lacks(Release::KEY_ROTATION) {
-            batch.iter_mut().for_each(|record| record.key_id = None);
-        }
-        if lacks(Release::DURABLE_OBJECTS) {
-            batch.iter_mut().for_each(|record| record.timing = None);
-        }
-        if lacks(Release::RECORD_ORIGINS) {
-            for record in &mut batch {
-                record.node = None;
-                record.socket_event = None;
-            }
-        } else {
-            // A record that has its id comes from a worker.
-            for record in batch.iter_mut().filter(|record| record.id.is_empty()) {
-                record.node.clone_from(&shared.options.node);
-            }
+        // A record that has its id comes from a worker.
+        for record in batch.iter_mut().filter(|record| record.id.is_empty()) {
+            record.node.clone_from(&shared.options.node);
         }
         self.is_busy = batch.len() > 1;
         self.batch = Arc::new(batch);
@@ -223,6 +200,8 @@ async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, pending: Arc<Mutex<Pendin
     // Held for as long as this actor lives: there is one reader of the queue.
     let mut pending = pending.lock().await;
     let options = &shared.options;
+    let new_backoff = || Backoff::new(options.retry_after, options.retry_after * 32);
+    let mut backoff = new_backoff();
     while pending.fill(&shared, !sink.is_local()).await {
         // The attempt is counted first, so that a batch that causes a panic is eventually dropped.
         pending.tries += 1;
@@ -249,8 +228,7 @@ async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, pending: Arc<Mutex<Pendin
                 }
                 // No further records are taken during retries, which preserves the order and bounds memory to one
                 // batch.
-                let pause = options.retry_after * 2_u32.pow((pending.tries - 1).min(5));
-                tokio::time::sleep(pause).await;
+                tokio::time::sleep(backoff.next_delay()).await;
                 continue;
             }
             let records = pending.batch.len();
@@ -258,6 +236,7 @@ async fn run(shared: Arc<Shared>, sink: Arc<dyn Sink>, pending: Arc<Mutex<Pendin
             tracing::error!(%error, records, "dropped a batch of invocation records after repeated write failures");
         }
         pending.tries = 0;
+        backoff = new_backoff();
         let batch = std::mem::take(&mut pending.batch);
         shared.release(&batch);
         if sink.is_local() {

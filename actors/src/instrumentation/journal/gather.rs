@@ -10,7 +10,6 @@ use orama_cluster::{
     CallError, Callers, Cluster, Declined, Incoming, JournalError, JournalStore, Lane, SearchPage,
     Service, rpc,
 };
-use orama_proto::gather::{GATHER_VERSION, GatherRequest};
 use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::{
     FunctionCalls, JOURNAL_VERSION, JournalQuery, JournalRange, JournalRequest, KeyUse,
@@ -18,14 +17,13 @@ use orama_proto::journal::{
 };
 use orama_proto::limits::LOGS_MAX;
 use orama_proto::record::{self, RecordError};
-use orama_proto::topology::Release;
 use orama_proto::{FunctionName, Namespace, NodeId, Timestamp};
 use serde::de::DeserializeOwned;
 use serde_bytes::ByteBuf;
 use tokio::sync::{Semaphore, SemaphorePermit};
 
 use super::Journal;
-use super::pages::{merge, read, trim, undecodable, write, write_older};
+use super::pages::{merge, read, trim, undecodable, write};
 use crate::keyed_semaphore::KeyedSemaphore;
 
 /// How long a member may take to respond.
@@ -132,21 +130,8 @@ impl Gather {
         cluster: &Cluster,
         namespace: &Namespace,
     ) -> Result<(HashMap<FunctionName, FunctionCalls>, Vec<String>), JournalError> {
-        let has_errors = cluster.topology().members_support(Release::RESPONSE_STATUS);
-        let request = encode(&if has_errors {
-            JournalRequest::CallsWithErrors(namespace.clone())
-        } else {
-            JournalRequest::Calls(namespace.clone())
-        })?;
-        let convert =
-            |(name, older): (FunctionName, [u64; 4])| (name, FunctionCalls::from_older(older));
-        let remote = call_others(cluster, request, CALLS_TIMEOUT, |reply| {
-            if has_errors {
-                decode(reply)
-            } else {
-                Ok(decode::<Vec<_>>(reply)?.into_iter().map(convert).collect())
-            }
-        });
+        let request = encode(&JournalRequest::CallsWithErrors(namespace.clone()))?;
+        let remote = call_others(cluster, request, CALLS_TIMEOUT, decode);
         let (mut responses, silent): (Vec<Vec<_>>, _) = remote.await;
         responses.push(self.journal.calls(namespace));
         let mut merged: HashMap<FunctionName, FunctionCalls> = HashMap::new();
@@ -279,48 +264,30 @@ impl Gather {
         let _permit = acquire_permit(&self.response_permits, incoming.deadline)
             .await
             .ok_or_else(|| Declined("too many concurrent journal queries".into()))?;
-        let is_legacy = incoming.body.first() == Some(&GATHER_VERSION);
-        let request = if is_legacy {
-            record::decode::<GatherRequest>(GATHER_VERSION, &incoming.body)
-                .map(|legacy_query| JournalRequest::Search(legacy_query.into()))
-        } else {
-            record::decode(JOURNAL_VERSION, &incoming.body)
-        };
         let log_and_decline = |error| {
             // Log the cause here, because the requesting node only lists this node as unresponsive.
             tracing::error!(%error, "a peer's journal request failed");
             Declined("its journal cannot be used".to_owned())
         };
-        let reply = match request? {
-            JournalRequest::Search(query) => {
-                let limit = query.limit;
-                let page = self.search_local(query, PEER_FLUSH_TIMEOUT).await;
-                let page = trim(page.map_err(log_and_decline)?);
-                if is_legacy {
-                    write_older(&page, limit)
-                } else {
-                    write(&page)
-                }
-            }
+        let search = async |query| {
+            let page = self.search_local(query, PEER_FLUSH_TIMEOUT).await;
+            page.map(trim).map_err(log_and_decline)
+        };
+        let reply = match record::decode(JOURNAL_VERSION, &incoming.body)? {
+            JournalRequest::Search(query) => write(&search(query).await?),
             JournalRequest::SearchHttp(query, http) => {
-                let page = self.search_local(JournalQuery { http, ..query }, PEER_FLUSH_TIMEOUT);
-                write(&trim(page.await.map_err(log_and_decline)?))
+                write(&search(JournalQuery { http, ..query }).await?)
             }
             JournalRequest::SearchSlow(mut query, http, time) => {
                 query.http = http;
                 query.slower_than = Some(time);
-                let page = self.search_local(query, PEER_FLUSH_TIMEOUT);
-                write(&trim(page.await.map_err(log_and_decline)?))
+                write(&search(query).await?)
             }
-            JournalRequest::SearchOrigin(query, http, slower_than, origin) => {
-                let query = JournalQuery {
-                    http,
-                    slower_than,
-                    origin,
-                    ..query
-                };
-                let page = self.search_local(query, PEER_FLUSH_TIMEOUT);
-                write(&trim(page.await.map_err(log_and_decline)?))
+            JournalRequest::SearchOrigin(mut query, http, slower_than, origin) => {
+                query.http = http;
+                query.slower_than = slower_than;
+                query.origin = origin;
+                write(&search(query).await?)
             }
             JournalRequest::Delete(range) => {
                 let deleted = self.delete_local(range).await.map_err(log_and_decline)?;
@@ -346,11 +313,7 @@ impl Gather {
                 self.journal.note_uses(uses);
                 record::encode(JOURNAL_VERSION, &())
             }
-            JournalRequest::Calls(namespace) => {
-                let calls = self.journal.calls(&namespace).into_iter();
-                let older = calls.map(|(name, calls)| (name, calls.to_older()));
-                record::encode(JOURNAL_VERSION, &Vec::from_iter(older))
-            }
+            JournalRequest::Retired => return Err(Declined("the request is retired".into())),
             JournalRequest::CallsWithErrors(namespace) => {
                 record::encode(JOURNAL_VERSION, &self.journal.calls(&namespace))
             }

@@ -1,13 +1,12 @@
 //! Tests of merging responses, and of listing unresponsive members.
 
 use orama_proto::Timestamp;
-use orama_proto::gather::GATHER_MAX_BYTES;
 use orama_proto::invocation::{InvocationRecord, LogLevel, LogLine};
 use orama_proto::journal::JournalPage;
 use orama_proto::limits::KIB;
 
 use super::super::handle::estimated_size;
-use super::super::pages::MERGED_MAX_BYTES;
+use super::super::pages::{MERGED_MAX_BYTES, PAGE_MAX_BYTES};
 use super::super::sample::record;
 use super::*;
 
@@ -103,7 +102,7 @@ fn large_response_is_trimmed_to_a_frame_and_has_a_cursor() {
     assert!((41..50).contains(&count) && trimmed.records[0].id == "999");
     assert_eq!(trimmed.next.as_ref(), Some(&trimmed.records[count - 1].id));
     let bytes = write(&trimmed).unwrap();
-    assert!(bytes.len() <= GATHER_MAX_BYTES && bytes.len() < Lane::Calls.frame_max());
+    assert!(bytes.len() <= PAGE_MAX_BYTES && bytes.len() < Lane::Calls.frame_max());
     assert_eq!(read(Ok(bytes.into())).unwrap(), trimmed);
     assert_eq!(trim(search_page(vec![large_record("1")])).next, None);
     // The merged response has a size limit too.
@@ -116,20 +115,6 @@ fn large_response_is_trimmed_to_a_frame_and_has_a_cursor() {
     let merged = merge(responses, LOGS_MAX).records;
     assert!(merged.iter().map(estimated_size).sum::<usize>() <= MERGED_MAX_BYTES);
     assert_eq!(merged[0].id, "392");
-}
-
-#[test]
-fn a_gather_response_is_truncated_only_below_its_limit() {
-    let page = response(&["3", "2", "1"], true);
-    for (limit, is_truncated) in [(3, false), (9, true)] {
-        let bytes = write_older(&page, limit).unwrap();
-        let decoded: orama_proto::gather::GatherResponse =
-            record::decode(GATHER_VERSION, &bytes).unwrap();
-        assert_eq!(
-            (decoded.records.len(), decoded.truncated),
-            (3, is_truncated)
-        );
-    }
 }
 
 #[test]

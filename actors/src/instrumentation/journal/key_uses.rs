@@ -6,7 +6,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use orama_cluster::Cluster;
 use orama_proto::journal::UsedResource;
-use orama_proto::topology::Release;
 use orama_proto::{KeyLimits, Namespace, Timestamp};
 
 use super::{Gather, Journal};
@@ -44,7 +43,7 @@ impl KeyUses {
     /// Records that a request used a key. Only the key's first use in each minute takes a lock or allocates.
     pub fn record(&self, namespace: &Namespace, key_id: &str) {
         let now = Timestamp::now();
-        if self.recent.insert(namespace, key_id, now) && self.is_supported() {
+        if self.recent.insert(namespace, key_id, now) {
             let key = UsedResource::ApiKey(key_id.to_owned());
             self.journal.note_uses(vec![(namespace.clone(), key, now)]);
         }
@@ -54,9 +53,6 @@ impl KeyUses {
     /// journal cannot be read.
     pub async fn list(&self, namespace: Option<&Namespace>) -> LastKeyUses {
         let mut result = LastKeyUses::default();
-        if !self.is_supported() {
-            return result;
-        }
         match self.gather.key_uses(&self.cluster, namespace).await {
             Ok((uses, silent)) => {
                 result.is_incomplete = !silent.is_empty();
@@ -72,13 +68,6 @@ impl KeyUses {
             }
         }
         result
-    }
-
-    /// An older member could not decode a worker's report that names an API key.
-    fn is_supported(&self) -> bool {
-        self.cluster
-            .topology()
-            .all_nodes_support(Release::KEY_ROTATION)
     }
 }
 

@@ -3,7 +3,6 @@
 use bytes::Bytes;
 use orama_cluster::{CallError, SearchPage};
 use orama_proto::NodeId;
-use orama_proto::gather::{GATHER_MAX_BYTES, GATHER_VERSION, GatherResponse};
 use orama_proto::invocation::InvocationRecord;
 use orama_proto::journal::{JOURNAL_VERSION, JournalPage};
 use orama_proto::limits::{LOGS_MAX, MIB};
@@ -12,12 +11,15 @@ use serde_bytes::ByteBuf;
 
 use super::handle::estimated_size;
 
+/// The maximum bytes of records in one node's page. It is below the journal's own result limit, so that truncation can be
+/// detected.
+pub(super) const PAGE_MAX_BYTES: usize = 12 * MIB;
 /// The approximate size limit of a merged response. Older records are left out.
 pub(super) const MERGED_MAX_BYTES: usize = 16 * MIB;
 
 /// Drops the oldest records that exceed the size limit of a response.
 pub(super) fn trim(page: SearchPage) -> SearchPage {
-    newest(page, GATHER_MAX_BYTES)
+    newest(page, PAGE_MAX_BYTES)
 }
 
 /// Keeps the newest records that fit in `max` bytes, and at least one. The in-memory size is used as an upper bound for
@@ -52,15 +54,6 @@ pub(super) fn write(page: &SearchPage) -> Result<Vec<u8>, RecordError> {
         since: page.since,
     };
     record::encode(JOURNAL_VERSION, &wire_page)
-}
-
-/// Encodes the response to a `GatherRequest`, whose sender assumes that more records may follow a full page.
-pub(super) fn write_older(page: &SearchPage, limit: usize) -> Result<Vec<u8>, RecordError> {
-    let response = GatherResponse {
-        records: encoded(&page.records)?,
-        truncated: page.next.is_some() && page.records.len() < limit,
-    };
-    record::encode(GATHER_VERSION, &response)
 }
 
 fn encoded(records: &[InvocationRecord]) -> Result<Vec<ByteBuf>, RecordError> {

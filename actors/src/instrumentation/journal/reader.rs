@@ -8,7 +8,6 @@ use orama_proto::api::LogsPage;
 use orama_proto::invocation::first_id_at;
 use orama_proto::journal::{FunctionCalls, JournalQuery, JournalRange, UsedResource};
 use orama_proto::limits::LOGS_MAX;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, FunctionName, Namespace, Timestamp, boxed_future};
 
 use super::Gather;
@@ -68,19 +67,6 @@ impl LogReader {
     #[boxed_future]
     pub async fn query(&self, mut query: JournalQuery) -> Result<LogsPage, ApiError> {
         query.limit = query.limit.min(LOGS_MAX);
-        // Beside older members no record has an HTTP status, so `failed,5xx` means `failed`.
-        if !query.statuses.is_empty() && self.meta.require(Release::RESPONSE_STATUS).is_err() {
-            query.http.statuses.clear();
-        }
-        if !query.http.is_empty() {
-            self.meta.require(Release::RESPONSE_STATUS)?;
-        }
-        if query.slower_than.is_some() {
-            self.meta.require(Release::DURABLE_OBJECTS)?;
-        }
-        if !query.origin.is_empty() {
-            self.meta.require_everywhere(Release::RECORD_ORIGINS)?;
-        }
         // A new namespace must not show records of an earlier one with the same name, which a node that was
         // offline may still have on disk.
         let created_at = record_start::of(&self.meta, &query.namespace);

@@ -34,10 +34,8 @@ pub(crate) struct VersionCounts {
     counts: Counts,
     /// Whether each client got an error. The lowest hashes are kept, so that all nodes sample the same clients.
     clients: BTreeMap<u64, bool>,
-    #[serde(default)]
     abandoned: u64,
     /// The `clients` that abandoned a request.
-    #[serde(default)]
     abandoning_clients: BTreeSet<u64>,
 }
 

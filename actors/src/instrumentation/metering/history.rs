@@ -31,7 +31,6 @@ pub(crate) fn start_of(minute: u64) -> Timestamp {
 pub(crate) struct Counts {
     requests: u64,
     failed: u64,
-    #[serde(default)]
     returned_5xx: u64,
     cpu_micros: u64,
     sql_micros: u64,

@@ -102,7 +102,7 @@ impl Handler for Invocations {
                     }
                 },
             };
-            match reply.encode(Some(shared.advertised_load()), &output) {
+            match reply.encode(shared.advertised_load(), &output) {
                 Ok(body) => Ok(Bytes::from(body)),
                 Err(error) => {
                     // This must not be declined, because the function may have run.

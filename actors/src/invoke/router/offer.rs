@@ -6,8 +6,6 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use orama_cluster::{CallError, Lane, Service};
 use orama_proto::forward::{FORWARD_INPUT_MAX, ForwardResponse, ForwardedInvoke, NotStarted};
-use orama_proto::invocation::Trigger;
-use orama_proto::topology::Release;
 use orama_proto::{ApiError, NodeId, Timestamp};
 
 use super::by_load::Job;
@@ -95,19 +93,6 @@ impl Router {
         if offer.input.len() > FORWARD_INPUT_MAX || offer.request.lineage.chain.is_some() {
             return OfferResult::Here;
         }
-        // An older member that has joined since the deploy would end the request at its timeout.
-        if offer.request.function.spec.options.long_requests
-            && !shared.all_know(Release::STREAMING_REQUESTS)
-        {
-            return OfferResult::Here;
-        }
-        // An older node would take an asynchronous call for a function's, and a frame for an HTTP request.
-        if offer.request.trigger != Trigger::Http
-            && offer.request.is_from_outsider()
-            && !shared.all_know(Release::SOCKET_EVENTS)
-        {
-            return OfferResult::Here;
-        }
         let bodies = offer
             .bodies
             .for_namespace(&offer.request.function.namespace);
@@ -135,7 +120,7 @@ impl Router {
                     let Ok(share) = bodies.try_take(offer.input.len()) else {
                         return OfferResult::Here;
                     };
-                    match encode(shared, offer, &span, token) {
+                    match encode(offer, &span, token) {
                         Ok(encoded) => Bytes::clone(&body.insert((encoded, share)).0),
                         Err(error) => return OfferResult::Failed(error),
                     }
@@ -183,10 +168,6 @@ impl Router {
 }
 
 impl Shared {
-    fn all_know(&self, release: Release) -> bool {
-        self.peers.iter().all(|peers| peers.all_know(release))
-    }
-
     /// Chooses a peer that has not been `tried`.
     fn choose(&self, offer: &Offer<'_>, tried: &[NodeId]) -> Option<Arc<PeerLoad>> {
         let job = match offer.reason {
@@ -281,18 +262,11 @@ impl Shared {
     }
 }
 
-fn encode(
-    shared: &Shared,
-    offer: &Offer<'_>,
-    span: &Span,
-    token: Option<Token>,
-) -> Result<Bytes, ApiError> {
+fn encode(offer: &Offer<'_>, span: &Span, token: Option<Token>) -> Result<Bytes, ApiError> {
     let request = offer.request;
     let id = &request.id;
     let function = &request.function;
     let http_request = &request.http_request;
-    // Omit newer fields until all nodes support them, because an older node would decline the invocation.
-    let summary = request.http_summary.clone();
     let parent = span.context().or_else(|| id.parent());
     let head = ForwardedInvoke {
         request_id: id.clone().with_parent(parent),
@@ -306,7 +280,7 @@ fn encode(
         hops: NEXT_HOP,
         lineage: request.lineage,
         http_request: http_request.as_ref().and_then(|http| http.request.clone()),
-        http_summary: summary.filter(|_| shared.all_know(Release::RESPONSE_STATUS)),
+        http_summary: request.http_summary.clone(),
     };
     let encoded = match token {
         Some(token) => head
@@ -325,9 +299,7 @@ fn read(reply: &Bytes, peer: &PeerLoad) -> (SentResult, PeerResponse) {
         // There was a response, so the function may have run.
         Err(error) => return (SentResult::Lost, PeerResponse::Lost(error.to_string())),
     };
-    if let Some(load) = load {
-        peer.set_cpu_load(load);
-    }
+    peer.set_cpu_load(load);
     let success = |http, duration_ms| {
         let output = InvokeOutput {
             output: reply.slice(output_offset..),

@@ -6,7 +6,7 @@ use std::time::Instant;
 use bytes::Bytes;
 use orama_cluster::{CallError, Cluster, Handler, Lane, Mesh, Service};
 use orama_proto::NodeId;
-use orama_proto::topology::{NodeState, Release};
+use orama_proto::topology::NodeState;
 
 use crate::runtime::BoxFuture;
 
@@ -29,9 +29,7 @@ pub(super) trait Peers: Send + Sync + 'static {
     fn active(&self) -> bool;
     /// Whether this node is a worker, which holds no data.
     fn is_worker(&self) -> bool;
-    /// Whether every member and worker has this release.
-    fn all_know(&self, release: Release) -> bool;
-    /// How many calls of this worker wait for the data groups of a member. 0 if the member is too old to be told.
+    /// How many calls of this worker wait for the data groups of a member. 0 if the peer is a worker.
     fn calls_waiting_for(&self, member: NodeId) -> u32;
     /// See [`Mesh::call`].
     fn call(
@@ -87,16 +85,11 @@ impl Peers for Members {
         self.cluster.is_worker()
     }
 
-    fn all_know(&self, release: Release) -> bool {
-        self.cluster.topology().all_nodes_support(release)
-    }
-
     fn calls_waiting_for(&self, member: NodeId) -> u32 {
-        match self.cluster.topology().nodes.get(&member) {
-            Some(it) if it.release() >= Release::WAITING_CALLS => {
-                self.cluster.data().calls_waiting_for(member)
-            }
-            _ => 0,
+        if self.cluster.topology().nodes.contains_key(&member) {
+            self.cluster.data().calls_waiting_for(member)
+        } else {
+            0
         }
     }
 

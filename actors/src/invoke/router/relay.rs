@@ -19,7 +19,7 @@ use crate::invoke::InvokeOutput;
 use crate::invoke::worker::Request;
 use crate::runtime::{HttpExchange, ResponsePart};
 
-/// Both messages begin like a `ForwardedInvoke` with an empty head, which nodes before release 0.2.13 decline.
+/// Both messages begin with the length of an empty head, which no `ForwardedInvoke` has.
 const INVOCATION_MARK: [u8; 5] = [0, 0, 0, 0, 1];
 const PART_MARK: [u8; 5] = [0, 0, 0, 0, 2];
 const PART_VERSION: u8 = 1;

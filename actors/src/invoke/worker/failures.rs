@@ -19,7 +19,7 @@ const EXIT_EXCEPTION: i32 = 1;
 const EXIT_NO_RETRY: i32 = 1000;
 /// How much of a response's body an error quotes.
 const EXCERPT_BYTES: usize = 1024;
-/// The `retry_after` of a failure that gives no reason to hold the function's other events. Older nodes ignore it.
+/// The `retry_after` of a failure that gives no reason to hold the function's other events.
 const NO_PAUSE: Option<f64> = Some(0.0);
 
 /// The status and error that a waiting client gets for an expected failure. Returns `None` for events and for
@@ -48,7 +48,7 @@ pub(super) fn unexpected(error: &GuestError, request: &Request) -> ApiError {
     let mut failure = errors::guest(error, &request.id, &request.function.name);
     let is_final = matches!(error, GuestError::Exit { code, .. } if *code == EXIT_NO_RETRY);
     if is_final && request.trigger == Trigger::Cron {
-        // This code makes the event queue of any release dead-letter the event without retries.
+        // This code makes the event queue dead-letter the event without retries.
         failure.code = ErrorCode::ValidationFailed;
     }
     // 408 and 429 may come from a service that is overloaded.

@@ -3,7 +3,6 @@
 use std::time::{Duration, Instant};
 
 use orama_cluster::{Lane, Service};
-use orama_proto::topology::Release;
 use serde::{Deserialize, Serialize};
 
 use super::{CanaryId, Statistics};
@@ -26,7 +25,6 @@ impl Statistics {
             return;
         };
         let mut members = self.cluster.linked();
-        members.retain(|member| member.release() >= Release::SHARED_CODE);
         members.sort_by_key(|member| {
             (
                 !mesh.is_healthy(member.id),

@@ -13,7 +13,7 @@ use futures::stream::FuturesUnordered;
 use orama_cluster::{CallError, Callers, Cluster, Declined, Incoming, Lane, Mesh, Rpc, Service};
 use orama_proto::gather::Program;
 use orama_proto::limits::MIB;
-use orama_proto::topology::{Member, Release};
+use orama_proto::topology::Member;
 use orama_proto::{ContentId, FunctionName, NodeId};
 use serde::{Deserialize, Serialize};
 use serde_bytes::ByteBuf;
@@ -234,9 +234,6 @@ impl Modules {
         member: &Member,
         code: &Code,
     ) -> Result<Check, NotFetched> {
-        if member.release() < Release::SHARED_CODE {
-            return Err(NotFetched::Incompatible);
-        }
         let request = self.request(code, None);
         match RPC
             .call(

@@ -25,9 +25,6 @@ pub(crate) struct Description {
     /// Whether the script's engine serves RPC and named entrypoints.
     #[serde(default)]
     pub(crate) serves_entrypoints: bool,
-    /// Whether the script has `HTMLRewriter`.
-    #[serde(default)]
-    pub(crate) rewrites_html: bool,
     /// Whether the script is known to lack a message handler. Engines before release 0.2.13 do not report this.
     #[serde(default)]
     pub(crate) lacks_message_handler: bool,

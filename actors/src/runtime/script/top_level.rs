@@ -45,7 +45,6 @@ const TICK: Duration = Duration::from_millis(50);
 const READS_REQUEST: u32 = 1;
 const SERVES_SOCKETS: u32 = 2;
 const SERVES_ENTRYPOINTS: u32 = 4;
-const REWRITES_HTML: u32 = 8;
 const LACKS_MESSAGE_HANDLER: u32 = 256;
 const LACKS_SCHEDULE_HANDLER: u32 = 512;
 const LACKS_QUEUE_HANDLER: u32 = 1024;
@@ -98,7 +97,6 @@ pub(crate) async fn state_after_top_level(
         reads_request: handler_flags & READS_REQUEST != 0,
         serves_sockets: handler_flags & SERVES_SOCKETS != 0,
         serves_entrypoints: handler_flags & SERVES_ENTRYPOINTS != 0,
-        rewrites_html: handler_flags & REWRITES_HTML != 0,
         lacks_message_handler: handler_flags & LACKS_MESSAGE_HANDLER != 0,
         lacks_schedule_handler: handler_flags & LACKS_SCHEDULE_HANDLER != 0,
         lacks_queue_handler: handler_flags & LACKS_QUEUE_HANDLER != 0,

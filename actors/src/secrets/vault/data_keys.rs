@@ -1,7 +1,7 @@
 //! The data key of a namespace, together with the previous one while a rotation is unfinished.
 //!
 //! Both are wrapped as one value, so that a single compare-and-swap changes them. Until the first rotation, that value
-//! is the 32 bytes of the key, which every release reads. From then on it is longer:
+//! is the 32 bytes of the key. From then on it is longer:
 //!
 //! | Bytes | Content |
 //! |---|---|
@@ -35,7 +35,7 @@ struct Rotation {
 }
 
 impl DataKeys {
-    /// A new key, in the form that every release reads.
+    /// A new key, in the short form.
     pub(crate) fn generate() -> Self {
         Self {
             current: envelope::new_data_key(),

@@ -15,7 +15,6 @@ use std::time::{Duration, Instant};
 use orama_proto::api::kv_and_r2::Store;
 use orama_proto::limits::{OBJECT_KEY_MAX_BYTES, OBJECT_STORE_MAX_BYTES, OBJECTS_LISTED};
 use orama_proto::sql::{DatabaseId, SqlOp, SqlValue};
-use orama_proto::topology::Release;
 use orama_proto::{Namespace, RequestId, Timestamp};
 use serde::de::IgnoredAny;
 
@@ -91,9 +90,7 @@ impl Inner {
         let setting = |name| self.cluster.meta().setting(namespace, &name);
         match NamespaceFlag::RESTORING.name().and_then(setting) {
             Some(_) => Err(StorageError::Restoring),
-            // Workers count too: the file API of an older release would list parts, and let a user delete them.
-            None if self.cluster.topology().all_nodes_support(Release::BINDINGS) => Ok(()),
-            None => Err(StorageError::OlderRelease),
+            None => Ok(()),
         }
     }
 

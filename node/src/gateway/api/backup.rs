@@ -12,7 +12,7 @@ use orama_actors::database::SqlCaller;
 use orama_actors::invoke::Share;
 use orama_actors::secrets::MasterKeys;
 use orama_proto::api::{RestoredKeys, RestoredModule, RestoredNamespace};
-use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord, PlatformRows};
+use orama_proto::backup::{BACKUP_VERSION, NamespaceRecord};
 use orama_proto::durable_objects::CLASSES_FLAG;
 use orama_proto::invocation::Principal;
 use orama_proto::limits::{ASSETS_MAX_BYTES, BACKUP_RECORD_MAX_BYTES, SQL_BODY_MAX_BYTES};
@@ -157,7 +157,8 @@ impl Api {
         respond::created(&RestoredNamespace {
             namespace: namespace.into(),
             api_key: api_key.map(|key| key.as_str().to_owned()),
-            accepts_database_file: admin.accepts_database_files(),
+            // Without it, the CLI of 0.3.23 would send rows.
+            accepts_database_file: true,
         })
     }
 
@@ -184,18 +185,6 @@ impl Api {
             tokio::time::timeout(body::DRAIN_IDLE_TIMEOUT, call.body.next()).await
         {}
         restored.and_then(|()| message("Database restored"))
-    }
-
-    pub(super) async fn restore_rows(&self, mut call: Call) -> HttpResult {
-        let namespace = Namespace::parse(call.capture(0))?;
-        let limit = SQL_BODY_MAX_BYTES;
-        let (body, _share) = self
-            .large_body(&mut call, limit, namespace.as_str())
-            .await?;
-        let rows: PlatformRows = decode(&body)?;
-        let caller = SqlCaller::new(&namespace, &call.request_id);
-        self.platform.admin().restore_rows(caller, rows).await?;
-        message("Rows restored")
     }
 
     pub(super) async fn end_restore(&self, call: &Call) -> HttpResult {

@@ -54,8 +54,8 @@ impl Api {
         self.revoked("Operator revoked").await
     }
 
-    /// The response of `whoami` for a named operator. Its method is `admin`, so that clients of earlier releases store
-    /// the token in place of the admin token.
+    /// The response of `whoami` for a named operator. Its method is `admin`, so that clients store the token
+    /// in place of the admin token.
     pub(super) fn describe_operator(&self, name: &str) -> Result<WhoAmI, ApiError> {
         let record = self
             .platform

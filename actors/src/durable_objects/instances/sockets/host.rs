@@ -2,7 +2,6 @@
 
 use orama_proto::host_error::HostError;
 use orama_proto::limits::KIB;
-use orama_proto::topology::Release;
 use wasmtime::Caller;
 
 use super::super::host::{hand_over, instance};
@@ -25,27 +24,22 @@ const QUEUED: u32 = 0;
 pub(crate) const FAMILY: &[Import] = &[
     // Moves an end of a WebSocket into the object, whose events its messages become. Returns its id.
     // With `hibernates` 0 it keeps the instance alive. `tags` is a JSON array of strings.
-    import!([own_state, last_error: go rust js_extended] durable_socket_accept(handle: u32, hibernates: u32, tags: Slice) -> u32 = accept)
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, last_error: go rust js_extended] durable_socket_accept(handle: u32, hibernates: u32, tags: Slice) -> u32 = accept),
     // Like `websocket_pair_send`, for a socket of the object.
-    import!([ticket, in_result: go rust js_extended] durable_socket_send(id: u32, kind: u32, data: Slice) -> u32 = send)
-        .since(Release::DURABLE_OBJECTS),
+    import!([ticket, in_result: go rust js_extended] durable_socket_send(id: u32, kind: u32, data: Slice) -> u32 = send),
     // The ids of the object's hibernatable sockets, each a `u32`, the oldest first. With `has_tag` 1, only those with
     // the tag.
-    import!([own_state, last_error: go rust js_extended] bytes durable_socket_list(tag: Slice, has_tag: u32) = list)
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, last_error: go rust js_extended] bytes durable_socket_list(tag: Slice, has_tag: u32) = list),
     // A line of JSON with a socket's `tags`, `closing` and `autoResponseAt`, and then its attachment. Nothing after
     // its Close event has ended.
-    import!([own_state, stops: go rust js_extended] bytes durable_socket_describe(id: u32) = describe).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: go rust js_extended] bytes durable_socket_describe(id: u32) = describe),
     // Keeps an attachment of up to 16 KiB with a socket. 1 on success.
-    import!([own_state, last_error: go rust js_extended] durable_socket_attach(id: u32, data: Slice) -> u32 = attach)
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, last_error: go rust js_extended] durable_socket_attach(id: u32, data: Slice) -> u32 = attach),
     // Sets `{"autoResponse":{"request":"…","response":"…"},"eventTimeout":1000}` for the hibernatable sockets. Both may
     // be null. 1 on success.
-    import!([own_state, last_error: go rust js_extended] durable_socket_configure(configuration: Slice) -> u32 = configure)
-        .since(Release::DURABLE_OBJECTS),
+    import!([own_state, last_error: go rust js_extended] durable_socket_configure(configuration: Slice) -> u32 = configure),
     // The JSON that `durable_socket_configure` has set.
-    import!([own_state, stops: js_extended] bytes durable_socket_configuration() = configuration).since(Release::DURABLE_OBJECTS),
+    import!([own_state, stops: js_extended] bytes durable_socket_configuration() = configuration),
 ];
 
 /// Runs `action` with a copy of the argument. Returns 0 if it fails.

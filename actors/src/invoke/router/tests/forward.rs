@@ -5,7 +5,6 @@ use std::time::Instant;
 
 use orama_cluster::{CallError, Lane, Service};
 use orama_proto::forward::{ForwardResponse, ForwardedInvoke, NotStarted};
-use orama_proto::topology::Release;
 use orama_proto::{ErrorCode, NodeId};
 
 use super::super::metrics::{ReceivedResult, SentResult};
@@ -357,25 +356,4 @@ async fn invocation_is_forwarded_to_a_peer_that_has_the_module() {
     // Once the module is available, the invocation runs locally.
     a.disk.0.lock().insert(newer.wasm_cid, module);
     assert_eq!(&*a.invoker.invoke(invoke(&newer)).await.unwrap().node, "a");
-}
-
-#[actix::test]
-async fn an_older_node_gets_an_end_users_requests_but_no_frames_or_asynchronous_calls() {
-    for (trigger, node) in [
-        (Trigger::Http, "b"),
-        (Trigger::Websocket, "a"),
-        (Trigger::Function, "a"),
-    ] {
-        let (a, b, function) = pair().await;
-        *a.net.oldest.lock() = Some(Release::SHARED_CODE);
-        a.fill(&function).await;
-        b.gate.open();
-        let call = a.spawn(Invoke {
-            trigger,
-            ..invoke(&function)
-        });
-        until(|| call.is_finished() || a.invoker.admission.load() == (1, 1)).await;
-        a.gate.open();
-        assert_eq!(&*call.await.unwrap().unwrap().node, node, "{trigger:?}");
-    }
 }

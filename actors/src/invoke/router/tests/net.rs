@@ -12,7 +12,6 @@ use self::fake_network::FakeNetwork;
 use bytes::Bytes;
 use orama_cluster::{CallError, Declined, Handler, Incoming, Lane, Service};
 use orama_proto::NodeId;
-use orama_proto::topology::Release;
 use parking_lot::Mutex;
 
 use super::Node;
@@ -26,8 +25,6 @@ pub(super) use self::fake_network::CallOutcome;
 pub(super) struct Net {
     pub(super) links: Arc<FakeNetwork>,
     pub(super) members: Arc<Mutex<BTreeMap<NodeId, ConnectedPeer>>>,
-    /// The release of the oldest node, if that is not the current one.
-    pub(super) oldest: Arc<Mutex<Option<Release>>>,
 }
 
 impl Net {
@@ -48,13 +45,6 @@ pub(super) struct FakePeers {
 }
 
 impl Peers for FakePeers {
-    fn all_know(&self, release: Release) -> bool {
-        self.net
-            .oldest
-            .lock()
-            .is_none_or(|oldest| oldest >= release)
-    }
-
     fn is_worker(&self) -> bool {
         false
     }

@@ -1,6 +1,5 @@
 //! Routes for backup and restore.
 
-use orama_proto::api::database::{Committed, RolledBack, TransactionRequest};
 use orama_proto::api::storage::{FileList, UploadForm, Uploaded};
 use orama_proto::api::{Message, RestoredKeys, RestoredModule, RestoredNamespace};
 
@@ -62,14 +61,6 @@ pub(super) const ROUTES: &[Route] = &[
         .calls("RestoreDatabaseFile", handler!(|api, call| api.restore_database_file(call).await))
         .takes(content)
         .returns("Installs an exported database in a namespace that is being restored. Never send a file that a tenant supplied.", &[(200, json::<Message>)]),
-    on(POST, "/v1/admin/restore/namespaces/{namespace}/transaction", Admin, RESTORE_PART, LimitClass::Standard)
-        .calls("RestoreTransaction", handler!(|api, call| api.db_transaction(api.as_restorer(call).await?).await))
-        .takes(json::<TransactionRequest>)
-        .returns("Like `/v1/rqlite/transaction`, for a namespace that is being restored.", &[(200, json::<Committed>), (409, json::<RolledBack>)]),
-    on(POST, "/v1/admin/restore/namespaces/{namespace}/rows", Admin, RESTORE_PART, LimitClass::Standard)
-        .calls("RestoreRows", handler!(|api, call| api.restore_rows(call).await))
-        .takes(content)
-        .returns("Restores rows of the platform's own tables, such as queued events and push devices.", &[(200, json::<Message>)]),
     on(POST, "/v1/admin/restore/namespaces/{namespace}/files", Admin, RESTORE_PART, LimitClass::Standard)
         .calls("RestoreFile", handler!(|api, call| api.upload(api.as_restorer(call).await?).await))
         .takes(form::<UploadForm>)
