@@ -271,17 +271,8 @@ impl Runtime {
 
     /// The first release whose nodes can run a module. A script's state has the imports of its engine.
     pub(crate) fn release_needed(&self, module: &PreparedModule) -> Release {
-        if let Some(script) = &module.script
-            && script::missing_imports::are_handled_by(
-                script.engine.module.exports().map(|it| it.name()),
-            )
-        {
-            return Release::OLDEST;
-        }
-        self.inner
-            .modules
-            .imports
-            .release_needed(module.pre.module())
+        let imports = &self.inner.modules.imports;
+        imports.release_needed(module.pre.module())
     }
 
     /// The memory to reserve for a call of this module: as much as recent calls took.
