@@ -214,7 +214,7 @@ def choices() -> None:
             "drainDelaySeconds": 20,
             "baseDomain": "fn.example",
             "trustedProxies": ["10.244.0.0/16", "fd00::1"],
-            "settings": {"max_running": 2000000, "workers": 4, "max_queue_wait": "1s"},
+            "settings": {"max_running": 2000000, "http_threads": 4, "max_queue_wait": "1s"},
             "extraEnv": [{"name": "TZ", "value": "UTC"}],
             "metrics": {"scrape": False},
             "serviceAccount": {"create": False},
@@ -241,7 +241,7 @@ def choices() -> None:
     check(pod["serviceAccountName"] == "default", "the service account")
     variables = env(objects, "orama")
     check(variables["ORAMA_MAX_RUNNING"] == "2000000", f"a large number is {variables['ORAMA_MAX_RUNNING']}")
-    check(variables["ORAMA_WORKERS"] == "4" and variables["ORAMA_MAX_QUEUE_WAIT"] == "1s", "settings")
+    check(variables["ORAMA_HTTP_THREADS"] == "4" and variables["ORAMA_MAX_QUEUE_WAIT"] == "1s", "settings")
     check(variables["ORAMA_BASE_DOMAIN"] == "fn.example" and variables["TZ"] == "UTC", "variables")
     check(variables["ORAMA_TRUSTED_PROXIES"] == "10.244.0.0/16,fd00::1", "the trusted proxies")
     check(variables["ORAMA_DRAIN_TIMEOUT"] == "120s", "the drain timeout")

@@ -56,12 +56,7 @@ pub struct NodeRecoverArgs {
     #[arg(long)]
     pub yes: bool,
     /// Accept the loss of this data group, such as data-2, and all its databases; may be repeated
-    #[arg(
-        long = "accept-data-loss",
-        alias = "lose",
-        value_name = "GROUP",
-        requires = "yes"
-    )]
+    #[arg(long = "accept-data-loss", value_name = "GROUP", requires = "yes")]
     pub lose: Vec<String>,
     /// After a recovery: let the node resume deleting data that its metadata does not reference
     #[arg(long, conflicts_with_all = ["yes", "others"])]
@@ -74,7 +69,6 @@ pub struct SettingArgs(pub Flags);
 
 fn argument(setting: &Setting) -> Arg {
     let arg = Arg::new(setting.name)
-        .aliases(setting.flag.alias)
         .value_name(setting.flag.value_name)
         .help(setting.help());
     match setting.flag.arity {
@@ -143,13 +137,6 @@ mod tests {
     fn help_shows_the_mesh_address_of_dev() {
         let help = Setting::find("mesh_listen").unwrap().help();
         assert!(help.contains("dev: /ip4/127.0.0.1/tcp/4001"), "{help}");
-    }
-
-    #[test]
-    fn workers_is_an_alias_of_http_threads() {
-        for line in ["run --http-threads 3", "run --workers 3"] {
-            assert_eq!(parse(line).unwrap().get("http_threads"), Some("3"));
-        }
     }
 
     #[test]

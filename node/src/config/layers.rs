@@ -11,6 +11,8 @@ use super::ConfigError;
 
 /// The size limit of the configuration file.
 const FILE_MAX_BYTES: u64 = 1024 * 1024;
+/// The former name of `http_threads`. It is rejected, because ignoring it would change the number of threads.
+const RENAMED: &str = "workers";
 
 /// Looks up an environment variable. It is a closure so that tests need not change the process.
 pub type Environment<'a> = &'a dyn Fn(&str) -> Option<String>;
@@ -47,12 +49,18 @@ impl<'a> Layers<'a> {
     /// Reads the file, if there is one.
     ///
     /// # Errors
-    /// When the file cannot be read, is not a mapping, or has an unknown key.
+    /// When the file cannot be read, is not a mapping, or has an unknown key, or a setting has its former name.
     pub(super) fn new(
         mode: Mode,
         flags: &'a Flags,
         environment: Environment<'a>,
     ) -> Result<Self, ConfigError> {
+        if environment(&variable(RENAMED)).is_some_and(|text| !text.is_empty()) {
+            return Err(ConfigError::Value {
+                origin: variable(RENAMED),
+                problem: "was renamed to ORAMA_HTTP_THREADS".into(),
+            });
+        }
         let path = flags
             .config
             .clone()
@@ -82,11 +90,7 @@ impl<'a> Layers<'a> {
                 origin: format!("--{}", name.replace('_', "-")),
             });
         }
-        let alias = Setting::find(name).and_then(|setting| setting.flag.alias);
-        self.in_environment(name)
-            .or_else(|| self.in_environment(alias?))
-            .or_else(|| self.in_file(name))
-            .or_else(|| self.in_file(alias?))
+        self.in_environment(name).or_else(|| self.in_file(name))
     }
 
     fn in_environment(&self, name: &str) -> Option<FoundValue> {
@@ -143,6 +147,9 @@ fn read(path: &Path, file: &str) -> Result<BTreeMap<String, String>, ConfigError
     let mut settings = BTreeMap::new();
     for (key, value) in yaml::read_mapping(&text).map_err(problem)? {
         let Some(setting) = Setting::find(&key) else {
+            if key == RENAMED {
+                return Err(problem(format!("'{key}' was renamed to 'http_threads'")));
+            }
             let is_secret = ["master_key", "admin_token", "cluster_secret"].contains(&key.as_str());
             if is_secret {
                 return Err(problem(format!(

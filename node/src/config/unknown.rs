@@ -2,7 +2,7 @@
 //! default in effect.
 
 use orama_proto::manifest::nearest;
-use orama_proto::node_settings::{SETTINGS, Setting, variable};
+use orama_proto::node_settings::{SETTINGS, variable};
 
 const PREFIX: &str = "ORAMA_";
 /// The other variables that the binary reads, as a node or as the CLI.
@@ -26,7 +26,7 @@ const OTHER_VARIABLES: &[&str] = &[
 
 /// Returns the unknown variables among `names`, each with the most similar known variable.
 pub fn unknown_variables(names: impl Iterator<Item = String>) -> Vec<(String, Option<String>)> {
-    let settings = SETTINGS.iter().flat_map(Setting::names);
+    let settings = SETTINGS.iter().map(|setting| setting.name);
     let known: Vec<_> = settings.chain(OTHER_VARIABLES.iter().copied()).collect();
     names
         .filter_map(|name| {
@@ -57,7 +57,6 @@ mod tests {
         let names = [
             "PATH",
             "ORAMA_DATA_DIR",
-            "ORAMA_WORKERS",
             "ORAMA_MASTER_KEY",
             "ORAMA_MASTER_KEY_FILE",
             "ORAMA_PORT_6001_TCP_ADDR",

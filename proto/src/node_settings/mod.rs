@@ -47,15 +47,8 @@ pub struct Setting {
 }
 
 impl Setting {
-    /// Finds a setting by its name or its alias.
     pub fn find(name: &str) -> Option<&'static Self> {
-        let has_name = |setting: &&Self| setting.names().any(|known| known == name);
-        SETTINGS.iter().find(has_name)
-    }
-
-    /// The name, and then the alias if there is one.
-    pub fn names(&self) -> impl Iterator<Item = &'static str> {
-        std::iter::once(self.name).chain(self.flag.alias)
+        SETTINGS.iter().find(|setting| setting.name == name)
     }
 
     pub fn is_list(&self) -> bool {
@@ -112,8 +105,6 @@ pub struct Flag {
     /// The placeholder for the value in `--help`.
     pub value_name: &'static str,
     pub arity: Arity,
-    /// An earlier name of one word, which still works as a flag, a variable and a key in the file.
-    pub alias: Option<&'static str>,
     default: Option<&'static str>,
     dev: Option<&'static str>,
     shown_as: Option<&'static str>,
@@ -123,7 +114,6 @@ const fn flag(value_name: &'static str) -> Flag {
     Flag {
         value_name,
         arity: Arity::One,
-        alias: None,
         default: None,
         dev: None,
         shown_as: None,
@@ -133,10 +123,6 @@ const fn flag(value_name: &'static str) -> Flag {
 impl Flag {
     const fn arity(self, arity: Arity) -> Self {
         Self { arity, ..self }
-    }
-    const fn alias(mut self, name: &'static str) -> Self {
-        self.alias = Some(name);
-        self
     }
     const fn default(mut self, value: &'static str) -> Self {
         self.default = Some(value);

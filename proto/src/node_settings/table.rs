@@ -100,8 +100,8 @@ settings! {
     /// Log format: `text` or `json`
     log_format: flag("FORMAT").dev("text").shown_as("text on a terminal, else json; dev: {dev}") => Option<LogFormat>,
         optional(log_format);
-    /// Number of threads that serve HTTP and run functions; also accepted as --workers and ORAMA_WORKERS
-    http_threads: flag("N").alias("workers").shown_as("one per core") => Option<usize>, optional(number(1, 512));
+    /// Number of threads that serve HTTP and run functions
+    http_threads: flag("N").shown_as("one per core") => Option<usize>, optional(number(1, 512));
     /// Concurrency limit: maximum running invocations on this node
     max_running: flag("N").default("2048") => usize, number(1, 16_384);
     /// Concurrency limit per namespace on this node

@@ -77,7 +77,7 @@ async fn publish(tenant: &Tenant, topic: &str, count: usize) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn node_forwards_to_a_new_worker_only_when_busy() {
-    let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
+    let (cluster, tenant) = member_and_worker(&["--http-threads", "1"]).await;
     tenant.deploy(work()).await;
     until_response(&tenant, "work", |reply| reply.header(RAN_ON) == "n2").await;
     let member = cluster.node(0);
@@ -116,7 +116,7 @@ async fn sleeping_invocations_do_not_count_as_cpu_load() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_backlog_of_events_reaches_a_new_worker() {
-    let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
+    let (cluster, tenant) = member_and_worker(&["--http-threads", "1"]).await;
     tenant.deploy(with_topic_trigger(work(), "work")).await;
     let member = cluster.node(0);
     let began = Instant::now();
@@ -177,7 +177,7 @@ async fn function_concurrency_limit_applies_to_events_cluster_wide() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_burst_runs_in_order_and_is_not_shed_by_default() {
-    let node = Node::builder().env("ORAMA_WORKERS", "1").start().await;
+    let node = Node::builder().env("ORAMA_HTTP_THREADS", "1").start().await;
     let tenant = node.tenant("shop").await;
     tenant.deploy(work()).await;
     for reply in burst(&tenant, "work", 40).await {
@@ -198,7 +198,7 @@ async fn a_burst_runs_in_order_and_is_not_shed_by_default() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shedding_rejects_the_heaviest_namespace_and_never_events() {
-    let builder = Node::builder().env("ORAMA_WORKERS", "1");
+    let builder = Node::builder().env("ORAMA_HTTP_THREADS", "1");
     let node = builder.env("ORAMA_SHED_ABOVE", "100ms").start().await;
     let heavy = node.tenant("heavy").await;
     let light = node.tenant("light").await;
@@ -238,7 +238,7 @@ async fn shedding_rejects_the_heaviest_namespace_and_never_events() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn shedding_bounds_the_wait_of_a_function_whose_cost_is_unknown() {
-    let builder = Node::builder().env("ORAMA_WORKERS", "1");
+    let builder = Node::builder().env("ORAMA_HTTP_THREADS", "1");
     let node = builder.env("ORAMA_SHED_ABOVE", "100ms").start().await;
     let tenant = node.tenant("shop").await;
     let slow = Deploy::new("slow", &guests::computes(300_000_000, 0)).timeout(120);
@@ -251,7 +251,7 @@ async fn shedding_bounds_the_wait_of_a_function_whose_cost_is_unknown() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn busy_node_rebalances_connections_without_failing_requests() {
-    let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
+    let (cluster, tenant) = member_and_worker(&["--http-threads", "1"]).await;
     tenant.deploy(work().metadata("stream", json!(true))).await;
     let closes = |reply: &Reply| reply.header("connection") == "close";
     for _ in 0..3 {
@@ -267,7 +267,7 @@ async fn a_member_yields_only_while_workers_wait_for_its_data() {
     const HELD: &str = "orama_yield_seconds_count";
     const SLOW_QUERY: &str = "WITH RECURSIVE t (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM t WHERE n < 30000) \
                               SELECT max(n) FROM t";
-    let (cluster, tenant) = member_and_worker(&["--workers", "1"]).await;
+    let (cluster, tenant) = member_and_worker(&["--http-threads", "1"]).await;
     let member = cluster.node(0);
     let worker = cluster.node(1);
     tenant.deploy(work()).await;
@@ -323,7 +323,7 @@ async fn a_member_yields_only_while_workers_wait_for_its_data() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn invocations_that_wait_for_one_thread_saturate_the_node() {
-    let node = Node::builder().env("ORAMA_WORKERS", "1").start().await;
+    let node = Node::builder().env("ORAMA_HTTP_THREADS", "1").start().await;
     let tenant = node.tenant("shop").await;
     tenant.deploy(work()).await;
     let began = Instant::now();

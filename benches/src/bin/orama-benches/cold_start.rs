@@ -23,7 +23,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
         Some(file) => std::fs::read(&file).context(file)?,
         None => guests::go("spec_minimal"),
     };
-    let builder = Node::builder().env("ORAMA_WORKERS", "2");
+    let builder = Node::builder().env("ORAMA_HTTP_THREADS", "2");
     let mut node = builder.env("ORAMA_LOG", "warn").start().await;
     let tenant = node.tenant("bench").await;
     let other = node.tenant("other").await;

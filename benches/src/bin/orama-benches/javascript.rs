@@ -38,7 +38,7 @@ const PRIMES: &str = "export default {
 };";
 
 async fn start_node() -> Node {
-    let builder = Node::builder().env("ORAMA_WORKERS", "2");
+    let builder = Node::builder().env("ORAMA_HTTP_THREADS", "2");
     builder.env("ORAMA_LOG", "warn").start().await
 }
 

@@ -58,7 +58,7 @@ pub(crate) async fn section() -> anyhow::Result<String> {
     let snapshot_section = tokio::task::spawn_blocking(move || in_process(&copies)).await??;
     let workerd = Runtime::workerd(JAVASCRIPT).await?;
     let mut node = Node::builder()
-        .env("ORAMA_WORKERS", "2")
+        .env("ORAMA_HTTP_THREADS", "2")
         .env("ORAMA_LOG", "warn");
     if let Ok(limit) = std::env::var("LANGUAGES_MEMORY") {
         node = node.env("ORAMA_MEMORY_LIMIT", limit);

@@ -183,32 +183,38 @@ fn push_settings_are_validated_and_tokens_hidden() {
 }
 
 #[test]
-fn http_threads_can_be_set_by_its_name_or_its_alias() {
-    let threads = |text: &str, variables: &[(&str, &str)]| {
+fn the_former_name_of_http_threads_is_rejected() {
+    let error = |text: &str, variable: &str| {
         let file = file(text);
         let mut args = with(&[]);
         args.config = Some(file.path().to_owned());
-        let environment = |name: &str| match variables.iter().find(|(set, _)| *set == name) {
-            Some((_, value)) => Some((*value).to_owned()),
-            None => environment(name),
+        let environment = |name: &str| match name {
+            "ORAMA_WORKERS" => Some(variable.to_owned()),
+            other => environment(other),
         };
-        Config::for_node(&args, &environment).unwrap().workers
+        Config::for_node(&args, &environment)
+            .err()
+            .map(|error| error.to_string())
     };
-    let alias = ("ORAMA_WORKERS", "13");
-    let name = ("ORAMA_HTTP_THREADS", "14");
-    assert_eq!(threads("workers: 11\n", &[]), 11);
-    assert_eq!(threads("workers: 11\nhttp_threads: 12\n", &[]), 12);
-    assert_eq!(threads("http_threads: 12\n", &[alias]), 13);
-    assert_eq!(threads("http_threads: 12\n", &[alias, name]), 14);
+    assert_eq!(
+        error("", "4").unwrap(),
+        "ORAMA_WORKERS: was renamed to ORAMA_HTTP_THREADS"
+    );
+    let in_file = error("workers: 4\n", "").unwrap();
+    assert!(
+        in_file.ends_with("'workers' was renamed to 'http_threads'"),
+        "{in_file}"
+    );
+    assert_eq!(error("", ""), None);
 }
 
 #[test]
 fn flag_beats_environment_beats_file_beats_default() {
-    let file = file("workers: 3\nmax_running: 30\nmax_running_per_namespace: 300\n");
-    let mut args = with(&[("workers", "5")]);
+    let file = file("http_threads: 3\nmax_running: 30\nmax_running_per_namespace: 300\n");
+    let mut args = with(&[("http_threads", "5")]);
     args.config = Some(file.path().to_owned());
     let environment = |name: &str| match name {
-        "ORAMA_WORKERS" => Some("4".into()),
+        "ORAMA_HTTP_THREADS" => Some("4".into()),
         "ORAMA_MAX_RUNNING" => Some("40".into()),
         "ORAMA_DRAIN_TIMEOUT" => Some(String::new()),
         other => environment(other),
@@ -281,7 +287,7 @@ fn invalid_value_errors_name_their_source() {
         let text = problem(&with(&[(name, invalid)]), "");
         assert!(text.contains("must be a size from 1"), "{text}");
     }
-    assert!(problem(&with(&[]), "ORAMA_WORKERS").starts_with("ORAMA_WORKERS: must be"));
+    assert!(problem(&with(&[]), "ORAMA_HTTP_THREADS").starts_with("ORAMA_HTTP_THREADS: must be"));
     assert!(problem(&with(&[]), "ORAMA_DRAIN_TIMEOUT").contains("30s"));
     assert!(problem(&with(&[]), "ORAMA_LOG_FORMAT").contains("text or json"));
     assert!(problem(&with(&[("http_addr", "nowhere")]), "").starts_with("--http-addr"));
@@ -303,14 +309,14 @@ fn config_file_rejects_unknown_keys_and_invalid_values() {
             .ends_with("unknown key 'http_adr', did you mean 'http_addr'?")
     );
     assert!(
-        problem("workers: [1]")
+        problem("http_threads: [1]")
             .unwrap_err()
-            .contains("'workers' must be a single value")
+            .contains("'http_threads' must be a single value")
     );
     assert!(
-        problem("workers: 0")
+        problem("http_threads: 0")
             .unwrap_err()
-            .starts_with("workers in ")
+            .starts_with("http_threads in ")
     );
     assert!(
         problem("master_key: abc")
@@ -337,7 +343,7 @@ fn config_file_rejects_unknown_keys_and_invalid_values() {
 fn config_file_values_are_not_coerced_by_yaml() {
     let file = file(concat!(
         "node_name: 1.10\ndata_dir: 007\nlog: off\nbase_domain: 0x1F\n",
-        "max_running: 10_000\ndatabase_max_bytes: 1_073_741_824\nworkers: \"2\"\njoin:\n",
+        "max_running: 10_000\ndatabase_max_bytes: 1_073_741_824\nhttp_threads: \"2\"\njoin:\n",
     ));
     let mut args = Flags::default();
     args.config = Some(file.path().to_owned());

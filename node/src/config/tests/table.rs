@@ -49,7 +49,7 @@ fn chart_schema_lists_every_setting() {
         // A secret may also be given directly instead of in a file.
         let direct = setting.name.trim_end_matches("_file");
         if !SET_BY_CHART.contains(&direct) {
-            names.extend(setting.names().chain([direct]));
+            names.extend([setting.name, direct]);
         }
     }
     let lines = Vec::from_iter(names.iter().map(|name| format!("\n          {name:?}")));

@@ -73,7 +73,7 @@ pub(super) async fn table(go_module: &[u8], rounds: u64) -> anyhow::Result<Strin
 }
 
 async fn measure(module: &[u8], load: Load) -> anyhow::Result<Round> {
-    let builder = Node::builder().env("ORAMA_WORKERS", "2");
+    let builder = Node::builder().env("ORAMA_HTTP_THREADS", "2");
     let mut node = builder.env("ORAMA_LOG", "warn").start().await;
     let tenant = node.tenant("bench").await;
     let other = node.tenant("other").await;

@@ -68,7 +68,7 @@ async fn count(binary: PathBuf) -> anyhow::Result<Vec<f64>> {
         .binary(binary)
         .wrapper(wrapper.map(str::to_owned).into())
         .env("ORAMA_LOG", "warn")
-        .env("ORAMA_WORKERS", "1")
+        .env("ORAMA_HTTP_THREADS", "1")
         // Use a small pool: each instance reserves gigabytes of address space, which is scarce under Valgrind.
         .env("TEST_ORAMA_INSTANCES", "8")
         .start()

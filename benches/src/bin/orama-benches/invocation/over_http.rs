@@ -24,7 +24,7 @@ pub(crate) struct Run {
 /// Configures a node with as many HTTP threads as the baseline.
 pub(crate) fn settings() -> NodeBuilder {
     Node::builder()
-        .env("ORAMA_WORKERS", WORKERS.to_string())
+        .env("ORAMA_HTTP_THREADS", WORKERS.to_string())
         .env("ORAMA_LOG", "warn")
 }
 
